@@ -30,6 +30,7 @@ const common = {
 export default {
   // Never a deadline for correct code, only for code that hangs: machines are shared and slow.
   testTimeout: 60_000,
+  testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],
   projects: [
     {

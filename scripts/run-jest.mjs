@@ -3,9 +3,9 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root, step } from './run.mjs';
 
-/** Jest's projects in each, and how many files run at a time on two cores. End to end tests mostly wait for processes. */
+/** Jest's projects in each, and how many files run at a time on two cores. Many of them wait for servers and processes. */
 const SUITES = {
-  unit: { projects: ['unit'], workers: 2 },
+  unit: { projects: ['unit'], workers: 3 },
   e2e: { projects: ['e2e', 'e2e-redis'], workers: 3 },
   install: { projects: ['install'], workers: 1 },
 };

@@ -106,7 +106,7 @@ describe('a job of type http', () => {
         ...(await target((_, response) => response.writeHead(status).end('{"error":"no such customer"}'))),
       })),
     );
-    const service = await orchd.start({ flags: ['--http-allow', statuses.map(({ host }) => host).join()] });
+    const service = await orchd.start({ flags: ['--retry-base-ms', '10', '--http-allow', statuses.map(({ host }) => host).join()] });
     for (const { status, url } of statuses) {
       const message = `the answer was ${status}: {"error":"no such customer"}`;
       const isFinal = [400, 404, 422].includes(status);

@@ -1,7 +1,8 @@
 import { SimulatedRound } from './simulated-round.js';
 
 const FIRST_SEED = Number(process.env.ORCHD_SIM_SEED ?? 1);
-const ROUNDS = Number(process.env.ORCHD_SIM_ROUNDS ?? 2000);
+/** `npm run simulate` runs 2,000. */
+const ROUNDS = Number(process.env.ORCHD_SIM_ROUNDS ?? 500);
 /** The end of a long story is what one looks at. */
 const TRACE_LINES = 80;
 
