@@ -83,6 +83,25 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator('article').waitFor({ state: 'detached' });
   });
 
+  it('searches on, and says so, where the first jobs that were looked at do not match', async () => {
+    const service = await orchd.start({ storage: 'memory' });
+    const waiting = { work_ms: 0, delay_ms: 3_600_000 };
+    await service.post('/jobs/batch', { jobs: [{ ...waiting, id: '0-needle' }, ...new Array(2500).fill(waiting)] });
+    const { page } = await open(`${service.url}/dashboard#/jobs`);
+    await page.locator('tbody tr').first().waitFor();
+    // One step for each answer, as on a large storage; the second waits until the page has told of the search.
+    await page.route(/[?&]text=needle/, async (route) => {
+      const url = route.request().url();
+      if (url.includes('cursor=')) await page.locator('text=Searching…').waitFor();
+      await route.continue({ url: url.replace(/patience_ms=\d+/, 'patience_ms=0') });
+    });
+    const wentOn = page.waitForRequest(/text=needle.*cursor=/);
+    await page.fill('[name=text]', 'needle');
+    await page.keyboard.press('Enter');
+    await wentOn;
+    await page.locator('tbody tr:has-text("needle")').waitFor();
+  });
+
   it('makes a schedule, names mistakes at their fields, and tells the later of two editors', async () => {
     const service = await orchd.start();
     const { page } = await open(`${service.url}/dashboard#/schedules`);

@@ -60,6 +60,16 @@ describe('GET /jobs/:id?wait_ms=', () => {
 });
 
 describe('GET /jobs', () => {
+  it('stops a search after patience_ms with a cursor that leads on', async () => {
+    const service = await orchd.start();
+    await service.post('/jobs/batch', { jobs: new Array(6000).fill({ work_ms: 0, delay_ms: FAR_MS }) });
+    const list = async (query: string) => (await service.call<{ next_cursor: string }>('GET', `/jobs?type=rare&${query}`)).body;
+    const first = await list('patience_ms=0');
+    expect(first).toEqual({ jobs: [], next_cursor: expect.any(String) });
+    expect(await list(`cursor=${first.next_cursor}`)).toEqual({ jobs: [], next_cursor: null });
+    expect(await list('patience_ms=soon')).toMatchObject({ fields: { patience_ms: expect.any(String) } });
+  });
+
   it('pages through all jobs by id, without payload, result and log', async () => {
     const sent = Array.from({ length: 25 }, (_, i) => `page-${String(i).padStart(2, '0')}`);
     await service.post('/jobs/batch', { jobs: sent.map((id) => ({ id, work_ms: 1 })) });

@@ -3,6 +3,7 @@ import { call, Refusal } from './api.js';
 import type { Verb } from './states.js';
 
 const PAGE = 500;
+const PATIENCE_MS = 1000;
 /** Requests on their way at once: browsers send no more to one server. */
 const AT_ONCE = 6;
 /** What others have done meanwhile is done. */
@@ -72,7 +73,7 @@ async function* idsOf(chosen: Chosen): AsyncGenerator<readonly string[]> {
   let cursor: string | undefined;
   do {
     // The oldest first: what fails again meanwhile is the same job, and stays behind the cursor.
-    const page: JobPageDto = await call('GET', 'jobs', { ...chosen.query, order: 'oldest', cursor, limit: PAGE });
+    const page: JobPageDto = await call('GET', 'jobs', { ...chosen.query, order: 'oldest', cursor, limit: PAGE, patience_ms: PATIENCE_MS });
     yield page.jobs.filter(({ error }) => chosen.isMeant?.(error?.message ?? '') ?? true).map(({ id }) => id);
     cursor = page.next_cursor ?? undefined;
   } while (cursor);

@@ -7,6 +7,7 @@ export const PAGE_SIZE = 50;
 /** As many as one answer holds; the rest is under Jobs. */
 const MOST_ACTIVE = 1000;
 const MOST_ERRORS = 20;
+const STEP_MS = 200;
 
 /** What a view shows, asked for together. */
 export interface Figures extends AllQueuesDto {
@@ -20,25 +21,39 @@ export interface Figures extends AllQueuesDto {
   /** Running jobs, the longest first. */
   readonly active: readonly ListedJobDto[];
   readonly page: JobPageDto | null;
+  /** How long the search for it went on after its first step. */
+  readonly searchedMs: number;
   readonly schedules: SchedulesDto | null;
   /** A text: why it is not there. */
   readonly job: JobDto | string | null;
 }
 
-/** @param known figures whose counts will do, so that another filter waits for its rows alone */
-export async function load(address: Address, known: Figures | null): Promise<Figures> {
-  const { view, state, queue, type, text, order, cursor, job } = address;
-  const [counts, active, page, schedules, details] = await Promise.all([
+/**
+ * @param known figures whose counts will do, so that another filter waits for its rows alone
+ * @param goOn called after each step of a search that has found nothing yet; false ends it
+ */
+export async function load(address: Address, known: Figures | null, goOn: () => boolean): Promise<Figures> {
+  const { view, job } = address;
+  const [counts, active, list, schedules, details] = await Promise.all([
     known !== null && view !== 'overview' ? known : loadCounts(address),
     view === 'overview' || view === 'workers' ? call<JobPageDto>('GET', 'jobs', { state: 'active', limit: MOST_ACTIVE }) : null,
-    view === 'jobs'
-      ? call<JobPageDto>('GET', 'jobs', { state, queue, type, text, order: order ?? 'newest', cursor, limit: PAGE_SIZE })
-      : null,
+    view === 'jobs' ? findJobs(address, goOn) : { page: null, searchedMs: 0 },
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules') : null,
     job ? call<JobDto>('GET', `jobs/${encodeURIComponent(job)}`).catch(reasonForNone) : null,
   ]);
   const longestFirst = (active?.jobs ?? []).toSorted((a, b) => (a.started_at ?? 0) - (b.started_at ?? 0));
-  return { ...counts, address, now: Date.now(), active: longestFirst, page, schedules, job: details };
+  return { ...counts, ...list, address, now: Date.now(), active: longestFirst, schedules, job: details };
+}
+
+/** Asks in short steps until a job matches or none is left: a filter that few jobs match goes through all of them. */
+async function findJobs({ state, queue, type, text, order = 'newest', cursor }: Address, goOn: () => boolean) {
+  const query = { state, queue, type, text, order, limit: PAGE_SIZE, patience_ms: STEP_MS };
+  let page = await call<JobPageDto>('GET', 'jobs', { ...query, cursor });
+  const begun = performance.now();
+  while (page.jobs.length === 0 && page.next_cursor !== null && goOn()) {
+    page = await call<JobPageDto>('GET', 'jobs', { ...query, cursor: page.next_cursor });
+  }
+  return { page, searchedMs: performance.now() - begun };
 }
 
 async function loadCounts({ view, queue }: Address) {

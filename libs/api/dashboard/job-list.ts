@@ -2,7 +2,7 @@ import type { JobPageDto, ListedJobDto } from '@orchd/api';
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo, listWith, type Address } from './address.js';
-import type { Figures } from './figures.js';
+import { PAGE_SIZE, type Figures } from './figures.js';
 import { errorList } from './overview.js';
 import { button, stateMark, unseen, when } from './parts.js';
 import { isState, sinceWhen, STATE_NAMES, STATES, VERBS, type State, type Verb } from './states.js';
@@ -191,7 +191,7 @@ function saysOf(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult 
   }
 }
 
-function empty({ address, stats, errors }: Figures): TemplateResult {
+function empty({ address, stats }: Figures): TemplateResult {
   const { state, text, queue, type, cursor } = address;
   const word = isState(state) ? STATES[state].word.toLowerCase() : '';
   const where = [queue ? `in ${queue}` : '', type ? `of type ${type}` : ''].join(' ');
@@ -199,15 +199,22 @@ function empty({ address, stats, errors }: Figures): TemplateResult {
   const said = text
     ? `No ${word} job ${where} has “${text}” in its error, type or id. Payloads are not searched.`
     : `No ${word} job ${where} is here.`;
-  return html`<div class="empty" data-errors=${errors.errors.length}>
+  return html`<div class="empty">
     <h2>${title}</h2>
     <p>${said.replaceAll(/ +/g, ' ').replace(' .', '.')} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
   </div>`;
 }
 
+export function searching(): TemplateResult {
+  return html`<div class="page empty" role="status">
+    <h1>Searching…</h1>
+    <p>No job has matched so far. <a href=${linkTo({ view: 'jobs' })}>Stop, and show all jobs</a></p>
+  </div>`;
+}
+
 function pages(address: Address, { next_cursor: next }: JobPageDto, { jobs: shown }: Rows): TemplateResult {
   return html`<nav class="head" aria-label="Pages">
-    <small>${jobs(shown.length)} on this page</small>
+    <small>${jobs(shown.length)} on this page${next !== null && shown.length < PAGE_SIZE ? '; more may match' : ''}</small>
     <div class="row">
       ${address.cursor ? html`<a class="b" href=${listWith(address, {})}>First page</a>` : nothing}
       ${next === null ? nothing : html`<a class="b" href=${listWith(address, { cursor: next })}>Next page</a>`}

@@ -5,7 +5,7 @@ import { call, forgetToken, hasToken, Refusal, rememberToken } from './api.js';
 import { actOn, actOnAll, type Chosen } from './bulk.js';
 import { ask } from './dialog.js';
 import { load, type Figures } from './figures.js';
-import { jobList, keepRows, type ListActs, type Rows, type Selection } from './job-list.js';
+import { jobList, keepRows, searching, type ListActs, type Rows, type Selection } from './job-list.js';
 import { jobPanel } from './job-panel.js';
 import { say } from './message.js';
 import { overview } from './overview.js';
@@ -18,6 +18,8 @@ import { clock, jobs, span } from './words.js';
 import { workers } from './workers.js';
 
 const REFRESH_MS = 2000;
+/** A long search is repeated after so many times as long as it took, so that an open page does not keep the storage busy. */
+const SEARCH_REST = 20;
 const NONE: Selection = { ids: new Set(), isAll: false };
 
 /** The last that came. It stays while the service does not answer. */
@@ -28,6 +30,8 @@ let minute: number | null = null;
 /** Why nothing newer is shown, in the service's words. */
 let silence: string | null = null;
 let needsToken = false;
+/** The rows that are shown are those of another filter, and the search for the new ones takes a while. */
+let isSearching = false;
 /** Counts refreshes: the answer to an overtaken one is dropped. */
 let latest = 0;
 let timer = 0;
@@ -35,9 +39,18 @@ let timer = 0;
 async function refresh(known: Figures | null = null): Promise<void> {
   clearTimeout(timer);
   const mine = ++latest;
+  const address = readAddress(location.hash);
+  let restMs = REFRESH_MS;
+  const goOn = () => {
+    if (mine !== latest) return false;
+    isSearching = shown === null || !isSameList(shown.address, address);
+    draw();
+    return true;
+  };
   try {
-    const figures = await load(readAddress(location.hash), known);
+    const figures = await load(address, known, goOn);
     if (mine !== latest) return;
+    restMs = Math.max(restMs, SEARCH_REST * figures.searchedMs);
     take(figures);
     silence = null;
     needsToken = false;
@@ -46,7 +59,8 @@ async function refresh(known: Figures | null = null): Promise<void> {
     needsToken = error instanceof Refusal && error.status === 401;
     silence = error instanceof Refusal ? error.message : 'orchd does not answer';
   }
-  if (!needsToken && !document.hidden) timer = window.setTimeout(() => void refresh(), REFRESH_MS);
+  isSearching = false;
+  if (!needsToken && !document.hidden) timer = window.setTimeout(() => void refresh(), restMs);
   draw();
 }
 
@@ -174,6 +188,7 @@ function page(): TemplateResult | typeof nothing {
       <h1>${silence}</h1>
       <p>This page asks again every two seconds.</p>
     </div>`;
+  if (isSearching) return searching();
   if (shown === null) return nothing;
   const content = view(shown);
   if (silence === null) return content;

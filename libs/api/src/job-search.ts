@@ -27,18 +27,18 @@ export async function searchJobs(
   text: string,
 ): Promise<{ jobs: Job[]; nextCursor: string | null }> {
   const isMeant = textFilter(text);
-  const limit = query.limit ?? 100;
+  const { limit = 100, patienceMs = PATIENCE_MS } = query;
   const jobs: Job[] = [];
   const begun = performance.now();
   let cursor = query.cursor;
   for (;;) {
-    const page = await queue.list({ ...query, ...(cursor !== undefined && { cursor }), limit: PAGE, brief: true });
+    const page = await queue.list({ ...query, ...(cursor !== undefined && { cursor }), limit: PAGE, patienceMs, brief: true });
     for (const job of page.jobs) {
       if (!isMeant(job)) continue;
       jobs.push(job);
       if (jobs.length === limit) return { jobs, nextCursor: job.id };
     }
-    if (page.nextCursor === null || performance.now() - begun > PATIENCE_MS) return { jobs, nextCursor: page.nextCursor };
+    if (page.nextCursor === null || performance.now() - begun >= patienceMs) return { jobs, nextCursor: page.nextCursor };
     cursor = page.nextCursor;
   }
 }

@@ -7,7 +7,7 @@ import { whenGone, type HttpReply, type HttpRequest } from './http-message.js';
 import { toJobDto, toListedJobDto, type JobDto, type JobPageDto, type RedrivenDto } from './job.dto.js';
 import { idempotencyKey, readBatch, readJob, refuseIdempotencyKey, type PayloadRules } from './job-request.js';
 import { searchJobs } from './job-search.js';
-import { readPage, readText, readWait, refuseFields } from './query.js';
+import { readPage, readPatience, readText, readWait, refuseFields } from './query.js';
 
 const NO_RULES: PayloadRules = { checks: new Map() };
 
@@ -54,8 +54,8 @@ export class JobsController {
   }
 
   @Get()
-  async list(@Query() { text, ...query }: Record<string, unknown>): Promise<JobPageDto> {
-    const page = { ...readPage(query, ['state', 'queue', 'type', 'order', 'cursor']), brief: true };
+  async list(@Query() { text, patience_ms: patience, ...query }: Record<string, unknown>): Promise<JobPageDto> {
+    const page = { ...readPage(query, ['state', 'queue', 'type', 'order', 'cursor']), ...readPatience(patience), brief: true };
     const { jobs, nextCursor } = await (text === undefined ? this.queue.list(page) : searchJobs(this.queue, page, readText(text)));
     return { jobs: jobs.map(toListedJobDto), next_cursor: nextCursor };
   }

@@ -17,6 +17,11 @@ export function readWait({ wait_ms }: Query): number {
   return wait_ms === undefined ? 0 : wholeNumber('wait_ms', wait_ms, 0, LONGEST_WAIT_MS);
 }
 
+/** How long a list may look for matches, ms. */
+export function readPatience(text: unknown): Pick<ListQuery, 'patienceMs'> {
+  return text === undefined ? {} : { patienceMs: wholeNumber('patience_ms', text, 0, LONGEST_WAIT_MS) };
+}
+
 /** What is looked for in the errors, types and ids of jobs. */
 export function readText(text: unknown): string {
   if (typeof text === 'string' && text !== '' && text.length <= LONGEST_TEXT) return text;

@@ -7,6 +7,9 @@ import { invalidField } from './http-problem.js';
 import { refuseFields } from './query.js';
 import { listQueues, withAllStates, type QueueDto } from './queue-list.js';
 
+/** A pause does not wait longer for a job of its queue to be found; in doubt the queue is known. */
+const PATIENCE_MS = 1000;
+
 @ApiController('queues')
 export class QueuesController {
   readonly #log = new Logger('queues');
@@ -53,6 +56,7 @@ export class QueuesController {
     if (queue === 'default' || this.pool?.serves(queue)) return true;
     if ([...this.handlers.all()].some(({ options }) => options.queue === queue)) return true;
     if ((await this.queue.schedules.list()).some((schedule) => schedule.queue === queue)) return true;
-    return (await this.queue.list({ queue, limit: 1, brief: true })).jobs.length > 0;
+    const { jobs, nextCursor } = await this.queue.list({ queue, limit: 1, brief: true, patienceMs: PATIENCE_MS });
+    return jobs.length > 0 || nextCursor !== null;
   }
 }

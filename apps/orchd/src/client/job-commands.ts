@@ -252,7 +252,7 @@ async function* pages(
   let cursor: string | undefined;
   for (let left = limit; left > 0;) {
     const query = { state, queue: text('queue'), type: text('type'), text: text('text'), order, cursor, limit: Math.min(left, PAGE) };
-    const page = await service.get<Page>('/jobs', query);
+    const page = await service.get<Page>('/jobs', { ...query, patience_ms: 1000 });
     yield page.jobs;
     left -= page.jobs.length;
     if (page.next_cursor === null) return;

@@ -152,6 +152,7 @@ export function checkList(query: ListQuery): void {
     throw new InvalidArgumentError('order', 'must be oldest or newest');
   }
   if (query.cursor !== undefined) checkId('cursor', query.cursor);
+  if (query.patienceMs !== undefined) checkDuration('patienceMs', query.patienceMs);
 }
 
 export function checkPrune(policy: PrunePolicy): void {

@@ -134,6 +134,8 @@ export interface ListQuery {
   readonly order?: 'oldest' | 'newest';
   /** True: payloads and results are not needed. An adapter that would have to fetch them may show `''` and `null`. */
   readonly brief?: boolean;
+  /** After so long an adapter may stop looking for matches: the page is then short, even empty, and its cursor leads on. Default: never. */
+  readonly patienceMs?: number;
 }
 export interface JobPage {
   /** By id, ascending; descending for `newest`. */

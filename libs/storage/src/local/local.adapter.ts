@@ -173,12 +173,13 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   protected override async doList(query: ListQuery): Promise<JobPage> {
     const limit = query.limit ?? 100;
     const jobs: JobRecord[] = [];
+    const untilMs = this.#clock.monoMs() + (query.patienceMs ?? Infinity);
     let cursor = query.cursor ?? null;
     for (;;) {
       const { matches, rest } = this.#table.jobs.scan(query, cursor, limit - jobs.length, LIST_STEP);
       for (const entry of matches) jobs.push(entry.toRecord());
       cursor = rest;
-      if (rest === null || jobs.length === limit) break;
+      if (rest === null || jobs.length === limit || this.#clock.monoMs() >= untilMs) break;
       await setImmediate();
     }
     return this.#shown(() => ({ jobs, nextCursor: cursor }));

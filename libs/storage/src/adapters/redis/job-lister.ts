@@ -1,4 +1,4 @@
-import type { JobPage, JobRecord, ListQuery } from '../../contract/index.js';
+import type { Clock, JobPage, JobRecord, ListQuery } from '../../contract/index.js';
 import type { ScriptCalls } from './script-calls.js';
 
 /** Ids that one step looks at, so that none holds Redis up; and how many a state may have to be looked up in its own index. */
@@ -6,19 +6,21 @@ const STEP = 1000;
 const DEFAULT_LIMIT = 100;
 
 /** Pages of jobs by id, in steps that hold Redis up for no other call. */
-export async function listJobs(calls: ScriptCalls, query: ListQuery): Promise<JobPage> {
+export async function listJobs(calls: ScriptCalls, query: ListQuery, clock: Clock): Promise<JobPage> {
   const ids = query.state === undefined ? null : await calls.few(query.state, STEP);
-  return ids === null ? scan(calls, query) : pick(calls, query, ids);
+  return ids === null ? scan(calls, query, clock) : pick(calls, query, ids);
 }
 
-async function scan(calls: ScriptCalls, { limit = DEFAULT_LIMIT, cursor: from, ...filter }: ListQuery): Promise<JobPage> {
+async function scan(calls: ScriptCalls, query: ListQuery, clock: Clock): Promise<JobPage> {
+  const { limit = DEFAULT_LIMIT, cursor: from, patienceMs = Infinity, ...filter } = query;
+  const untilMs = clock.monoMs() + patienceMs;
   const jobs: JobRecord[] = [];
   let cursor = from ?? null;
   do {
     const step = await calls.list({ ...filter, cursor, limit: limit - jobs.length, budget: STEP });
     jobs.push(...step.jobs);
     cursor = step.rest;
-  } while (cursor !== null && jobs.length < limit);
+  } while (cursor !== null && jobs.length < limit && clock.monoMs() < untilMs);
   return { jobs, nextCursor: cursor };
 }
 

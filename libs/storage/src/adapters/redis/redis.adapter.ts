@@ -288,7 +288,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#listCalls, query);
+    return listJobs(this.#listCalls, query, this.#clock);
   }
 
   protected override doCounts(): Promise<JobCounts> {

@@ -211,7 +211,12 @@ export const list: KitChapter = {
         await bench.addAll(3000);
         const rare = await bench.addAll(3, () => ({ type: 'rare', queue: 'rare' }));
         await bench.addAll(3000);
-        for (const query of [{ type: 'rare' }, { queue: 'rare', limit: 1 }, { queue: 'rare', type: 'rare', state: 'ready' as const }]) {
+        for (const query of [
+          { type: 'rare' },
+          { type: 'rare', patienceMs: 0 },
+          { queue: 'rare', limit: 1 },
+          { queue: 'rare', type: 'rare', state: 'ready' as const },
+        ]) {
           assert.deepEqual(
             (await bench.all(query)).map(({ id }) => id),
             rare,
