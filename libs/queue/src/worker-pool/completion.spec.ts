@@ -69,6 +69,19 @@ describe('A job that its handler completes in a transaction', () => {
     expect(await fixture.record(job.id)).toMatchObject({ state: 'done', attempts: 1 });
   });
 
+  it('is not told of as done when it was rolled back after its time-out', async () => {
+    const told: string[] = [];
+    for (const event of ['done', 'dead'] as const) fixture.registry.events.on(event, () => void told.push(event));
+    await fixture.enqueue('job', { timeoutMs: 500, maxAttempts: 1 });
+    const { job, ctx, resolve } = await fixture.entry(1);
+    await (ctx as TransactionalContext).complete({ transaction });
+    fixture.clock.advance(500);
+    await fixture.inState(job.id, 'dead');
+    resolve();
+    await turns();
+    expect(told).toEqual(['dead']);
+  });
+
   it('leaves its handler alone that goes on after the commit, though the lease is over', async () => {
     const { ctx, resolve } = await completed();
     await transaction.commit();

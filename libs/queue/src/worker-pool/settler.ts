@@ -125,10 +125,10 @@ export class Settler {
       delivery.isCompleted = false;
       if (found !== null && found.epoch !== job.epoch) this.counters.staleRejected++;
       else if (found?.state === 'active') this.fail(delivery, otherwise);
-      else {
+      else if (found === null || found.state === 'done') {
         this.#tell(job, ['done'], { state: 'done' });
         this.#report(delivery, 'done');
-      }
+      } // In any other state it was rolled back, and a time-out or a cancellation has ended the delivery.
     };
     this.pending.add({ job, cancelled, settled, send });
   }

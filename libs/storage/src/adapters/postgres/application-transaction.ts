@@ -1,5 +1,5 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../contract/index.js';
-import { enqueueAll, type EnqueueReply, type JobRows, type KnownJob } from './enqueue-calls.js';
+import { enqueueOne, type EnqueueReply, type JobRows, type KnownJob } from './enqueue-calls.js';
 import { inSchema, type Row } from './postgres-connections.js';
 import { encodeJson } from './row-codec.js';
 import { isOutsideOfTransaction, transactionError } from './server-errors.js';
@@ -28,12 +28,9 @@ export class ApplicationTransaction {
         return outcome === 'taken' ? [] : made;
       },
       find: (all) => this.#run(FIND_KNOWN_WITHIN, all.map(rowOf)),
+      whyNotFound: 'a job with the same id or key is newer than what your transaction sees: repeat the transaction, or use READ COMMITTED',
     };
-    return this.#inTurn(async () => {
-      const [reply] = await enqueueAll(rows, [jobs]);
-      if (reply instanceof Error) throw reply;
-      return reply!;
-    });
+    return this.#inTurn(() => enqueueOne(rows, jobs));
   }
 
   /** Resolves with false, and has changed nothing, when the lease has ended or the job is to be cancelled. */

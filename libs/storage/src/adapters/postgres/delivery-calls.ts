@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { LIMITS, type ExtendOutcome, type ExtendRequest, type JobError, type Lease } from '../../contract/index.js';
 import { CommandBatcher } from './command-batcher.js';
+import type { LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
 import { encodeProgress, encodeText } from './row-codec.js';
 import { ACK, EXTEND, HELD, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './sql/settle.js';
@@ -35,14 +36,16 @@ const LIMIT = 1000;
 /** What is said with a lease. True stands for done, false for a lease that is lost. */
 export class DeliveryCalls {
   readonly #run: Run;
+  readonly #locks: LockWaits;
   readonly #acks = new CommandBatcher<Ack, boolean>({ send: (acks) => this.#ackAll(acks), limit: LIMIT, keyOf: idOf });
   readonly #settles = new CommandBatcher<Settle, boolean>({ send: (settles) => this.#settleAll(settles), limit: LIMIT, keyOf: idOf });
   readonly #extends = new CommandBatcher<Extend, ExtendOutcome>({ send: (extensions) => this.#extendAll(extensions), limit: LIMIT });
   /** Notes on their way, by job: they arrive before the delivery ends. */
   readonly #notes = new Map<string, Promise<unknown>>();
 
-  constructor(run: Run) {
+  constructor(run: Run, locks: LockWaits) {
     this.#run = run;
+    this.#locks = locks;
   }
 
   async ack(lease: Lease, result: string | null): Promise<boolean> {
@@ -52,7 +55,7 @@ export class DeliveryCalls {
 
   async settle(settle: Settle): Promise<boolean> {
     await this.#notes.get(settle.lease.id);
-    return this.#settles.push(settle);
+    return (await this.#settles.push(settle)) || this.#settleLater(settle);
   }
 
   extend(request: ExtendRequest, leaseMs: number): Promise<ExtendOutcome> {
@@ -82,19 +85,19 @@ export class DeliveryCalls {
     return acks.map(({ lease }) => states.get(lease.id) === 'done');
   }
 
-  async #settleAll(settles: readonly Settle[]): Promise<(boolean | Error)[]> {
+  async #settleAll(settles: readonly Settle[]): Promise<boolean[]> {
     const rows = await this.#run<{ id: string }>(SETTLE, settleColumns(settles));
     const done = new Set(rows.map(({ id }) => id));
-    return Promise.all(
-      settles.map(async (settle) => done.has(settle.lease.id) || this.#settleLater(settle).catch((error: Error) => error)),
-    );
+    return settles.map(({ lease }) => done.has(lease.id));
   }
 
   /** It was done before, or its handler has ended the job in a transaction that is still open. The others do not wait for that. */
   async #settleLater(settle: Settle): Promise<boolean> {
     const { id, epoch } = settle.lease;
-    if ((await this.#run(HELD, [[id], [epoch]])).length > 0 && (await this.#run(SETTLE_LOCKED, settleColumns([settle]))).length > 0)
-      return true;
+    if ((await this.#run(HELD, [[id], [epoch]])).length > 0) {
+      const ended = await this.#locks.run((lockTimeout) => this.#run(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout]));
+      if (ended.length > 0) return true;
+    }
     return (await this.#run(REPEATED_SETTLES, [[id], [markOf(settle)]])).length > 0;
   }
 

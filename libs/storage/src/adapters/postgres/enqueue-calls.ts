@@ -1,7 +1,7 @@
 import { hasCode, OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from '../../contract/index.js';
 import type { Run } from './postgres-connections.js';
 import { encodeText } from './row-codec.js';
-import { isDuplicate, isLocked } from './server-errors.js';
+import { isDuplicate } from './server-errors.js';
 import { ENQUEUE, FIND_KNOWN } from './sql/enqueue.js';
 
 export type EnqueueCall = readonly CheckedJob[];
@@ -12,6 +12,8 @@ export interface JobRows {
   /** Makes all of the jobs or none, and then resolves with []: an id or a key is in use. */
   make(jobs: readonly CheckedJob[], areNew: boolean): Promise<readonly Pick<KnownJob, 'id' | 'state'>[]>;
   find(jobs: readonly CheckedJob[]): Promise<readonly KnownJob[]>;
+  /** The message for an id or a key that is in use again and again, by a job that `find` does not show. */
+  readonly whyNotFound: string;
 }
 
 export interface KnownJob {
@@ -23,8 +25,6 @@ export interface KnownJob {
   readonly fingerprint: string | null;
 }
 
-/** How long calls wait together for a transaction that has taken an id or a key of one of them and is still open, and then each alone. */
-const PATIENCE = { together: '50ms', alone: '1s' };
 /** How often other processes may take or free an id in the middle. */
 const TRIES = 20;
 
@@ -75,17 +75,6 @@ export function isNew(call: EnqueueCall): boolean {
  * Stores the jobs of all calls in one statement, so all or none of them. A call whose ids or keys belong to another request gets its conflict,
  * and only a call of one job may stand among others then: of it nothing else can be left.
  */
-export async function enqueueTogether(run: Run, calls: readonly EnqueueCall[]): Promise<(EnqueueReply | Error)[]> {
-  const alone = rowsOn(run, PATIENCE.alone);
-  if (calls.length === 1) return enqueueAll(alone, calls);
-  try {
-    return await enqueueAll(rowsOn(run, PATIENCE.together), calls);
-  } catch (error) {
-    if (!isLocked(error)) throw error;
-    return (await Promise.all(calls.map((call) => enqueueAll(alone, [call]).catch((reason: Error) => [reason])))).flat();
-  }
-}
-
 export async function enqueueAll(rows: JobRows, calls: readonly EnqueueCall[]): Promise<(EnqueueReply | Error)[]> {
   const areNew = calls.every(isNew);
   let stored: readonly KnownJob[] = [];
@@ -112,14 +101,21 @@ export async function enqueueAll(rows: JobRows, calls: readonly EnqueueCall[]): 
     }
     stored = await rows.find(calls.flat());
   }
-  throw new OrchdError('storage_busy', 'other processes take and free the same ids or keys all the time');
+  throw new OrchdError('storage_busy', rows.whyNotFound);
 }
 
-function rowsOn(run: Run, patience: string): JobRows {
+export async function enqueueOne(rows: JobRows, call: EnqueueCall): Promise<EnqueueReply> {
+  const [reply] = await enqueueAll(rows, [call]);
+  if (reply instanceof Error) throw reply;
+  return reply!;
+}
+
+export function rowsOn(run: Run, lockTimeout: string): JobRows {
   return {
+    whyNotFound: 'other processes take and free the same ids or keys all the time',
     make: async (jobs, areNew) => {
       try {
-        return await run(ENQUEUE, [...columnsOf(jobs), areNew, patience]);
+        return await run(ENQUEUE, [...columnsOf(jobs), areNew, lockTimeout]);
       } catch (error) {
         if (isDuplicate(error)) return []; // another process was faster by less than a statement
         throw error;

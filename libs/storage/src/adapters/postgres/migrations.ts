@@ -154,7 +154,8 @@ async function sharesSessions(client: pg.Client, place: Place, { backend }: Fact
 
 /** In one transaction: a start that fails leaves nothing behind. Processes that start at the same time take turns. Resolves with the version before. */
 async function migrate(client: pg.Client, schema: string, grantTo?: string): Promise<number | null> {
-  await client.query('BEGIN');
+  // At a stricter level it would not see the schema that was made while it waited.
+  await client.query('BEGIN ISOLATION LEVEL READ COMMITTED');
   try {
     await client.query(`SELECT pg_advisory_xact_lock(hashtextextended('orchd.schema', 0))`);
     const before = await versionOf(client, schema);
@@ -185,7 +186,8 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
   if (!tables.some(({ name }) => name === 'format'))
     throw unfit(`the schema ${schema} belongs to something else: it has tables, and none of orchd`);
   const { rows: formats } = await client.query<{ version: number }>(inSchema('SELECT version FROM orchd.format', schema));
-  const { version } = formats[0]!;
+  const version = formats[0]?.version;
+  if (version === undefined) throw unfit(`the table ${schema}.format is empty: put back its one row, the version of the schema`);
   if (version <= MIGRATIONS.length) return version;
   throw unfit(`the schema ${schema} has version ${version}, of a newer orchd; this one knows ${MIGRATIONS.length}`);
 }

@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { OrchdError } from '../../contract/index.js';
-import { connectionError, isWorthRepeating, sqlState, statementError } from './server-errors.js';
+import { connectionError, isConnectionLost, isWorthRepeating, sqlState, statementError, unanswered } from './server-errors.js';
 import type { Statement } from './sql/statement.js';
 
 /** What a connection is made with, but for the URL. */
@@ -118,7 +118,9 @@ export class PostgresConnections {
   transaction<T>(work: (run: Run) => Promise<T>): Promise<T> {
     return this.#with(async (client) => {
       try {
-        await this.#begin(client);
+        await this.#begin(client).catch((error: unknown) => {
+          throw isConnectionLost(error) ? connectionError(error) : error; // a pooler without its server: nothing was sent yet
+        });
         const result = await work((statement, values = []) => this.#send(client, statement, values));
         await client.query('COMMIT');
         return result;
@@ -150,7 +152,10 @@ export class PostgresConnections {
       try {
         return await work(client);
       } catch (error) {
-        if (sqlState(error) === '' && !(error instanceof OrchdError)) lost = error as Error;
+        if (isConnectionLost(error) || (sqlState(error) === '' && !(error instanceof OrchdError))) {
+          lost = error as Error;
+          throw unanswered(error);
+        }
         if (tries === TRIES || !isWorthRepeating(error)) throw statementError(error);
       } finally {
         client.release(lost);

@@ -1,3 +1,4 @@
+import pg from 'pg';
 import { InvalidArgumentError } from '../../contract/index.js';
 import { describePostgres, freePort, PostgresServer } from './postgres-server.fixture.js';
 import { checkServer, migrateSchema, type FactsRow } from './migrations.js';
@@ -68,6 +69,25 @@ describePostgres('opening a PostgreSQL', () => {
     await adapters[0]!.enqueue([{ id: 'one', queue: 'default', type: 'noop', payload: '' }]);
     expect((await adapters[7]!.get('one'))?.state).toBe('ready');
     await Promise.all(adapters.map((adapter) => adapter.close()));
+  });
+
+  it.each([
+    ['is serializable by default', 'strict', `ALTER DATABASE strict SET default_transaction_isolation = 'serializable'`],
+    ['publishes all of its tables', 'published', 'CREATE PUBLICATION changes FOR ALL TABLES'],
+  ])('makes it in a database that %s', async (_, database, statement) => {
+    await server.do(`CREATE DATABASE ${database}`);
+    const url = server.url().replace(/[^/]*$/, database);
+    const client = new pg.Client(url);
+    await client.connect();
+    await client.query(statement).finally(() => client.end());
+    const adapters = Array.from({ length: 4 }, () => new PostgresStorageAdapter({ url }));
+    try {
+      await Promise.all(adapters.map((adapter) => adapter.open()));
+      await adapters[0]!.enqueue([{ id: 'one', queue: 'default', type: 'noop', payload: '' }]);
+      expect((await adapters[3]!.cancel('one')).state).toBe('cancelled');
+    } finally {
+      await Promise.all(adapters.map((adapter) => adapter.close()));
+    }
   });
 
   it('says what a user without rights needs, and leaves nothing behind', async () => {

@@ -60,6 +60,32 @@ describePostgres('a PostgreSQL that goes away', () => {
     expect(warnings).toEqual(['PostgreSQL takes no writes', 'PostgreSQL takes writes again']);
   });
 
+  it('is not writable while commits wait for a synchronous standby', async () => {
+    const standby = async (name: string) => {
+      await server.do(`ALTER SYSTEM SET synchronous_standby_names = '${name}'`);
+      await server.do('SELECT pg_reload_conf()');
+    };
+    // One connection for the commit and one for the probe: a new one begins with a commit of its own.
+    await Promise.all([adapter.get('one'), adapter.get('two'), adapter.get('three')]);
+    await standby('gone');
+    const calls: Promise<unknown>[] = [];
+    await eventually(async () => {
+      const isStalled = (await server.do(`SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)).length > 0;
+      if (!isStalled) calls.push(adapter.enqueue([{ ...JOB, queue: 'stalled' }]));
+      return !adapter.health().writable;
+    });
+    const { reason } = adapter.health();
+    await standby('');
+    expect(reason).toContain('standby');
+    await Promise.all(calls);
+    await eventually(() => adapter.health().writable);
+  });
+
+  it('forgets that a process waited for jobs, an hour after it is gone', async () => {
+    await server.do(`INSERT INTO orchd.idle VALUES ('old', 'gone', 1)`);
+    await eventually(async () => (await server.do(`SELECT FROM orchd.idle WHERE process = 'gone'`)).length === 0);
+  });
+
   it('is waited for by an opening, which says why, until it is there', async () => {
     await server.crash();
     const late = new PostgresStorageAdapter({ url: server.url() });

@@ -103,6 +103,18 @@ describePostgres('behind PgBouncer', () => {
     },
   );
 
+  itIsThere('a commit whose answer the pooler has lost is unknown, not refused', async () => {
+    const adapter = new PostgresStorageAdapter({ url: await pooler('transaction'), schema: 'lost' });
+    await adapter.open();
+    await server.do(`
+      CREATE FUNCTION lost.stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(60); RETURN NULL; END';
+      CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON lost.job INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION lost.stall()`);
+    const refused = expect(adapter.enqueue([JOB])).rejects.toMatchObject({ code: 'outcome_unknown' });
+    while ((await server.do(`SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'`)).length === 0);
+    await server.crash();
+    await refused.finally(() => Promise.all([server.begin(), adapter.close()]));
+  });
+
   itIsThere('an application may enqueue and complete jobs through one in transaction mode', async () => {
     const adapter = new PostgresStorageAdapter({ url: server.url() });
     await adapter.open();

@@ -125,6 +125,31 @@ describePostgres('jobs in a transaction of the application', () => {
     expect(await idsOf()).toContain('another');
   });
 
+  it('hold up no other call, however many calls wait for their key or their row', async () => {
+    const [job, other] = [await taken(), await taken()];
+    const transaction = await begun();
+    await adapter.enqueue([{ ...JOB, dedupeKey: 'held' }], { transaction });
+    await adapter.ack(job, null, { transaction });
+    const calls = Array.from({ length: 20 }, () => [adapter.enqueue([{ ...JOB, dedupeKey: 'held' }]), adapter.cancel(job.id)]).flat();
+    let isFirstRefused = false;
+    const codes = [...calls, adapter.release(job)].map((call) =>
+      call.catch(({ code }: { code: string }) => ((isFirstRefused = true), code)),
+    );
+    await Promise.all([adapter.enqueue([{ ...JOB, dedupeKey: 'free' }]), adapter.release(other)]);
+    expect(isFirstRefused).toBe(false);
+    expect(new Set(await Promise.all(codes))).toEqual(new Set(['storage_busy']));
+  });
+
+  it('name the isolation level where it hides the job that has their key', async () => {
+    const transaction = await begun();
+    await transaction.query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+    await adapter.enqueue([{ ...JOB, dedupeKey: 'key' }]);
+    await expect(adapter.enqueue([{ ...JOB, dedupeKey: 'key' }], { transaction })).rejects.toMatchObject({
+      code: 'storage_busy',
+      message: expect.stringContaining('READ COMMITTED'),
+    });
+  });
+
   it('may be made by calls at the same time, of which one is refused', async () => {
     await adapter.enqueue([{ ...JOB, id: 'taken' }]);
     const transaction = await begun();

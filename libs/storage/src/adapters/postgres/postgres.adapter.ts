@@ -34,12 +34,12 @@ import type {
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
 import { ApplicationTransaction } from './application-transaction.js';
 import { ClaimCalls } from './claim-calls.js';
-import { CommandBatcher } from './command-batcher.js';
 import { DeliveryCalls, type Settle } from './delivery-calls.js';
-import { enqueueTogether, isNew, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
+import { Enqueuer } from './enqueuer.js';
 import { importJobs } from './import-calls.js';
 import { JobCounter } from './job-counter.js';
 import { JobNotifier } from './job-notifier.js';
+import { LockWaits } from './lock-waits.js';
 import { prepareSchema } from './migrations.js';
 import { PostgresConnections, type ConnectionOptions } from './postgres-connections.js';
 import {
@@ -52,7 +52,7 @@ import {
   type PostgresStorageOptions,
 } from './postgres-options.js';
 import { decodeJob, decodeText, encodeText, type JobRow } from './row-codec.js';
-import { ServerWatch } from './server-watch.js';
+import { probe, ServerWatch } from './server-watch.js';
 import { isPassing } from './server-errors.js';
 import { WAIT } from './sql/claim.js';
 import { GET, LIST, LIST_DOWN } from './sql/look.js';
@@ -63,8 +63,6 @@ import type { Statement } from './sql/statement.js';
 
 const RETRY_OPEN_MS = 250;
 const LOOKUP_CONNECTIONS = 2;
-/** Jobs in one INSERT: enough to be cheap, few enough not to keep the first ones waiting. */
-const ENQUEUE_LIMIT = 1000;
 const REASONS: Readonly<Record<RequeueReason, string>> = {
   hung: 'the worker showed no sign of life',
   lease_expired: 'the lease ended: the worker, or its process, is gone',
@@ -91,21 +89,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   /** For lists, counts and pruning. */
   #lookups!: PostgresConnections;
   #counter!: JobCounter;
+  #locks!: LockWaits;
+  #enqueuer!: Enqueuer;
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
   #durability: Durability = 'unknown';
-
-  /** New jobs, of any number of calls: nothing of them can be in use. */
-  readonly #newJobs = new CommandBatcher<EnqueueCall, EnqueueReply>({
-    send: (calls) => enqueueTogether(this.#connections.run, calls),
-    weigh: (jobs) => jobs.length,
-    limit: ENQUEUE_LIMIT,
-  });
-  /** Calls of one job with an id or a key. */
-  readonly #namedJobs = new CommandBatcher<EnqueueCall, EnqueueReply>({
-    send: (calls) => enqueueTogether(this.#connections.run, calls),
-    limit: ENQUEUE_LIMIT,
-  });
 
   constructor(options: PostgresStorageOptions = {}) {
     super();
@@ -162,14 +150,16 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#lookups = new PostgresConnections({ ...this.#options, sharesSessions, connections: LOOKUP_CONNECTIONS, plansEachTime: true });
     this.#counter = new JobCounter(this.#lookups.run, this.#clock);
     this.#claims = new ClaimCalls(this.#connections);
-    this.#deliveries = new DeliveryCalls(this.#connections.run);
+    this.#locks = new LockWaits(this.#clock);
+    this.#enqueuer = new Enqueuer(this.#connections.run, this.#locks);
+    this.#deliveries = new DeliveryCalls(this.#connections.run, this.#locks);
     try {
       if (!sharesSessions) await this.#notifier.start();
     } catch (error) {
       await this.#closeConnections();
       throw error;
     }
-    this.#watch.start(() => this.#connections.run(WAIT, ['', this.#process, 0]));
+    this.#watch.start(() => probe(this.#connections.run, this.#process));
     this.#pending.open();
   }
 
@@ -189,7 +179,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override async doClose(): Promise<void> {
     this.#watch.stop();
     this.#pending.close();
-    await Promise.all([this.#newJobs.idle(), this.#namedJobs.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
+    await Promise.all([this.#enqueuer.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
     await this.#closeConnections();
     this.#leases.clear();
   }
@@ -201,19 +191,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
     if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#options.schema).enqueue(jobs))];
     try {
-      return [...(await this.#enqueue(jobs))];
+      return [...(await this.#enqueuer.enqueue(jobs))];
     } catch (error) {
       if (hasCode(error, 'storage_full')) this.#watch.failed(error);
       throw error;
     }
-  }
-
-  async #enqueue(jobs: readonly CheckedJob[]): Promise<EnqueueReply> {
-    if (isNew(jobs)) return this.#newJobs.push(jobs);
-    if (jobs.length === 1) return this.#namedJobs.push(jobs);
-    const [reply] = await enqueueTogether(this.#connections.run, [jobs]);
-    if (reply instanceof Error) throw reply;
-    return reply!;
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
@@ -321,7 +303,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doCancel(id: string): Promise<JobRecord> {
-    const job = await this.#operate(CANCEL, id, (state) => new OrchdError('already_finished', `job ${id} is already ${state}`));
+    const refusal = (state: JobState) => new OrchdError('already_finished', `job ${id} is already ${state}`);
+    const job = await this.#locks.run((lockTimeout) => this.#operate(CANCEL, id, refusal, lockTimeout));
     this.emit({ type: 'ended', id });
     return job;
   }
@@ -345,8 +328,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   /** A statement that changes one job and shows it, or does nothing where its state forbids that. */
-  async #operate(statement: Statement, id: string, refusal: (state: JobState) => OrchdError): Promise<JobRecord> {
-    const [row] = await this.#connections.run<JobRow>(statement, [id]);
+  async #operate(statement: Statement, id: string, refusal: (state: JobState) => OrchdError, ...values: string[]): Promise<JobRecord> {
+    const [row] = await this.#connections.run<JobRow>(statement, [id, ...values]);
     if (row !== undefined) return decodeJob(row);
     const job = await this.doGet(id);
     throw job === null ? new OrchdError('not_found', `there is no job ${id}`) : refusal(job.state);

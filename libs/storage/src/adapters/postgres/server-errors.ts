@@ -17,6 +17,7 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 const PASSING = /^(08|53|57P)/;
 /** Refusals of the driver, of TLS and of poolers, which have no SQLSTATE of their own. */
 const WRONG_SETTING = /SASL:|authentication failed|no such (user|database)|does not support SSL|certificate/;
+const NO_PASSWORD = /^SASL: .*client password must be a.*string$/;
 
 /** The server's code for what it refused, '' where it did not answer. */
 export function sqlState(error: unknown): string {
@@ -37,8 +38,15 @@ function hasCause(error: unknown, state: string): boolean {
 export function statementError(error: unknown): OrchdError {
   if (error instanceof OrchdError) return error;
   const state = sqlState(error);
-  if (state === '') return new OrchdError('outcome_unknown', `PostgreSQL has not answered: ${wordsOf(error)}`, { cause: error });
+  if (state === '') return unanswered(error);
   return new OrchdError(CODES[state] ?? 'storage_unavailable', `PostgreSQL refuses: ${wordsOf(error)}`, { cause: error });
+}
+
+/** The connection broke or was ended. A pooler says so with an SQLSTATE, though the server may have committed. */
+export const isConnectionLost = (error: unknown): boolean => /^(08|57P)/.test(sqlState(error));
+
+export function unanswered(error: unknown): OrchdError {
+  return new OrchdError('outcome_unknown', `PostgreSQL has not answered: ${wordsOf(error)}`, { cause: error });
 }
 
 /** In a transaction of the application's: whatever failed, nothing is stored before that commits. Its driver may have wrapped the server's error. */
@@ -65,7 +73,8 @@ function wrappedState(error: unknown): string {
 /** There is no connection, so nothing was sent. */
 export function connectionError(error: unknown): OrchdError {
   if (error instanceof OrchdError) return error;
-  return new OrchdError('storage_unavailable', `no connection to PostgreSQL: ${wordsOf(error)}`, { cause: error });
+  const words = wordsOf(error).replace(NO_PASSWORD, 'the server asks for a password, and the URL has none');
+  return new OrchdError('storage_unavailable', `no connection to PostgreSQL: ${words}`, { cause: error });
 }
 
 /** The server may be there in a while. Otherwise a setting has to change first. */

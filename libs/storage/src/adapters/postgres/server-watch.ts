@@ -1,10 +1,18 @@
-import { hasCode, type Clock, type StorageHealth, type StorageState } from '../../contract/index.js';
+import { hasCode, OrchdError, type Clock, type StorageHealth, type StorageState } from '../../contract/index.js';
+import type { Run } from './postgres-connections.js';
+import { PROBE } from './sql/claim.js';
 
 const PROBE_MS = 1000;
 
 interface Trouble {
   readonly reason: string;
   readonly isFull: boolean;
+}
+
+/** Rejects where the server takes no writes. */
+export async function probe(run: Run, process: string): Promise<void> {
+  const [answer] = await run<{ stalled: boolean }>(PROBE, [process]);
+  if (answer!.stalled) throw new OrchdError('storage_unavailable', 'commits wait for a synchronous standby');
 }
 
 /** Knows whether the server takes writes: from a small one each second, and from what it refuses meanwhile. */

@@ -68,6 +68,27 @@ INSERT INTO orchd.idle (queue, process, until) VALUES ($1, $2, ${NOW} + $3::bigi
 ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`,
 };
 
+/**
+ * A small write by process $1, which also deletes what processes that are gone have left. Being unlogged it needs no standby, so `stalled` says
+ * whether other commits have waited for one for seconds.
+ */
+export const PROBE: Statement = {
+  name: 'orchd_probe',
+  text: `
+WITH written AS (
+  INSERT INTO orchd.idle (queue, process, until) VALUES ('', $1, ${NOW}) ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until
+),
+gone AS (
+  DELETE FROM orchd.idle WHERE (queue, process) IN (
+    SELECT queue, process FROM orchd.idle WHERE process <> $1 AND until < ${NOW} - 3600000 FOR UPDATE SKIP LOCKED
+  )
+)
+SELECT EXISTS (
+  SELECT FROM pg_stat_activity
+  WHERE wait_event = 'SyncRep' AND application_name = current_setting('application_name') AND query_start < clock_timestamp() - interval '3s'
+) AS stalled`,
+};
+
 /** Claims with a rate take turns, queue by queue, until their transactions end. */
 export const LOCK_RATE: Statement = {
   name: 'orchd_lock_rate',

@@ -2,12 +2,13 @@ import { LIMITS } from '../../../contract/index.js';
 import { NOW } from './clock.js';
 import { JOB_COLUMNS, tellWaiting, type Statement } from './statement.js';
 
-/** No row: the job is over, or there is none. The process that holds the lease is told, once. */
+/** No row: the job is over, or there is none. The process that holds the lease is told, once. $2 is how long it waits for a locked row. */
 export const CANCEL: Statement = {
   name: 'orchd_cancel',
   text: `
 WITH before AS MATERIALIZED (
-  SELECT id, epoch, state, cancel_requested FROM orchd.job WHERE id = $1 AND state IN ('delayed', 'ready', 'active') FOR UPDATE
+  SELECT id, epoch, state, cancel_requested FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS patience, orchd.job
+  WHERE id = $1 AND state IN ('delayed', 'ready', 'active') FOR UPDATE OF job
 ),
 job AS (
   UPDATE orchd.job SET

@@ -4,7 +4,7 @@
  */
 export const MIGRATIONS: readonly string[] = [
   `
-CREATE TABLE orchd.format (version int NOT NULL);
+CREATE TABLE orchd.format (version int PRIMARY KEY); -- without a key, a database that publishes all tables would refuse its updates
 INSERT INTO orchd.format VALUES (0);
 
 -- Gives epochs (R3) and turns (R10): both only rise.

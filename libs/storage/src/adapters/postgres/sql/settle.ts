@@ -21,7 +21,7 @@ RETURNING job.id, job.state`,
 
 /**
  * In a transaction of the application's, of one job in JSON. No row: the lease has ended, or the job is to be cancelled. The row is locked until the
- * transaction ends, and all other statements here step over it.
+ * transaction ends, and renewals, settles and the reaper step over it.
  */
 export const ACK_WITHIN = `
 WITH call AS MATERIALIZED (SELECT * FROM json_to_record($1::text::json) AS call (id text, epoch bigint, result text)),
@@ -97,10 +97,10 @@ const SETTLES = `
 /** Nacks, releases and requeues, an array for each argument. What does not come back is locked, or was not held with this epoch. */
 export const SETTLE: Statement = { name: 'orchd_settle', text: endDeliveries(SETTLES, 'SKIP LOCKED') };
 
-/** The same for one job that is locked: it waits for the transaction that may have ended it, a second at most. */
+/** The same for one job that is locked: it waits for the transaction that may have ended it, for as long as $10 says. */
 export const SETTLE_LOCKED: Statement = {
   name: 'orchd_settle_locked',
-  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', '1s', true) OFFSET 0) AS patience`),
+  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $10, true) OFFSET 0) AS patience`),
 };
 
 /** Which of these leases have not ended, as far as others can see; `lasts` is false where their time is over. */
