@@ -28,13 +28,16 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is full soon: {{ $value | humanize1024 }}B are left or will be in 12 hours'
           description: Make room, or have orchd forget more jobs (--keep-finished, --keep-dead-ms).
 
+      # The gauge stops at 10,000; the counter misses jobs that die with their process.
       - alert: OrchdJobsDie
         expr: >
           max by (queue, type) (orchd_dead_jobs)
           > (max by (queue, type) (orchd_dead_jobs offset 15m) or max by (queue, type) (orchd_dead_jobs) * 0)
+          or sum by (queue, type) (increase(orchd_jobs_died_total[15m])) > 0
+          or sum by (queue, type) (orchd_jobs_died_total unless orchd_jobs_died_total offset 15m)
         labels: { severity: warning }
         annotations:
-          summary: 'Jobs of type {{ $labels.type }} died in the last 15 minutes; {{ $value }} are dead'
+          summary: 'Jobs of type {{ $labels.type }} died in the last 15 minutes'
           description: '`orchd errors` says of what. Mend it, then `orchd jobs retry --all --type {{ $labels.type }}`.'
 
       - alert: OrchdJobsWait

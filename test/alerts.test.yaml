@@ -53,6 +53,16 @@ tests:
       # Before the disk is full it is known that it will be.
       - { expr: 'count(ALERTS{alertname="OrchdDiskFills",alertstate="firing"})', eval_time: 50m, exp_samples: [{ labels: '{}', value: 1 }] }
 
+  - name: jobs die where 10,000 are dead already
+    interval: 1m
+    input_series:
+      - { series: 'orchd_dead_jobs{queue="default",type="mail"}', values: '10000x180' }
+      - { series: 'orchd_jobs_died_total{queue="default",type="mail"}', values: '_x60 5x60 9x60' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 65m, exp_samples: [{ labels: '{}', value: 1 }] }
+      - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 100m, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 125m, exp_samples: [{ labels: '{}', value: 1 }] }
+
   - name: no orchd at all
     interval: 1m
     input_series: [{ series: 'up{job="orchd"}', values: '0x20' }]

@@ -1,4 +1,5 @@
 import { expect, it } from '@jest/globals';
+import { execFileSync } from 'node:child_process';
 import { ServiceFixture, type ServiceProcess } from './harness/index.js';
 
 const TOKEN = 'not-a-word-of-any-language';
@@ -74,10 +75,42 @@ it.each([
   [['jobs', 'list', '--sate', 'dead'], 78, /Unknown option '--sate'/],
   [['jobs', 'retry'], 78, /name jobs by their IDs, or --all/],
   [['enqueue', 'simulated', '{work_ms:1}'], 78, /PAYLOAD is not JSON/],
+  [['enqueue', 'simulated', '{"x":1e999}'], 78, /the number at 'x' is too large/],
+  [['jobs', 'show', ''], 78, /name one job/],
   [['queues', '--url', 'http://127.0.0.1:9'], 69, /no answer from http:\/\/127\.0\.0\.1:9/],
 ])('%j is refused with a reason', async (flags, code, reason) => {
   const process = orchd.launchBare({ flags });
   expect({ ...(await process.exited), stderr: process.stderr }).toMatchObject({ code, stderr: expect.stringMatching(reason) });
+});
+
+it.each([
+  ['jobs', 'jobs'],
+  ['jobs r', 'retry run'],
+  ['jobs run', 'run'],
+  ['jobs list --state d', 'delayed done dead'],
+  ['schedules set --cr', '--cron'],
+  ['completion ', 'bash zsh'],
+])('bash completes "orchd %s" with %s', async (typed, offered) => {
+  const script = orchd.launchBare({ flags: ['completion', 'bash'] });
+  await script.exited;
+  const words = typed.split(' ').map((word) => `'${word}'`);
+  const ask = `COMP_WORDS=(orchd ${words.join(' ')}); COMP_CWORD=${words.length}; _orchd; echo "\${COMPREPLY[*]}"`;
+  expect(execFileSync('bash', ['-c', script.stdout + ask], { encoding: 'utf8' }).trim()).toBe(offered);
+});
+
+it('two commands stop an incident and run its jobs again, and a scheduled job runs now', async () => {
+  const service = await orchd.start();
+  const run = speaker(service, {});
+  const { id, epoch } = JSON.parse(
+    (await run('enqueue', 'simulated', '{"fail_prob":1}', '--max-attempts', '1', '--wait', '--json')).stdout,
+  ) as { id: string; epoch: number };
+  await run('pause', 'default');
+  expect(await run('jobs', 'retry', '--all', '--queue', 'default', '--resume')).toMatchObject({ code: 0, stdout: 'Retried 1 job.\n' });
+  expect((await service.call<{ epoch: number }>('GET', `/jobs/${id}?wait_ms=30000`)).body.epoch).toBeGreaterThan(epoch);
+  const later = (await run('enqueue', 'simulated', '{"work_ms":1}', '--delay', '1h')).stdout.trim();
+  expect((await run('jobs', 'list', '--state', 'scheduled')).stdout).toContain(later);
+  await run('jobs', 'run', later);
+  expect((await service.call('GET', `/jobs/${later}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
 });
 
 it('a wrong token is said to be wrong', async () => {

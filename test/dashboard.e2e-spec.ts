@@ -54,6 +54,24 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     expect(complaints).toEqual([]);
   });
 
+  it('runs them in those three clicks where the cause is mended, and shows first what died last', async () => {
+    const service = await orchd.start();
+    const jobs = new JobClient(service);
+    await dead(service, 20);
+    for (const id of ['z-first', '0-last']) await jobs.reached(await jobs.accepted({ ...DYING, id }), 'dead');
+    const { page } = await open(`${service.url}/dashboard#/jobs?state=dead`);
+    expect(await page.locator('tbody tr').first().textContent()).toContain('0-last');
+    await page.goto(`${service.url}/dashboard#/jobs?state=waiting`);
+    await page.locator('.empty >> text=state: must be one of').waitFor();
+    const { epoch } = await jobs.get('0-last');
+    await page.click('.rail >> text=Overview');
+    await page.click('.first >> text=Pause default');
+    await page.locator('h1', { hasText: 'default is paused' }).waitFor();
+    await page.click('.first >> text=Retry…');
+    await page.click('text=Resume and retry 22');
+    await eventually('it has run again', async () => (await jobs.get('0-last')).epoch > epoch);
+  });
+
   it('finds a job by a part of its error, shows it, and retries and deletes it', async () => {
     const service = await orchd.start();
     const jobs = new JobClient(service);
@@ -223,6 +241,14 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.click('text=Edit…');
     await page.fill('[name=when]', 'never');
     await page.locator('[aria-invalid=true]').waitFor();
+    expect(await accessibilityMistakes(page)).toEqual([]);
+    await page.keyboard.press('Escape');
+    await page.click('.rail >> text=Jobs');
+    await page.click('tbody tr:has-text("simulated failure") a');
+    await page.locator('article >> text=Gave up').waitFor();
+    expect(await accessibilityMistakes(page)).toEqual([]);
+    await page.click('.rail >> text=Overview');
+    await page.click('.first >> text=Retry…');
     expect(await accessibilityMistakes(page)).toEqual([]);
   });
 });

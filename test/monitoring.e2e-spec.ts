@@ -44,6 +44,8 @@ describe('GET /metrics', () => {
       );
     });
     expect(await text()).toMatch(/^orchd_dead_jobs\{queue="default",type="simulated"\} 2$/m);
+    expect(await text()).toMatch(/^orchd_jobs_died_total\{queue="default",type="simulated"\} 2$/m);
+    expect(await text()).toMatch(/^orchd_workers_longest_run_seconds 0$/m);
 
     const known = new Set(Array.from((await text()).matchAll(/^# TYPE (\S+)/gm), ([, name]) => name));
     const used = [...alerts, ...charts].join().match(/\b(orchd|nodejs)_\w+/g)!;

@@ -56,6 +56,27 @@ describePostgres('services on one PostgreSQL', () => {
     expect(lines).toEqual([expect.stringContaining(message)]);
   });
 
+  it('go on with the jobs of a log after `orchd migrate`, and show them to operators', async () => {
+    await server.do('CREATE DATABASE moved');
+    const [dataDir, place] = [orchd.folder(), server.url('postgres', 'moved')];
+    const before = await orchd.start({ dataDir });
+    const waiting = await submit(before, { work_ms: 0, delay_ms: 3_600_000 });
+    await submit(before, { work_ms: 0, fail_prob: 1, max_attempts: 1 });
+    await eventually('they are dead', async () => (await statsOf(before)).dead === BATCH);
+    await before.stop();
+    const command = orchd.launchBare({
+      flags: ['migrate', '--from', `wal:${dataDir}`, '--to', 'postgres:'],
+      env: { ORCHD_POSTGRES_URL: place },
+    });
+    expect((await command.exited).code).toBe(0);
+    const service = await orchd.start({ storage: 'postgres', flags: ['--postgres-url', place] });
+    expect(await statsOf(service)).toMatchObject({ delayed: BATCH, dead: BATCH });
+    expect((await service.call('GET', '/errors')).body).toMatchObject({ errors: [{ type: 'simulated', jobs: BATCH }] });
+    expect((await service.call('GET', '/metrics')).body).toContain(`orchd_dead_jobs{queue="default",type="simulated"} ${BATCH}`);
+    await service.post(`/jobs/${waiting[0]}/run`);
+    expect((await service.call('GET', `/jobs/${waiting[0]}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
+  });
+
   it('are let in by `orchd postgres migrate`, where their user may make no tables', async () => {
     await server.do('CREATE ROLE app LOGIN');
     await server.do('CREATE DATABASE shared');

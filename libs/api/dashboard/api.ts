@@ -43,7 +43,7 @@ export async function call<T>(method: 'GET' | 'POST' | 'PUT' | 'DELETE', path: s
   const token = sessionStorage.getItem(TOKEN_KEY);
   // A token with other characters in it is a wrong one; as a header it would be an error of the browser's that says nothing.
   const headers = {
-    ...(token !== null && { authorization: `Bearer ${encodeURI(token)}` }),
+    ...(token !== null && { authorization: `Bearer ${token.replaceAll(/[^!-~]/g, '?')}` }),
     ...(json && { 'content-type': 'application/json' }),
   };
   const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal: AbortSignal.timeout(PATIENCE_MS) });

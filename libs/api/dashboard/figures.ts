@@ -2,6 +2,7 @@ import type { ActivityDto, AllQueuesDto, JobDto, JobPageDto, ListedJobDto, Error
 import type { Address } from './address.js';
 import { call, Refusal } from './api.js';
 import { mergeActivity } from './activity.js';
+import { isFinal } from './states.js';
 
 export const PAGE_SIZE = 50;
 /** As many as one answer holds; the rest is under Jobs. */
@@ -23,6 +24,8 @@ export interface Figures extends AllQueuesDto {
   readonly page: JobPageDto | null;
   /** How long the search for it went on after its first step. */
   readonly searchedMs: number;
+  /** What is wrong with a filter, in the service's words. */
+  readonly badFilter?: string;
   readonly schedules: SchedulesDto | null;
   /** A text: why it is not there. */
   readonly job: JobDto | string | null;
@@ -37,17 +40,17 @@ export async function load(address: Address, known: Figures | null, goOn: () => 
   const [counts, active, list, schedules, details] = await Promise.all([
     known !== null && view !== 'overview' ? known : loadCounts(address),
     view === 'overview' || view === 'workers' ? call<JobPageDto>('GET', 'jobs', { state: 'active', limit: MOST_ACTIVE }) : null,
-    view === 'jobs' ? findJobs(address, goOn) : { page: null, searchedMs: 0 },
+    view === 'jobs' ? findJobs(address, goOn).catch(badFilter) : { page: null, searchedMs: 0 },
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules') : null,
     job ? call<JobDto>('GET', `jobs/${encodeURIComponent(job)}`).catch(reasonForNone) : null,
   ]);
   const longestFirst = (active?.jobs ?? []).toSorted((a, b) => (a.started_at ?? 0) - (b.started_at ?? 0));
-  return { ...counts, ...list, address, now: Date.now(), active: longestFirst, schedules, job: details };
+  return { ...counts, badFilter: undefined, ...list, address, now: Date.now(), active: longestFirst, schedules, job: details };
 }
 
 /** Asks in short steps until a job matches or none is left: a filter that few jobs match goes through all of them. */
-async function findJobs({ state, queue, type, text, order = 'newest', cursor }: Address, goOn: () => boolean) {
-  const query = { state, queue, type, text, order, limit: PAGE_SIZE, patience_ms: STEP_MS };
+async function findJobs({ state, queue, type, text, order, cursor }: Address, goOn: () => boolean) {
+  const query = { state, queue, type, text, order: order ?? (isFinal(state) ? 'ended' : 'newest'), limit: PAGE_SIZE, patience_ms: STEP_MS };
   let page = await call<JobPageDto>('GET', 'jobs', { ...query, cursor });
   const begun = performance.now();
   while (page.jobs.length === 0 && page.next_cursor !== null && goOn()) {
@@ -65,6 +68,11 @@ async function loadCounts({ view, queue }: Address) {
     call<ActivityDto>('GET', 'activity', { queue: charted }),
   ]);
   return { stats, ...queues, errors, activity: mergeActivity(activity, Date.now(), charted) };
+}
+
+function badFilter(error: unknown) {
+  if (!(error instanceof Refusal && error.status === 400)) throw error;
+  return { page: { jobs: [], next_cursor: null }, searchedMs: 0, badFilter: error.message };
 }
 
 /** A job may be deleted while it is looked at, and an id mistyped. */

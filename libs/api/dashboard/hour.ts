@@ -26,6 +26,7 @@ export function lastHour(
   minute: number | null,
   read: (minute: number | null) => void,
   picker: Content,
+  hasWorkers: boolean,
 ): TemplateResult {
   const length = activity.done.length;
   const shown = minute ?? length - 1;
@@ -64,6 +65,7 @@ export function lastHour(
         ${[0, 15, 30, 45].map((past) => html`<small>${clockMinute(activity.from + past * MINUTE_MS)}</small>`)}<small>now</small>
       </div>
     </div>
+    ${hasWorkers ? nothing : html`<p><small>This process has no workers. What is done and dies in others is in their metrics, not here.</small></p>`}
   </section>`;
 }
 

@@ -18,7 +18,7 @@ export interface Rows {
 }
 
 export function keepRows(shown: Rows | null, latest: JobPageDto): Rows {
-  if (shown === null) return { jobs: latest.jobs, gone: new Set(), newer: 0 };
+  if (shown === null || shown.jobs.length === 0) return { jobs: latest.jobs, gone: new Set(), newer: 0 };
   const fresh = new Map(latest.jobs.map((job) => [job.id, job]));
   const kept = shown.jobs.map((job) => fresh.get(job.id) ?? job);
   const known = new Set(kept.map(({ id }) => id));
@@ -56,7 +56,7 @@ export function jobList(figures: Figures, rows: Rows, selection: Selection, acts
         ? html`<section aria-labelledby="h-why">
             <div class="head">
               <h2 id="h-why">${errors.errors.length} different errors</h2>
-              ${errors.has_more ? html`<small>of the newest ${count(errors.looked_at)} dead jobs</small>` : nothing}
+              ${errors.has_more ? html`<small>of the last ${count(errors.looked_at)} jobs that died</small>` : nothing}
             </div>
             ${errorList(errors.errors)}
           </section>`
@@ -140,6 +140,11 @@ function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, {
       <td class="n when">${when(at, now)} <small class="x">${clock(at)}</small></td>
     </tr>`;
   };
+  // Scheduled jobs stand in the order in which they were added, so an arrow at the time when they run would mislead.
+  const orderLink = html`<a href=${listWith(address, { order: isOldestFirst ? undefined : 'oldest' })}
+    >${state === undefined ? 'Added' : STATES[state].since}
+    ${isOldestFirst ? '↑' : '↓'}${unseen(`, show ${isOldestFirst ? 'newest' : 'oldest'} first`)}</a
+  >`;
   return html`<table class="jobs stack">
     <caption class="sr">
       Jobs, ${isOldestFirst ? 'oldest' : 'newest'} first
@@ -158,12 +163,7 @@ function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, {
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>
         <th class="n x">Failed</th>
-        <th class="n when">
-          <a href=${listWith(address, { order: isOldestFirst ? undefined : 'oldest' })}
-            >${state === undefined ? 'Added' : STATES[state].since}
-            ${isOldestFirst ? '↑' : '↓'}${unseen(`, show ${isOldestFirst ? 'newest' : 'oldest'} first`)}</a
-          >
-        </th>
+        <th class="n when">${state === 'delayed' ? STATES.delayed.since : orderLink}</th>
       </tr>
     </thead>
     <tbody>
@@ -191,7 +191,7 @@ function saysOf(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult 
   }
 }
 
-function empty({ address, stats }: Figures): TemplateResult {
+function empty({ address, stats, badFilter }: Figures): TemplateResult {
   const { state, text, queue, type, cursor } = address;
   const word = isState(state) ? STATES[state].word.toLowerCase() : '';
   const where = [queue ? `in ${queue}` : '', type ? `of type ${type}` : ''].join(' ');
@@ -201,7 +201,7 @@ function empty({ address, stats }: Figures): TemplateResult {
     : `No ${word} job ${where} is here.`;
   return html`<div class="empty">
     <h2>${title}</h2>
-    <p>${said.replaceAll(/ +/g, ' ').replace(' .', '.')} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
+    <p>${badFilter ?? said.replaceAll(/ +/g, ' ').replace(' .', '.')} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
   </div>`;
 }
 

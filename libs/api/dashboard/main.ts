@@ -20,6 +20,8 @@ import { workers } from './workers.js';
 const REFRESH_MS = 2000;
 /** A long search is repeated after so many times as long as it took, so that an open page does not keep the storage busy. */
 const SEARCH_REST = 20;
+/** A screen reader reads each one aloud. */
+const PROGRESS_MS = 1000;
 const NONE: Selection = { ids: new Set(), isAll: false };
 
 /** The last that came. It stays while the service does not answer. */
@@ -100,17 +102,26 @@ const PAST: Readonly<Record<Verb, string>> = { retry: 'Retried', run: 'Started',
 /** With many jobs: asks, tells how far it is, and can be stopped. */
 async function actOnMany(verb: Verb, chosen: Chosen, total: number | null, queue?: string): Promise<void> {
   const isPaused = shown?.queues.some((one) => one.queue === queue && one.paused) ?? false;
-  const pace = await ask(verb, total, isPaused && verb === 'retry' ? `${queue} is paused: they wait until you resume it.` : '');
+  const pace = await ask(verb, total, isPaused && verb === 'retry' ? queue : undefined);
   if (pace === null) return;
   const stop = new AbortController();
   const offer = { word: 'Stop', act: () => stop.abort() };
   const goal = total === null ? '' : ` of ${jobs(Math.min(total, pace.most ?? total))}`;
+  let toldAt = -Infinity;
   const onProgress = (done: number) => {
-    if (!stop.signal.aborted) say(`${PAST[verb]} ${done.toLocaleString('en-US')}${goal}…`, offer, true);
+    if (stop.signal.aborted || performance.now() - toldAt < PROGRESS_MS) return;
+    toldAt = performance.now();
+    say(`${PAST[verb]} ${done.toLocaleString('en-US')}${goal}…`, offer, true);
   };
+  // It ends with the page, so the browser asks before that is left.
+  const holdPage = (event: Event) => event.preventDefault();
   await act(async () => {
+    if (pace.resumes) await call('POST', `queues/${encodeURIComponent(queue!)}/resume`);
     onProgress(0);
-    const done = await actOnAll(verb, chosen, { ...pace, signal: stop.signal, onProgress });
+    addEventListener('beforeunload', holdPage);
+    const done = await actOnAll(verb, chosen, { ...pace, signal: stop.signal, onProgress }).finally(() =>
+      removeEventListener('beforeunload', holdPage),
+    );
     say(`${PAST[verb]} ${jobs(done)}${stop.signal.aborted ? ', then stopped' : ''}`);
     selection = NONE;
     rows = null;
@@ -118,7 +129,7 @@ async function actOnMany(verb: Verb, chosen: Chosen, total: number | null, queue
 }
 
 async function actOnOne(verb: Verb, { id }: JobDto | ListedJobDto): Promise<void> {
-  if ((verb === 'cancel' || verb === 'delete') && (await ask(verb, 1, '')) === null) return;
+  if ((verb === 'cancel' || verb === 'delete') && (await ask(verb, 1)) === null) return;
   await act(async () => {
     await actOn(verb, id);
     say(`${PAST[verb]} 1 job`);
@@ -228,6 +239,8 @@ function readMinute(at: number | null): void {
 }
 
 function copy(text: string): void {
+  // On plain HTTP a page has no clipboard.
+  if (!isSecureContext) return say(text);
   navigator.clipboard.writeText(text).then(
     () => say('Copied. The token is not in it: set ORCHD_TOKEN first.'),
     () => say(text),
@@ -276,7 +289,7 @@ addEventListener('keydown', (event) => {
   if (event.key === 'Escape' && shown?.address.job && !document.querySelector<HTMLDialogElement>('#ask')!.open) {
     const { job } = shown.address;
     location.hash = listWith(shown.address, { cursor: shown.address.cursor });
-    document.querySelector<HTMLElement>(`a[href*="${CSS.escape(job)}"]`)?.focus();
+    document.querySelector<HTMLElement>(`a[href*="${encodeURIComponent(job)}"]`)?.focus();
   }
 });
 document.querySelector('.skip')!.addEventListener('click', () => document.querySelector<HTMLElement>('#main')!.focus());

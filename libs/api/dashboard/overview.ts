@@ -24,7 +24,8 @@ export function overview(figures: Figures, minute: number | null, acts: Overview
     <div class="page">
       ${flow(figures)}
       <div class="two">
-        ${lastHour(activity, minute, acts.readMinute, queuePicker(figures))} ${queueTable(figures, acts.setPaused)}
+        ${lastHour(activity, minute, acts.readMinute, queuePicker(figures), stats.workers.configured > 0)}
+        ${queueTable(figures, acts.setPaused)}
         <section>
           <div class="head">
             <h2>Why jobs are dead</h2>
@@ -101,12 +102,15 @@ function pauseOrResume(queue: string, isPaused: boolean, isFirst: boolean, { set
 function flow({ now, queues, stats, errors }: Figures): TemplateResult {
   const waiting = queues.filter(({ paused, oldest_at: at }) => !paused && at !== null).map(({ oldest_at: at }) => now - at!);
   const oldest = Math.max(0, ...waiting);
-  const died = errors.errors.reduce((sum, { last_hour }) => sum + last_hour, 0);
+  const died = errors.last_hour;
+  const more = errors.has_more && died === errors.looked_at ? '+' : '';
   const notes: Partial<Record<State, TemplateResult>> = {
     ready: html`<small class=${oldest > LATE_MS ? 'late' : ''}>${waiting.length > 0 ? `oldest ${span(oldest)}` : 'none is late'}</small>`,
     active: html`<small>${stats.workers.busy} of ${stats.workers.configured} workers busy</small>`,
     done: html`<small>kept for a while</small>`,
-    dead: html`<small class=${died > 0 ? 'late' : ''}>${died > 0 ? `${count(died)} in the last hour` : 'none in the last hour'}</small>`,
+    dead: html`<small class=${died > 0 ? 'late' : ''}
+      >${died > 0 ? `${count(died)}${more} in the last hour` : 'none in the last hour'}</small
+    >`,
     delayed: html`<small>run later</small>`,
   };
   const cell = (state: State) =>

@@ -60,7 +60,7 @@ const facts = (change: {
 }): Facts => {
   const { queues = [], errors = [], healthy = 4, writable = true, unserved = [] } = change;
   const stats = { workers: { configured: 4, healthy }, storage: { writable }, unserved } as unknown as Facts['stats'];
-  return { now: NOW, queues, stats, errors: { errors, looked_at: 0, has_more: false } };
+  return { now: NOW, queues, stats, errors: { errors, last_hour: 0, looked_at: 0, has_more: false } };
 };
 
 it('finds no trouble in old dead jobs, short waits and paused queues without jobs', () => {

@@ -22,7 +22,7 @@ export function signIn(wasRefused: boolean, enter: (token: string) => void): Tem
       />
     </label>
     <p id="hint" role="alert">
-      ${wasRefused ? html`<span class="st dead">This token is not right.</span> Check that you copied all of it.` : html`<small>It is the value of <code>ORCHD_API_TOKEN</code>. This tab keeps it until you sign out or close it.</small>`}
+      ${wasRefused ? html`<span class="st dead">This token is not right.</span> Check that you copied all of it.` : html`<small>It is the value of <code>ORCHD_API_TOKEN</code>; this tab keeps it until you sign out or close it. If your application has a login of its own, log in there and reload this page.</small>`}
     </p>
     <button class="b main">Sign in</button>
   </form>`;

@@ -18,6 +18,10 @@ export function isState(text: string | undefined): text is State {
   return text !== undefined && Object.hasOwn(STATES, text);
 }
 
+export function isFinal(state: string | undefined): boolean {
+  return state === 'done' || state === 'dead' || state === 'cancelled';
+}
+
 /** What can be done with a job in this state. */
 export type Verb = 'retry' | 'run' | 'cancel' | 'delete';
 export const VERBS: Readonly<Record<State, readonly Verb[]>> = {

@@ -68,7 +68,7 @@ export function findTrouble({ now, stats, queues, errors }: Facts): Trouble[] {
     found.push({ look: 'waiting', title, text: 'Their handlers give no sign of life; orchd replaces them.', shows: 'workers' });
   }
   found.push(...unserved.map(waitsInVain));
-  for (const { queue, ready, paused: isPaused, oldest_at: oldest } of queues) {
+  for (const { queue, ready, active, paused: isPaused, oldest_at: oldest } of queues) {
     const waited = oldest === null ? 0 : now - oldest;
     if (isPaused && ready > 0) {
       const text = `${jobs(ready)} ${ready === 1 ? 'waits' : 'wait'}${waited > LATE_MS ? `, the oldest for ${span(waited)}` : ''}.`;
@@ -77,7 +77,7 @@ export function findTrouble({ now, stats, queues, errors }: Facts): Trouble[] {
       found.push({
         look: 'waiting',
         title: `${queue} falls behind`,
-        text: `${jobs(ready)} ${ready === 1 ? 'waits' : 'wait'}, the oldest for ${span(waited)}.`,
+        text: `${jobs(ready)} ${ready === 1 ? 'waits' : 'wait'}, the oldest for ${span(waited)}.${active === 0 ? ' None runs: has any process workers for this queue, and the handler? Their logs say.' : ''}`,
         queue,
         shows: 'waiting',
       });

@@ -121,5 +121,6 @@ describe.each([
 
 it('is not mounted for everybody by mistake', () => {
   expect(() => OrchdApiModule.forRoot({ token: '' })).toThrow('token: must be set');
+  for (const token of ['short', `${TOKEN}\n`]) expect(() => OrchdApiModule.forRoot({ token })).toThrow('token: must have 16');
   expect(() => OrchdApiModule.forRoot({ path: '/x' } as OrchdApiOptions)).toThrow('token: must be set');
 });

@@ -24,6 +24,8 @@ export class OrchdApiModule {
     const guards = 'guards' in options ? [...options.guards] : [];
     if ('token' in options ? !options.token : !('guards' in options || 'isAccessChecked' in options))
       throw new InvalidArgumentError('token', 'must be set, unless `guards` control the access');
+    if ('token' in options && !/^[!-~]{16,}$/.test(options.token))
+      throw new InvalidArgumentError('token', 'must have 16 or more characters, all of them ASCII and none a blank or a line end');
     return {
       module: OrchdApiModule,
       imports: [

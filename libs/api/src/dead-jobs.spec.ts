@@ -48,6 +48,21 @@ it('tells codes that come again and again from numbers that come once', () => {
   ]);
 });
 
+it('makes one group of errors that differ by an address or a name', () => {
+  const names = ['ada', 'bob', 'cleo', 'dan', 'eve', 'fay'];
+  const jobs = names.flatMap((name) => [dead(`relay denied for <${name}@example.org>`), dead(`no folder of ${name} here`)]);
+  expect(groupDeadJobs([...jobs, dead('no space')], NOW).map(({ error, jobs }) => [error, jobs])).toEqual([
+    ['relay denied for <…>', 6],
+    ['no folder of … here', 6],
+    ['no space', 1],
+  ]);
+});
+
+it('puts what dies now before larger groups of the past', () => {
+  const jobs = [...new Array<Job>(100).fill(dead('old', 2 * HOUR)), dead('new')];
+  expect(groupDeadJobs(jobs, NOW).map(({ error }) => error)).toEqual(['new', 'old']);
+});
+
 it('knows jobs that say nothing of their end', () => {
   expect(groupDeadJobs([{ ...dead(''), error: null, finishedAt: null }], NOW)).toMatchObject([
     { error: '', jobs: 1, last_hour: 0, last_at: 0 },

@@ -7,8 +7,8 @@ const HOUR_MS = 3_600_000;
 /** An error with so many wordings, or with several that came once, has something in it that differs from job to job, such as an id. */
 const MANY_WORDINGS = 5;
 const LONGEST_ERROR = 300;
-/** Numbers, and what looks like an id. */
-const VARIES = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-z]*[0-9])[0-9a-z_-]{16,}|[0-9]+([.,:][0-9]+)*/gi;
+/** Mail addresses, numbers, and what looks like an id. */
+const VARIES = /[\w.+-]{1,64}@[\w.-]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-z]*[0-9])[0-9a-z_-]{16,}|[0-9]+([.,:][0-9]+)*/gi;
 
 /** Jobs that died of the same. */
 export interface ErrorGroupDto {
@@ -25,15 +25,17 @@ export interface ErrorGroupDto {
 
 export interface ErrorsDto {
   readonly errors: readonly ErrorGroupDto[];
+  /** Of all groups together. */
+  readonly last_hour: number;
   /** How many dead jobs these are of, and whether there are older ones. */
   readonly looked_at: number;
   readonly has_more: boolean;
 }
 
-/** Dead jobs that are looked at, the newest. */
+/** Dead jobs that are looked at, those that died last. */
 const MOST_DEAD = 10_000;
 
-/** What the newest dead jobs died of. */
+/** What the jobs that died last died of. */
 @Injectable()
 export class DeadJobs {
   readonly #errors = new CostlyAnswer(() => this.#look());
@@ -42,51 +44,79 @@ export class DeadJobs {
 
   async errors(): Promise<ErrorsDto> {
     const { dead } = (await this.queue.stats()).counts;
-    return dead === 0 ? { errors: [], looked_at: 0, has_more: false } : this.#errors.get(dead);
+    return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead);
   }
 
   async #look(): Promise<ErrorsDto> {
     const dead: Job[] = [];
     let cursor: string | undefined;
     do {
-      const page = await this.queue.list({ state: 'dead', order: 'newest', limit: LIMITS.list, brief: true, ...(cursor && { cursor }) });
+      const page = await this.queue.list({ state: 'dead', order: 'ended', limit: LIMITS.list, brief: true, ...(cursor && { cursor }) });
       dead.push(...page.jobs);
       cursor = page.nextCursor ?? undefined;
     } while (cursor !== undefined && dead.length < MOST_DEAD);
-    return { errors: groupDeadJobs(dead, Date.now()), looked_at: dead.length, has_more: cursor !== undefined };
+    const errors = groupDeadJobs(dead, Date.now());
+    return {
+      errors,
+      last_hour: errors.reduce((sum, group) => sum + group.last_hour, 0),
+      looked_at: dead.length,
+      has_more: cursor !== undefined,
+    };
   }
 }
 
-/** Groups dead jobs by what they died of, the largest group first: 5,000 failures may have one cause. */
-export function groupDeadJobs(jobs: Iterable<Job>, now: number): ErrorGroupDto[] {
-  const patterns = new Map<string, Map<string, Job[]>>();
-  for (const job of jobs) {
-    const error = firstLine(job);
-    const pattern = JSON.stringify([job.queue, job.type, error.replaceAll(VARIES, '…')]);
-    const wordings = patterns.get(pattern) ?? new Map<string, Job[]>();
-    patterns.set(pattern, wordings);
-    const same = wordings.get(error);
-    if (same) same.push(job);
-    else wordings.set(error, [job]);
+/** Jobs with one wording or pattern of their error. */
+interface Cause {
+  readonly error: string;
+  readonly jobs: readonly Job[];
+}
+
+/** Groups dead jobs by what they died of: 5,000 failures may have one cause. First the largest groups of the last hour, then of all time. */
+export function groupDeadJobs(jobs: readonly Job[], now: number): ErrorGroupDto[] {
+  const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`)
+    .flatMap((ofType) => mergeWords(mergeNumbers(ofType)))
+    .map((cause) => group(cause, now));
+  return groups.sort((a, b) => b.last_hour - a.last_hour || b.jobs - a.jobs);
+}
+
+function mergeNumbers(jobs: readonly Job[]): Cause[] {
+  const wordings = groupsOf(jobs, firstLine).map((same) => ({ error: firstLine(same[0]!), jobs: same }));
+  const patternOf = ({ error }: Cause): string => error.replaceAll(VARIES, '…');
+  return groupsOf(wordings, patternOf).flatMap((similar) => {
+    const alike = similar.filter((cause) => cause.jobs.length === 1 || similar.length >= MANY_WORDINGS);
+    if (alike.length < 2) return similar;
+    const merged = { error: patternOf(alike[0]!), jobs: alike.flatMap((cause) => cause.jobs) };
+    return similar.length === alike.length ? [merged] : [...similar.filter((cause) => cause.jobs.length > 1), merged];
+  });
+}
+
+/** Errors that came once, begin alike and have as many words differ by a name or a path. */
+function mergeWords(causes: readonly Cause[]): Cause[] {
+  const single = causes.filter(({ jobs }) => jobs.length === 1).map((cause) => ({ ...cause, words: cause.error.split(' ') }));
+  const merged = groupsOf(single, ({ words }) => `${words.length} ${words[0]}`).flatMap((alike): Cause[] => {
+    if (alike.length < MANY_WORDINGS) return alike;
+    const words = alike[0]!.words.map((word, i) => (alike.every((other) => other.words[i] === word) ? word : '…'));
+    return [{ error: words.join(' '), jobs: alike.flatMap(({ jobs }) => jobs) }];
+  });
+  return [...causes.filter(({ jobs }) => jobs.length > 1), ...merged];
+}
+
+function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const same = groups.get(key);
+    if (same) same.push(item);
+    else groups.set(key, [item]);
   }
-  const groups: ErrorGroupDto[] = [];
-  for (const [pattern, wordings] of patterns) {
-    const alike: Job[][] = [];
-    for (const [error, same] of wordings) {
-      if (wordings.size === 1 || (same.length > 1 && wordings.size < MANY_WORDINGS)) groups.push(group(error, same, now));
-      else alike.push(same);
-    }
-    if (alike.length === 1) groups.push(group(firstLine(alike[0]![0]!), alike[0]!, now));
-    if (alike.length > 1) groups.push(group((JSON.parse(pattern) as string[])[2]!, alike.flat(), now));
-  }
-  return groups.sort((a, b) => b.jobs - a.jobs);
+  return [...groups.values()];
 }
 
 function firstLine({ error }: Job): string {
   return (error?.message.split('\n', 1)[0] ?? '').slice(0, LONGEST_ERROR);
 }
 
-function group(error: string, jobs: readonly Job[], now: number): ErrorGroupDto {
+function group({ error, jobs }: Cause, now: number): ErrorGroupDto {
   const { queue, type } = jobs[0]!;
   let [lastHour, first, last] = [0, Infinity, 0];
   for (const { finishedAt } of jobs) {

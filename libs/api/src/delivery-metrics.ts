@@ -1,6 +1,6 @@
 import { Inject, Injectable, Optional } from '@nestjs/common';
-import { WorkerPool } from '@orchd/queue';
-import { Histogram, Registry } from 'prom-client';
+import { HandlerRegistry, WorkerPool } from '@orchd/queue';
+import { Counter, Histogram, Registry } from 'prom-client';
 import { Activity } from './activity.js';
 
 const MS_PER_S = 1000;
@@ -26,8 +26,18 @@ export class DeliveryMetrics {
     buckets: BUCKETS_S,
     registers: [this.registry],
   });
+  readonly #died = new Counter({
+    name: 'orchd_jobs_died_total',
+    help: 'Jobs that died in this process.',
+    labelNames: ['queue', 'type'],
+    registers: [this.registry],
+  });
 
-  constructor(@Optional() @Inject(WorkerPool) pool: WorkerPool | null) {
+  constructor(handlers: HandlerRegistry, @Optional() @Inject(WorkerPool) pool: WorkerPool | null) {
+    handlers.events.on('dead', ({ queue, type }) => {
+      this.#died.inc({ queue, type });
+      this.activity.ended(queue, 'died');
+    });
     pool?.onDelivered(({ type, queue, outcome, waitedMs, ranMs }) => {
       if (waitedMs !== null) this.#waited.observe({ queue }, waitedMs / MS_PER_S);
       this.#ran.observe({ type, outcome }, ranMs / MS_PER_S);

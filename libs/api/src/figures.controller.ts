@@ -1,5 +1,4 @@
 import { Get, Logger, Query, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
-import { HandlerRegistry } from '@orchd/queue';
 import { LIMITS, StorageAdapter } from '@orchd/storage';
 import type { ActivityDto } from './activity.js';
 import { ApiController } from './api-controller.js';
@@ -19,13 +18,11 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
 
   constructor(
     private readonly storage: StorageAdapter,
-    private readonly handlers: HandlerRegistry,
     private readonly metrics: DeliveryMetrics,
     private readonly dead: DeadJobs,
   ) {}
 
   onModuleInit(): void {
-    this.handlers.events.on('dead', ({ queue }) => this.metrics.activity.ended(queue, 'died'));
     this.#timer = setInterval(() => void this.#lookAtWaiting(), SAMPLE_MS).unref();
   }
 
@@ -33,7 +30,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     clearInterval(this.#timer);
   }
 
-  /** What the newest dead jobs died of. */
+  /** What the jobs that died last died of. */
   @Get('errors')
   async errors(@Query() query: Record<string, unknown>): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readPage(query, []);

@@ -44,7 +44,7 @@ const LABELLED = {
   queueJobs: ['orchd_queue_jobs', 'Ready and active jobs, by queue.', ['queue', 'state']],
   queuePaused: ['orchd_queue_paused', '1 while a queue is paused.', ['queue']],
   oldestReady: ['orchd_queue_oldest_ready_seconds', 'For how long the oldest ready job of a queue has waited.', ['queue']],
-  dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type; of more than 10,000 the newest.', ['queue', 'type']],
+  dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type; of more than 10,000 those that died last.', ['queue', 'type']],
   unserved: ['orchd_unserved_jobs', 'Ready jobs that nothing here can run: handler or workers are missing.', ['queue', 'type', 'reason']],
   unservedAge: ['orchd_unserved_oldest_seconds', 'For how long the oldest of them has waited.', ['queue', 'type', 'reason']],
   overdue: ['orchd_schedules_overdue', 'Stored schedules whose run is over a minute late, by job type.', ['type']],
@@ -109,7 +109,11 @@ export class MetricsController {
       gauges.queuePaused.set({ queue }, Number(paused));
       gauges.oldestReady.set({ queue }, oldestAt === null ? 0 : Math.max(0, Date.now() - oldestAt) / MS_PER_S);
     }
-    for (const { queue, type, jobs } of dead?.errors.slice(0, MOST_QUEUES) ?? []) gauges.dead.inc({ queue, type }, jobs);
+    const kinds = new Set<string>();
+    for (const { queue, type, jobs } of dead?.errors ?? []) {
+      if (kinds.size < MOST_QUEUES) kinds.add(`${queue} ${type}`);
+      if (kinds.has(`${queue} ${type}`)) gauges.dead.inc({ queue, type }, jobs);
+    }
     for (const { queue, type, reason, jobs, oldest_s: ageS } of unserved.slice(0, MOST_QUEUES).map(toUnservedDto)) {
       gauges.unserved.set({ queue, type, reason }, jobs);
       gauges.unservedAge.set({ queue, type, reason }, ageS);

@@ -177,7 +177,7 @@ export class QueueService implements OnModuleDestroy {
     return record && toJob<P, R>(record);
   }
 
-  /** By id, ascending; at most 100 unless `limit` says otherwise; `brief`: payload and result are null, however large they are. */
+  /** By id, ascending, unless `order` says otherwise; at most 100 unless `limit` says otherwise; `brief`: payload and result are null, however large they are. */
   async list(query: ListQuery = {}): Promise<JobList> {
     const { jobs, nextCursor } = await this.storage.list(query);
     return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };

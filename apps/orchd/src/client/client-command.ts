@@ -39,6 +39,10 @@ export async function clientCommand(argv: readonly string[], streams: Streams, e
   const command = COMMANDS.find(({ name }) => name.split(' ').every((word, i) => word === argv[i]));
   if (command === undefined) {
     const names = COMMANDS.filter(({ name }) => name.startsWith(`${argv[0]} `)).map(({ name }) => name);
+    if (argv[1] === '--help' || argv[1] === '-h') {
+      streams.stdout.write(names.map((name) => `orchd ${name} --help\n`).join(''));
+      return CLIENT_EXIT.done;
+    }
     complain(`say which: ${names.join(', ')}`);
     return CLIENT_EXIT.badArguments;
   }
@@ -64,7 +68,10 @@ function given({ operands, flags }: ReadArguments, streams: Streams, env: NodeJS
     return typeof value === 'string' ? bareText(value) : undefined;
   };
   // Of several tokens, for a change of them, the first is the new one.
-  const token = (text('token') ?? bareText(environmentText(env, 'ORCHD_API_TOKEN', true) ?? '')).split(',')[0]!.trim();
+  const token = (text('token') ?? bareText(environmentText(env, 'ORCHD_API_TOKEN', true) ?? ''))
+    .split(',')[0]!
+    .replaceAll(/[\s\p{Cf}]/gu, '');
+  if (/[^!-~]/.test(token)) throw new BadArguments('the token has a character that is not ASCII');
   const url = text('url') ?? bareText(environmentText(env, 'ORCHD_URL') ?? '');
   return {
     operands,

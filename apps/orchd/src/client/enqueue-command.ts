@@ -1,11 +1,10 @@
 import { BadArguments, CLIENT_EXIT, type ClientExit, type Command, type Given } from './command.js';
-import { described, path, type JobView } from './job-commands.js';
+import { described, FINAL_STATES, path, type JobView } from './job-commands.js';
 import { firstLine } from './text.js';
 import { duration, META_FLAG, readMeta, readPayload, whole } from './values.js';
 
 const WAIT_MS = 5000;
 const ERROR_WIDTH = 100;
-const OVER: readonly string[] = ['done', 'dead', 'cancelled'];
 
 export const ENQUEUE: Command = {
   name: 'enqueue',
@@ -46,7 +45,7 @@ async function enqueue(given: Given): Promise<ClientExit> {
   }
   for (let failed = 0; ;) {
     const job = await service.get<JobView>(path(accepted.id), { wait_ms: WAIT_MS });
-    if (!OVER.includes(job.state)) {
+    if (!FINAL_STATES.includes(job.state)) {
       if (job.attempts > failed)
         output.tell(`attempt ${job.attempts} of ${job.max_attempts} failed: ${firstLine(job.error?.message ?? '', ERROR_WIDTH)}`);
       failed = job.attempts;

@@ -8,6 +8,9 @@ const AT_A_TIME = 16;
 const SHOWN = 50;
 const ERROR_WIDTH = 60;
 const PROGRESS_MS = 1000;
+export const FINAL_STATES: readonly string[] = ['done', 'dead', 'cancelled'];
+/** The words of the tables and of the dashboard. */
+const STATE_OF_HEADING = new Map<string | undefined, string>(Object.entries({ scheduled: 'delayed', waiting: 'ready', running: 'active' }));
 
 interface ErrorView {
   readonly code: string;
@@ -68,7 +71,7 @@ export const JOB_COMMANDS: readonly Command[] = [
   {
     name: 'jobs list',
     operands: '[--state STATE] [--queue QUEUE] [--type TYPE] [--text TEXT] [--oldest] [--limit N]',
-    help: 'Jobs, the newest first.',
+    help: 'Jobs, the highest id first; of a state that is final, the last to end.',
     flags: {
       state: { value: 'STATE', help: 'delayed, ready, active, done, dead or cancelled' },
       ...FILTER,
@@ -82,7 +85,7 @@ export const JOB_COMMANDS: readonly Command[] = [
     name: 'jobs retry',
     operands: 'ID... | --all [--queue QUEUE] [--type TYPE] [--text TEXT] [--limit N]',
     help: 'Runs dead jobs again, with all their attempts.',
-    flags: ALL,
+    flags: { ...ALL, resume: { help: 'ends the pause of --queue first' } },
     run: (given) => many(given, RETRY),
   },
   {
@@ -111,8 +114,10 @@ export const JOB_COMMANDS: readonly Command[] = [
 async function list(given: Given): Promise<ClientExit> {
   const limit = limitOf(given) ?? SHOWN;
   const jobs: JobView[] = [];
-  const order = given.has('oldest') ? 'oldest' : 'newest';
-  for await (const page of pages(given, given.text('state'), limit, order)) jobs.push(...page);
+  const word = given.text('state')?.toLowerCase();
+  const state = STATE_OF_HEADING.get(word) ?? word;
+  const order = given.has('oldest') ? 'oldest' : FINAL_STATES.includes(state ?? '') ? 'ended' : 'newest';
+  for await (const page of pages(given, state, limit, order)) jobs.push(...page);
   const now = Date.now();
   given.output.answer(jobs, () => {
     if (jobs.length === 0) return 'No job matches.\n';
@@ -139,7 +144,7 @@ function limitOf(given: Given): number | undefined {
 
 async function show(given: Given): Promise<ClientExit> {
   const [id, ...more] = given.operands;
-  if (id === undefined || more.length > 0) throw new BadArguments('name one job by its ID');
+  if (!id || more.length > 0) throw new BadArguments('name one job by its ID');
   const job = await given.service.get<JobView>(path(id));
   given.output.answer(job, () => described(job));
   return CLIENT_EXIT.done;
@@ -147,8 +152,9 @@ async function show(given: Given): Promise<ClientExit> {
 
 /** As `jobs show` prints it. */
 export function described(job: JobView): string {
+  const fromNow = (ms: number): string => (ms > 0 ? `in ${age(ms)}` : `${age(-ms)} ago`);
   const at = (instant: number | null): string =>
-    instant === null ? '-' : `${new Date(instant).toISOString()}, ${age(Math.abs(Date.now() - instant))}`;
+    instant === null ? '-' : `${new Date(instant).toISOString()}, ${fromNow(instant - Date.now())}`;
   const failure = (error: ErrorView): string =>
     plain(`${error.code}: ${error.message}, ${at(error.at)}${error.place ? `, ${error.place}` : ''}`);
   const json = (value: unknown): string => plain(JSON.stringify(value));
@@ -179,18 +185,24 @@ async function many(given: Given, verb: Verb): Promise<ClientExit> {
   let left = limitOf(given) ?? Infinity;
   const filter = Object.keys({ ...FILTER, limit: 0 }).find((flag) => given.has(flag));
   if (ids.length > 0 && filter !== undefined) throw new BadArguments(`--${filter} is for --all`);
+  if (given.has('resume')) {
+    const queue = given.text('queue');
+    if (!queue) throw new BadArguments('--resume needs --all and --queue');
+    await given.service.post(`/queues/${encodeURIComponent(queue)}/resume`);
+  }
   const tally = new Tally(given, verb.past);
-  if (ids.length > 0) await tally.each(ids, (id) => verb.act(given, id));
-  else {
-    for (const state of verb.states) {
+  const act = (some: readonly string[]) => tally.each(some, (id) => verb.act(given, id));
+  try {
+    if (ids.length > 0) await act(ids);
+    for (const state of ids.length > 0 ? [] : verb.states) {
       for await (const page of pages(given, state, left)) {
         left -= page.length;
-        await tally.each(
-          page.map(({ id }) => id),
-          (id) => verb.act(given, id),
-        );
+        await act(page.map(({ id }) => id));
       }
     }
+  } catch (error) {
+    if (tally.hasChanged) tally.finish(); // what was done until then stands
+    throw error;
   }
   return tally.finish();
 }
@@ -205,6 +217,10 @@ class Tally {
     private readonly given: Given,
     private readonly past: string,
   ) {}
+
+  get hasChanged(): boolean {
+    return this.#changed.length > 0;
+  }
 
   async each(ids: readonly string[], act: (id: string) => Promise<unknown>): Promise<void> {
     const left = [...ids].reverse();
@@ -247,7 +263,7 @@ async function* pages(
   { service, text }: Given,
   state: string | undefined,
   limit: number,
-  order: 'oldest' | 'newest' = 'oldest',
+  order: 'oldest' | 'newest' | 'ended' = 'oldest',
 ): AsyncGenerator<readonly JobView[]> {
   let cursor: string | undefined;
   for (let left = limit; left > 0;) {

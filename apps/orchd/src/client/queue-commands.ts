@@ -40,11 +40,16 @@ interface PauseAnswer {
 async function turn({ operands, service, output }: Given, verb: 'pause' | 'resume'): Promise<ClientExit> {
   if (operands.length === 0) throw new BadArguments('name a QUEUE');
   const answers: PauseAnswer[] = [];
-  for (const queue of operands) {
-    const answer = await service.post<PauseAnswer>(`/queues/${encodeURIComponent(queue)}/${verb}`);
-    answers.push(answer);
-    if (answer.known === false) output.tell(`${plain(queue)} has no jobs, workers or schedule: is that its name?`);
+  try {
+    for (const queue of operands) {
+      const answer = await service.post<PauseAnswer>(`/queues/${encodeURIComponent(queue)}/${verb}`);
+      answers.push(answer);
+      if (answer.known === false) output.tell(`${plain(queue)} has no jobs, workers or schedule: is that its name?`);
+    }
+  } finally {
+    // Also where a later one is refused.
+    const lines = answers.map(({ queue, paused }) => `${plain(queue)} is ${paused ? 'paused' : 'running'}.\n`);
+    if (answers.length > 0) output.answer(answers, () => lines.join(''));
   }
-  output.answer(answers, () => answers.map(({ queue, paused }) => `${plain(queue)} is ${paused ? 'paused' : 'running'}.\n`).join(''));
   return CLIENT_EXIT.done;
 }

@@ -1,10 +1,12 @@
-import type { AllQueuesDto } from '@orchd/api';
+import type { ActivityDto, AllQueuesDto } from '@orchd/api';
 import { setTimeout } from 'node:timers/promises';
 import { CLIENT_EXIT, type ClientExit, type Command, type Given } from './command.js';
 import { queueTable } from './queue-commands.js';
+import { NoService, ServiceRefusal } from './service-client.js';
 import { count, table } from './text.js';
 
 const EVERY_MS = 1000;
+const MINUTE_MS = 60_000;
 const CLEAR = '\u001b[H\u001b[J';
 const STATES = { ready: 'WAITING', delayed: 'SCHEDULED', active: 'RUNNING', done: 'DONE', dead: 'DEAD' } as const;
 
@@ -19,26 +21,44 @@ export const TOP: Command = {
 
 async function top({ service, output }: Given): Promise<ClientExit> {
   const isLive = process.stdout.isTTY && !output.isJson;
-  for (let before: Stats | null = null; ;) {
-    const [stats, all] = await Promise.all([service.get<Stats>('/stats'), service.get<AllQueuesDto>('/queues', { states: 'all' })]);
-    output.answer({ stats, queues: all.queues }, () => (isLive ? CLEAR : '') + picture(stats, before, all));
-    if (!isLive) return CLIENT_EXIT.done;
-    before = stats;
-    await setTimeout(EVERY_MS);
+  let before: ActivityDto | null = null;
+  for (; ; await setTimeout(EVERY_MS)) {
+    try {
+      const [stats, all, activity] = await Promise.all([
+        service.get<Stats>('/stats'),
+        service.get<AllQueuesDto>('/queues', { states: 'all' }),
+        service.get<ActivityDto>('/activity'),
+      ]);
+      const rates = stats.workers?.configured === 0 ? '' : ratesSince(before, activity);
+      output.answer({ stats, queues: all.queues }, () => (isLive ? CLEAR : '') + picture(stats, rates, all));
+      if (!isLive) return CLIENT_EXIT.done;
+      before = activity;
+    } catch (error) {
+      // It goes on over a restart of the service.
+      if (before === null || !(error instanceof NoService || error instanceof ServiceRefusal)) throw error;
+      output.answer(null, () => `${CLEAR}${error.message}\n`);
+    }
   }
 }
 
-export function picture(stats: Stats, before: Stats | null, all: AllQueuesDto): string {
+/** From what the workers tell: the number of stored jobs stands still once old ones are pruned. */
+export function ratesSince(before: ActivityDto | null, now: ActivityDto): string {
+  if (before?.process !== now.process) return '';
+  const passed = (now.from - before.from) / MINUTE_MS;
+  const rise = (series: 'done' | 'died'): string =>
+    count(now[series].reduce((sum, jobs, i) => sum + jobs - (before[series][i + passed] ?? 0), 0));
+  return `${rise('done')} done and ${rise('died')} dead in the last second, in this process.\n`;
+}
+
+function picture(stats: Stats, rates: string, all: AllQueuesDto): string {
   const names = Object.keys(STATES) as (keyof typeof STATES)[];
   const numbers = table(
     names.map((name) => STATES[name]),
     [names.map((name) => stats[name])],
   );
-  const rate = (name: 'done' | 'dead'): string => count(Math.max(0, stats[name] - before![name]));
-  const change = before === null ? '' : `${rate('done')} done and ${rate('dead')} dead in the last second.\n`;
   const workers =
     stats.workers === undefined
       ? ''
       : `${count(stats.workers.busy)} of ${count(stats.workers.configured)} workers of this process are busy.\n`;
-  return `${numbers}\n${change}${workers}${all.queues.length === 0 ? '' : `\n${queueTable(all)}`}`;
+  return `${numbers}\n${rates}${workers}${all.queues.length === 0 ? '' : `\n${queueTable(all)}`}`;
 }

@@ -8,7 +8,10 @@ export async function readPayload(given: string | undefined): Promise<unknown> {
   if (given === undefined) return undefined;
   const json = given === '-' ? await readAll(process.stdin) : given;
   try {
-    return JSON.parse(json);
+    return JSON.parse(json.replace(/^\ufeff/, ''), (name, value: unknown) => {
+      if (value === Infinity || value === -Infinity) throw new Error(`the number at '${name}' is too large`);
+      return value;
+    });
   } catch (error) {
     throw new BadArguments(`PAYLOAD is not JSON: ${(error as Error).message}. A text is '"text"'`, { cause: error });
   }

@@ -1,4 +1,5 @@
 import { DEFAULT_BACKOFF } from './backoff.js';
+import { END_CURSOR_PATTERN } from './end-cursor.js';
 import { InvalidArgumentError } from './errors.js';
 import { newJobId } from './job-id.js';
 import { JOB_ERROR_CODES, JOB_STATES, LIMITS, type BackoffBounds, type JobError, type JobMeta, type Lease } from './job-record.js';
@@ -141,17 +142,21 @@ export function checkReason(reason: RequeueReason): void {
   if (!REQUEUE_REASONS.includes(reason)) throw new InvalidArgumentError('reason', `must be one of ${REQUEUE_REASONS.join(', ')}`);
 }
 
-export function checkList(query: ListQuery): void {
+/** @param byEnd whether the storage knows the order `ended`, whose cursors are no ids */
+export function checkList(query: ListQuery, byEnd = false): void {
   if (query.state !== undefined && !JOB_STATES.includes(query.state)) {
     throw new InvalidArgumentError('state', `must be one of ${JOB_STATES.join(', ')}`);
   }
   if (query.queue !== undefined) checkQueue(query.queue);
   if (query.type !== undefined) checkPattern('type', query.type, TYPE_PATTERN);
   if (query.limit !== undefined) checkLimit('limit', query.limit, LIMITS.list);
-  if (query.order !== undefined && query.order !== 'oldest' && query.order !== 'newest') {
-    throw new InvalidArgumentError('order', 'must be oldest or newest');
+  if (query.order !== undefined && !['oldest', 'newest', 'ended'].includes(query.order)) {
+    throw new InvalidArgumentError('order', 'must be oldest, newest or ended');
   }
-  if (query.cursor !== undefined) checkId('cursor', query.cursor);
+  if (query.order === 'ended' && query.state !== 'done' && query.state !== 'dead' && query.state !== 'cancelled') {
+    throw new InvalidArgumentError('order', 'ended needs the state done, dead or cancelled');
+  }
+  if (query.cursor !== undefined) checkPattern('cursor', query.cursor, byEnd && query.order === 'ended' ? END_CURSOR_PATTERN : ID_PATTERN);
   if (query.patienceMs !== undefined) checkDuration('patienceMs', query.patienceMs);
 }
 

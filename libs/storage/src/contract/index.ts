@@ -11,6 +11,7 @@ export { DEFAULT_BACKOFF, backoffDelayMs } from './backoff.js';
 export { sumBacklogs, type Backlog } from './backlog.js';
 export { MAX_TIMER_MS, systemClock, type Clock } from './clock.js';
 export { InvalidArgumentError, OrchdError, hasCode, type ErrorCode } from './errors.js';
+export { endCursorText, readEndCursor, type EndCursor } from './end-cursor.js';
 export * from './job-record.js';
 export * from './job-transfer.js';
 export * from './queue-states.js';

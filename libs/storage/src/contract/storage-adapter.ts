@@ -159,9 +159,13 @@ export abstract class StorageAdapter {
     return this.call(() => (checkId('id', id), this.doGet(id)));
   }
 
-  /** As `get`, ordered by id. The last page may be empty. */
+  /** As `get`. The last page may be empty. */
   list(query: ListQuery = {}): Promise<JobPage> {
-    return this.call(() => (checkList(query), this.doList(query)));
+    return this.call(() => {
+      const { lastEndedFirst = false } = this.capabilities;
+      checkList(query, lastEndedFirst);
+      return this.doList(query.order === 'ended' && !lastEndedFirst ? { ...query, order: 'newest' } : query);
+    });
   }
 
   /** The number of jobs in each state. Never waits for the disk. */

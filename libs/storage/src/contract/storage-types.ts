@@ -20,6 +20,8 @@ export interface StorageCapabilities {
   readonly promotes?: boolean;
   /** Lists can begin with the newest jobs. */
   readonly newestFirst?: boolean;
+  /** Lists of finished jobs can begin with those that ended last. */
+  readonly lastEndedFirst?: boolean;
   /** A job keeps the errors of its last five failures, each with its place. */
   readonly earlierErrors?: boolean;
   /** A job keeps its `meta`. Without it a job that has some is refused. */
@@ -130,15 +132,18 @@ export interface ListQuery {
   readonly limit?: number;
   /** `nextCursor` of the page before. */
   readonly cursor?: string;
-  /** By id, which rises with time if the storage made it. Default `oldest`; `newest` needs the capability `newestFirst`. */
-  readonly order?: 'oldest' | 'newest';
+  /**
+   * `oldest`, the default, and `newest` go by id, which rises with time if the storage made it; `newest` needs the capability `newestFirst`.
+   * `ended`, for a `state` that is final, begins with the job that ended last; without the capability `lastEndedFirst` it means `newest`.
+   */
+  readonly order?: 'oldest' | 'newest' | 'ended';
   /** True: payloads and results are not needed. An adapter that would have to fetch them may show `''` and `null`. */
   readonly brief?: boolean;
   /** After so long an adapter may stop looking for matches: the page is then short, even empty, and its cursor leads on. Default: never. */
   readonly patienceMs?: number;
 }
 export interface JobPage {
-  /** By id, ascending; descending for `newest`. */
+  /** In the `order` of the query. */
   readonly jobs: readonly JobRecord[];
   readonly nextCursor: string | null;
 }

@@ -1,4 +1,4 @@
-import type { Lease, ListQuery } from '../contract/index.js';
+import { endCursorText, readEndCursor, type JobState, type Lease, type ListQuery } from '../contract/index.js';
 import { IdIndex } from './id-index.js';
 import { IdempotencyIndex } from './idempotency.js';
 import type { JobEntry } from './job-entry.js';
@@ -79,10 +79,15 @@ export class JobStore {
     const visit = (entry: JobEntry): boolean => {
       if (matchesQuery(entry, query)) matches.push(entry);
       if (matches.length < limit && ++seen < budget) return true;
-      rest = entry.id;
+      rest = query.order === 'ended' ? endCursorText({ position: endPosition(entry), id: entry.id }) : entry.id;
       return false;
     };
-    // A dashboard asks for the running and the dead jobs every two seconds, among a million others: `npm run bench -- dashboard`.
+    if (query.order === 'ended') {
+      let entry = this.#endedBefore(query.state!, cursor);
+      while (entry !== null && visit(entry)) entry = entry.previous;
+      return { matches, rest };
+    }
+    // A dashboard asks for the running jobs every two seconds, among a million others: `npm run bench -- dashboard`.
     const few = this.states.few(query.state, budget);
     if (few !== null) behind(few, cursor, query.order === 'newest').every(visit);
     else if (query.order === 'newest') this.#ids.walkDown(cursor, visit);
@@ -145,6 +150,19 @@ export class JobStore {
         if (entry?.epoch === event.epoch) this.#applyTo(entry, event);
       }
     }
+  }
+
+  /** Where a list in the order `ended` goes on. */
+  #endedBefore(state: JobState, cursor: string | null): JobEntry | null {
+    let entry = this.states.lastEnded(state);
+    if (cursor === null) return entry;
+    const { position, id } = readEndCursor(cursor);
+    const last = this.get(id);
+    const isInPlace =
+      last !== undefined && isFinal(last.state) && isForgettable(last) === (state !== 'dead') && endPosition(last) === position;
+    if (isInPlace) return last.previous;
+    while (entry !== null && endPosition(entry) >= position) entry = entry.previous;
+    return entry;
   }
 
   #applyTo(entry: JobEntry, event: EventOfJob): void {
@@ -219,6 +237,10 @@ export class JobStore {
 function behind(entries: readonly JobEntry[], cursor: string | null, isDown: boolean): JobEntry[] {
   const follows = (id: string, other: string): boolean => (isDown ? id < other : id > other);
   return entries.filter(({ id }) => cursor === null || follows(id, cursor)).sort((a, b) => (follows(a.id, b.id) ? 1 : -1));
+}
+
+function endPosition({ detail }: JobEntry): number {
+  return Math.floor(detail!.finishedMono);
 }
 
 function isForgettable({ state }: JobEntry): boolean {

@@ -15,13 +15,13 @@ interface QueueIndex {
 class JobList {
   first: JobEntry | null = null;
   length = 0;
-  #last: JobEntry | null = null;
+  last: JobEntry | null = null;
 
   push(entry: JobEntry): void {
-    entry.previous = this.#last;
-    if (this.#last === null) this.first = entry;
-    else this.#last.next = entry;
-    this.#last = entry;
+    entry.previous = this.last;
+    if (this.last === null) this.first = entry;
+    else this.last.next = entry;
+    this.last = entry;
     this.length++;
   }
 
@@ -29,7 +29,7 @@ class JobList {
     const { previous, next } = entry;
     if (previous === null) this.first = next;
     else previous.next = next;
-    if (next === null) this.#last = previous;
+    if (next === null) this.last = previous;
     else next.previous = previous;
     entry.previous = entry.next = null;
     this.length--;
@@ -113,6 +113,11 @@ export class StateIndex {
     const entries: JobEntry[] = [];
     for (let entry = this.#listOf(state).first; entry !== null; entry = entry.next) entries.push(entry);
     return entries;
+  }
+
+  /** The job that ended last in this state, or for done and cancelled in either; `previous` leads to those before it. */
+  lastEnded(state: JobState): JobEntry | null {
+    return (state === 'dead' ? this.dead : this.finished).last;
   }
 
   /** The ready jobs by queue and type. */

@@ -4,7 +4,17 @@ import { Workbench } from './workbench.js';
 
 /** Which adapters a case is about, by what they declare of themselves; an `importer` has the optional port of that name. */
 export type KitCondition =
-  'persistent' | 'shared' | 'unshared' | 'types' | 'newestFirst' | 'promotes' | 'earlierErrors' | 'meta' | 'schedules' | 'importer';
+  | 'persistent'
+  | 'shared'
+  | 'unshared'
+  | 'types'
+  | 'newestFirst'
+  | 'lastEndedFirst'
+  | 'promotes'
+  | 'earlierErrors'
+  | 'meta'
+  | 'schedules'
+  | 'importer';
 
 /** A claim about every storage adapter, and how to try it. Plain data, so that any runner, and the kit's own test, can run it. */
 export interface KitCase {

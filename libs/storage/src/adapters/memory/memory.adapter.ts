@@ -11,6 +11,7 @@ const NO_JOURNAL: Journal = {
     persistent: false,
     types: true,
     newestFirst: true,
+    lastEndedFirst: true,
     promotes: true,
     earlierErrors: true,
     meta: true,

@@ -38,6 +38,7 @@ import { DeliveryCalls, type Settle } from './delivery-calls.js';
 import { Enqueuer } from './enqueuer.js';
 import { importJobs } from './import-calls.js';
 import { JobCounter } from './job-counter.js';
+import { listJobs } from './job-lister.js';
 import { JobNotifier } from './job-notifier.js';
 import { LockWaits } from './lock-waits.js';
 import { prepareSchema } from './migrations.js';
@@ -55,7 +56,7 @@ import { decodeJob, decodeText, encodeText, type JobRow } from './row-codec.js';
 import { probe, ServerWatch } from './server-watch.js';
 import { isPassing } from './server-errors.js';
 import { WAIT } from './sql/claim.js';
-import { GET, LIST, LIST_DOWN } from './sql/look.js';
+import { GET } from './sql/look.js';
 import { CANCEL, FORGET, PAUSE, PRUNE, PROMOTE_ONE, REDRIVE, RESUME } from './sql/operate.js';
 import { CHANGE_SCHEDULE, FIND_SCHEDULES } from './sql/schedules.js';
 import { REAP } from './sql/settle.js';
@@ -124,6 +125,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       transactions: true,
       types: true,
       newestFirst: true,
+      lastEndedFirst: true,
       promotes: true,
       earlierErrors: true,
       meta: true,
@@ -267,16 +269,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return row === undefined ? null : decodeJob(row);
   }
 
-  protected override async doList({ cursor, state, queue, type, order, limit = 100, brief = false }: ListQuery): Promise<JobPage> {
-    const rows = await this.#lookups.run<JobRow>(order === 'newest' ? LIST_DOWN : LIST, [
-      cursor ?? null,
-      state ?? null,
-      queue ?? null,
-      type ?? null,
-      limit,
-      brief,
-    ]);
-    return { jobs: rows.map(decodeJob), nextCursor: rows.length < limit ? null : rows.at(-1)!.id };
+  protected override doList(query: ListQuery): Promise<JobPage> {
+    return listJobs(this.#lookups.run, query);
   }
 
   protected override doCounts(): Promise<JobCounts> {

@@ -5,9 +5,9 @@ import type { ScriptCalls } from './script-calls.js';
 const STEP = 1000;
 const DEFAULT_LIMIT = 100;
 
-/** Pages of jobs by id, in steps that hold Redis up for no other call. */
+/** Pages of jobs, in steps that hold Redis up for no other call. */
 export async function listJobs(calls: ScriptCalls, query: ListQuery, clock: Clock): Promise<JobPage> {
-  const ids = query.state === undefined ? null : await calls.few(query.state, STEP);
+  const ids = query.state === undefined || query.order === 'ended' ? null : await calls.few(query.state, STEP);
   return ids === null ? scan(calls, query, clock) : pick(calls, query, ids);
 }
 

@@ -171,6 +171,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       persistent: true,
       types: true,
       newestFirst: true,
+      lastEndedFirst: true,
       promotes: true,
       earlierErrors: true,
       meta: true,

@@ -5,6 +5,7 @@ import type {
   JobCounts,
   JobRecord,
   JobState,
+  ListQuery,
   MovedJob,
   PrunePolicy,
   QueueCounts,
@@ -90,7 +91,7 @@ export interface ListStep {
   readonly queue?: string | undefined;
   readonly type?: string | undefined;
   readonly brief?: boolean | undefined;
-  readonly order?: 'oldest' | 'newest' | undefined;
+  readonly order?: ListQuery['order'];
 }
 
 /** The scripts as functions: arguments in, replies out, nothing else. */
@@ -164,16 +165,7 @@ export class ScriptCalls {
   }
 
   async list({ cursor, limit, budget, state, queue, type, brief, order }: ListStep): Promise<JobPageStep> {
-    const args = [
-      cursor ?? '',
-      String(limit),
-      String(budget),
-      state ?? '',
-      queue ?? '',
-      type ?? '',
-      brief ? '1' : '0',
-      order === 'newest' ? '1' : '0',
-    ];
+    const args = [cursor ?? '', String(limit), String(budget), state ?? '', queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
     const [jobs, rest] = (await this.#runner.run(list, args)) as [ShownJob[], string];
     return { jobs: jobs.map(decodeRecord), rest: rest === '' ? null : rest };
   }

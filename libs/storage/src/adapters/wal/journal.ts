@@ -77,6 +77,7 @@ export class FolderJournal implements Journal {
       persistent: true,
       types: true,
       newestFirst: true,
+      lastEndedFirst: true,
       promotes: true,
       earlierErrors: true,
       meta: true,

@@ -1,6 +1,6 @@
 import assert from '../assert.js';
-import { JOB_STATES, LIMITS } from '../../contract/index.js';
-import { assertRising } from '../expectations.js';
+import { JOB_STATES, LIMITS, type Lease, type ListQuery } from '../../contract/index.js';
+import { assertRising, refused } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -203,6 +203,41 @@ export const list: KitChapter = {
           (await bench.adapter.list({ order: 'newest', cursor: down[9]!, limit: 2 })).jobs.map(({ id }) => id),
           down.slice(10, 12),
         );
+      },
+    },
+    {
+      title: 'begins with the jobs that ended last, whatever their ids are, and goes on behind one that has left',
+      only: ['lastEndedFirst'],
+      async run(bench) {
+        const ids = ['c', 'a', 'e'.repeat(128), 'b', 'd'];
+        const end = {
+          dead: (lease: Lease) => bench.adapter.nack(lease, NO, { dead: true }),
+          done: (lease: Lease) => bench.adapter.ack(lease),
+        };
+        for (const [i, id] of ids.entries()) {
+          for (const state of ['dead', 'done'] as const) {
+            await bench.add({ id: state === 'dead' ? id : `done-${9 - i}`, type: i % 2 === 0 ? 'even' : 'odd' });
+            await end[state](await bench.take());
+          }
+          await bench.advance(5);
+        }
+        const listed = async (query: ListQuery) => (await bench.all({ state: 'dead', order: 'ended', ...query })).map(({ id }) => id);
+        for (const limit of [1, 2, 5, 6]) assert.deepEqual(await listed({ limit }), ids.toReversed());
+        assert.deepEqual(await listed({ type: 'odd', limit: 1 }), ['b', 'a']);
+        assert.deepEqual(await listed({ state: 'done', limit: 2 }), ['done-5', 'done-6', 'done-7', 'done-8', 'done-9']);
+        assert.deepEqual(await listed({ state: 'cancelled' }), []);
+        const { nextCursor } = await bench.adapter.list({ state: 'dead', order: 'ended', limit: 2 });
+        await bench.adapter.redrive('b');
+        assert.deepEqual(await listed({ cursor: nextCursor! }), ids.slice(0, 3).toReversed());
+      },
+    },
+    {
+      title: 'lists each of the jobs that ended together once, in the order `ended`, which is for finished jobs alone',
+      async run(bench) {
+        const ids = await bench.addAll(7);
+        await Promise.all((await bench.claim({ limit: 7 })).map((lease) => bench.adapter.ack(lease)));
+        assert.deepEqual((await bench.all({ state: 'done', order: 'ended', limit: 2 })).map(({ id }) => id).sort(), [...ids].sort());
+        await refused(bench.adapter.list({ state: 'ready', order: 'ended' }), 'invalid_argument');
       },
     },
     {

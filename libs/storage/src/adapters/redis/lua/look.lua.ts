@@ -76,9 +76,9 @@ return { queues, paused.err and {} or paused }
 );
 
 /**
- * One step of a list, by id. ARGV: cursor ('' for the beginning), how many jobs at most, how many ids to look at, then state,
- * queue and type ('' for any), 1 to leave out long payloads and results, and 1 to go down from the newest. Replies with the jobs, fewer where their texts are long, and
- * the id after which to go on, '' at the end.
+ * One step of a list. ARGV: cursor ('' for the beginning), how many jobs at most, how many ids to look at, then state, queue and type
+ * ('' for any), 1 to leave out long payloads and results, and the order. Replies with the jobs, fewer where their texts are long, and the
+ * cursor to go on with, '' at the end.
  */
 export const list = script(
   'list',
@@ -96,14 +96,30 @@ local function wanted(id)
   return (queue == '' or options.queue == queue) and (type_name == '' or options.type == type_name)
 end
 
-local ids = (ARGV[8] == '1' and ids_before or ids_after)(cursor, budget)
+-- The position in a cursor of this order is the job's score in the set of its state.
+local function ids_ended(from, count)
+  local rank = 0
+  if from ~= '' then
+    local score, id = string.match(from, '^([^:]+):(.+)$')
+    local in_place = tonumber(redis.call('ZSCORE', NS .. state, id) or '') == tonumber(score)
+    rank = in_place and redis.call('ZREVRANK', NS .. state, id) + 1 or redis.call('ZCOUNT', NS .. state, score, '+inf')
+  end
+  return redis.call('ZREVRANGE', NS .. state, rank, rank + count - 1)
+end
+
+local function cursor_at(id)
+  if ARGV[8] ~= 'ended' then return id end
+  return string.format('%.0f:%s', tonumber(redis.call('ZSCORE', NS .. state, id)), id)
+end
+
+local ids = ({ oldest = ids_after, newest = ids_before, ended = ids_ended })[ARGV[8]](cursor, budget)
 local jobs = {}
 for _, id in ipairs(ids) do
   local job = (any or wanted(id)) and show_in_room(id, ARGV[7] == '1')
   if job then jobs[#jobs + 1] = job end
-  if #jobs == limit or room <= 0 then return { jobs, id } end
+  if #jobs == limit or room <= 0 then return { jobs, cursor_at(id) } end
 end
-return { jobs, #ids == budget and ids[#ids] or '' }
+return { jobs, #ids == budget and cursor_at(ids[#ids]) or '' }
 `,
 );
 
