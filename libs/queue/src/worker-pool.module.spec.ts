@@ -232,6 +232,20 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(await Promise.all(results)).toEqual(['ada 1', 'bob 1']);
   });
 
+  it.each(['scope', 'factory'])('make it anew where its own %s asks for that', async (how) => {
+    @JobHandler('scoped')
+    @Injectable(how === 'scope' ? { scope: Scope.REQUEST } : {})
+    class Scoped implements Handler {
+      handled = 0;
+      handle = async (): Promise<number> => ++this.handled;
+    }
+    const provider = how === 'scope' ? Scoped : { provide: Scoped, useFactory: () => new Scoped(), inject: [REQUEST] };
+    const queue = (await application({ imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot()], providers: [provider] })).get(
+      QueueService,
+    );
+    for (let i = 0; i < 2; i++) expect((await queue.waitFor((await queue.enqueue({ type: 'scoped' })).id))!.result).toBe(1);
+  });
+
   it('refuse to start with a handler without handle()', async () => {
     @JobHandler('empty')
     class Empty {}

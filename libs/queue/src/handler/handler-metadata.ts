@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import type { Type } from '@nestjs/common';
+import { Logger, type Type } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage';
 import { checkHandlerOptions } from './handler-options.js';
@@ -22,6 +22,11 @@ export function listenersOf(provider: unknown): readonly JobEventMetadata[] {
 export function declaredOptions(handler: Type): [type: string, options: HandlerOptions] {
   const metadata = handlerMetadataOf(handler);
   if (!metadata) throw new InvalidArgumentError('remoteHandlers', `${inspect(handler)} must be a class with @JobHandler`);
+  if ('createHandlerOptions' in handler.prototype) {
+    new Logger('remoteHandlers').warn(
+      `${handler.name}.createHandlerOptions is not called here: jobs get only the options of its decorator`,
+    );
+  }
   const { module: _module, ...options } = metadata.options;
   checkHandlerOptions(metadata.type, options);
   return [metadata.type, options];

@@ -1,4 +1,4 @@
-import { Injectable, Optional, type OnModuleInit, type Type } from '@nestjs/common';
+import { Injectable, Optional, Scope, type OnModuleInit, type Type } from '@nestjs/common';
 import { ContextIdFactory, DiscoveryService, ModuleRef } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage';
 import type { Job } from '../job/job.js';
@@ -14,6 +14,9 @@ type HandlerProvider = Handler & Partial<HandlerOptionsFactory>;
 /** Finds the providers with `@JobHandler` and `@OnJobEvent`, in all modules, and registers them. */
 @Injectable()
 export class HandlerExplorer implements OnModuleInit {
+  /** A factory may provide the same object again. */
+  readonly #listening = new WeakSet<object>();
+
   constructor(
     private readonly discovery: DiscoveryService,
     private readonly registry: HandlerRegistry,
@@ -22,6 +25,7 @@ export class HandlerExplorer implements OnModuleInit {
   ) {}
 
   async onModuleInit(): Promise<void> {
+    for (const controller of this.discovery.getControllers()) this.#listen(controller, controller.metatype as Type | null);
     for (const provider of this.discovery.getProviders()) {
       // An alias (`useExisting`) shows the same object a second time under another token.
       if (provider.isAlias) continue;
@@ -50,19 +54,25 @@ export class HandlerExplorer implements OnModuleInit {
       return this.moduleRef!.resolve<HandlerProvider>(token, contextId, { strict: false });
     };
     const handle = async (job: Job, ctx: JobContext): Promise<unknown> => (await resolve(job)).handle(job, ctx);
-    // Of such a class Nest shows a prototype, whose constructor has not run.
-    const hasOptions = (instance as Partial<HandlerOptionsFactory>).createHandlerOptions !== undefined;
+    // Of such a class Nest shows a prototype, whose constructor has not run; of a factory nothing.
+    const hasOptions = (instance as Partial<HandlerOptionsFactory> | null)?.createHandlerOptions !== undefined;
     return hasOptions ? { handle, createHandlerOptions: async () => (await resolve({})).createHandlerOptions!() } : { handle };
   }
 
   #listen(provider: Provider, own: Type | null): void {
-    for (const { event, method, type } of listenersOf(own)) {
-      if (!provider.isDependencyTreeStatic()) {
-        throw new InvalidArgumentError('OnJobEvent', `${own!.name}.${method} must be of a singleton: it is called outside of any request`);
-      }
-      const listener = provider.instance as Record<string, JobListener>;
-      this.registry.events.on(event, (...told) => listener[method]!(...told), { type });
+    const [first] = listenersOf(own);
+    if (first === undefined) return;
+    if (!provider.isDependencyTreeStatic() || provider.scope === Scope.TRANSIENT) {
+      throw new InvalidArgumentError(
+        'OnJobEvent',
+        `${own!.name}.${first.method} must be of a singleton: it is called outside of any request`,
+      );
     }
+    const listener = provider.instance as Record<string, JobListener>;
+    if (this.#listening.has(listener)) return;
+    this.#listening.add(listener);
+    for (const { event, method, type } of listenersOf(own))
+      this.registry.events.on(event, (...told) => listener[method]!(...told), { type });
   }
 }
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Injectable, Scope, type Type } from '@nestjs/common';
+import { Controller, Injectable, Scope, type Type } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { StorageModule, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { Job } from '../job/job.js';
@@ -110,6 +110,53 @@ describe('@OnJobEvent', () => {
     await queue.enqueue({ type: 'odd' });
     await until(() => listener.told.length === 4, 'the other');
     expect(listener.told.at(-1)).toBe('dead: discarded, no such address');
+  });
+
+  it('is waited for by a shutdown, and may still enqueue', async () => {
+    @Injectable()
+    class FollowUp {
+      created = false;
+      constructor(readonly queue: QueueService) {}
+
+      @OnJobEvent('done')
+      async done() {
+        await turns();
+        this.created = (await this.queue.enqueue({ type: 'job' })).created;
+      }
+    }
+    const { listener, queue, registry } = await start(FollowUp);
+    let closed: Promise<void> | undefined;
+    registry.register('job', () => void (closed = app.close()));
+    await queue.enqueue({ type: 'job' });
+    await until(() => closed !== undefined, 'the shutdown');
+    await closed;
+    expect(listener.created).toBe(true);
+  });
+
+  it('tells a controller too, and an object that is provided twice once', async () => {
+    const told: string[] = [];
+    @Controller()
+    class Orders {
+      @OnJobEvent('done') done() {
+        told.push(this.constructor.name);
+      }
+    }
+    @Injectable()
+    class Twice extends Orders {}
+    app = await Test.createTestingModule({
+      imports: [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot()],
+      controllers: [Orders],
+      providers: [Twice, { provide: 'again', useFactory: (same: Twice) => same, inject: [Twice] }],
+    }).compile();
+    await app.init();
+    app.get(HandlerRegistry).register('job', () => 1);
+    await app.get(QueueService).enqueue({ type: 'job' });
+    await until(() => told.length > 0, 'the event');
+    expect(told).toEqual(['Orders', 'Twice']);
+  });
+
+  it('refuses an event that there is not', () => {
+    expect(() => new JobEvents().on('completed' as 'done', () => undefined)).toThrow('must be one of done,');
   });
 
   it('tells of one type only where that is named, and takes no harm from a listener that throws', async () => {

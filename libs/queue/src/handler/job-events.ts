@@ -1,6 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { Logger } from '@nestjs/common';
-import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { toJob, type Job } from '../job/job.js';
 import { inWords } from '../maintenance/log.js';
 
@@ -9,6 +9,8 @@ import { inWords } from '../maintenance/log.js';
  * most once a second and once more at the end.
  */
 export type JobEventName = 'done' | 'failed' | 'retry' | 'dead' | 'progress';
+
+const EVENTS: readonly JobEventName[] = ['done', 'failed', 'retry', 'dead', 'progress'];
 
 /** @param error after a failed attempt: what was thrown, or an error that says how the attempt ended */
 export type JobListener = (job: Job, error?: Error) => unknown;
@@ -25,13 +27,22 @@ export class JobEvents {
   /** By job. Its events keep their order, though an earlier read may take longer than a later one. */
   readonly #readings = new Map<string, Promise<unknown>>();
   readonly #log = new Logger(JobEvents.name);
+  #underWay = 0;
+  /** @internal Called when the last listener has ended, for a shutdown that waits for them. */
+  onIdle: (() => void) | null = null;
+
+  /** @internal No listener runs or is about to. */
+  get isIdle(): boolean {
+    return this.#underWay === 0;
+  }
 
   /**
-   * The listener is called once the storage has taken what it is told of. Nothing waits for it, and what it throws is logged.
+   * The listener is called once the storage has taken what it is told of. Only a shutdown waits for it, and what it throws is logged.
    *
    * @param options.type only jobs of this type
    */
   on(event: JobEventName, listener: JobListener, options: { readonly type?: string | undefined } = {}): void {
+    if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
     this.#subscriptions.push({ event, listener, type: options.type });
   }
 
@@ -41,7 +52,11 @@ export class JobEvents {
     const told = events.flatMap((event) =>
       this.#subscriptions.filter((one) => one.event === event && (one.type ?? record.type) === record.type),
     );
-    if (told.length > 0) void this.#tell(told, storage, record, change, thrown);
+    if (told.length === 0) return;
+    this.#underWay++;
+    void this.#tell(told, storage, record, change, thrown).finally(() => {
+      if (--this.#underWay === 0) this.onIdle?.();
+    });
   }
 
   async #tell(told: Subscription[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown: unknown): Promise<void> {
@@ -49,14 +64,15 @@ export class JobEvents {
     this.#readings.set(record.id, reading);
     const kept = await reading;
     if (this.#readings.get(record.id) === reading) this.#readings.delete(record.id);
-    for (const { event, listener } of told) {
-      const job = { ...toJob(kept ?? record), ...change };
-      const error = change.error ? [errorOf(thrown, change.error.message)] : [];
-      // Each on its own: one that waits holds up no other.
-      void (async () => listener(job, ...error))().catch((failure: unknown) =>
-        this.#log.error(`a listener of '${event}' failed at job ${job.id} (${job.type}): ${inWords(failure)}`),
-      );
-    }
+    // Side by side: one that waits holds up no other.
+    const calls = told.map(async ({ event, listener }) => {
+      try {
+        await listener({ ...toJob(kept ?? record), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : []));
+      } catch (failure) {
+        this.#log.error(`a listener of '${event}' failed at job ${record.id} (${record.type}): ${inWords(failure)}`);
+      }
+    });
+    await Promise.all(calls);
   }
 }
 

@@ -1,4 +1,4 @@
-import { Injectable, SetMetadata, applyDecorators } from '@nestjs/common';
+import { Injectable, SetMetadata, applyDecorators, type InjectableOptions } from '@nestjs/common';
 import type { JobOf, JobTypes, ResultOf } from '../job/job-types.js';
 import type { HandlerOptions, JobContext } from './handler.js';
 
@@ -21,16 +21,20 @@ export interface JobHandlerMetadata {
 }
 
 /**
- * Makes a class the handler of the jobs of one type, and an injectable provider: listing it in a module's `providers` is enough. It must
- * be a singleton. With `module` among the options the class declares the handler and needs no `handle` of its own; with a method
+ * Makes a class the handler of the jobs of one type, and an injectable provider: listing it in a module's `providers` is enough.
+ * With `module` among the options the class declares the handler and needs no `handle` of its own; with a method
  * `createHandlerOptions` (see {@link HandlerOptionsFactory}) it adds options at start. Two handlers of one type are an error at start.
  */
 export function JobHandler<const T extends string>(type: T, options: JobHandlerOptions = {}): HandlerDecorator<T> {
   return applyDecorators(
-    Injectable(),
+    injectable,
     SetMetadata<string, JobHandlerMetadata>(JOB_HANDLER_METADATA, { type, options }),
   ) as HandlerDecorator<T>;
 }
+
+/** Keeps the scope that an `@Injectable` below it has set. */
+const injectable: ClassDecorator = (target) =>
+  Injectable(Reflect.getOwnMetadata('scope:options', target) as InjectableOptions | undefined)(target);
 
 /** Of a type in `JobTypes` it takes only a class whose `handle` fits. */
 export type HandlerDecorator<T extends string> = T extends keyof JobTypes

@@ -14,8 +14,8 @@ export interface JobEventMetadata {
 const reflector = new Reflector();
 
 /**
- * Calls a method of a provider, with the job and after a failed attempt the error, when this is what has become of a job that a worker of this
- * process runs: see {@link JobEventName}. The provider must be a singleton.
+ * Calls a method of a provider or a controller, with the job and after a failed attempt the error, when this is what has become of a job that a worker of this
+ * process runs: see {@link JobEventName}. The class must be a singleton.
  */
 export function OnJobEvent(event: JobEventName, options: { readonly type?: string } = {}) {
   return <M extends (job: Job<never, never>, error: Error) => unknown>(

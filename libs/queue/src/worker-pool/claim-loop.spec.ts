@@ -37,7 +37,7 @@ describe('ClaimLoop', () => {
     begun = [];
     aheadMs = 0;
     const clock = { ...systemClock, monoMs: () => aheadMs };
-    const workers = { room: () => free, begin: (job: JobRecord) => (begun.push(job), free--) };
+    const workers = { idle: () => 0, hasRoomFor: () => true, room: () => free, begin: (job: JobRecord) => (begun.push(job), free--) };
     const settings = poolSettings({ owner: 'me', leaseMs: 1234, clock });
     const queues = { get: () => ({ workers: size }) } as never;
     loop = new ClaimLoop(storage, { ...settings, queues }, 'default', workers, () => undefined);

@@ -17,11 +17,16 @@ const WORTH_HALVING = 16;
 const TOGETHER_MS = 0.05;
 /** In one turn of the event loop, so that jobs which finish at once do not starve it. */
 const MAX_EARLY = 4;
+/** While the handlers of a queue have no thread or core left, its free workers look so often for jobs of other types. */
+const OTHER_TYPES_MS = 250;
 
 /** What claim loops fill with jobs. */
 export interface ClaimTarget {
   /** How many jobs of the queue could begin now. */
   room(queue: string): number;
+  /** Its free workers; more than `room` where threads or cores are short. */
+  idle(queue: string): number;
+  hasRoomFor(type: string): boolean;
   /** The job was claimed; its lease lasts until then, in monotonic ms. */
   begin(job: JobRecord, leaseUntilMs: number): void;
 }
@@ -40,11 +45,13 @@ export class ClaimLoop {
   #complained = false;
   /** The last claim found as many jobs as it asked for. */
   #backlog = false;
+  #foundOtherTypes = false;
   #scheduled: NodeJS.Immediate | null = null;
   /** When the first worker became free that nothing was asked for yet, monotonic ms. */
   #freeSinceMs = 0;
   #early = 0;
   #cancelPause: (() => void) | null = null;
+  #cancelLook: (() => void) | null = null;
   #running: AbortController | null = null;
   #types: readonly string[] = [];
 
@@ -77,6 +84,8 @@ export class ClaimLoop {
     this.#scheduled = null;
     this.#cancelPause?.();
     this.#cancelPause = null;
+    this.#cancelLook?.();
+    this.#cancelLook = null;
   }
 
   /** To be called when a worker became free. */
@@ -106,30 +115,45 @@ export class ClaimLoop {
     const most = halves ? Math.ceil(size / 2) : size;
     for (;;) {
       const limit = Math.min(most, this.workers.room(this.queue) - this.#asked);
-      if (!this.#running || limit <= 0 || this.#polls >= MAX_POLLS) return;
-      this.#ask(limit, this.#running.signal);
+      if (!this.#running || this.#polls >= MAX_POLLS) return;
+      if (limit <= 0) return this.#lookForOtherTypes();
+      this.#ask(limit, this.#types, WAIT_MS, this.#running.signal);
     }
   }
 
-  #ask(limit: number, signal: AbortSignal): void {
+  /** Without a long poll, which would hold the workers when there is room again. */
+  #lookForOtherTypes(): void {
+    const isShort = () => this.#polls === 0 && this.workers.idle(this.queue) > 0 && this.workers.room(this.queue) === 0;
+    if (this.#cancelLook || !this.storage.capabilities.types || !isShort()) return;
+    const look = (): void => {
+      this.#cancelLook = null;
+      const types = this.#types.filter((type) => this.workers.hasRoomFor(type));
+      if (this.#running && types.length > 0 && isShort()) this.#ask(this.workers.idle(this.queue), types, 0, this.#running.signal);
+    };
+    if (this.#foundOtherTypes) look();
+    else this.#cancelLook = this.settings.clock.setTimer(OTHER_TYPES_MS, look);
+  }
+
+  #ask(limit: number, types: readonly string[], waitMs: number, signal: AbortSignal): void {
     const { owner, leaseMs, clock, queues } = this.settings;
     const askedAtMs = clock.monoMs();
     this.#asked += limit;
     this.#polls++;
     const { rate } = queues.get(this.queue)!;
-    this.storage.claim({ queue: this.queue, limit, owner, leaseMs, rate, types: this.#types, waitMs: WAIT_MS, signal }).then(
-      (jobs) => this.#answered(limit, jobs, signal, askedAtMs),
+    this.storage.claim({ queue: this.queue, limit, owner, leaseMs, rate, types, waitMs, signal }).then(
+      (jobs) => this.#answered(limit, jobs, signal, askedAtMs, waitMs),
       (error: unknown) => this.#refused(limit, error, signal),
     );
   }
 
-  #answered(limit: number, jobs: readonly JobRecord[], signal: AbortSignal, askedAtMs: number): void {
+  #answered(limit: number, jobs: readonly JobRecord[], signal: AbortSignal, askedAtMs: number, waitMs: number): void {
     const { clock, leaseMs } = this.settings;
     const nowMs = clock.monoMs();
     this.#asked -= limit;
     this.#polls--;
     this.#backlog = jobs.length === limit;
-    if (jobs.length === 0 && !signal.aborted && nowMs - askedAtMs < WAIT_MS / 2) this.#pause(signal);
+    if (waitMs === 0) this.#foundOtherTypes = jobs.length > 0;
+    if (jobs.length === 0 && !signal.aborted && nowMs - askedAtMs < waitMs / 2) this.#pause(signal);
     else {
       this.#recovered();
       // A job has its worker only when it begins, and one that ends at once wakes us before the others have begun.

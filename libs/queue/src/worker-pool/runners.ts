@@ -26,8 +26,8 @@ export class Runners {
       ...{ clock, log, heartbeatTimeoutMs, failures },
       cores: { free: availableParallelism() },
       changed: () => {
-        this.#threads.serve();
-        this.#processes.serve();
+        const isTurnOfProcesses = this.#processes.waitsSince < this.#threads.waitsSince;
+        for (const runner of isTurnOfProcesses ? [this.#processes, this.#threads] : [this.#threads, this.#processes]) runner.serve();
         roomAppeared();
       },
     };
@@ -59,9 +59,13 @@ export class Runners {
     let most = -1;
     for (const handler of this.registry.all()) {
       if ((handler.options.queue ?? 'default') !== queue) continue;
-      most = Math.max(most, this.#sandboxesOf(handler)?.roomFor(handler) ?? Infinity);
+      most = Math.max(most, this.roomFor(handler));
     }
     return most === -1 ? Infinity : most;
+  }
+
+  roomFor(handler: RegisteredHandler): number {
+    return this.#sandboxesOf(handler)?.roomFor(handler) ?? Infinity;
   }
 
   get threads(): number {

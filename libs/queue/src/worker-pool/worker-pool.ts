@@ -85,9 +85,9 @@ export class WorkerPool {
     return this.#settings.clock;
   }
 
-  /** Handlers run, also while it drains. */
+  /** Handlers or listeners of their jobs run, also while it drains. */
   get isBusy(): boolean {
-    return this.#workers.busy().length > 0;
+    return this.#workers.busy().length > 0 || !this.registry.events.isIdle;
   }
 
   /**
@@ -232,6 +232,7 @@ export class WorkerPool {
   async #finish(): Promise<void> {
     const { shutdownGraceMs, log } = this.#settings;
     let maintained = false;
+    this.registry.events.onIdle = () => this.#look?.();
     // Not awaited: a tick may be waiting for a storage that is gone.
     void Promise.all(this.#maintenance.map((service) => service.stop())).then(() => {
       maintained = true;
@@ -256,9 +257,9 @@ export class WorkerPool {
     if (this.#keepAlive) clearInterval(this.#keepAlive);
   }
 
-  /** No handler runs and every end is known to the storage. */
+  /** No handler or listener runs, and every end is known to the storage. */
   #quiet(): boolean {
-    return this.#settles.size === 0 && this.#workers.busy().length === 0;
+    return this.#settles.size === 0 && !this.isBusy;
   }
 
   #polls(): number {

@@ -62,7 +62,15 @@ export class Workers implements ClaimTarget {
   }
 
   room(queue: string): number {
-    return Math.min(this.#idle.get(queue)!.length, this.runners.room(queue));
+    return Math.min(this.idle(queue), this.runners.room(queue));
+  }
+
+  idle(queue: string): number {
+    return this.#idle.get(queue)!.length;
+  }
+
+  hasRoomFor(type: string): boolean {
+    return this.runners.roomFor(this.registry.get(type)!) > 0;
   }
 
   busy(): BusyWorker[] {

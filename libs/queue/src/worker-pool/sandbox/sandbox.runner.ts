@@ -34,9 +34,20 @@ export class SandboxRunner {
     return this.#pool.alive;
   }
 
-  /** How many more jobs of this handler could begin without waiting for the end of another. */
+  /** When the job that has waited longest for a sandbox was claimed; Infinity for none. */
+  get waitsSince(): number {
+    const [first] = this.#waiting.keys();
+    return first?.job.startedAt ?? Infinity;
+  }
+
+  /**
+   * How many more jobs of this handler could begin without waiting for the end of another. One, if it has none here: that one waits for its turn,
+   * or the backlog of another handler would take every place that becomes free.
+   */
   roomFor(handler: RegisteredHandler): number {
-    return Math.max(0, this.#pool.roomFor(handler) - this.#waiting.size);
+    const room = this.#pool.roomFor(handler) - this.#waiting.size;
+    if (room > 0) return room;
+    return [...this.#waiting.keys(), ...this.#running.keys()].some((delivery) => delivery.handler === handler) ? 0 : 1;
   }
 
   run(delivery: Delivery): Promise<unknown> {

@@ -77,6 +77,35 @@ describe('Handler threads', () => {
     for (const id of reports) await fixture.done(id);
   });
 
+  it('that compute leave the free workers of their queue to jobs of other types', async () => {
+    await fixture.close();
+    fixture = await SandboxFixture.create({ queues: { reports: CORES + 2 } });
+    const go = fixture.file('go');
+    const source = `import { existsSync } from 'node:fs';
+      export const handle = async () => { while (!existsSync(${JSON.stringify(go)})) await new Promise((r) => setTimeout(r, 5)) }`;
+    fixture.handler('report', source, { queue: 'reports', cpuBound: true });
+    fixture.registry.register('mail', () => 'sent');
+    const reports = await Promise.all(Array.from({ length: CORES + 3 }, () => fixture.enqueue('report')));
+    await fixture.inState(reports[CORES - 1]!, 'active');
+    for (let i = 0; i < 3; i++) await fixture.done(await fixture.enqueue('mail', { queue: 'reports' }));
+    expect(await fixture.storage.counts()).toMatchObject({ active: CORES, ready: 3 });
+    fixture.touch('go');
+    for (const id of reports) await fixture.done(id);
+  });
+
+  it.each(['thread', 'process'] as const)('that compute take turns at the cores with a %s of another queue', async (runIn) => {
+    await fixture.close();
+    fixture = await SandboxFixture.create({ queues: { default: 2 * CORES + 2, reports: 1 } });
+    fixture.registry.register('inline', () => 1);
+    const source = `export const handle = () => new Promise((resolve) => setTimeout(resolve, 20))`;
+    fixture.handler('crunch', source, { cpuBound: true });
+    const backlog = await Promise.all(Array.from({ length: 500 * CORES }, () => fixture.enqueue('crunch')));
+    await fixture.done(backlog[0]!);
+    fixture.handler('report', source, { queue: 'reports', cpuBound: true, runIn });
+    for (let i = 0; i < 2; i++) await fixture.done(await fixture.enqueue('report'));
+    expect((await fixture.storage.counts()).ready).toBeGreaterThan(0);
+  });
+
   it('that cannot be started leave their jobs waiting, and hold up no others', async () => {
     // More than there are addresses for.
     fixture.handler('vast', `export const handle = () => 1`, { resourceLimits: { stackSizeMb: 1024 * 1024 } });
