@@ -33,6 +33,16 @@ describe('--handlers', () => {
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
+  it('run in no more threads than --threads, and for no longer than --timeout-ms', async () => {
+    const folder = folderWith({ 'hang.mjs': `export const type = 'hang'; export const handle = () => new Promise(() => {});` });
+    const service = await orchd.start({ flags: ['--handlers', folder, '--threads', '1', '--timeout-ms', '1s', '--max-attempts', '1'] });
+    const client = new JobClient(service);
+    const ids = [await client.accepted({ type: 'hang' }), await client.accepted({ type: 'hang' })];
+    const [first, second] = await Promise.all(ids.map((id) => client.reached(id, 'dead')));
+    expect([first, second]).toMatchObject([{ error: { code: 'timeout' } }, { error: { code: 'timeout' } }]);
+    expect(Number(second!.finished_at) - Number(first!.finished_at)).toBeGreaterThan(500);
+  });
+
   it('uses the whole modules of a folder, and says in a line what is wrong with each of the others', async () => {
     const good = `export const type = 'good'; export const handle = async () => (await import('node:worker_threads')).isMainThread;`;
     const service = await orchd.start({

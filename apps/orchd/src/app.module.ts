@@ -57,10 +57,12 @@ export class AppModule {
 }
 
 function workerPool(settings: Settings): DynamicModule {
-  const { workers, healthCheck, leaseMs, shutdownGraceMs, keepFinishedMs, keepFinished, keepDeadMs } = settings;
+  const { workers, healthCheck, timeoutMs, threads, leaseMs, shutdownGraceMs, keepFinishedMs, keepFinished, keepDeadMs } = settings;
   return WorkerPoolModule.forRoot({
     queues: Object.fromEntries(settings.queues.map(({ name, workers: own, rate }) => [name, { workers: own ?? workers, rate }])),
     healthCheck,
+    timeoutMs,
+    ...(threads > 0 && { threads }),
     leaseMs,
     shutdownGraceMs,
     keepFinishedMs,

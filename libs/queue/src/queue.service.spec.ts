@@ -66,6 +66,8 @@ describe('QueueService', () => {
     ['payload', () => 1],
     ['payload', new Map()],
     ['payload.n', { n: 1n }],
+    ['payload.boxed', { boxed: Object(NaN) as object }],
+    ['payload.cart', { cart: Object.assign(new Map([[1, 2]]), { owner: 'ada' }) }],
     ['payload.items[3].at', { items: [1, 2, 3, { at: new Date('never') }] }],
     ['payload.self', circular],
   ])('refuses what is no JSON by its path: %s', async (field, payload) => {

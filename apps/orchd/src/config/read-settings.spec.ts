@@ -52,6 +52,8 @@ describe('settings', () => {
       retryCapMs: null,
       hbTimeoutMs: 200,
       healthCheck: true,
+      timeoutMs: 0,
+      threads: 0,
       leaseMs: 30_000,
       shutdownGraceMs: 25_000,
       keepFinishedMs: 86_400_000,
@@ -304,6 +306,9 @@ describe('a variable that is no setting', () => {
     'ORCHD_TOKEN',
     'ORCHD_API_KEY',
     'ORCHD_API_TOKEN_FIEL',
+    'ORCHD_API_TOKEN_PATH',
+    'ORCHD_TOKEN_API',
+    'ORCH_API_TOKEN',
     'ORCHD_REDIS_ULR',
   ])('%s refuses the start, for what it was to protect would be open', (name) => {
     expect(problems([], { [name]: 'hunter2hunter2hunter2' })).toEqual([

@@ -221,6 +221,20 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     help: 'silence after which a simulated job counts as hung; other types set heartbeatTimeoutMs',
   },
   healthCheck: { flag: 'health-check', value: 'on|off', default: 'on', parse: onOff, help: 'off: hung workers are left alone' },
+  timeoutMs: {
+    flag: 'timeout-ms',
+    value: 'MS',
+    default: '0',
+    parse: duration(0, 365 * DAY_MS),
+    help: 'longest attempt, where job and handler set none; 0: no limit',
+  },
+  threads: {
+    flag: 'threads',
+    value: 'N',
+    default: '0',
+    parse: integer(0, 10_000),
+    help: 'most handler threads at work; 0: as many as workers',
+  },
   leaseMs: {
     flag: 'lease-ms',
     value: 'MS',

@@ -58,6 +58,10 @@ export interface Settings {
   readonly hbTimeoutMs: number;
   /** False: hung workers are left alone. */
   readonly healthCheck: boolean;
+  /** 0 = no limit. */
+  readonly timeoutMs: number;
+  /** 0 = as many as workers. */
+  readonly threads: number;
   readonly leaseMs: number;
   readonly shutdownGraceMs: number;
   /** 0 = no limit, here and below. */

@@ -10,7 +10,8 @@ const TOKEN = environmentName(SETTING_TABLE.apiTokens.flag);
 /** Kubernetes tells every pod where the Services of its namespace are: `orchd`, `orchd-redis` and so on by these names. */
 const SERVICE_LINK = /^ORCHD_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/;
 /** Likely guesses at the name of the token's variable. */
-const TOKEN_BY_ANOTHER_NAME = /^ORCHD_((API|HTTP|AUTH|BEARER|ACCESS|SECRET|ADMIN)_?)*(TOKEN|KEY|SECRET|PASSWORD|AUTH)S?(_FILE)?$/;
+const TOKEN_BY_ANOTHER_NAME =
+  /^ORCHD_((API|HTTP|AUTH|BEARER|ACCESS|SECRET|ADMIN)_?)*(TOKEN|KEY|SECRET|PASSWORD|AUTH)S?(_FILE)?$|_TOKENS?(_|$)/;
 /** Letters that are wrong, missing or too many in a slip of the fingers. */
 const SLIP = 2;
 
@@ -32,7 +33,8 @@ export function unknownVariables(environment: NodeJS.ProcessEnv, isSet: (name: s
   return Object.entries(environment).flatMap(([name, text = '']) => {
     const bare = name.replace(/^\ufeff/, '');
     const asked = bare.trim().toUpperCase().replaceAll('-', '_');
-    if (!asked.startsWith('ORCHD_') || KNOWN.includes(bare) || isServiceLink(name, text)) return [];
+    const isOurs = asked.startsWith('ORCHD_') || leven(asked.replace(/_FILE$/, ''), TOKEN) === 1;
+    if (!isOurs || KNOWN.includes(bare) || isServiceLink(name, text)) return [];
     const isToken = TOKEN_BY_ANOTHER_NAME.test(asked);
     const nearest = isToken ? TOKEN : mostLike(asked);
     const secret = SECRETS.find((known) => nearest.startsWith(known));

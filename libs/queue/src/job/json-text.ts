@@ -1,4 +1,4 @@
-import { isBoxedPrimitive, isDate, isNativeError } from 'node:util/types';
+import { isBoxedPrimitive, isDataView, isDate, isMap, isNativeError, isSet } from 'node:util/types';
 
 /** Held before a handler could replace it. */
 export const stringify = JSON.stringify.bind(JSON);
@@ -86,12 +86,14 @@ function memberOf(holder: object, name: string): { value: unknown; names: string
     if (typeof toJSON === 'function') value = toJSON.call(value, name);
     // Functions on a class instance are not data; in a plain object a function was meant to arrive.
     if (typeof value === 'function' && !isPlain(holder)) return { value: undefined, names: null };
+    if (isBoxedPrimitive(value)) value = (value as object).valueOf();
     if (typeof value !== 'object' || value === null) return isPlainJson(value) ? { value, names: null } : { found: inWords(value) };
-    if (isBoxedPrimitive(value)) return { value, names: null };
     const names = Object.keys(value);
     // A Map, a Set or a Promise holds its data elsewhere than in its members.
     const tag = tagOf(value);
-    const isOpaque = isNativeError(value) || (names.length === 0 && tag !== 'Object' && tag !== 'Array' && !ArrayBuffer.isView(value));
+    const isOpaque =
+      [isNativeError, isMap, isSet, isDataView].some((is) => is(value)) ||
+      (names.length === 0 && tag !== 'Object' && tag !== 'Array' && !ArrayBuffer.isView(value));
     return isOpaque ? { found: `${/^[AEIO]/.test(tag) ? 'an' : 'a'} ${tag}` } : { value, names };
   } catch (error) {
     return { found: `a value that cannot be read (${error instanceof Error ? error.message : 'it threw'})` };

@@ -6,11 +6,12 @@ const SHOWN = 500;
 /** Names of headers whose values are secret. */
 const SECRET = /auth|cookie|key|secret|token|signature|password/i;
 const SHORTEST_SECRET = 4;
+const SCHEME = /^(bearer|basic|token)$/i;
 
 /** What a server said that refused a request, as text in a line. What the request had shown to it as secret, servers like to repeat. */
 export function refusalText(status: number, body: string, { url, headers }: Pick<OutboundRequest, 'url' | 'headers'>): string {
   const values = Object.entries(headers).flatMap(([name, value]) => (SECRET.test(name) ? [value, ...value.split(/[\s;,=:]+/)] : []));
-  const secrets = [...values, ...credentialsOf(url)].filter(({ length }) => length >= SHORTEST_SECRET);
+  const secrets = [...values, ...credentialsOf(url)].filter(({ length }) => length >= SHORTEST_SECRET).filter((word) => !SCHEME.test(word));
   const text = secrets
     .sort((a, b) => b.length - a.length)
     .reduce((rest, secret) => rest.replaceAll(secret, '[secret]'), body)

@@ -115,7 +115,10 @@ export class Connector {
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
       const why = cause instanceof Error ? cause.message || cause.name : error instanceof Error ? error.message : String(error);
       const last = why.replace(/^All sentinels are unreachable.* Last error: /, '');
-      throw new OrchdError('storage_unavailable', `no Redis ${where}: ${last}`, { cause: cause ?? error });
+      // ioredis keeps to itself why a connection to a Sentinel has ended.
+      const hint =
+        node === null && last.includes('Connection is closed') ? ' If they use TLS, check its settings: CA, certificate, name' : '';
+      throw new OrchdError('storage_unavailable', `no Redis ${where}: ${last}${hint}`, { cause: cause ?? error });
     } finally {
       clearTimeout(silence);
       signal.removeEventListener('abort', abort);
