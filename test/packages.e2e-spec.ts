@@ -92,6 +92,7 @@ describe('the package, installed from its tarball', () => {
       import { QueueService } from 'orchd/queue';
       import { QueueService as older } from '@orchd/queue';
       const require = createRequire(import.meta.url);
+      require('@orchd/queue/package.json');
       const all = [older, require('orchd/queue').QueueService, require('@orchd/queue').QueueService];
       console.log(all.every((one) => one === QueueService), QueueService.name);`;
     expect(await app.run(['--input-type=module', '--eval', program])).toBe('true QueueService\n');
@@ -115,6 +116,7 @@ describe('an installation that cannot work', () => {
   it.each([
     ['@nestjs/common', 'orchd/storage', 'orchd/storage needs @nestjs/common: npm install @nestjs/common'],
     ['@nestjs/terminus', 'orchd/health', 'orchd/health needs @nestjs/terminus: npm install @nestjs/terminus@12'],
+    ['@nestjs/core', 'orchd/queue/testing', 'orchd/queue/testing needs @nestjs/core: npm install @nestjs/core@12'],
     ['ioredis', 'orchd/storage/redis', 'orchd/storage/redis needs ioredis: npm install ioredis'],
   ])('without %s says what to install', async (missing, module, message) => {
     await app.without(missing, async () => {
@@ -136,7 +138,8 @@ describe('an installation that cannot work', () => {
     const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.18.3'})`;
     const sentence = 'orchd needs Node 20.19 or newer, and this is ';
     await expect(app.run([older, join(app.orchd, 'dist/service/main.js')])).rejects.toThrow(sentence);
-    await expect(app.run([older, '--eval', "require('orchd/queue')"])).rejects.toThrow(sentence);
+    for (const name of ['queue', 'storage/wal'])
+      await expect(app.run([older, '--eval', `require('orchd/${name}')`])).rejects.toThrow(sentence);
   });
 });
 

@@ -2,17 +2,12 @@
 // one copy of each class, and Jest can load and mock it without flags.
 import { transform } from 'esbuild';
 import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { root } from '../run.mjs';
 
 export const MODULES = ['storage', 'queue', 'health', 'api'];
-/** What the entries of adapters check first. */
-const CLIENT_CHECKS = new Map(
-  Object.entries({ redis: 'ioredis', postgres: 'pg' }).map(([kind, client]) => [
-    join('adapters', kind, 'index.js'),
-    `require('../../../needs.js')('orchd/storage/${kind}', ['${client}']);\n`,
-  ]),
-);
+const { exports: EXPORTS } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+const CLIENTS = { './storage/redis': ['ioredis'], './storage/postgres': ['pg'] };
 
 export async function convertModules() {
   await Promise.all(MODULES.map(convert));
@@ -32,13 +27,21 @@ async function convert(name) {
       const text = readFileSync(join(from, file), 'utf8')
         .replaceAll(/(['"])@orchd\//g, '$1orchd/')
         .replace(/^\/\/# sourceMappingURL=.*\n?/m, '');
-      const first =
-        file === 'index.js' ? `require('../needs.js')('orchd/${name}', ${JSON.stringify(needed)});\n` : (CLIENT_CHECKS.get(file) ?? '');
-      const output = file.endsWith('.js') ? first + (await commonJs(text)) : text;
+      const output = file.endsWith('.js') ? checkOf(target, name, needed) + (await commonJs(text)) : text;
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, output);
     }),
   );
+}
+
+/** The first line of each file that the package exports: is Node new enough, and is all there that it needs? */
+function checkOf(file, name, peers) {
+  const entry = Object.keys(EXPORTS).find((path) => join(root, EXPORTS[path]) === file);
+  if (entry === undefined) return '';
+  // The adapters and tools of the storage work without Nest.
+  const packages = name === 'storage' && entry !== './storage' ? (CLIENTS[entry] ?? []) : peers;
+  const needs = relative(dirname(file), join(root, 'dist/needs.js')).replaceAll(sep, '/');
+  return `require('${needs}')('orchd${entry.slice(1)}', ${JSON.stringify(packages)});\n`;
 }
 
 async function commonJs(text) {

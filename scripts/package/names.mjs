@@ -25,7 +25,7 @@ export function writeNames() {
       version,
       description: `The same as orchd/${name}.`,
       license,
-      exports: Object.fromEntries(files.map(([path, file]) => [path, `./${file}.js`])),
+      exports: { ...Object.fromEntries(files.map(([path, file]) => [path, `./${file}.js`])), './package.json': './package.json' },
       peerDependencies: { orchd: `^${version}` },
     };
     write('package.json', `${JSON.stringify(manifest, null, 2)}\n`);

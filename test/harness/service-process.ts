@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
@@ -8,7 +9,8 @@ import { call, type Answer, type CallOptions } from './http-call.js';
 import { eventually } from './eventually.js';
 
 /** The service as it ships, in one bundle: what people install is what is tested. */
-const MAIN = join(import.meta.dirname, '../../dist/service/main.js');
+const MAIN = 'dist/service/main.js';
+const WORKSPACE = join(import.meta.dirname, '../..');
 /** For the end of a process whose connection broke to be known. */
 const LAST_WORDS_MS = 1000;
 
@@ -32,6 +34,15 @@ export interface Launch {
   readonly command?: readonly string[];
 }
 
+/** Node and the package in a folder that every user may enter: both may be installed below /root. */
+function openCopy(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'orchd-copy-'));
+  chmodSync(folder, 0o755);
+  for (const part of ['dist', 'docs/openapi.json', 'package.json']) cpSync(join(WORKSPACE, part), join(folder, part), { recursive: true });
+  cpSync(process.execPath, join(folder, 'node'));
+  return folder;
+}
+
 /** The service as a process of its own. Nothing here waits for a time; everything waits for an event or for an answer over HTTP. */
 export class ServiceProcess {
   readonly #child: ChildProcess;
@@ -43,12 +54,14 @@ export class ServiceProcess {
   /** Resolves when the process is gone and all it printed is here. */
   readonly exited: Promise<Exit>;
 
-  constructor({ flags, env = {}, nodeFlags = [], cwd, uid, wrapper = [], command = [process.execPath, ...nodeFlags, MAIN] }: Launch) {
+  constructor({ flags, env = {}, nodeFlags = [], cwd, uid, wrapper = [], command: given }: Launch) {
+    const copy = uid === undefined ? null : openCopy();
+    const command = given ?? [copy ? join(copy, 'node') : process.execPath, ...nodeFlags, join(copy ?? WORKSPACE, MAIN)];
     const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ORCHD_|NODE_OPTIONS$)/.test(name)));
     const [file, ...args] = [...wrapper, ...command, ...flags] as [string, ...string[]];
     this.#child = spawn(file, args, {
       env: { ...inherited, ...env },
-      cwd,
+      cwd: cwd ?? copy ?? undefined,
       uid,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -56,6 +69,7 @@ export class ServiceProcess {
     this.#child.stderr!.setEncoding('utf8').on('data', (text: string) => (this.#stderr += text));
     this.exited = once(this.#child, 'close').then(([code, signal]: (number | string | null)[]) => {
       const exit = { code: code as number | null, signal: signal as NodeJS.Signals | null };
+      if (copy) rmSync(copy, { recursive: true });
       this.#exit = exit;
       this.#notify();
       return exit;
