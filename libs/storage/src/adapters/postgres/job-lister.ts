@@ -1,20 +1,26 @@
 import { endCursorText, readEndCursor, type JobPage, type ListQuery } from '../../contract/index.js';
-import type { Run } from './postgres-connections.js';
+import type { PostgresConnections } from './postgres-connections.js';
 import { decodeJob, type JobRow } from './row-codec.js';
-import { LIST, LIST_DOWN, LIST_ENDED } from './sql/look.js';
+import { BY_INDEX, LIST, LIST_DOWN, LIST_ENDED } from './sql/look.js';
 
 const BEGINNING = { position: Number.MAX_SAFE_INTEGER, id: '' };
 
-/** One page of jobs, in one statement. */
-export async function listJobs(run: Run, { cursor, state, queue, type, order, limit = 100, brief = false }: ListQuery): Promise<JobPage> {
+/** One page of jobs. */
+export async function listJobs(
+  lookups: PostgresConnections,
+  { cursor, state, queue, type, order, limit = 100, brief = false }: ListQuery,
+): Promise<JobPage> {
   const rest = [queue ?? null, type ?? null, limit, brief];
   const page = <R extends JobRow>(rows: R[], cursorAt: (row: R) => string): JobPage => {
     return { jobs: rows.map(decodeJob), nextCursor: rows.length < limit ? null : cursorAt(rows.at(-1)!) };
   };
   if (order !== 'ended') {
-    return page(await run<JobRow>(order === 'newest' ? LIST_DOWN : LIST, [cursor ?? null, state ?? null, ...rest]), ({ id }) => id);
+    return page(await lookups.run<JobRow>(order === 'newest' ? LIST_DOWN : LIST, [cursor ?? null, state ?? null, ...rest]), ({ id }) => id);
   }
   const from = cursor === undefined ? BEGINNING : readEndCursor(cursor);
-  const rows = await run<JobRow & { turn: number }>(LIST_ENDED[state as keyof typeof LIST_ENDED], [from.position, from.id, ...rest]);
+  const rows = await lookups.transaction(async (run) => {
+    await run(BY_INDEX);
+    return run<JobRow & { turn: number }>(LIST_ENDED[state as keyof typeof LIST_ENDED], [from.position, from.id, ...rest]);
+  });
   return page(rows, ({ turn, id }) => endCursorText({ position: turn, id }));
 }

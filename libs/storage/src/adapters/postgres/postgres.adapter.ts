@@ -270,7 +270,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#lookups.run, query);
+    return listJobs(this.#lookups, query);
   }
 
   protected override doCounts(): Promise<JobCounts> {

@@ -28,6 +28,9 @@ WHERE state = '${state}' AND turn <= $1 AND (turn, id) < ($1, $2) AND ($3::text 
 ORDER BY turn DESC, id DESC LIMIT $5`,
 });
 
+/** Right after an incident the planner still believes that few jobs are dead, and would sort all of them for each page: `npm run bench -- dashboard`. */
+export const BY_INDEX: Statement = { name: 'orchd_by_index', text: `SELECT set_config('enable_sort', 'off', true)` };
+
 export const LIST_ENDED = { done: listEnded('done'), dead: listEnded('dead'), cancelled: listEnded('cancelled') };
 
 const groups = (where: string): string => `
