@@ -7,7 +7,7 @@ import { root, step } from './run.mjs';
 const SUITES = {
   unit: { projects: ['unit'], workers: 3 },
   e2e: { projects: ['e2e', 'e2e-redis'], workers: 3 },
-  install: { projects: ['install'], workers: 1 },
+  install: { projects: ['install'], workers: 2 },
 };
 
 export function jest(suite, { as = suite, quiet = false } = {}) {

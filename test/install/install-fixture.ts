@@ -1,0 +1,59 @@
+import { afterAll, beforeAll, expect, jest } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { ServiceFixture } from '../harness/index.js';
+
+const WORKSPACE = join(import.meta.dirname, '../..');
+export const MINUTE_MS = 60_000;
+export const QUIET = ['--no-audit', '--no-fund', '--loglevel=error'];
+/** What the outer npm and Jest have set would steer the inner ones. */
+export const env = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => !/^(npm_|NODE_OPTIONS$|ORCHD_|INIT_CWD$|JEST_|GITHUB_|ACTIONS_)/i.test(name)),
+);
+
+export async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
+  const { stdout } = await promisify(execFile)(command, args, { cwd, env, maxBuffer: 1 << 26 });
+  return stdout;
+}
+
+/** Empty folders outside the workspace, for the tests of one file. */
+export class InstallFixture {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'orchd-install-'));
+  readonly #orchd = new ServiceFixture();
+  /** A repository with what the workspace holds now, committed or not. */
+  readonly repository = join(this.#folder, 'orchd.git');
+
+  constructor() {
+    jest.setTimeout(10 * MINUTE_MS);
+    beforeAll(async () => {
+      const git = (...args: string[]) => run(WORKSPACE, 'git', `--git-dir=${this.repository}`, `--work-tree=${WORKSPACE}`, ...args);
+      await git('init', '--quiet');
+      await git('add', '--all');
+      await git('-c', 'user.name=test', '-c', 'user.email=test@example.org', 'commit', '--quiet', '--message=now');
+    });
+    afterAll(() => rmSync(this.#folder, { recursive: true, force: true }));
+  }
+
+  emptyFolder(name: string): string {
+    const path = join(this.#folder, name);
+    mkdirSync(path);
+    return path;
+  }
+
+  /** Starts the command on an empty folder and has a job done by it. */
+  async expectWorking(...command: string[]): Promise<void> {
+    const service = await this.#orchd.launchBare({ command, flags: ['--data-dir', this.#orchd.folder(), '--port', '0'] }).ready();
+    const { body } = await service.post<{ id: string }>('/jobs', { work_ms: 1 });
+    expect((await service.call('GET', `/jobs/${body.id}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
+    expect(await service.stop()).toEqual({ code: 0, signal: null });
+  }
+
+  async expectWorkingGlobally(source: string): Promise<void> {
+    const prefix = this.emptyFolder('global');
+    await run(this.#folder, 'npm', 'install', ...QUIET, '--global', '--prefix', prefix, source);
+    await this.expectWorking(join(prefix, 'bin/orchd'));
+  }
+}
