@@ -100,6 +100,12 @@ it('retries the jobs of a group alone, though a search for its text finds more',
   expect([taken(0), taken(1), taken(2), taken(3)]).toEqual([['code 1'], ['code 2 of 3\n at x'], ['code 7 of 7'], ['']]);
 });
 
+it('leaves the jobs of a narrower pattern to their own group', () => {
+  const groups = ['card … was …', 'card … was reported stolen'].map((error) => group({ error }));
+  const taken = (index: number) => ['card 1 was refused', 'card 2 was reported stolen'].filter(isOfGroup(groups[index]!, groups));
+  expect([taken(0), taken(1)]).toEqual([['card 1 was refused'], ['card 2 was reported stolen']]);
+});
+
 it('marks the minute in which jobs began to die', () => {
   const quiet = new Array<number>(60).fill(0);
   expect(failureBegins(quiet)).toBeNull();

@@ -12,21 +12,27 @@ const ERROR_LENGTH = 300;
 
 /** Whether a dead job of the group's queue and type belongs to it: a search for the error's text finds others too, `code 10` for `code 1`. */
 export function isOfGroup({ queue, type, error }: ErrorGroup, all: readonly ErrorGroup[]): (message: string) => boolean {
-  const others = new Set(all.filter((one) => one.queue === queue && one.type === type && one.error !== error).map((one) => one.error));
-  const parts = error.split('…');
-  const [first, last] = [parts[0]!, parts.at(-1)!];
+  const fixedLength = (pattern: string): number => pattern.replaceAll('…', '').length;
+  const narrower = all.filter((one) => one.queue === queue && one.type === type && fixedLength(one.error) > fixedLength(error));
   return (message) => {
     const line = firstLine(message).slice(0, ERROR_LENGTH);
-    if (line === error || parts.length === 1) return line === error;
-    if (others.has(line) || !line.startsWith(first) || !line.endsWith(last)) return false;
-    let from = first.length;
-    for (const part of parts.slice(1, -1)) {
-      const at = line.indexOf(part, from);
-      if (at < 0) return false;
-      from = at + part.length;
-    }
-    return from + last.length <= line.length;
+    return fits(line, error) && !narrower.some((other) => fits(line, other.error));
   };
+}
+
+/** In a pattern `…` stands for anything. */
+function fits(line: string, pattern: string): boolean {
+  const parts = pattern.split('…');
+  if (line === pattern || parts.length === 1) return line === pattern;
+  const [first, last] = [parts[0]!, parts.at(-1)!];
+  if (!line.startsWith(first) || !line.endsWith(last)) return false;
+  let from = first.length;
+  for (const part of parts.slice(1, -1)) {
+    const at = line.indexOf(part, from);
+    if (at < 0) return false;
+    from = at + part.length;
+  }
+  return from + last.length <= line.length;
 }
 
 /** What is wrong, in words, with what may mend it. */

@@ -58,6 +58,13 @@ it('makes one group of errors that differ by an address or a name', () => {
   ]);
 });
 
+it('keeps errors apart that have little more than their first word in common', () => {
+  const jobs = ['was declined today', 'needs a currency', 'is too large', 'has no account', 'came too late'].map((rest) =>
+    dead(`Payment ${rest}`),
+  );
+  expect(groupDeadJobs(jobs, NOW)).toHaveLength(5);
+});
+
 it('puts what dies now before larger groups of the past', () => {
   const jobs = [...new Array<Job>(100).fill(dead('old', 2 * HOUR)), dead('new')];
   expect(groupDeadJobs(jobs, NOW).map(({ error }) => error)).toEqual(['new', 'old']);

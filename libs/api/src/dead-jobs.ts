@@ -35,7 +35,7 @@ export interface ErrorsDto {
 /** Dead jobs that are looked at, those that died last. */
 const MOST_DEAD = 10_000;
 
-/** What the jobs that died last died of. */
+/** The errors of the jobs that died last. */
 @Injectable()
 export class DeadJobs {
   readonly #errors = new CostlyAnswer(() => this.#look());
@@ -90,12 +90,13 @@ function mergeNumbers(jobs: readonly Job[]): Cause[] {
   });
 }
 
-/** Errors that came once, begin alike and have as many words differ by a name or a path. */
+/** Merges single errors that have most of their words in common: the others are probably names or paths. */
 function mergeWords(causes: readonly Cause[]): Cause[] {
   const single = causes.filter(({ jobs }) => jobs.length === 1).map((cause) => ({ ...cause, words: cause.error.split(' ') }));
   const merged = groupsOf(single, ({ words }) => `${words.length} ${words[0]}`).flatMap((alike): Cause[] => {
     if (alike.length < MANY_WORDINGS) return alike;
     const words = alike[0]!.words.map((word, i) => (alike.every((other) => other.words[i] === word) ? word : '…'));
+    if (words.filter((word) => word === '…').length * 2 > words.length) return alike;
     return [{ error: words.join(' '), jobs: alike.flatMap(({ jobs }) => jobs) }];
   });
   return [...causes.filter(({ jobs }) => jobs.length > 1), ...merged];

@@ -30,7 +30,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     clearInterval(this.#timer);
   }
 
-  /** What the jobs that died last died of. */
+  /** The errors of the jobs that died last. */
   @Get('errors')
   async errors(@Query() query: Record<string, unknown>): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readPage(query, []);

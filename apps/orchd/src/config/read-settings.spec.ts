@@ -316,10 +316,17 @@ describe('a variable that is no setting', () => {
     ]);
   });
 
+  it('is a remark where it names the token of something else', () => {
+    expect(readSettings([], { ORCHD_SLACK_TOKEN: 'hunter2hunter2hunter2' })).toMatchObject({ kind: 'run', remarks: [expect.any(String)] });
+  });
+
   it('is a remark beside the secret itself', () => {
     const secret = 'hunter2hunter2hunter2';
-    expect(remarks({ ORCHD_API_TOKN: secret, ORCHD_API_TOKEN: secret })).toHaveLength(1);
-    expect(remarks({ ORCHD_API_TOKN: secret }, ['--api-token', secret])).toHaveLength(1);
+    expect(readSettings([], { ORCHD_API_TOKN: secret, ORCHD_API_TOKEN: secret })).toMatchObject({
+      kind: 'run',
+      remarks: [expect.any(String)],
+    });
+    expect(readSettings(['--api-token', secret], { ORCHD_API_TOKN: secret })).toMatchObject({ kind: 'run', remarks: [expect.any(String)] });
   });
 
   it('is none of ours when Kubernetes made it for a Service', () => {

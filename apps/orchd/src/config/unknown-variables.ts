@@ -11,7 +11,7 @@ const TOKEN = environmentName(SETTING_TABLE.apiTokens.flag);
 const SERVICE_LINK = /^ORCHD_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/;
 /** Likely guesses at the name of the token's variable. */
 const TOKEN_BY_ANOTHER_NAME =
-  /^ORCHD_((API|HTTP|AUTH|BEARER|ACCESS|SECRET|ADMIN)_?)*(TOKEN|KEY|SECRET|PASSWORD|AUTH)S?(_FILE)?$|_TOKENS?(_|$)/;
+  /^ORCHD_((API|HTTP|AUTH|BEARER|ACCESS|SECRET|ADMIN)_?)*(TOKEN|KEY|SECRET|PASSWORD|AUTH)S?(_(API|FILE|FILENAME|PATH))?$/;
 /** Letters that are wrong, missing or too many in a slip of the fingers. */
 const SLIP = 2;
 

@@ -12,7 +12,7 @@ import type { Job } from './job.js';
  *
  * Types that are not in it are not checked.
  */
-// eslint-disable-next-line @typescript-eslint/no-empty-object-type
+// eslint-disable-next-line @typescript-eslint/no-empty-object-type -- applications add its members
 export interface JobTypes {}
 
 /** What {@link JobTypes} says of a type, `Otherwise` where it says nothing. */
