@@ -1,11 +1,14 @@
 import { expect, it } from '@jest/globals';
 import { readdirSync, watch } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 import { JobClient, recount, ServiceFixture, statsOf, SUITE_STORAGE, type ServiceProcess } from './harness/index.js';
 
 const ROUNDS = 4;
 const LIMIT_MS = 180_000;
 const CLIENTS = 4;
 const STANDING = 300;
+/** Jobs come faster than they go. Without a limit, what is left after a kill would grow with the slowness of the machine. */
+const BACKLOG = 2000;
 const FAR_MS = 3_600_000;
 const FLAGS = ['--wal-segment-bytes', '65536', '--keep-finished', '50'];
 const orchd = new ServiceFixture();
@@ -14,6 +17,12 @@ const orchd = new ServiceFixture();
 async function churn(service: ServiceProcess): Promise<void> {
   const jobs = Array.from({ length: 200 }, () => ({ work_ms: 0 }));
   for (;;) {
+    const stats = await statsOf(service).catch(() => null);
+    if (stats === null) return;
+    if (stats.ready > BACKLOG) {
+      await setTimeout(20);
+      continue;
+    }
     const answer = await service.post('/jobs/batch', { jobs }).catch(() => null);
     if (answer === null) return;
     expect([201, 503]).toContain(answer.status);
