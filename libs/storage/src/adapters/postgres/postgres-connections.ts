@@ -188,7 +188,7 @@ export class PostgresConnections {
       prepared = { name: this.#options.sharesSessions ? undefined : statement.name, text: inSchema(statement.text, this.#options.schema) };
       this.#prepared.set(statement, prepared);
     }
-    const { rows } = await client.query({ ...prepared, values: [...values] });
-    return rows as R[];
+    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...prepared, values: [...values] });
+    return [result].flat().at(-1)!.rows as R[];
   }
 }

@@ -49,10 +49,13 @@ SELECT due.until_due, EXISTS (SELECT FROM share) AS contended, ${JOB_COLUMNS}
 FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`,
 };
 
-/** Due jobs join the ready ones in the order of their instants (R10). Two processes take turns: stepping over locked rows would break the order. */
+/**
+ * Due jobs join the ready ones in the order of their instants (R10). Claims take turns at this, before they look: one that waited at the rows
+ * would keep those locked that the other has made ready, and CLAIM would step over them.
+ */
 export const PROMOTE: Statement = {
-  name: 'orchd_promote',
   text: `
+SELECT pg_advisory_xact_lock(hashtextextended('orchd.promote', 0));
 WITH due AS MATERIALIZED (
   SELECT id FROM orchd.job WHERE state = 'delayed' AND run_at <= (SELECT ${NOW}) ORDER BY run_at, turn LIMIT ${LIMITS.promote} FOR UPDATE
 ),

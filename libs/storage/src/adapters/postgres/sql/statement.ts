@@ -1,6 +1,6 @@
-/** Prepared once on each connection, under its name. */
 export interface Statement {
-  readonly name: string;
+  /** It is prepared once on each connection, under this name. Without name and values, the text may be several statements: one transaction. */
+  readonly name?: string;
   readonly text: string;
 }
 
