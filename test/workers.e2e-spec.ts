@@ -162,13 +162,13 @@ describe('a process that is killed with a job', () => {
     const dataDir = orchd.folder();
     const doomed = await orchd.start({ dataDir });
     const before = new JobClient(doomed);
-    const last = await before.accepted({ work_ms: 500, max_attempts: 1 });
-    const unlucky = await before.accepted({ work_ms: 500, max_requeues: 0 });
+    const last = await before.accepted({ work_ms: 1500, max_attempts: 1 });
+    const unlucky = await before.accepted({ work_ms: 1500, max_requeues: 0 });
     await Promise.all([before.reached(last, 'active'), before.reached(unlucky, 'active')]);
     await doomed.kill();
 
     const after = new JobClient(await orchd.start({ dataDir }));
     expect(await after.reached(last, 'done')).toMatchObject({ starts: 2, attempts: 0, requeues: 1 });
-    expect(await after.get(unlucky)).toMatchObject({ state: 'dead', starts: 1, requeues: 1, error: { code: 'lease_expired' } });
+    expect(await after.reached(unlucky, 'dead')).toMatchObject({ starts: 1, requeues: 1, error: { code: 'lease_expired' } });
   });
 });
