@@ -27,8 +27,10 @@ describePostgres('claims that find the same jobs due', () => {
     clients.push(client);
     await client.connect();
     await client.query('BEGIN');
-    await client.query('SELECT pg_sleep(0.01) FROM orchd.job WHERE id = $1 FOR UPDATE', [job!.id]);
-    const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid');
+    const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid FROM orchd.job WHERE id = $1 FOR UPDATE', [
+      job!.id,
+    ]);
+    await setTimeout(10); // until it is due
     return { id: job!.id, pid: rows[0]!.pid, release: () => client.query('ROLLBACK') };
   }
 
