@@ -12,7 +12,7 @@
 #        kubectl create secret generic orchd-redis --from-literal=url='redis://:password@redis:6379'
 #      On PostgreSQL instead, set ORCHD_STORAGE to `postgres`, and ORCHD_POSTGRES_URL instead of ORCHD_REDIS_URL below.
 #   4. Your handlers (docs/handlers.md), if you have any. After a change: `kubectl rollout restart`. Handlers that need packages of their own
-#      belong into an image `FROM orchd:0.1.0`, in a folder that ORCHD_HANDLERS names.
+#      belong into an image `FROM orchd:0.3.0`, in a folder that ORCHD_HANDLERS names.
 #        kubectl create configmap orchd-handlers --from-file=handlers/
 ---
 apiVersion: apps/v1
@@ -58,7 +58,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: orchd
-          image: orchd:0.1.0
+          image: orchd:0.3.0
           env:
             - name: ORCHD_STORAGE
               value: redis
@@ -204,7 +204,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: orchd
-          image: orchd:0.1.0
+          image: orchd:0.3.0
           env:
             - name: ORCHD_STORAGE
               value: wal
