@@ -191,13 +191,28 @@ export class QueueService implements OnModuleDestroy {
     return toJob(await this.storage.cancel(id));
   }
 
-  /** Makes a dead job ready again, with its counters at 0. Rejects `not_found`, `not_dead`, `draining`. */
+  /** Makes a dead job ready again and resets its attempt counters. Rejects with `not_found`, `not_dead` or `draining`. */
+  retry(id: string): Promise<Job> {
+    return this.redrive(id);
+  }
+
+  /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */
+  runNow(id: string): Promise<Job> {
+    return this.promote(id);
+  }
+
+  /** Deletes a finished job, which frees its id and dedupe key, and resolves with it. Rejects with `not_found` or `not_finished`. */
+  delete(id: string): Promise<Job> {
+    return this.forget(id);
+  }
+
+  /** Alias of {@link retry}. A subclass that overrides this method changes both. */
   async redrive(id: string): Promise<Job> {
     this.#assertTaking();
     return toJob(await this.storage.redrive(id));
   }
 
-  /** Makes a delayed job ready before its time, also one that waits for its next attempt. Rejects `not_found`, `already_finished`. */
+  /** Alias of {@link runNow}. A subclass that overrides this method changes both. */
   async promote(id: string): Promise<Job> {
     return toJob(await this.storage.promote(id));
   }
@@ -223,7 +238,7 @@ export class QueueService implements OnModuleDestroy {
     return { ids: (await Promise.all(jobs.map(redrive))).flat(), nextCursor };
   }
 
-  /** Forgets a job that is over, before its time: its id and its dedupe key are free. Resolves with it. Rejects `not_found`, `not_finished`. */
+  /** Alias of {@link delete}. A subclass that overrides this method changes both. */
   async forget(id: string): Promise<Job> {
     return toJob(await this.storage.forget(id));
   }

@@ -1,0 +1,39 @@
+import { DiscardJob } from './handler/thrown-outcomes.js';
+import type { Job } from './job/job.js';
+import { QueueService } from './queue.service.js';
+import { PoolFixture } from './worker-pool/pool.fixture.js';
+
+describe('retry, runNow and delete', () => {
+  it('change the job, and go through the overrides of their aliases', async () => {
+    const f = await PoolFixture.create();
+    const calls: string[] = [];
+    class Audited extends QueueService {
+      override redrive(id: string): Promise<Job> {
+        calls.push('redrive');
+        return super.redrive(id);
+      }
+      override promote(id: string): Promise<Job> {
+        calls.push('promote');
+        return super.promote(id);
+      }
+      override forget(id: string): Promise<Job> {
+        calls.push('forget');
+        return super.forget(id);
+      }
+    }
+    const queue = new Audited(f.storage, f.registry);
+    f.handle('job');
+    const id = await f.enqueue('job', { delayMs: 60_000 });
+    expect(await queue.runNow(id)).toMatchObject({ state: 'ready' });
+    f.pool.start();
+    (await f.entry(1)).reject(new DiscardJob('no'));
+    await f.inState(id, 'dead');
+    expect(await queue.retry(id)).toMatchObject({ state: 'ready', attempts: 0 });
+    (await f.entry(2)).resolve();
+    await f.inState(id, 'done');
+    await queue.delete(id);
+    expect(await queue.get(id)).toBeNull();
+    expect(calls).toEqual(['promote', 'redrive', 'forget']);
+    await f.close();
+  });
+});
