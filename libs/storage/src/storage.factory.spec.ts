@@ -8,6 +8,9 @@ it('gives an adapter that extends an older copy of the contract the defaults of 
     call = <T>(action: () => T): T => action();
     doList = async ({ state }: { state: string }) => ({ jobs: state === 'ready' ? [ready] : [], nextCursor: null });
     counts = async () => 'its own';
+    enqueue = async () => 'stored';
+    claim = async () => 'claimed';
+    release = async () => 'released';
   }
   const storage = await createStorage({ adapter: new OlderAdapter() as unknown as StorageAdapter });
   expect(storage).not.toBeInstanceOf(StorageAdapter);
@@ -15,4 +18,17 @@ it('gives an adapter that extends an older copy of the contract the defaults of 
   expect(await storage.schedules()).toEqual([]);
   await expect(storage.promote('one')).rejects.toMatchObject({ code: 'invalid_argument' });
   expect(await storage.counts()).toBe('its own');
+
+  const job = { queue: 'mail', type: 'send', payload: '' };
+  const claim = { queue: 'mail', limit: 1, owner: 'test', leaseMs: 1 };
+  const lease = { id: 'one', epoch: 1 };
+  expect([await storage.enqueue([job]), await storage.claim(claim), await storage.release(lease)]).toEqual([
+    'stored',
+    'claimed',
+    'released',
+  ]);
+  await expect(storage.enqueue([{ ...job, group: { key: 'a', limit: 1 } }])).rejects.toMatchObject({ field: 'group' });
+  await expect(storage.claim({ ...claim, maxActive: 1 })).rejects.toMatchObject({ field: 'maxActive' });
+  await expect(storage.release(lease, { forChildren: true })).rejects.toMatchObject({ field: 'forChildren' });
+  await expect(storage.getByKey('send', 'a')).rejects.toMatchObject({ field: 'key' });
 });

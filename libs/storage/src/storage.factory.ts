@@ -1,7 +1,8 @@
 import { accessOptions, pemOf } from './adapters/redis/connection/access.js'; // needs no Redis client
 import { checkPostgresUrl, type SchemaMigration } from './adapters/postgres/postgres-options.js'; // needs no client either
 import { parseRedisUrl } from './adapters/redis/connection/redis-url.js'; // nor does this
-import { OrchdError, StorageAdapter } from './contract/index.js';
+import { OrchdError, type StorageAdapter } from './contract/index.js';
+import { upgradeAdapter } from './contract/older-adapters.js';
 import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageSettings } from './storage.settings.js';
 
 /**
@@ -10,7 +11,7 @@ import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageS
  */
 export async function createStorage(settings: StorageSettings = {}): Promise<StorageAdapter> {
   const { adapter, lockWaitMs, force, warn, onReplay, ...place } = settings;
-  if (adapter !== undefined) return withDefaults(adapter);
+  if (adapter !== undefined) return upgradeAdapter(adapter);
   const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, postgresUrl, ...access } = resolveStorageSettings(place);
   switch (storage) {
     case 'memory': {
@@ -38,14 +39,6 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
       return new PostgresStorageAdapter({ url: postgresUrl, warn });
     }
   }
-}
-
-/** An adapter that extends its own, older copy of the contract gets the methods that came later, with their defaults. */
-function withDefaults(adapter: StorageAdapter): StorageAdapter {
-  for (const [name, method] of Object.entries(Object.getOwnPropertyDescriptors(StorageAdapter.prototype))) {
-    if (!(name in adapter) && 'call' in adapter) Object.defineProperty(adapter, name, method);
-  }
-  return adapter;
 }
 
 /**

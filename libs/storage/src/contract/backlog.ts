@@ -3,13 +3,13 @@ export interface Backlog {
   readonly queue: string;
   readonly type: string;
   readonly ready: number;
-  /** When the first of them became due, epoch ms. */
+  /** When the oldest of these jobs became due, in epoch milliseconds. */
   readonly oldestAt: number;
-  /** Not all ready jobs of this queue were looked at, so there may be more of this type. */
+  /** True if only part of the queue was counted, so there may be more jobs of this type. */
   readonly hasMore: boolean;
 }
 
-/** One entry for each queue and type, by queue and then by type. */
+/** Merges partial counts into one entry per queue and type, sorted by queue and then by type. */
 export function sumBacklogs(parts: Iterable<Backlog>): Backlog[] {
   const sums = new Map<string, Backlog>();
   for (const part of parts) {
@@ -21,5 +21,5 @@ export function sumBacklogs(parts: Iterable<Backlog>): Backlog[] {
       sums.set(key, { ...sum, ready: sum.ready + part.ready, oldestAt, hasMore: sum.hasMore || part.hasMore });
     }
   }
-  return [...sums].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, sum]) => sum);
+  return [...sums].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, sum]) => sum);
 }

@@ -1,13 +1,13 @@
 import type { BackoffBounds } from './job-record.js';
 
-/** Base 10 ms, cap 60 s: the defaults of R5. */
+/** The storage's default backoff, which starts at 10 ms and is capped at 60 s (R5). */
 export const DEFAULT_BACKOFF: BackoffBounds = Object.freeze({ baseMs: 10, capMs: 60_000 });
 
 /**
- * Delay in ms before delivery n+1, after n failures (or n requeues): min(cap, base * 2^(n-1)), plus a random 0..50 % of it. The jitter
- * is added at the cap too, so that jobs which failed together do not come back together for ever.
+ * Returns the delay after `n` failures or requeues: min(cap, base * 2^(n-1)), plus 0-50% of jitter. The jitter is also added at the cap, so
+ * that jobs that failed together do not keep retrying together.
  *
- * @param random uniform in [0, 1)
+ * @param random Returns a uniformly distributed number in [0, 1).
  */
 export function backoffDelayMs(bounds: BackoffBounds, n: number, random: () => number): number {
   const exponential = Math.min(bounds.capMs, bounds.baseMs * 2 ** Math.min(n - 1, 64));

@@ -1,14 +1,14 @@
-/** Time as it is injected everywhere: a wall clock for instants, a monotonic one for durations, and one way to be called later. */
+/** An injectable source of time: a wall clock for timestamps, a monotonic clock for durations, and timers. */
 export interface Clock {
-  /** Epoch ms, an integer; may jump. */
+  /** Returns whole epoch milliseconds. The value can jump in either direction. */
   wallMs(): number;
-  /** Ms since an arbitrary point, never goes back, fractions allowed. */
+  /** Returns the milliseconds since an arbitrary point. The value never decreases, and can be fractional. */
   monoMs(): number;
-  /** Calls back once, not before `ms` have passed; never keeps the process alive. Returns the cancel function. */
+  /** Calls `callback` once after at least `ms`, without keeping the process alive. Returns a function that cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void;
 }
 
-/** Node fires a longer timer after 1 ms, so none is set here; callers look again when it fires. */
+/** The longest timer. Node would fire a longer one after 1 ms, so callers must check the time when a timer fires and set another. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {

@@ -1,6 +1,6 @@
-/** Where a list in the order `ended` goes on: behind this job, or, if that has left its state, with those that ended before it. */
+/** The cursor of a list in the order `ended`. The list continues after this job or, if the job is gone, with those that finished earlier. */
 export interface EndCursor {
-  /** A whole number that rises with the instants at which jobs end; each storage has its own scale. */
+  /** An integer that increases with the time at which a job finished. Each storage has its own scale. */
   readonly position: number;
   readonly id: string;
 }

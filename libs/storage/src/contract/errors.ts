@@ -1,6 +1,6 @@
 /**
- * Every public error of orchd has one of these codes. They are stable, messages are not: decide by code. `libs/storage/README.md` explains
- * each.
+ * Every public error has one of these codes. Codes are stable and messages are not, so programs should check the code.
+ * `libs/storage/README.md` explains each code.
  */
 export type ErrorCode =
   | 'invalid_argument'
@@ -23,8 +23,10 @@ export type ErrorCode =
   | 'draining';
 
 /**
- * `instanceof` goes by name and code, not by class: an adapter may bring its own copy of this package, and its errors mean the same. Classes
- * that extend this one outside of this file are told apart as usual.
+ * The base class of all errors that orchd throws.
+ *
+ * `instanceof OrchdError` checks the error's name and code rather than its class, because an adapter may bring its own copy of this package.
+ * For your own subclasses, `instanceof` works as usual.
  */
 export class OrchdError extends Error {
   static override [Symbol.hasInstance](value: unknown): boolean {
@@ -41,7 +43,7 @@ export class OrchdError extends Error {
   }
 }
 
-/** Bad input: `field` is the name of the argument as the caller wrote it. */
+/** Reports invalid input. `field` is the name of the argument as the caller wrote it. */
 export class InvalidArgumentError extends OrchdError {
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (this !== InvalidArgumentError) return super[Symbol.hasInstance](value);
@@ -55,12 +57,13 @@ export class InvalidArgumentError extends OrchdError {
     super('invalid_argument', `${field}: ${problem}`);
   }
 
-  /** The same error for one job of a batch. */
+  /** Returns the same error with its field prefixed by the position of the job in a batch. */
   inBatch(index: number): InvalidArgumentError {
     return new InvalidArgumentError(`jobs[${index}].${this.field}`, this.message.slice(this.field.length + 2));
   }
 }
 
+/** Returns true if `error` is an {@link OrchdError} with the given code. */
 export function hasCode(error: unknown, code: ErrorCode): error is OrchdError {
   return error instanceof OrchdError && error.code === code;
 }

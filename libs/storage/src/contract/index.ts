@@ -1,19 +1,18 @@
-export {
-  checkNewJob,
-  DEDUPE_KEY_MAX,
-  ID_PATTERN,
-  QUEUE_PATTERN,
-  refuseUnknownOptions,
-  tooManySchedules,
-  TYPE_PATTERN,
-} from './arguments.js';
+export { fitsSavedValue, tooManySchedules } from './arguments.js';
 export { DEFAULT_BACKOFF, backoffDelayMs } from './backoff.js';
 export { sumBacklogs, type Backlog } from './backlog.js';
+export { checkJobSupported, requireCapability } from './capabilities.js';
 export { MAX_TIMER_MS, systemClock, type Clock } from './clock.js';
+export * from './composition.js';
 export { InvalidArgumentError, OrchdError, hasCode, type ErrorCode } from './errors.js';
 export { endCursorText, readEndCursor, type EndCursor } from './end-cursor.js';
+export { newJobId } from './job-id.js';
 export * from './job-record.js';
 export * from './job-transfer.js';
+export { checkNewJob, DEDUPE_KEY_MAX } from './new-job.js';
 export * from './queue-states.js';
 export { StorageAdapter } from './storage-adapter.js';
+export type { StorageBackend } from './storage-backend.js';
+export * from './storage-status.js';
 export * from './storage-types.js';
+export { ID_PATTERN, QUEUE_PATTERN, refuseUnknownOptions, TYPE_PATTERN } from './value-checks.js';

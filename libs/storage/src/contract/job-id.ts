@@ -1,16 +1,16 @@
 const RANDOM_BYTES = 6;
-/** Random bytes are drawn for 512 ids at once: a call for each id would cost more than the rest of it. */
+/** Random bytes are drawn for 512 ids at once, because one call per id would cost more than the rest of the work. */
 const DRAWN_BYTES = RANDOM_BYTES * 512;
-/** 12 + 14 bits behind version and variant count the ids of a millisecond (RFC 9562, 6.2, method 1). */
+/** The 12 bits after the version and 14 bits after the variant count the ids within a millisecond (RFC 9562, section 6.2, method 1). */
 const COUNTER_LIMIT = 2 ** 26;
 const HEX = codes('0123456789abcdef');
 
 /**
- * Makes UUIDv7s, each greater than the one before it, also when the clock stands still or goes back: then its millisecond is kept and the
- * counter goes on, from a random start. The last 48 bits of each are random.
+ * Returns a generator of strictly increasing UUIDv7s. If the clock does not advance or goes back, the generator keeps its millisecond and
+ * increments a counter that started at a random value. The last 48 bits of each id are random.
  *
- * Made of character codes because every enqueue needs one: put together from texts, which V8 has to join before they can be the key of a Map,
- * it would take 0.42 us instead of 0.18, and a large enqueue takes 1.1 us a job.
+ * An id is built from character codes, because V8 must flatten a concatenated string before it can be a Map key. Concatenation takes 0.42 µs
+ * per id instead of 0.18 µs, and a large enqueue takes only 1.1 µs per job in total.
  */
 export function jobIdSource(wallMs: () => number): () => string {
   const text = codes('00000000-0000-7000-8000-000000000000');
@@ -27,8 +27,8 @@ export function jobIdSource(wallMs: () => number): () => string {
     return pool[used++]!;
   }
 
-  /** The counter starts in the lower half of its range: 33 million ids fit into any millisecond. */
-  function begin(ms: number): void {
+  /** The counter starts in the lower half of its range, which leaves room for 33 million ids in every millisecond. */
+  function startMillisecond(ms: number): void {
     msecs = ms;
     counter = (randomByte() << 17) | (randomByte() << 9) | (randomByte() << 1) | (randomByte() & 1);
     const time = ms.toString(16).padStart(12, '0');
@@ -37,8 +37,8 @@ export function jobIdSource(wallMs: () => number): () => string {
 
   return () => {
     const now = wallMs();
-    if (now > msecs) begin(now);
-    else if (++counter === COUNTER_LIMIT) begin(msecs + 1);
+    if (now > msecs) startMillisecond(now);
+    else if (++counter === COUNTER_LIMIT) startMillisecond(msecs + 1);
     text[15] = HEX[counter >>> 22]!;
     text[16] = HEX[(counter >>> 18) & 15]!;
     text[17] = HEX[(counter >>> 14) & 15]!;
@@ -55,6 +55,7 @@ export function jobIdSource(wallMs: () => number): () => string {
   };
 }
 
+/** Generates a job id. It is a UUIDv7 that is greater than every id that this process generated before. */
 export const newJobId = jobIdSource(Date.now);
 
 function codes(text: string): number[] {

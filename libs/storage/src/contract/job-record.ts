@@ -1,121 +1,151 @@
-/** The six states of a job; see docs/semantics.md. */
+import type { ChildCounts, JobGroup, UniqueKey, WaitReason } from './composition.js';
+
+/** The six states of a job. docs/semantics.md describes the transitions. */
 export const JOB_STATES = ['delayed', 'ready', 'active', 'done', 'dead', 'cancelled'] as const;
 export type JobState = (typeof JOB_STATES)[number];
 
-/** Why a delivery failed. `lease_expired` is also the reason when the process died. */
+/** The reasons why a delivery can fail. `lease_expired` is also used when the worker's process died. */
 export const JOB_ERROR_CODES = ['failed', 'timeout', 'hung', 'lease_expired', 'crashed', 'no_handler', 'discarded'] as const;
 export type JobErrorCode = (typeof JOB_ERROR_CODES)[number];
 
+/** Describes why a delivery failed. */
 export interface JobError {
   readonly code: JobErrorCode;
-  /** For people; at most {@link LIMITS.errorMessage} characters. */
+  /** A human-readable description, truncated to 2,000 characters. */
   readonly message: string;
-  /** Where it happened, for people: `mail.js:12 on web-1.4711`; at most {@link LIMITS.placeBytes}. Kept with the capability `earlierErrors`. */
+  /**
+   * The location of the failure, such as `mail.js:12 on web-1.4711`, truncated to 64 bytes. Only adapters with the `earlierErrors`
+   * capability store it.
+   */
   readonly place?: string;
 }
 
-/** A {@link JobError} with the instant (epoch ms) at which it was stored. */
+/** A {@link JobError} as it is stored. */
 export interface RecordedError extends JobError {
+  /** When the error was stored, in epoch milliseconds. */
   readonly at: number;
 }
 
-/** Bounds of the exponential backoff, in ms; see `backoffDelayMs`. */
+/** The bounds of the exponential backoff. See {@link backoffDelayMs}. */
 export interface BackoffBounds {
+  /** The delay after the first failure, before jitter. */
   readonly baseMs: number;
+  /** The longest delay, before jitter. */
   readonly capMs: number;
 }
 
-/** Short texts that travel with a job beside its payload: a request id, a tenant. */
+/** Short strings that are stored with a job in addition to its payload, such as a request id or a tenant. */
 export type JobMeta = Readonly<Record<string, string>>;
 
+/** The progress that a handler last reported. */
 export interface JobProgress {
-  /** 0..100 */
+  /** A number from 0 to 100. */
   readonly percent: number;
   readonly note: string | null;
 }
 
-/** The right of one worker to one delivery of a job. A `JobRecord` returned by `claim` is its own lease. */
+/** Identifies one delivery of a job. A {@link JobRecord} that `claim` returns can be used as its own lease. */
 export interface Lease {
   readonly id: string;
-  /** Fencing token: rises with every claim and requeue of the job, and is never used again, not even after a restart. */
+  /** The fencing token. It increases with every claim and requeue of the job and is never reused, even after a restart. */
   readonly epoch: number;
 }
 
 /**
- * A job as a storage shows it: a snapshot, never changed afterwards. Instants are epoch milliseconds, durations milliseconds.
- * Invariant (R2): starts = attempts + requeues + releases + (1 if active, done, or cancelled while active).
+ * An immutable snapshot of a stored job. Timestamps are in epoch milliseconds.
+ *
+ * The counters always satisfy R2: `starts = attempts + requeues + releases`, plus 1 if the job is active, is done or was cancelled while
+ * it was active.
  */
 export interface JobRecord extends Lease {
   readonly queue: string;
   readonly type: string;
-  /** Opaque text; a storage never parses it. */
+  /** An opaque string that the storage never parses. */
   readonly payload: string;
   readonly state: JobState;
-  /** 0..9, 9 is claimed first. */
+  /** An integer from 0 to 9. Jobs with priority 9 are claimed first. */
   readonly priority: number;
   readonly dedupeKey: string | null;
-  /** Absent where the job has none. */
+  /** Absent if the job has no metadata. */
   readonly meta?: JobMeta;
-  /** Deliveries begun (claims). */
+  /** Absent if the job is not in a group. */
+  readonly group?: JobGroup;
+  /** The unique key that the job was created with, whether or not the job still holds it. A redrive removes it. */
+  readonly unique?: UniqueKey;
+  /** The id of the job's parent, which may have been deleted since. Absent if the job is not a child. */
+  readonly parent?: string;
+  /** What a `delayed` job is waiting for. Absent in other states, and if the job is only waiting for its run time. */
+  readonly waitsFor?: WaitReason;
+  /** How many children the job has in each state. Only `get` returns this field, and only for a job that has children. */
+  readonly children?: ChildCounts;
+  /** How many times the job has been claimed. */
   readonly starts: number;
-  /** Deliveries that ended in failure (nack). */
+  /** How many deliveries have failed (nack). */
   readonly attempts: number;
   readonly maxAttempts: number;
-  /** Deliveries taken away: worker hung, lease expired, process died. */
+  /** How many deliveries were requeued because the worker hung, the lease expired or the process died. */
   readonly requeues: number;
   readonly maxRequeues: number;
-  /** Deliveries given back untouched: shutdown, snooze. */
+  /** How many deliveries were released without a result, for example by a shutdown or a snooze. */
   readonly releases: number;
-  /** Longest time of one delivery; 0 = the limit of the handler. The worker pool enforces it, not the storage. */
+  /** The time limit of one delivery, or 0 to use the handler's limit. The worker pool enforces it. */
   readonly timeoutMs: number;
   readonly backoff: BackoffBounds;
+  /** True if the job was cancelled while it was active. */
   readonly cancelRequested: boolean;
   readonly createdAt: number;
-  /** When the job is, or became, due. */
+  /** When the job becomes due, or when it became due. For a job that waits for its children, this is when the wait times out. */
   readonly runAt: number;
-  /** Begin of the latest delivery. */
+  /** When the latest delivery started. */
   readonly startedAt: number | null;
   readonly finishedAt: number | null;
   readonly progress: JobProgress | null;
-  /** The last lines a handler logged, oldest first; at most {@link LIMITS.logLines}. */
+  /** The last 20 lines that the handler logged, oldest first. */
   readonly log: readonly string[];
-  /** Opaque text, set by ack. */
+  /** The opaque string that was passed to `ack`. */
   readonly result: string | null;
-  /** The last failure, even if the job succeeded later. */
+  /** The most recent failure. It is kept even if the job succeeds later. */
   readonly error: RecordedError | null;
   /**
-   * The failures before that one, the oldest first, at most {@link LIMITS.earlierErrors}, each with the beginning of its message. Absent where
-   * there was none, and on an adapter without the capability `earlierErrors`.
+   * Up to four failures before the most recent one, oldest first, with shortened messages. Absent if there are none, or if the adapter lacks
+   * the `earlierErrors` capability.
    */
   readonly earlierErrors?: readonly RecordedError[];
 }
 
-/** Every adapter accepts exactly these sizes. */
+/** The size limits of the contract. They are the same for every adapter. */
 export const LIMITS = {
-  /** Jobs in one enqueue call. */
+  /** The number of jobs in one `enqueue` call. */
   batch: 10_000,
   claim: 10_000,
   claimTypes: 1000,
   list: 1000,
-  /** Due jobs promoted by one claim. */
+  /** The number of due jobs that one claim makes ready. */
   promote: 100,
   prune: 1000,
-  /** Characters of a payload or result. HTTP has a lower limit. */
+  /** The number of characters in a payload or a result. The HTTP API has a lower limit. */
   text: 16 * 1024 * 1024,
   errorMessage: 2000,
   earlierErrors: 4,
   placeBytes: 64,
   metaEntries: 16,
-  /** Characters of one value. */
+  /** The number of characters in one metadata value. */
   metaValue: 512,
   schedules: 10_000,
-  /** Characters of a stored schedule. */
+  /** The number of characters in a stored schedule. */
   scheduleText: 20_000,
   logLines: 20,
   logLine: 500,
+  /** 100 years. */
   durationMs: 3_155_760_000_000,
   attempts: 1000,
   pausedQueues: 100,
   rateJobs: 10_000,
   ratePerMs: 3_600_000,
+  /** The number of characters in a group key, a unique key or the name of a saved value. */
+  key: 255,
+  groupLimit: 1000,
+  maxActive: 100_000,
+  /** The size of a saved value, as UTF-8. */
+  savedBytes: 64 * 1024,
 } as const;

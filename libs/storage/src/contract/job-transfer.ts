@@ -1,43 +1,55 @@
+import type { SavedValue } from './composition.js';
 import type { JobRecord } from './job-record.js';
 import type { StorageAdapter } from './storage-adapter.js';
 
-/** A job on its way from one storage to another, with what a record does not show. Never active. */
+/** A job that is being moved to another storage, including the data that a {@link JobRecord} does not expose. It is never active. */
 export interface MovedJob extends JobRecord {
-  /** The new storage recognises repeated requests by it (R11). */
+  /** Lets the new storage recognize a repeated request (R11). */
   readonly fingerprint: string | null;
-  /** The whole delay of a job that was delayed by a duration (R9). Null: due at the instant `runAt`, or not delayed. */
+  /** The full delay of a job that was delayed by a duration (R9). It is null if the job is due at `runAt` or is not delayed. */
   readonly delayMs: number | null;
-  /** For how long the job has been finished, by the clock of its storage (R16). */
+  /** How long ago the job finished, by the clock of its storage (R16). */
   readonly finishedForMs: number | null;
+  /** The `createdAt` of the job's parent, which distinguishes the parent from a later job with the same id. Absent if there is no parent. */
+  readonly parentCreatedAt?: number;
+  /** The job's steps (their `state` is null) and the outcomes of its children. Absent if there are none. */
+  readonly saved?: readonly SavedValue[];
 }
 
-/** All that a storage holds, as of one moment. */
+/** A snapshot of everything in a storage. */
 export interface JobExport {
   readonly total: number;
-  /** Each state's jobs in the order in which they leave it. */
+  /**
+   * The jobs of each state are in the order in which they would leave that state. Jobs with `waitsFor: 'group'` follow all jobs without
+   * `waitsFor`. Jobs with `waitsFor: 'children'` come last, and each of them follows its open children. This order lets an importer fill
+   * slots and wake parents after every call.
+   */
   readonly jobs: Iterable<MovedJob>;
-  /** Later epochs must not be below it: a deleted job with the same id may have had them (R3). */
+  /** The lowest epoch that the new storage may use. A deleted job with the same id as a future job may have had any lower epoch (R3). */
   readonly epochFloor: number;
   readonly pausedQueues: readonly string[];
 }
 
 /**
- * `imported`; `present`: the job was there already (same id and `createdAt`) and was not changed; `taken`: another job has its id or dedupe
- * key, and it was not imported.
+ * What happened to a moved job.
+ *
+ * - `imported`: the job was added.
+ * - `present`: a job with the same id and `createdAt` was already stored, and was left unchanged.
+ * - `taken`: the job was not added, because another job has its id, its dedupe key or the unique key that it holds.
  */
 export type ImportOutcome = 'imported' | 'present' | 'taken';
 
-/** Optional for an adapter: its jobs can be moved to another storage. */
+/** An optional interface for adapters whose jobs can be moved to another storage. */
 export interface JobExporter {
-  /** To be called before the first claim, when an adapter with `shared: false` has no active job. Throws `not_open`. */
+  /** Call this before the first claim, while an adapter with `shared: false` has no active jobs. Throws `not_open`. */
   exportJobs(): JobExport;
 }
 
-/** Optional for an adapter: it accepts the jobs of another storage. */
+/** An optional interface for adapters that accept jobs from another storage. */
 export interface JobImporter {
   /**
-   * Adds the jobs behind those that are there, in the given order and with all their fields. Resolves with one outcome each when they are
-   * durable. Repeating a call changes nothing. Rejects `invalid_argument` for an active job, and as `enqueue` does.
+   * Adds the jobs after the existing ones, in the given order and with all their fields. Resolves with one outcome per job once they are
+   * durable. Repeating a call changes nothing. Rejects with `invalid_argument` if a job is active, and with the same errors as `enqueue`.
    */
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]>;
 }

@@ -1,25 +1,27 @@
 import type { JobState } from './job-record.js';
 import type { JobCounts } from './storage-types.js';
 
-/** The jobs of each queue by state. */
+/** The number of jobs by queue and state. */
 export interface QueueStates {
-  /** Those that have any job, by name. */
+  /** The queues that have jobs, sorted by name. */
   readonly queues: readonly { readonly queue: string; readonly counts: JobCounts }[];
-  /** States with too many jobs to look at all of them: their counts are lower bounds. */
+  /** The states that have too many jobs to count them all. Their counts are lower bounds. */
   readonly partial: readonly JobState[];
 }
 
-/** Some jobs of one queue in one state. */
+/** A partial count of the jobs in one queue and state. */
 export interface StateCount {
   readonly queue: string;
   readonly state: JobState;
   readonly jobs: number;
 }
 
+/** Returns a count of 0 for every state. */
 export function noJobs(): Record<JobState, number> {
   return { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
 }
 
+/** Merges partial counts into one entry per queue. */
 export function sumQueueStates(parts: Iterable<StateCount>, partial: readonly JobState[] = []): QueueStates {
   const sums = new Map<string, Record<JobState, number>>();
   for (const { queue, state, jobs } of parts) {

@@ -1,149 +1,174 @@
+import type { JobGroup, UniqueKey, UniqueRequest } from './composition.js';
 import type { BackoffBounds, JobError, JobMeta, JobProgress, JobRecord, JobState, Lease } from './job-record.js';
 
 /**
- * What an acknowledged write survives, one vocabulary everywhere (R1): `memory` nothing; `os` kill -9 of the process; `interval` a power
- * cut, but for the last moments; `fsync` a power cut; `replicated` the loss of a machine; `unknown` the storage cannot tell.
- */
-export type Durability = 'memory' | 'os' | 'interval' | 'fsync' | 'replicated' | 'unknown';
-
-/** What an adapter can do. `/readyz` shows it, and the conformance kit tests it. */
-export interface StorageCapabilities {
-  readonly kind: string;
-  readonly durability: Durability;
-  /** Several processes may open the same storage at once. If false, leases end with the process and are never reaped (R8). */
-  readonly shared: boolean;
-  /** Jobs are still there after close and open. */
-  readonly persistent: boolean;
-  /** Claims keep to the `types` that they name. Without it a worker has to give back what it cannot run. */
-  readonly types?: boolean;
-  /** A delayed job can be made ready before its time. */
-  readonly promotes?: boolean;
-  /** Lists can begin with the newest jobs. */
-  readonly newestFirst?: boolean;
-  /** Lists of finished jobs can begin with those that ended last. */
-  readonly lastEndedFirst?: boolean;
-  /** A job keeps the errors of its last five failures, each with its place. */
-  readonly earlierErrors?: boolean;
-  /** A job keeps its `meta`. Without it a job that has some is refused. */
-  readonly meta?: boolean;
-  /** Schedules can be stored. */
-  readonly schedules?: boolean;
-  /** Jobs can be enqueued and acked in a transaction of the application. */
-  readonly transactions?: boolean;
-}
-
-/**
- * A connection to the database of the storage on which the application has begun a transaction: a client of `pg`, or a few lines around what an
- * ORM has. Resolves with the rows, or with an object that has them as `rows`.
+ * A database connection on which the application has started a transaction. A `pg` client can be used as it is, and an ORM needs a wrapper of
+ * a few lines.
  */
 export interface Transaction {
+  /** Resolves with the rows, or with an object that has a `rows` property. */
   query(text: string, values: unknown[]): Promise<unknown>;
 }
 
 export interface TransactionOption {
+  /** Makes the call part of the application's transaction. The adapter must have the `transactions` capability. */
   readonly transaction?: Transaction;
 }
 
+export interface EnqueueOptions extends TransactionOption {
+  /** The lease of the active job that the new jobs specify as their `parent`. */
+  readonly lease?: Lease;
+}
+
+/** A request for a job. */
 export interface NewJob {
-  /** Default: a new UUIDv7. */
+  /** Defaults to a new UUIDv7. */
   readonly id?: string;
   readonly queue: string;
   readonly type: string;
   readonly payload: string;
+  /** An integer from 0 to 9. Jobs with priority 9 are claimed first. Defaults to 5. */
   readonly priority?: number;
-  /** At most one of `delayMs` (a duration by the storage's clock) and `runAt` (an instant, epoch ms; past = now). */
+  /** How long the job waits before it is due, by the storage's clock. It cannot be combined with `runAt`. */
   readonly delayMs?: number;
+  /** When the job is due, in epoch milliseconds. A time in the past means now. */
   readonly runAt?: number;
+  /** Defaults to 5. */
   readonly maxAttempts?: number;
+  /** Defaults to 10. */
   readonly maxRequeues?: number;
+  /** The time limit of one delivery. The default, 0, uses the handler's limit. */
   readonly timeoutMs?: number;
   readonly backoff?: BackoffBounds;
-  /** At most one living job has it; a second enqueue with the same key answers the first job (R11). */
+  /** Detects a repeated request. As long as a job with this key is stored, the same request returns that job (R11). */
   readonly dedupeKey?: string;
-  /** Digest of the request as it was sent. An id or key that is used again is a repetition only if the fingerprints are equal. */
+  /** A digest of the request. A request that reuses an id or a dedupe key is a repeat only if the fingerprints are equal. */
   readonly fingerprint?: string;
-  /** At most 16 texts of 512 characters. */
+  /** At most 16 strings of up to 512 characters each. */
   readonly meta?: JobMeta;
+  readonly group?: JobGroup;
+  /** It cannot be combined with `id`, `dedupeKey`, `parent` or `forChildren`. */
+  readonly unique?: UniqueRequest;
+  /** The id of an earlier job in the same batch, or of the job whose lease is passed to `enqueue` (R21). */
+  readonly parent?: string;
+  /** Makes the job wait until none of its children is open. Its delay is the timeout of that wait, and defaults to 100 years (R22). */
+  readonly forChildren?: boolean;
 }
 
-/** A {@link NewJob} with every default filled in: what adapters receive. */
-export interface CheckedJob extends Required<Omit<NewJob, 'runAt' | 'dedupeKey' | 'fingerprint' | 'meta'>> {
-  /** The storage made the id, so no other job can have it. */
+/** A validated {@link NewJob} with its defaults filled in, as adapters receive it. Each optional field requires a capability. */
+export interface CheckedJob {
+  readonly id: string;
+  /** True if the id was just generated, so that no other job can have it. */
   readonly hasNewId: boolean;
+  readonly queue: string;
+  readonly type: string;
+  readonly payload: string;
+  readonly priority: number;
+  readonly delayMs: number;
   readonly runAt: number | null;
+  readonly maxAttempts: number;
+  readonly maxRequeues: number;
+  readonly timeoutMs: number;
+  readonly backoff: BackoffBounds;
   readonly dedupeKey: string | null;
   readonly fingerprint: string | null;
-  /** Never empty, and given only to an adapter with the capability `meta`. */
+  /** Never an empty object. */
   readonly meta?: JobMeta;
+  readonly group?: JobGroup;
+  readonly unique?: UniqueKey & Pick<UniqueRequest, 'replace'>;
+  readonly parent?: string;
+  /**
+   * If present, the parent is a stored job that must be active with this epoch, or the whole call fails with `lease_lost`. If absent, the
+   * parent is an earlier job in the batch.
+   */
+  readonly parentEpoch?: number;
+  readonly forChildren?: true;
 }
 
+/** What `enqueue` returns for one request. */
 export interface EnqueueOutcome {
   readonly id: string;
   readonly state: JobState;
   readonly queue: string;
   readonly type: string;
-  /** False if an equal request had made the job before. */
+  /** False if the request was a repeat. The other fields then describe the existing job. */
   readonly created: boolean;
 }
 
-/** Limits a queue: all claims with a rate get at most `jobs` in any stretch of `perMs`. */
+/** A rate limit for a queue. Together, the claims that specify a rate receive at most `jobs` jobs in any period of `perMs`. */
 export interface ClaimRate {
-  /** 1..10,000. */
+  /** An integer from 1 to 10,000. */
   readonly jobs: number;
-  /** 1 ms..1 hour. */
+  /** From 1 ms to 1 hour. */
   readonly perMs: number;
 }
 
 export interface ClaimRequest {
   readonly queue: string;
+  /** The largest number of jobs to return. */
   readonly limit: number;
-  /** Names the holder of the leases, for people who read them; shared adapters keep it. */
+  /** A human-readable name for the holder of the leases. Shared adapters store it. */
   readonly owner: string;
   readonly leaseMs: number;
-  /** Default none. Jobs claimed before a restart of the storage do not count. */
+  /** By default there is no rate limit. Jobs that were claimed before a restart of the storage do not count. */
   readonly rate?: ClaimRate | undefined;
+  /** The claim never raises the number of active jobs in the queue above this value (R20). It requires the `groups` capability. */
+  readonly maxActive?: number | undefined;
   /**
-   * Only jobs of these types are handed out, 1 to 1,000 names; default all. The others keep their place and cost nothing. Ignored by an adapter
-   * that does not declare the capability `types`.
+   * Delivers only jobs of these 1 to 1,000 types. Jobs of other types keep their position and do not slow the claim down. By default, and on
+   * an adapter without the `types` capability, all types are delivered.
    */
   readonly types?: readonly string[] | undefined;
-  /** How long to wait for a first job; default 0. */
+  /** How long to wait for the first job. Defaults to 0. */
   readonly waitMs?: number;
+  /** Stops the wait. The claim then resolves with an empty array. */
   readonly signal?: AbortSignal;
 }
 
 export interface ExtendRequest {
   readonly lease: Lease;
   readonly progress?: JobProgress;
-  /** Lines to add to the job's log. */
+  /** Lines to append to the job's log. */
   readonly log?: readonly string[];
 }
 export type ExtendOutcome = 'held' | 'lost' | 'cancel_requested';
 
-/** What becomes of a failed delivery: another attempt after `retryInMs` (unless it was the last), or dead at once. */
+/** What happens after a failure. Either the job is retried after `retryInMs` if it has attempts left, or it is dead immediately. */
 export type NackDisposition = { readonly retryInMs: number } | { readonly dead: true };
 export type RequeueReason = 'hung' | 'lease_expired';
+
+export interface ReleaseOptions {
+  /** How long the job is delayed. Defaults to 0, or to 100 years with `forChildren`. */
+  readonly inMs?: number;
+  /** Makes the job wait until none of its children is open, with `inMs` as the timeout (R22). It requires the `children` capability. */
+  readonly forChildren?: boolean;
+}
 
 export interface ListQuery {
   readonly state?: JobState;
   readonly queue?: string;
   readonly type?: string;
-  /** Default 100, at most 1000. */
+  /** Defaults to 100, and is at most 1,000. */
   readonly limit?: number;
-  /** `nextCursor` of the page before. */
+  /** The `nextCursor` of the previous page. */
   readonly cursor?: string;
   /**
-   * `oldest`, the default, and `newest` go by id, which rises with time if the storage made it; `newest` needs the capability `newestFirst`.
-   * `ended`, for a `state` that is final, begins with the job that ended last; without the capability `lastEndedFirst` it means `newest`.
+   * `oldest` (the default) and `newest` sort by id. Generated ids increase with time. `newest` requires the `newestFirst` capability.
+   *
+   * `ended` lists the most recently finished jobs first, and requires a `state` of done, dead or cancelled. On an adapter without the
+   * `lastEndedFirst` capability, it means `newest`.
    */
   readonly order?: 'oldest' | 'newest' | 'ended';
-  /** True: payloads and results are not needed. An adapter that would have to fetch them may show `''` and `null`. */
+  /** Set this if payloads and results are not needed. The adapter may then return `''` and `null` for them. */
   readonly brief?: boolean;
-  /** After so long an adapter may stop looking for matches: the page is then short, even empty, and its cursor leads on. Default: never. */
+  /**
+   * Allows the adapter to stop scanning for matches after this long. The page can then be short or empty, and its cursor continues the scan.
+   * By default there is no time limit.
+   */
   readonly patienceMs?: number;
 }
 export interface JobPage {
-  /** In the `order` of the query. */
+  /** Sorted by the query's `order`. */
   readonly jobs: readonly JobRecord[];
   readonly nextCursor: string | null;
 }
@@ -152,80 +177,48 @@ export type JobCounts = Readonly<Record<JobState, number>>;
 
 export interface QueueCounts {
   readonly queue: string;
-  /** None of its jobs is handed out. */
+  /** A paused queue delivers no jobs. */
   readonly paused: boolean;
   readonly ready: number;
   readonly active: number;
+  /** How many delayed jobs are waiting for a slot in their group. Absent if there are none. */
+  readonly waitingForSlot?: number;
 }
 
-/** A schedule as a storage keeps it. The rules are those of the queue package. */
+/** A stored schedule. Only the queue package interprets it. */
 export interface ScheduleRecord {
-  /** Looks like the name of a queue. */
+  /** It follows the same rules as the name of a queue. */
   readonly name: string;
-  /** Opaque and not empty; a storage only compares it. */
+  /** An opaque, non-empty string that the storage only compares. */
   readonly text: string;
-  /** Its next run, epoch ms; null for none. */
+  /** The time of the next run in epoch milliseconds, or null if there is none. */
   readonly dueAt: number | null;
 }
 
-/** Both parts may be left out. */
+/** Selects stored schedules. An empty query selects all of them. */
 export interface ScheduleQuery {
   readonly name?: string;
-  /** Only those that are due at this instant or before. */
+  /** Selects only the schedules that are due at or before this timestamp. */
   readonly dueBy?: number;
 }
 
-/** Replaces, creates or deletes one schedule. */
+/** Creates, replaces or deletes one schedule. */
 export interface ScheduleChange {
   readonly name: string;
-  /** The text that is stored now, as far as the caller knows; null for none. */
+  /** The `text` that the caller expects to be stored, or null if the schedule should not exist yet. */
   readonly expected: string | null;
-  /** Null deletes it. */
+  /** The new value, or null to delete the schedule. */
   readonly next: Omit<ScheduleRecord, 'name'> | null;
 }
 
-/** 0 = no limit, everywhere. */
+/** Specifies which finished jobs `prune` keeps. In every field, 0 means no limit. */
 export interface PrunePolicy {
-  /** Delete done and cancelled jobs that are older than this; time while the storage is closed does not count. */
+  /** How long done and cancelled jobs are kept. Time during which the storage is closed does not count. */
   readonly keepFinishedMs: number;
-  /** Keep at most so many done and cancelled jobs. */
+  /** How many done and cancelled jobs are kept. */
   readonly keepFinished: number;
+  /** How long dead jobs are kept. */
   readonly keepDeadMs: number;
 }
-
-export type StorageState = 'closed' | 'opening' | 'open' | 'full' | 'failed' | 'closing';
-
-/** A cheap snapshot; reading it never waits and never touches the backend. */
-export interface StorageHealth {
-  readonly state: StorageState;
-  /** An enqueue would be accepted now. */
-  readonly writable: boolean;
-  /** Why not, in a sentence. */
-  readonly reason: string | null;
-  /** While opening: how much of the log is replayed, in bytes. */
-  readonly replay: { readonly done: number; readonly total: number } | null;
-  readonly figures: StorageFigures;
-}
-
-/** In bytes and milliseconds; each adapter gives those that it has. */
-export interface StorageFigures {
-  readonly segments?: number;
-  readonly bytes?: number;
-  readonly liveBytes?: number;
-  readonly liveRatio?: number;
-  readonly lastFsyncMs?: number;
-  readonly fsyncP50Ms?: number;
-  readonly fsyncP99Ms?: number;
-  /** On the disk of the jobs, for this process, when it was last looked at. */
-  readonly diskFreeBytes?: number;
-}
-
-/** Hints that save waiting; they may be missed, the calls always tell the state. */
-export type StorageEvent =
-  | { readonly type: 'cancel_requested'; readonly lease: Lease }
-  /** The job may be over: a delivery ended, or it was cancelled or deleted, through this adapter. */
-  | { readonly type: 'ended'; readonly id: string }
-  /** The storage will not take another write until it is opened again. */
-  | { readonly type: 'failed'; readonly error: Error };
 
 export type { JobError };

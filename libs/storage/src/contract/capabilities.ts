@@ -1,0 +1,38 @@
+import { InvalidArgumentError } from './errors.js';
+import type { StorageCapabilities } from './storage-status.js';
+import type { NewJob } from './storage-types.js';
+
+/** The optional features that a call can depend on, each with the rest of the error message for a storage that lacks it. */
+const MISSING = {
+  meta: 'does not support metadata. Put the values in the payload',
+  transactions: 'has none. Make this call after your commit, with an id or a dedupeKey',
+  groups: 'does not support groups or maxActive',
+  unique: 'does not support unique keys',
+  children: 'does not support children',
+  steps: 'does not support steps',
+  promotes: 'cannot run a delayed job early',
+  schedules: 'cannot store schedules. Declare the schedule in the options of its handler',
+} as const;
+
+type Feature = keyof typeof MISSING;
+
+/** Creates the error for a field that needs a capability that the storage lacks. */
+export function unsupported({ kind }: StorageCapabilities, feature: Feature, field: string): InvalidArgumentError {
+  return new InvalidArgumentError(field, `the storage ${kind} ${MISSING[feature]}`);
+}
+
+export function requireCapability(capabilities: StorageCapabilities, feature: Feature, field: string): void {
+  if (!capabilities[feature]) throw unsupported(capabilities, feature, field);
+}
+
+/** Throws `invalid_argument` for the first field of the job that the storage would lose. */
+export function checkJobSupported(
+  capabilities: StorageCapabilities,
+  job: Pick<NewJob, 'meta' | 'group' | 'unique' | 'parent' | 'forChildren'>,
+): void {
+  if (job.meta !== undefined) requireCapability(capabilities, 'meta', 'meta');
+  if (job.group !== undefined) requireCapability(capabilities, 'groups', 'group');
+  if (job.unique !== undefined) requireCapability(capabilities, 'unique', 'unique');
+  if (job.parent !== undefined) requireCapability(capabilities, 'children', 'parent');
+  if (job.forChildren) requireCapability(capabilities, 'children', 'forChildren');
+}

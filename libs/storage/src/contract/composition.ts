@@ -1,0 +1,78 @@
+// The types of groups, unique keys, children and saved values. Their rules are R17-R26 in docs/semantics.md.
+import type { JobState } from './job-record.js';
+
+/** Limits how many related jobs of a queue run at the same time, across all processes (R17). */
+export interface JobGroup {
+  /** Identifies the group within the job's queue. It has 1 to 255 characters. */
+  readonly key: string;
+  /** The job runs only while fewer than this many other jobs of its group hold a slot. An integer from 1 to 1,000. */
+  readonly limit: number;
+}
+
+/** Whether a job releases its unique key when it is first claimed, or when it is done, dead or cancelled. */
+export type UniqueUntil = 'started' | 'finished';
+
+/** A key that only one job of a type can hold at a time (R24). */
+export interface UniqueKey {
+  /** It has 1 to 255 characters. */
+  readonly key: string;
+  readonly until: UniqueUntil;
+}
+
+/** Requests a unique key. While another job of the same type holds the key, the request creates no job and returns the holder. */
+export interface UniqueRequest {
+  /** It has 1 to 255 characters. */
+  readonly key: string;
+  /** Defaults to `'finished'`. */
+  readonly until?: UniqueUntil;
+  /**
+   * Gives this request's payload and metadata to a holder that has not started. If the holder is waiting for its run time, it is postponed to
+   * this request's run time, but to no more than `maxDelayMs` after its creation (R25).
+   */
+  readonly replace?: { readonly maxDelayMs: number };
+}
+
+/** What a delayed job is waiting for, other than its run time: a slot in its group, or its children. */
+export type WaitReason = 'group' | 'children';
+
+/** The children of a job by state. A child is open until it is done, dead or cancelled. */
+export interface ChildCounts {
+  readonly open: number;
+  readonly done: number;
+  readonly dead: number;
+  readonly cancelled: number;
+}
+
+/** What `saved` lists: the values that a job's handler saved, the outcomes of its finished children, or its open children. */
+export const SAVED_KINDS = ['steps', 'outcomes', 'open'] as const;
+export type SavedKind = (typeof SAVED_KINDS)[number];
+
+/** Selects a page of a job's saved values. */
+export interface SavedQuery {
+  readonly of: SavedKind;
+  /** Lists only the names that start with this string. */
+  readonly prefix?: string;
+  /** The `nextCursor` of the previous page, which is the last name on that page. */
+  readonly cursor?: string;
+  /** Defaults to 100, and is at most 1,000. */
+  readonly limit?: number;
+}
+
+/** A step, the outcome of a finished child, or an open child. */
+export interface SavedValue {
+  /** The name of the step, or the id of the child. */
+  readonly name: string;
+  /** The state of the child, or null for a step. */
+  readonly state: JobState | null;
+  /** The value of a step, the result of a done child or the error message of a dead child. It is null otherwise. */
+  readonly text: string | null;
+  /** True if `text` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  readonly omitted?: true;
+}
+
+/** A page of saved values. A page can be shorter than the limit, and the last page can be empty. */
+export interface SavedPage {
+  /** Ordered by name. */
+  readonly values: readonly SavedValue[];
+  readonly nextCursor: string | null;
+}

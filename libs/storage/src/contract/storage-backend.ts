@@ -1,0 +1,214 @@
+import { sumBacklogs, type Backlog } from './backlog.js';
+import { unsupported } from './capabilities.js';
+import { MAX_TIMER_MS } from './clock.js';
+import type { SavedPage, SavedQuery } from './composition.js';
+import { OrchdError } from './errors.js';
+import { JOB_STATES, LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
+import { sumQueueStates, type QueueStates } from './queue-states.js';
+import type { StorageCapabilities, StorageEvent, StorageHealth, StorageState } from './storage-status.js';
+import type {
+  CheckedJob,
+  ClaimRequest,
+  EnqueueOutcome,
+  ExtendOutcome,
+  ExtendRequest,
+  JobCounts,
+  JobPage,
+  ListQuery,
+  NackDisposition,
+  PrunePolicy,
+  QueueCounts,
+  RequeueReason,
+  ScheduleChange,
+  ScheduleQuery,
+  ScheduleRecord,
+  Transaction,
+} from './storage-types.js';
+
+/**
+ * The half of {@link StorageAdapter} that concerns the author of an adapter: the `do...` methods to implement, and the lifecycle around them.
+ * Each `do...` method receives validated arguments, and is documented at the public method of the same name.
+ */
+export abstract class StorageBackend {
+  abstract readonly capabilities: StorageCapabilities;
+
+  #state: StorageState = 'closed';
+  #opening: Promise<void> | null = null;
+  #closing: Promise<void> | null = null;
+  readonly #listeners = new Set<(event: StorageEvent) => void>();
+
+  /**
+   * Resolves when jobs can be enqueued and claimed, and keeps the process alive until then. Calling it again has no effect. Rejects with
+   * `storage_locked`, `storage_damaged`, `storage_migrated` or `storage_unavailable`.
+   */
+  open(): Promise<void> {
+    if (this.#closing) return this.#closing.then(() => this.open());
+    this.#opening ??= this.#open();
+    return this.#opening;
+  }
+
+  /**
+   * Resolves when all acknowledged writes are durable and all resources have been released. It can be called repeatedly, and also before or
+   * during `open`.
+   */
+  close(): Promise<void> {
+    if (!this.#opening) return this.#closing ?? Promise.resolve();
+    this.#closing ??= this.#close(this.#opening);
+    return this.#closing;
+  }
+
+  /** Returns a snapshot of the adapter's health without waiting. */
+  abstract health(): StorageHealth;
+
+  /**
+   * Subscribes to the events of this adapter instance, and returns a function that unsubscribes. If the listener throws, the error becomes an
+   * uncaught exception.
+   */
+  subscribe(listener: (event: StorageEvent) => void): () => void {
+    this.#listeners.add(listener);
+    return () => {
+      this.#listeners.delete(listener);
+    };
+  }
+
+  protected abstract doOpen(): Promise<void>;
+  protected abstract doClose(): Promise<void>;
+  /** Only an adapter with the `transactions` capability receives a `transaction`. */
+  protected abstract doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]>;
+  protected abstract doClaim(request: ClaimRequest): Promise<JobRecord[]>;
+  protected abstract doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]>;
+  protected abstract doAck(lease: Lease, result: string | null, transaction?: Transaction): Promise<void>;
+  protected abstract doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void>;
+  protected abstract doRelease(lease: Lease, inMs: number): Promise<void>;
+  protected abstract doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void>;
+  protected abstract doReap(limit: number): Promise<number>;
+  protected abstract doGet(id: string): Promise<JobRecord | null>;
+  protected abstract doList(query: ListQuery): Promise<JobPage>;
+  protected abstract doCounts(): Promise<JobCounts>;
+  protected abstract doQueues(): Promise<QueueCounts[]>;
+  /** Implements both `pause` and `resume`. */
+  protected abstract doPause(queue: string, paused: boolean): Promise<void>;
+  protected abstract doCancel(id: string): Promise<JobRecord>;
+  protected abstract doRedrive(id: string): Promise<JobRecord>;
+  protected abstract doForget(id: string): Promise<JobRecord>;
+  protected abstract doPrune(policy: PrunePolicy): Promise<number>;
+
+  /** The default implementation counts the first page of each state. */
+  protected async doQueueStates(): Promise<QueueStates> {
+    const pages = await Promise.all(JOB_STATES.map((state) => this.doList({ state, limit: LIMITS.list, brief: true })));
+    const parts = pages.flatMap(({ jobs }) => jobs.map(({ queue, state }) => ({ queue, state, jobs: 1 })));
+    const partial = JOB_STATES.filter((_, i) => pages[i]!.nextCursor !== null);
+    return sumQueueStates(parts, partial);
+  }
+
+  /** The default implementation counts the first page of ready jobs. */
+  protected async doBacklog(): Promise<Backlog[]> {
+    const { jobs, nextCursor } = await this.doList({ state: 'ready', limit: LIMITS.list, brief: true });
+    return sumBacklogs(jobs.map(({ queue, type, runAt }) => ({ queue, type, ready: 1, oldestAt: runAt, hasMore: nextCursor !== null })));
+  }
+
+  /** Override this for the `promotes` capability. */
+  protected doPromote(_id: string): Promise<JobRecord> {
+    return Promise.reject(unsupported(this.capabilities, 'promotes', 'id'));
+  }
+
+  /** Override this for the `schedules` capability. */
+  protected doSchedules(_query: ScheduleQuery): Promise<ScheduleRecord[]> {
+    return Promise.resolve([]);
+  }
+
+  /** Override this for the `schedules` capability. */
+  protected doChangeSchedule(_change: ScheduleChange): Promise<boolean> {
+    return Promise.reject(unsupported(this.capabilities, 'schedules', 'schedule'));
+  }
+
+  /** Override this for the `unique` capability. */
+  protected doGetByKey(_type: string, _key: string): Promise<JobRecord | null> {
+    return Promise.reject(unsupported(this.capabilities, 'unique', 'key'));
+  }
+
+  /** Implements `release` with `forChildren`. Override this for the `children` capability. */
+  protected doWaitForChildren(_lease: Lease, _timeoutMs: number): Promise<void> {
+    return Promise.reject(unsupported(this.capabilities, 'children', 'forChildren'));
+  }
+
+  /** Override this for the `steps` capability. */
+  protected doSave(_lease: Lease, _name: string, _text: string, _transaction?: Transaction): Promise<void> {
+    return Promise.reject(unsupported(this.capabilities, 'steps', 'name'));
+  }
+
+  /** Override this for the `steps` and `children` capabilities. An empty `prefix` or `cursor` means that there is none. */
+  protected doSaved(_id: string, query: Required<SavedQuery>): Promise<SavedPage> {
+    return Promise.reject(unsupported(this.capabilities, query.of === 'steps' ? 'steps' : 'children', 'of'));
+  }
+
+  /** The state to report in `health()`. The adapter reports `full` and `failed` itself. */
+  protected get lifecycle(): StorageState {
+    return this.#state;
+  }
+
+  /** True once `close` has been called. A slow `doOpen` should check this and give up. */
+  protected get isClosing(): boolean {
+    return this.#closing !== null;
+  }
+
+  /** Delivers an event to all subscribers. */
+  protected emit(event: StorageEvent): void {
+    for (const listener of this.#listeners) {
+      try {
+        listener(event);
+      } catch (error) {
+        // The call that emitted the event has done its work, so it must not fail because of a listener.
+        queueMicrotask(() => {
+          throw error;
+        });
+      }
+    }
+  }
+
+  /** Runs `action` if the storage is open. Whatever it throws becomes a rejection, so that callers handle all failures in one way. */
+  protected call<T>(action: () => Promise<T>): Promise<T> {
+    if (this.#state !== 'open') return Promise.reject(notOpen(this.#state));
+    try {
+      return action();
+    } catch (error) {
+      return Promise.reject(error instanceof Error ? error : new Error('an adapter threw a value that is not an Error', { cause: error }));
+    }
+  }
+
+  async #open(): Promise<void> {
+    this.#state = 'opening';
+    // Without a pending timer, Node could exit silently while the storage is opening.
+    const keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
+    try {
+      // Let `open` assign #opening first. Otherwise a synchronous throw would stay there and fail every later `open`.
+      await Promise.resolve();
+      await this.doOpen();
+      this.#state = 'open';
+    } catch (error) {
+      this.#state = 'closed';
+      this.#opening = null;
+      throw error;
+    } finally {
+      clearInterval(keepAlive);
+    }
+  }
+
+  async #close(opening: Promise<void>): Promise<void> {
+    try {
+      await opening.catch(() => undefined);
+      if (this.#state !== 'open') return;
+      this.#state = 'closing';
+      await this.doClose();
+    } finally {
+      this.#state = 'closed';
+      this.#opening = null;
+      this.#closing = null;
+    }
+  }
+}
+
+function notOpen(state: StorageState): OrchdError {
+  if (state === 'opening') return new OrchdError('starting', 'the storage is still opening');
+  return new OrchdError('not_open', `the storage is ${state}`);
+}

@@ -1,0 +1,84 @@
+// What an adapter reports about itself: its capabilities, its health and its events.
+import type { Lease } from './job-record.js';
+
+/**
+ * What an acknowledged write survives (R1).
+ *
+ * - `memory`: nothing.
+ * - `os`: kill -9 of the process.
+ * - `interval`: a power cut, unless the write was made in the last moments before it.
+ * - `fsync`: a power cut.
+ * - `replicated`: the loss of a machine.
+ * - `unknown`: the storage cannot determine its durability.
+ */
+export type Durability = 'memory' | 'os' | 'interval' | 'fsync' | 'replicated' | 'unknown';
+
+/** Declares what an adapter can do. `/readyz` shows the declaration, and the conformance kit tests it. */
+export interface StorageCapabilities {
+  /** The name of the storage, such as `wal`. */
+  readonly kind: string;
+  readonly durability: Durability;
+  /** Several processes can open the same storage at once. If false, leases expire when the process exits and are never reaped (R8). */
+  readonly shared: boolean;
+  /** Jobs survive closing and reopening the storage. */
+  readonly persistent: boolean;
+  /** Claims deliver only the `types` that they specify. Without this, a worker must release the jobs that it cannot run. */
+  readonly types?: boolean;
+  /** A delayed job can be made ready early. */
+  readonly promotes?: boolean;
+  /** Lists can start with the newest jobs. */
+  readonly newestFirst?: boolean;
+  /** Lists of finished jobs can start with the most recently finished. */
+  readonly lastEndedFirst?: boolean;
+  /** A job keeps the errors of its last five failures, with their locations. */
+  readonly earlierErrors?: boolean;
+  /** A job can have `meta`. */
+  readonly meta?: boolean;
+  /** Schedules can be stored. */
+  readonly schedules?: boolean;
+  /** Jobs can be enqueued and acked, and steps can be saved, in the application's transaction. */
+  readonly transactions?: boolean;
+  /** A job can have a `group`, and a claim can have `maxActive` (R17-R20). */
+  readonly groups?: boolean;
+  /** A job can have a `parent`, and can wait for its children (R21-R23). */
+  readonly children?: boolean;
+  /** A job can have a `unique` key (R24, R25). */
+  readonly unique?: boolean;
+  /** An active job can save values (R26). */
+  readonly steps?: boolean;
+}
+
+export type StorageState = 'closed' | 'opening' | 'open' | 'full' | 'failed' | 'closing';
+
+/** A snapshot of an adapter's health. Reading it never waits and never contacts the backend. */
+export interface StorageHealth {
+  readonly state: StorageState;
+  /** True if an enqueue would be accepted now. */
+  readonly writable: boolean;
+  /** A sentence that explains why the storage is not writable. */
+  readonly reason: string | null;
+  /** How many bytes of the write-ahead log have been replayed. It is null unless the storage is opening. */
+  readonly replay: { readonly done: number; readonly total: number } | null;
+  readonly figures: StorageFigures;
+}
+
+/** Measurements of a storage. Each adapter reports the ones that apply to it. */
+export interface StorageFigures {
+  readonly segments?: number;
+  readonly bytes?: number;
+  readonly liveBytes?: number;
+  readonly liveRatio?: number;
+  readonly lastFsyncMs?: number;
+  readonly fsyncP50Ms?: number;
+  readonly fsyncP99Ms?: number;
+  /** The space that was available to this process on the storage's disk at the last check. */
+  readonly diskFreeBytes?: number;
+}
+
+/** A hint that lets a listener react without polling. Events can be missed, so only the adapter's methods report the true state. */
+export type StorageEvent =
+  | { readonly type: 'cancel_requested'; readonly lease: Lease }
+  /** The job may have finished: this adapter settled one of its deliveries, cancelled it or deleted it. */
+  | { readonly type: 'ended'; readonly id: string }
+  /** The storage accepts no more writes until it is reopened. */
+  | { readonly type: 'failed'; readonly error: Error };

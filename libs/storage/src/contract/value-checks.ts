@@ -1,0 +1,74 @@
+// Validates single values. Each function throws an InvalidArgumentError for the given field.
+import { InvalidArgumentError } from './errors.js';
+import { LIMITS, type Lease } from './job-record.js';
+
+/** The format of a job id (R13). */
+export const ID_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
+/** The format of a job type (R13). */
+export const TYPE_PATTERN = /^[A-Za-z][A-Za-z0-9_.:-]{0,127}$/;
+/** The format of a queue name (R13). */
+export const QUEUE_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
+
+export function checkId(field: string, id: string): void {
+  checkPattern(field, id, ID_PATTERN);
+}
+
+export function checkQueue(queue: string): void {
+  checkPattern('queue', queue, QUEUE_PATTERN);
+}
+
+export function checkLease(lease: Lease): void {
+  checkId('lease.id', lease.id);
+  checkInteger('lease.epoch', lease.epoch, 0, Number.MAX_SAFE_INTEGER);
+}
+
+export function checkLimit(field: string, limit: number, max: number): number {
+  return checkInteger(field, limit, 1, max);
+}
+
+export function checkDuration(field: string, ms: number): number {
+  return checkInteger(field, ms, 0, LIMITS.durationMs);
+}
+
+/** Also rejects lone surrogates, because strings are stored as UTF-8, which cannot represent them. */
+export function checkText(field: string, text: string, maxLength: number = LIMITS.text): void {
+  if (typeof text !== 'string') throw new InvalidArgumentError(field, 'must be a string');
+  if (text.length > maxLength) throw new InvalidArgumentError(field, `must not exceed ${maxLength} characters`);
+  if (!text.isWellFormed()) throw new InvalidArgumentError(field, 'must be well-formed Unicode');
+}
+
+export function checkKey(field: string, key: string): string {
+  checkText(field, key);
+  if (key.length === 0 || key.length > LIMITS.key) throw new InvalidArgumentError(field, `must have 1..${LIMITS.key} characters`);
+  return key;
+}
+
+export function checkObject(field: string, value: object): void {
+  if (typeof value !== 'object' || value === null) throw new InvalidArgumentError(field, 'must be an object');
+}
+
+export function checkChoice<T extends string>(field: string, value: T, choices: readonly T[]): T {
+  if (!choices.includes(value)) throw new InvalidArgumentError(field, `must be one of ${choices.join(', ')}`);
+  return value;
+}
+
+export function checkFlag(field: string, value: boolean | undefined): boolean {
+  if (value !== undefined && typeof value !== 'boolean') throw new InvalidArgumentError(field, 'must be true or false');
+  return value === true;
+}
+
+export function checkPattern(field: string, value: string, pattern: RegExp): void {
+  if (typeof value !== 'string' || !pattern.test(value)) throw new InvalidArgumentError(field, `must match ${pattern.source}`);
+}
+
+export function checkInteger(field: string, value: number, min: number, max: number): number {
+  if (!Number.isSafeInteger(value) || value < min || value > max)
+    throw new InvalidArgumentError(field, `must be an integer ${min}..${max}`);
+  return value;
+}
+
+/** Rejects unknown options, because a misspelled option would otherwise be ignored silently. Options that are undefined are allowed. */
+export function refuseUnknownOptions(owner: string, others: object): void {
+  const unknown = Object.entries(others).find(([, value]) => value !== undefined);
+  if (unknown !== undefined) throw new InvalidArgumentError(unknown[0], `is not an option of ${owner}`);
+}
