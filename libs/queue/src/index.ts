@@ -2,11 +2,13 @@
 export {
   StorageAdapter,
   type BackoffBounds,
+  type ChildCounts,
   type ClaimRate,
   type Clock,
   type EnqueueOutcome,
   type JobCounts,
   type JobErrorCode,
+  type JobGroup,
   type JobMeta,
   type JobProgress,
   type JobRecord,
@@ -16,6 +18,9 @@ export {
   type RecordedError,
   type Transaction,
   type TransactionOption,
+  type UniqueKey,
+  type UniqueUntil,
+  type WaitReason,
 } from '@orchd/storage';
 export {
   DeliveryEnded,
