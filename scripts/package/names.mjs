@@ -1,5 +1,8 @@
-// dist/names: packages `@orchd/storage`, `@orchd/queue` and `@orchd/health` for programs that import those names. They hold nothing but a
-// reference, so such a program and one that imports `orchd/queue` have the same classes. npm links them beside `orchd`.
+// Writes dist/names: the alias packages `@orchd/storage`, `@orchd/queue` and `@orchd/health`, which npm links next to `orchd`. They only
+// re-export, so `@orchd/queue` and `orchd/queue` provide the same classes.
+//
+// After a tarball install, `npm ls` resolves their `file:` paths relative to the tarball, and would report the links as invalid.
+// `acceptDependencies` in package.json prevents that.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '../run.mjs';
@@ -23,7 +26,7 @@ export function writeNames() {
     const manifest = {
       name: `@orchd/${name}`,
       version,
-      description: `The same as orchd/${name}.`,
+      description: `An alias of orchd/${name}.`,
       license,
       exports: { ...Object.fromEntries(files.map(([path, file]) => [path, `./${file}.js`])), './package.json': './package.json' },
       peerDependencies: { orchd: `^${version}` },

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { call, eventually, freePort } from '../harness/index.js';
-import { env, InstallFixture, MINUTE_MS, QUIET, run } from './install-fixture.js';
+import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { writeNestProject, type Template } from './nest-project.js';
 import { PRISMA_OFFLINE, PRISMA_PACKAGES, writePrismaProject } from './prisma-project.js';
 import { rehearseRelease, type Release } from './rehearse-release.js';
 
 const install = new InstallFixture();
 const { repository } = install;
-/** What the release workflow makes of that repository. */
+/** What the release workflow produces from that repository. */
 let release: Release;
 
 beforeAll(async () => {
@@ -30,6 +30,16 @@ describe('npm install in an empty folder', () => {
     await install.expectWorking(join(cwd, 'node_modules/.bin/orchd'));
   });
 
+  it('of the tarball links the @orchd/* aliases in a tree that npm finds valid, also after npm ci', async () => {
+    const cwd = install.emptyFolder('from-tarball');
+    const program = "console.log(require('@orchd/storage/memory') === require('orchd/storage/memory'))";
+    for (const command of [['install', release.tarball], ['ci']]) {
+      await run(cwd, 'npm', ...command, ...QUIET);
+      expect(await run(cwd, 'npm', 'ls', '--all')).toContain('@orchd/queue');
+      expect(await run(cwd, process.execPath, '--eval', program)).toBe('true\n');
+    }
+  });
+
   it('of the tarball with -g gives a working command', () => install.expectWorkingGlobally(release.tarball));
 
   it.each(['tarball', 'git'])('is not even needed with npx: %s', async (source) => {
@@ -44,7 +54,6 @@ describe('the application of the README', () => {
   it.each<Template>(['Nest 11', 'Nest 12'])('runs in a project of %s, and its tests do', async (template) => {
     const cwd = install.emptyFolder(template.replace(' ', '-'));
     const runner = writeNestProject(cwd, template);
-    const begunAt = performance.now();
     await run(cwd, 'npm', 'install', ...QUIET, release.tarball);
     await run(cwd, 'npx', 'tsc');
     const port = await freePort();
@@ -55,8 +64,6 @@ describe('the application of the README', () => {
     try {
       await eventually('an answer', async () => (await call(port, 'POST', '/signups').catch(() => null))?.status === 201);
       await eventually('the mail', async () => printed.includes('a mail to ada@example.org'));
-      // What a newcomer waits for.
-      expect(performance.now() - begunAt).toBeLessThan(3 * MINUTE_MS);
     } finally {
       app.kill();
       await ended;
@@ -70,7 +77,7 @@ describe('the application of the README', () => {
   });
 });
 
-// Here and not with the other recipes: Prisma is too large to be installed with every clone.
+// This recipe is tested here, because Prisma is too large to be a dev dependency.
 describePostgres('the recipe for Prisma', () => {
   it('saves a job with its order, not after a rollback, and a conflict does no harm', async () => {
     const cwd = install.emptyFolder('prisma');

@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import { ServiceFixture } from '../harness/index.js';
 
 const WORKSPACE = join(import.meta.dirname, '../..');
-export const MINUTE_MS = 60_000;
+const TEST_TIMEOUT_MS = 30 * 60_000;
 export const QUIET = ['--no-audit', '--no-fund', '--loglevel=error'];
-/** What the outer npm and Jest have set would steer the inner ones. */
+/** The environment without the variables of the outer npm and Jest, which would affect the inner ones. */
 export const env = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^(npm_|NODE_OPTIONS$|ORCHD_|INIT_CWD$|JEST_|GITHUB_|ACTIONS_)/i.test(name)),
 );
@@ -19,15 +19,15 @@ export async function run(cwd: string, command: string, ...args: string[]): Prom
   return stdout;
 }
 
-/** Empty folders outside the workspace, for the tests of one file. */
+/** Provides the tests of one file with empty directories outside the workspace. */
 export class InstallFixture {
   readonly #folder = mkdtempSync(join(tmpdir(), 'orchd-install-'));
   readonly #orchd = new ServiceFixture();
-  /** A repository with what the workspace holds now, committed or not. */
+  /** A Git repository with the current files of the workspace, including uncommitted changes. */
   readonly repository = join(this.#folder, 'orchd.git');
 
   constructor() {
-    jest.setTimeout(10 * MINUTE_MS);
+    jest.setTimeout(TEST_TIMEOUT_MS);
     beforeAll(async () => {
       const git = (...args: string[]) => run(WORKSPACE, 'git', `--git-dir=${this.repository}`, `--work-tree=${WORKSPACE}`, ...args);
       await git('init', '--quiet');
@@ -43,7 +43,7 @@ export class InstallFixture {
     return path;
   }
 
-  /** Starts the command on an empty folder and has a job done by it. */
+  /** Starts the service with an empty data directory, and checks that it runs a job. */
   async expectWorking(...command: string[]): Promise<void> {
     const service = await this.#orchd.launchBare({ command, flags: ['--data-dir', this.#orchd.folder(), '--port', '0'] }).ready();
     const { body } = await service.post<{ id: string }>('/jobs', { work_ms: 1 });

@@ -15,7 +15,7 @@ async function bootstrap() {
 void bootstrap();
 `;
 
-/** The API module of its README beside the handler of the application, on each platform in turn. Prints what became of a job sent over HTTP. */
+/** Runs the example of libs/api/README.md with the application's handler on each platform, and prints the state of a job sent over HTTP. */
 const API = `
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -44,7 +44,7 @@ async function main() {
 void main();
 `;
 
-/** What both test runners take: its globals and those of Jest have the same names. */
+/** This spec runs under both Jest and Vitest, whose globals have the same names. */
 const SPEC = `
 import { Test } from '@nestjs/testing';
 import { HealthModule } from 'orchd/health';
@@ -70,7 +70,7 @@ it('answers probes', async () => {
 });
 `;
 
-/** What users of other queues look for: types by job type, events, request scope, a process that only enqueues. */
+/** Covers features that users of other queues expect: typed jobs, events, request scope and a process that only enqueues. */
 const FEATURES_SPEC = `
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
@@ -157,7 +157,7 @@ const COMPILER_OPTIONS = {
 
 const COMMON = { '@types/express': '^5.0.0', 'reflect-metadata': '^0.2.2', rxjs: '^7.8.1', '@types/node': '^24.0.0' };
 
-/** The projects that `nest new` makes, with what matters here: versions, module system, test runner and compiler options. */
+/** The relevant parts of the projects that `nest new` creates: versions, module system, test runner and compiler options. */
 const TEMPLATES = {
   'Nest 11': {
     manifest: {
@@ -202,7 +202,7 @@ function nest(range: string) {
   );
 }
 
-/** Writes a project whose `app.module.ts` is the one of the README. Returns the command of its test runner. */
+/** Writes a project whose `app.module.ts` is the example in the README. Returns the command of its test runner. */
 export function writeNestProject(folder: string, template: Template): string {
   const { manifest, types, files, test } = TEMPLATES[template];
   const firstExample = (file: string) => /^```ts\n(.*?)^```$/ms.exec(readFileSync(join(WORKSPACE, file), 'utf8'))![1]!;

@@ -4,7 +4,7 @@ import { transactionRecipe } from '../harness/transaction-recipe.js';
 
 export const PRISMA_PACKAGES = ['prisma@7', '@prisma/client@7', '@prisma/adapter-pg@7', 'pg', '@nestjs/common', '@nestjs/core'];
 
-/** `prisma generate` needs no schema engine, but downloads one unless it is given a program; and it would look for updates. */
+/** Keeps `prisma generate` from checking for updates, and from downloading a schema engine that it does not need. */
 export const PRISMA_OFFLINE = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' };
 
 const SCHEMA = `
@@ -44,7 +44,7 @@ console.log(JSON.stringify({ seen, orders: await prisma.order.findMany(), jobs: 
 await Promise.all([storage.close(), prisma.$disconnect()]);
 `;
 
-/** `node main.mjs URL` commits an order with its job, rolls another one back, and prints what is left. */
+/** `node main.mjs URL` commits an order with its job, rolls another one back, and prints what was stored. */
 export function writePrismaProject(folder: string): void {
   writeFileSync(join(folder, 'package.json'), '{}');
   writeFileSync(join(folder, 'schema.prisma'), SCHEMA);

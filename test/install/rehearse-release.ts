@@ -24,9 +24,8 @@ export interface Release {
 }
 
 /**
- * Runs the commands of the release workflow in a clone of `repository`, which gets the branch `release`. `npm ci` is left out, for the packages are here;
- * `npm publish` is a dry run, and its registry
- * a server of this process that knows no package.
+ * Runs the release workflow in a clone of `repository`, and pushes the `release` branch to it. `npm ci` is replaced by links to the installed
+ * packages. `npm publish` is a dry run against an empty registry in this process.
  */
 export async function rehearseRelease(folder: string, repository: string, env: NodeJS.ProcessEnv): Promise<Release> {
   const clone = join(folder, 'clone');
@@ -59,7 +58,7 @@ export async function rehearseRelease(folder: string, repository: string, env: N
     for (const { run: script } of publish.steps) {
       if (script === undefined || script.startsWith('npm ci')) continue;
       const isPublishing = script.includes('npm publish');
-      // As GitHub runs it.
+      // GitHub also runs each step with `bash -e`.
       const options = { cwd: clone, env: { ...env, ...github, ...(isPublishing && dryRun) }, maxBuffer: 1 << 26 };
       const { stdout } = await run('bash', ['-e', '-c', script], options);
       if (isPublishing) published = stdout;
@@ -70,7 +69,7 @@ export async function rehearseRelease(folder: string, repository: string, env: N
   return { version, tarball: join(temp, `orchd-${version}.tgz`), published, registryCalls };
 }
 
-/** What `npm ci` makes of a clone. */
+/** Creates the node_modules that `npm ci` would create. */
 function linkWorkspace(clone: string): void {
   linkPackages(clone);
   for (const name of readdirSync(join(clone, 'libs'))) symlinkSync(join(clone, 'libs', name), join(clone, 'node_modules/@orchd', name));
