@@ -1,4 +1,5 @@
-// Jest runs as ES modules (`npm run jest`). Unit tests see the sources; end to end tests see the built service.
+// Jest runs in ES module mode (`npm run jest`). Unit tests import the sources, and end-to-end tests run the built service.
+// scripts/test-suites.mjs divides the files between `npm test` and `npm run test:all`.
 const swc = {
   jsc: {
     target: 'es2022',
@@ -15,7 +16,7 @@ const common = {
   testEnvironment: '<rootDir>/scripts/jest/leak-check-environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
-  modulePathIgnorePatterns: ['/dist/'],
+  modulePathIgnorePatterns: ['/dist/', '<rootDir>/reports/'],
   moduleNameMapper: {
     '^\\./entry-files\\.js$': '<rootDir>/scripts/jest/entry-files.mjs',
     '^(\\.{1,2}/.*)\\.js$': '$1',
@@ -28,10 +29,13 @@ const common = {
 };
 
 export default {
-  // Never a deadline for correct code, only for code that hangs: machines are shared and slow.
+  // The timeout only catches tests that hang. Correct code must stay well below it, even on a slow, shared machine.
   testTimeout: 60_000,
   testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],
+  coverageProvider: 'v8',
+  coverageReporters: ['text-summary', 'html'],
+  collectCoverageFrom: ['{libs,apps}/*/src/**/*.ts', '!**/*.{spec,fixture}.ts'],
   projects: [
     {
       ...common,
@@ -45,9 +49,9 @@ export default {
       ],
     },
     { ...common, displayName: 'e2e', testMatch: ['<rootDir>/test/**/*.e2e-spec.ts'] },
-    // They install from the network, and take minutes.
+    // These tests download packages and take minutes.
     { ...common, displayName: 'install', testMatch: ['<rootDir>/test/install/*.spec.ts'] },
-    // The files that do not speak of the log, a second time: `ServiceFixture` starts orchd on Redis there.
+    // These files do not depend on the WAL, so they run a second time with `ServiceFixture` starting orchd on Redis.
     {
       ...common,
       displayName: 'e2e-redis',

@@ -1,18 +1,20 @@
-// npm run check: what must hold before a commit. Every step runs, two at a time, the longest first, and says its time.
-// `-- --static` leaves out build and unit tests, for `npm test`, which has run both.
+// npm run check runs what must pass before a commit, two steps at a time and the longest first.
+// `--static` skips the build and the unit tests, which CI has already run.
 import { ensure } from './ensure.mjs';
 import { jest } from './run-jest.mjs';
 import { report, step } from './run.mjs';
+import { QUICK_UNIT } from './test-suites.mjs';
 
-const AT_ONCE = 2;
+const CONCURRENCY = 2;
 
 const script = (name) => () => step(name, 'npm', ['run', '--silent', name], { quiet: true });
 
 const isStatic = process.argv.includes('--static');
 const waiting = [
-  ...(isStatic ? [] : [() => jest('unit', { as: 'check-unit', quiet: true })]),
+  ...(isStatic ? [] : [() => jest('unit', QUICK_UNIT, { quiet: true })]),
   script('lint'),
   script('types'),
+  script('docs:api:check'),
   script('arrows'),
   script('deadcode'),
   script('format:check'),
@@ -30,7 +32,7 @@ async function runSteps() {
   }
 }
 
-await Promise.all(Array.from({ length: AT_ONCE }, runSteps));
+await Promise.all(Array.from({ length: CONCURRENCY }, runSteps));
 const seconds = ((performance.now() - started) / 1000).toFixed(1);
 console.log(failed.length === 0 ? `check passed in ${seconds} s` : `check failed in ${seconds} s: ${failed.join(', ')}`);
 process.exit(failed.length === 0 ? 0 : 1);

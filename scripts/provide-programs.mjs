@@ -1,32 +1,38 @@
-// The suites of Redis and PostgreSQL start servers of their own, the test of the dashboard a browser, and that of the alerts promtool. Root on Debian installs what is missing, the browser in
-// CI only, for it is large; elsewhere their tests are skipped by name.
+// Some tests need programs such as Redis, PostgreSQL or a browser. When run as root on Debian, this installs the missing ones.
+// On other machines those tests are skipped, and their titles list what is missing.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { report, step } from './run.mjs';
 
 const APT = '/usr/bin/apt-get';
-/** A machine without a network must not cost the tests their time. */
-const PATIENCE_MS = 2 * 60_000;
+/** Limits how long a machine without a network waits for each apt command. */
+const APT_TIMEOUT_MS = 5 * 60_000;
 
 const isCommand = (name) => spawnSync(name, ['--version']).error === undefined;
-/** By package. Debian keeps those of PostgreSQL out of the PATH. */
-const PROGRAMS = {
+
+/** For each Debian package, a function that checks whether it is installed. */
+const QUICK_PACKAGES = {
   'redis-server': () => isCommand('redis-server'),
+  // Debian keeps PostgreSQL's server programs out of the PATH.
   postgresql: () => isCommand('initdb') || existsSync('/usr/lib/postgresql'),
   pgbouncer: () => isCommand('pgbouncer'),
+};
+const ALL_PACKAGES = {
+  ...QUICK_PACKAGES,
   'btrfs-progs': () => isCommand('mkfs.btrfs'),
   prometheus: () => isCommand('promtool'),
-  chromium: () => process.env.CI !== 'true' || isCommand('chromium'),
+  chromium: () => isCommand('chromium'),
 };
 
-/** Resolves when the programs are there or cannot be had. */
-export async function providePrograms() {
-  const missing = Object.keys(PROGRAMS).filter((program) => !PROGRAMS[program]());
+/** Resolves when the programs are installed or cannot be installed. `all` includes those that only the long suite needs. */
+export async function providePrograms({ all }) {
+  const packages = all ? ALL_PACKAGES : QUICK_PACKAGES;
+  const missing = Object.keys(packages).filter((name) => !packages[name]());
   if (missing.length === 0 || process.getuid?.() !== 0 || !existsSync(APT)) return;
-  // A runlevel of 1 keeps Debian from starting a service of its own on the usual port.
+  console.log(`Installing with apt-get: ${missing.join(', ')}`);
+  // Runlevel 1 keeps Debian from starting the servers on their default ports.
   const env = { DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
-  const options = { quiet: true, env, hangLimitMs: PATIENCE_MS };
-  const install = (program) => step(program, APT, ['install', '-q', '-y', '--no-install-recommends', program], options);
+  const options = { quiet: true, env, hangLimitMs: APT_TIMEOUT_MS };
   await step('apt update', APT, ['update', '-q'], options);
-  for (const program of missing) report(await install(program));
+  for (const name of missing) report(await step(name, APT, ['install', '-q', '-y', '--no-install-recommends', name], options));
 }

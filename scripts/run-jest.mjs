@@ -1,20 +1,28 @@
-// One suite as a step; its numbers are written to reports/<as>.json, which .ci/run adds up.
-import { mkdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+// Runs Jest as a step, and reads the results that it writes to reports/<name>.json.
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { root, step } from './run.mjs';
 
-/** Jest's projects in each, and how many files run at a time on two cores. Many of them wait for servers and processes. */
-const SUITES = {
-  unit: { projects: ['unit'], workers: 3 },
-  e2e: { projects: ['e2e', 'e2e-redis'], workers: 3 },
-  install: { projects: ['install'], workers: 2 },
-};
+const SLOWEST_FILES = 15;
 
-export function jest(suite, { as = suite, quiet = false } = {}) {
-  const file = join(root, 'reports', `${as}.json`);
+const resultFile = (name) => join(root, 'reports', `${name}.json`);
+
+export function jest(name, args, options) {
   mkdirSync(join(root, 'reports'), { recursive: true });
-  rmSync(file, { force: true }); // an old one must not speak for a run that died
-  const { projects, workers } = SUITES[suite];
-  const args = ['run', '--silent', 'jest', '--', '--selectProjects', ...projects, `--maxWorkers=${workers}`];
-  return step(as, 'npm', [...args, '--json', `--outputFile=${file}`], { quiet });
+  // If Jest crashes, the results of an earlier run must not be counted.
+  rmSync(resultFile(name), { force: true });
+  return step(name, 'npm', ['run', '--silent', 'jest', '--', ...args, '--json', `--outputFile=${resultFile(name)}`], options);
+}
+
+/** Returns Jest's results for a suite, or null if the suite did not finish. */
+export function readResults(name) {
+  return existsSync(resultFile(name)) ? JSON.parse(readFileSync(resultFile(name), 'utf8')) : null;
+}
+
+export function printSlowestFiles(suite) {
+  const files = (readResults(suite)?.testResults ?? []).map(({ name, startTime, endTime }) => ({ name, ms: endTime - startTime }));
+  console.log(`Slowest files of the ${suite} suite:`);
+  for (const { name, ms } of files.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST_FILES)) {
+    console.log(`${(ms / 1000).toFixed(1).padStart(7)} s  ${relative(root, name)}`);
+  }
 }

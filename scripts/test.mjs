@@ -1,22 +1,24 @@
-// npm test: everything, from a fresh clone. Numbers for CI land in reports/.
+// npm test runs the quick suite, and works in a fresh clone. `--all` adds the other suites, and `--check` adds the static checks.
+import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
 import { providePrograms } from './provide-programs.mjs';
-import { jest } from './run-jest.mjs';
+import { jest, printSlowestFiles } from './run-jest.mjs';
 import { report, step } from './run.mjs';
+import { SUITES } from './test-suites.mjs';
 
-await ensure();
-await providePrograms();
-let ok = true;
-const count = (result) => {
-  report(result);
-  ok &&= result.ok;
-};
+const { all, check } = parseArgs({ options: { all: { type: 'boolean' }, check: { type: 'boolean' } } }).values;
+const runSuite = (name, options) => jest(name, SUITES[name], options);
 
-count(await jest('unit'));
-count(await jest('e2e'));
-// After the end to end tests, not beside them: compilers and installs would starve the services that those watch.
-if (process.env.CI === 'true') {
-  const checks = step('check', 'npm', ['run', '--silent', 'check', '--', '--static'], { quiet: true });
-  await Promise.all([checks.then(count), jest('install', { quiet: true }).then(count)]);
-}
-process.exit(ok ? 0 : 1);
+await Promise.all([ensure(), providePrograms({ all })]);
+
+const results = [];
+for (const name of all ? ['quick', 'long', 'e2e-redis'] : ['quick']) results.push(await runSuite(name));
+// Installs and compilers run last, because they would starve the services that the end-to-end tests watch.
+const last = [];
+if (all) last.push(runSuite('install', { quiet: true }));
+if (check) last.push(step('check', 'npm', ['run', '--silent', 'check', '--', '--static'], { quiet: true }));
+results.push(...(await Promise.all(last)));
+
+for (const { name } of results) if (name in SUITES) printSlowestFiles(name);
+for (const result of results) report(result);
+process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;

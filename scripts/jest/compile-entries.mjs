@@ -1,4 +1,4 @@
-// Compiles, once a run, the sources that handler threads and processes are made of, with what they import: they run outside of Jest.
+// Compiles the entry files of handler threads and processes, and their imports, once per test run. They run outside Jest.
 import { transformFileSync } from '@swc/core';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';

@@ -1,4 +1,4 @@
-// Stands in for libs/queue's entry-files.ts in tests: no thread can load a source, so it gets what compile-entries.mjs made of it.
+// Replaces libs/queue's entry-files.ts in tests. A thread cannot load TypeScript, so it gets the output of compile-entries.mjs.
 import { pathToFileURL } from 'node:url';
 import { entryFile } from './compile-entries.mjs';
 

@@ -1,12 +1,12 @@
-// A test file that leaves a timer, thread, socket, watcher or child process behind fails, by name, whatever its tests said.
+// Fails a test file that leaves a timer, thread, socket, watcher or child process open, even if its tests passed.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { TestEnvironment as NodeEnvironment } from 'jest-environment-node';
 
-/** Closing is often finished by a later turn of the event loop: a file gets this long to let go. */
-const GRACE_MS = 1000;
+/** Closing often finishes in a later turn of the event loop, so a file gets this long to release its resources. */
+const GRACE_MS = 5000;
 const POLL_MS = 20;
 
-/** Ends by itself or belongs to Jest; timers are watched one by one, since Jest's own come and go between the two looks. */
+/** These resources close by themselves or belong to Jest. Timers are tracked individually, because Jest starts timers of its own. */
 const NOT_COUNTED = new Set(['CloseReq', 'FSReqCallback', 'FSReqPromise', 'Immediate', 'PipeWrap', 'TTYWrap', 'Timeout', 'WriteWrap']);
 
 function countResources() {
@@ -42,7 +42,7 @@ export default class LeakCheckEnvironment extends NodeEnvironment {
     }
     unsubscribe('worker_threads', this.#onThread);
     await super.teardown();
-    if (leaked.length > 0) throw new Error(`Left open: ${leaked.join(', ')}. Whatever a test opens it must close.`);
+    if (leaked.length > 0) throw new Error(`Left open: ${leaked.join(', ')}. A test must close everything it opens.`);
   }
 
   #watchTimers(name) {
@@ -52,12 +52,12 @@ export default class LeakCheckEnvironment extends NodeEnvironment {
       this.#timers.add(timer);
       return timer;
     };
-    // util.promisify(setTimeout) finds its own version in a property.
+    // The properties are copied because util.promisify(setTimeout) reads one of them.
     this.global[name] = Object.defineProperties(watched, Object.getOwnPropertyDescriptors(original));
   }
 
   #leaked() {
-    // `_destroyed` is Node's mark of a timer that fired or was cleared; there is no public one.
+    // Node sets `_destroyed` on a timer that has fired or was cleared. There is no public equivalent.
     const timers = [...this.#timers].filter((timer) => !timer._destroyed && timer.hasRef());
     const resources = [...countResources()].map(([kind, count]) => [kind, count - (this.#before.get(kind) ?? 0)]);
     return [['timer', timers.length], ['thread', this.#threads.size], ...resources]

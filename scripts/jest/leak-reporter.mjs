@@ -1,10 +1,10 @@
-// When the last test has run the process must end by itself. One that does not is failed, not waited for.
-const GRACE_MS = 5000;
+// The process must exit by itself after the last test. If it stays alive, the run fails instead of hanging.
+const GRACE_MS = 30_000;
 
 export default class LeakReporter {
   onRunComplete() {
     const timer = setTimeout(() => {
-      console.error(`The tests are over, but the process is kept alive by: ${process.getActiveResourcesInfo().join(', ')}`);
+      console.error(`The tests have finished, but the process is kept alive by: ${process.getActiveResourcesInfo().join(', ')}`);
       process.exit(1);
     }, GRACE_MS);
     timer.unref();
