@@ -1,7 +1,7 @@
-# The service, with the load generator beside it. Nothing here needs BuildKit or the network, but for the base image and npm.
+# Builds an image with the service and the load generator. It does not need BuildKit, and downloads only the base image and npm packages.
 ARG NODE_IMAGE=node:24-bookworm-slim
 
-# What npm needs to know, and nothing that changes with the code: the layers of its packages are built once for each lock file.
+# Only the manifests are copied here, so the package layers stay cached until the lock file changes.
 FROM ${NODE_IMAGE} AS manifests
 WORKDIR /orchd
 COPY package.json package-lock.json ./
@@ -26,9 +26,9 @@ COPY --from=build /orchd/apps/loadgen/dist apps/loadgen/dist
 FROM ${NODE_IMAGE}
 ENV NODE_ENV=production
 COPY --from=production /orchd /orchd
-# A new volume takes over owner and mode of the folder it is mounted on. /handlers is for handler modules: `docker run -v ./handlers:/handlers:ro`.
+# A new volume inherits the owner and mode of its mount point. Mount handler modules with `docker run -v ./handlers:/handlers:ro`.
 RUN install -d -o node -g node -m 0700 /data && install -d /handlers
-# By number, so that Kubernetes can tell that it is not root.
+# A numeric user lets Kubernetes verify that the container does not run as root.
 USER 1000:1000
 ENV ORCHD_HOST=0.0.0.0 ORCHD_PORT=8080 ORCHD_DATA_DIR=/data ORCHD_HANDLERS=/handlers
 VOLUME /data

@@ -1,9 +1,9 @@
-# Two orchd on one Redis:    docker compose up -d --build
-# with load on both of them: docker compose run --rm loadgen --jobs 5000
-# One orchd on the log:      docker compose up -d --build wal
-# One orchd on PostgreSQL:   docker compose up -d --build orchd-postgres
+# Two services on one Redis:  docker compose up -d --build
+# Put load on both of them:   docker compose run --rm loadgen --jobs 5000
+# One service on the WAL:     docker compose up -d --build wal
+# One service on PostgreSQL:  docker compose up -d --build orchd-postgres
 #
-# Only this machine reaches the published port. With ORCHD_API_TOKEN=... before the command, requests have to show that token.
+# The published port is reachable only from this machine. If ORCHD_API_TOKEN is set, requests must include that token.
 
 x-orchd: &orchd
   build: .
@@ -15,7 +15,7 @@ x-orchd: &orchd
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   tmpfs: [/tmp]
-  # Longer than running jobs get to finish (--shutdown-grace-ms), and two seconds more.
+  # This must exceed the time that running jobs get to finish (--shutdown-grace-ms) by at least two seconds.
   stop_grace_period: 35s
   # Your own handler modules go here.
   volumes: [&handlers './examples/handlers:/handlers:ro']
@@ -40,7 +40,7 @@ services:
 
   redis:
     image: redis:7-bookworm
-    # `always`: what orchd acknowledges survives a power cut. Evicting would lose jobs; orchd refuses such a server.
+    # With `always`, acknowledged jobs survive a power cut. orchd rejects a server that evicts keys, because that would lose jobs.
     command:
       - redis-server
       - --bind 0.0.0.0
@@ -91,11 +91,11 @@ services:
   postgres:
     image: postgres:17-bookworm
     profiles: [postgres]
-    # Without a password: only the network `back` reaches it.
+    # There is no password, because the server is reachable only from the `back` network.
     environment: { POSTGRES_USER: orchd, POSTGRES_HOST_AUTH_METHOD: trust }
     restart: unless-stopped
     healthcheck:
-      # By TCP: while the database is being made it listens on a socket only.
+      # The check uses TCP, because the server listens only on a Unix socket while it initializes the database.
       test: [CMD, pg_isready, -h, 127.0.0.1, -U, orchd]
       interval: 2s
       timeout: 3s
@@ -105,7 +105,7 @@ services:
 
 networks:
   front:
-  # No way out, and no way in from this machine.
+  # This network has no outside access and publishes no ports.
   back: { internal: true }
 
 volumes:

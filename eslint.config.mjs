@@ -1,4 +1,4 @@
-// Lint looks for mistakes; layout is Prettier's, unused exports are knip's, import arrows are dependency-cruiser's.
+// ESLint looks for mistakes. Prettier handles layout, knip finds unused exports, and dependency-cruiser checks the import rules.
 import js from '@eslint/js';
 import prettier from 'eslint-config-prettier';
 import { defineConfig, globalIgnores } from 'eslint/config';
@@ -29,7 +29,7 @@ export default defineConfig(
       '@typescript-eslint/return-await': ['error', 'in-try-catch'],
       '@typescript-eslint/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
       '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_', ignoreRestSiblings: true }],
-      // An adapter answers with promises also where its own work is synchronous.
+      // Adapter methods return promises even if their work is synchronous.
       '@typescript-eslint/require-await': 'off',
       '@typescript-eslint/restrict-template-expressions': ['error', { allowNumber: true, allowBoolean: true }],
       eqeqeq: ['error', 'always', { null: 'ignore' }],
@@ -37,14 +37,14 @@ export default defineConfig(
     },
   },
   {
-    // Nest modules are classes without members, and a decorator's metadata needs the class as a value.
+    // Nest modules are classes without members.
     files: ['**/*.module.ts'],
     rules: { '@typescript-eslint/no-extraneous-class': 'off' },
   },
   {
     files: ['**/*.spec.ts', '**/*.e2e-spec.ts', '**/testing/**/*.ts'],
     rules: {
-      '@typescript-eslint/no-unsafe-assignment': 'off', // expect.any() and friends are `any`
+      '@typescript-eslint/no-unsafe-assignment': 'off', // Matchers such as expect.any() return `any`.
       '@typescript-eslint/no-unsafe-argument': 'off',
       '@typescript-eslint/unbound-method': 'off',
     },

@@ -1,5 +1,5 @@
-// npm run bench [-- name ... --flag ...]: runs the measured comparisons of test/bench one after the other, or only the named ones. Flags come
-// after the names and are handed on to each.
+// npm run bench [-- name ... --flag ...] runs the benchmarks in test/bench one at a time, or only the listed ones.
+// Flags follow the names and are passed to each benchmark.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ensure } from './ensure.mjs';
@@ -7,7 +7,7 @@ import { root, run } from './run.mjs';
 
 const SUFFIX = '.bench.mjs';
 const folder = join(root, 'test/bench');
-/** With many repeats a benchmark may well take an hour. */
+/** A benchmark with many repetitions can take an hour. */
 const HANG_LIMIT_MS = 2 * 3_600_000;
 
 const all = readdirSync(folder)
@@ -20,13 +20,13 @@ const wanted = firstFlag === -1 ? args : args.slice(0, firstFlag);
 const flags = args.slice(wanted.length);
 const unknown = wanted.filter((name) => !all.includes(name));
 if (unknown.length > 0) {
-  console.error(`No benchmark ${unknown.join(', ')}; there are: ${all.join(', ')}`);
+  console.error(`Unknown benchmark: ${unknown.join(', ')}. Choose from: ${all.join(', ')}`);
   process.exit(1);
 }
 
 if (wanted.length === 0 && flags.includes('--help')) {
   console.log(
-    `npm run bench -- [name ...] [flags]\nnames, default all: ${all.join(', ')}\nnpm run bench -- NAME --help shows the flags and parts of one`,
+    `npm run bench -- [name ...] [flags]\nNames (default: all): ${all.join(', ')}\nnpm run bench -- NAME --help lists the flags and parts of a benchmark.`,
   );
   process.exit(0);
 }

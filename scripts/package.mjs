@@ -1,4 +1,4 @@
-// Lays out in dist/ what the package `orchd` ships, from the compiled workspace: the service as a bundle, the modules, and their older names.
+// Assembles the published package in dist/ from the compiled workspace: the service bundle, the modules and their `@orchd/*` aliases.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { convertModules } from './package/modules.mjs';

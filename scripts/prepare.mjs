@@ -1,5 +1,5 @@
-// npm calls this after an install in a clone, and around `npm pack` and `npm publish`. A user who installs from a git URL gets both: npm clones,
-// installs the tools there, and packs what this has built.
+// npm runs this after an install in a clone, and before and after `npm pack` and `npm publish`. An install from a Git URL does both:
+// npm clones the repository, installs the dev dependencies there, and packs what this script has built.
 import { execSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { restore, strip } from './package/manifest.mjs';
 import { report, root, run, step } from './run.mjs';
 
 const event = process.env.npm_lifecycle_event;
-/** npm's own mark, in the clone that it makes for a git URL. */
+/** npm sets this variable in the clone that it makes for a Git URL. */
 const isForGitUrl = process.env._PACOTE_NO_PREPARE_ !== undefined;
 const hasTools = existsSync(join(root, 'node_modules/typescript'));
 
@@ -18,21 +18,21 @@ if (event === 'postpack') {
 } else if (event === 'prepack' || isForGitUrl) {
   if (isForGitUrl && !hasTools) await undoGlobalInstall();
   await run(...build);
-  strip(); // also keeps npm from calling this once more
+  strip(); // This also keeps npm from running this script again.
 } else if (hasTools) {
-  // An install has not failed because the sources do not compile; with --omit=dev there is no compiler.
+  // A compile error must not fail the install. With --omit=dev there is no compiler at all.
   report(await step(...build));
 }
 
 /**
- * With `npm install -g GIT_URL` the install in npm's clone inherits `-g`: it fetches no tools, and puts a link to the clone, which npm deletes
- * afterwards, in place of the folder that the package is to be unpacked in.
+ * During `npm install -g GIT_URL`, the install in npm's temporary clone inherits `-g`. It fetches no dev dependencies, and it replaces the
+ * package's target directory with a link to the clone, which npm later deletes. This function repairs both.
  */
 async function undoGlobalInstall() {
-  const place = join(execSync('npm root --global', { encoding: 'utf8' }).trim(), 'orchd');
-  if (existsSync(place) && realpathSync(place) === realpathSync(root)) {
-    unlinkSync(place);
-    mkdirSync(place);
+  const target = join(execSync('npm root --global', { encoding: 'utf8' }).trim(), 'orchd');
+  if (existsSync(target) && realpathSync(target) === realpathSync(root)) {
+    unlinkSync(target);
+    mkdirSync(target);
   }
   const here = ['--global=false', '--location=project', `--prefix=${root}`];
   await run('install', 'npm', ['ci', ...here, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);

@@ -1,21 +1,21 @@
-// Runs one step as a child process and says in one line how it went.
+// Runs a step as a child process, and reports its outcome in one line.
 import { spawn } from 'node:child_process';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The root of the workspace; every step runs there, wherever it was typed. */
+/** The root of the workspace, which is the working directory of every step. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 };
-/** Once it is told to stop, no step is begun any more. */
+/** The signal that stopped this process. No further step starts after it. */
 let stoppedBy = null;
 
-/** A step that runs longer hangs: it is ended, its children too, and has failed. */
-const HANG_LIMIT_MS = 15 * 60_000;
+/** A step that runs longer is considered hung. It is killed together with its children, and fails. */
+const HANG_LIMIT_MS = 60 * 60_000;
 
 /**
- * Resolves with `{ name, ok, seconds, output }` when the step has ended; never rejects. Ends this process after a step that a signal ended.
- * `quiet` keeps what the step prints for `output`, otherwise it goes to the terminal.
+ * Resolves with `{ name, ok, seconds, output }` when the step has finished, and never rejects. After a signal, this process exits instead.
+ * With `quiet`, the output is collected in `output` instead of being printed.
  */
 export function step(name, command, args, { quiet = false, env = {}, hangLimitMs = HANG_LIMIT_MS } = {}) {
   const started = performance.now();
@@ -30,21 +30,21 @@ export function step(name, command, args, { quiet = false, env = {}, hangLimitMs
     child.stdout?.on('data', (chunk) => chunks.push(chunk));
     child.stderr?.on('data', (chunk) => chunks.push(chunk));
 
-    const end = (signal) => {
+    const kill = (signal) => {
       try {
         process.kill(-child.pid, signal);
       } catch {
-        // The group is gone: that is what was wanted.
+        // The process group has already exited.
       }
     };
     const forward = (signal) => {
       stoppedBy = signal;
-      end(signal);
+      kill(signal);
     };
     process.once('SIGINT', forward).once('SIGTERM', forward);
     const limit = setTimeout(() => {
-      chunks.push(Buffer.from(`${name}: still running after ${hangLimitMs / 60_000} minutes, ended as hung\n`));
-      end('SIGKILL');
+      chunks.push(Buffer.from(`${name}: killed, because it was still running after ${hangLimitMs / 60_000} minutes\n`));
+      kill('SIGKILL');
     }, hangLimitMs);
 
     const finish = (ok) => {
@@ -61,13 +61,13 @@ export function step(name, command, args, { quiet = false, env = {}, hangLimitMs
   });
 }
 
-/** One line per step, the output of a failed one before it. */
+/** Prints one line for a step, preceded by its output if it failed. */
 export function report({ name, ok, seconds, output }) {
   if (!ok && output) process.stdout.write(output.endsWith('\n') ? output : `${output}\n`);
-  console.log(`${ok ? 'ok    ' : 'FAILED'} ${name.padEnd(12)} ${seconds.toFixed(1)} s`);
+  console.log(`${ok ? 'ok    ' : 'FAILED'} ${name.padEnd(14)} ${seconds.toFixed(1)} s`);
 }
 
-/** Runs a step in the terminal; a failure ends this process with code 1. */
+/** Runs and reports a step. Exits with code 1 if the step fails. */
 export async function run(name, command, args, options) {
   const result = await step(name, command, args, options);
   report(result);

@@ -1,4 +1,5 @@
-// npm run simulate [-- --seed S --rounds N]: random lives of a queue on a simulated disk, each driven by one seed; a failing seed is printed.
+// npm run simulate [-- --seed S --rounds N] runs a queue through random operations and crashes on a simulated disk.
+// Each round is determined by its seed, which is printed if the round fails.
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
 import { root } from './run.mjs';

@@ -1,5 +1,6 @@
-# Publishes the package when a tag such as v0.2.0 is pushed, and adds its files to the branch `release`, which npm installs without building.
-# npm lets this workflow in, without a token, once the settings of the package name it as trusted publisher. That needs a first version, published by hand.
+# Publishes the package when a tag such as v0.3.0 is pushed. It also commits the built files to the `release` branch, which npm can install
+# without building. No npm token is needed once the package's settings list this workflow as a trusted publisher. That setting requires a
+# first version to be published by hand.
 name: release
 on:
   push:
@@ -20,8 +21,8 @@ jobs:
     needs: test
     runs-on: ubuntu-latest
     permissions:
-      contents: write # for the branch
-      id-token: write # proves to npm which workflow publishes, and from which commit
+      contents: write # Pushes the release branch.
+      id-token: write # Proves to npm which workflow and commit the package comes from.
     steps:
       - uses: actions/checkout@v6
         with: { fetch-depth: 0 }

@@ -1,4 +1,4 @@
-// dist/dashboard: the page for browsers, its script in one file.
+// Writes dist/dashboard: the static files of the dashboard, and its script as one bundle.
 import { build } from 'esbuild';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ export async function bundleDashboard() {
     target: 'es2022',
     minify: true,
     metafile: true,
-    legalComments: 'none', // licences.txt has them
+    legalComments: 'none', // They are collected in licences.txt.
     logLevel: 'warning',
   });
   return Object.keys(metafile.inputs);

@@ -1,12 +1,12 @@
-// The licence texts of the packages that a bundle holds: most of them ask that theirs comes along.
+// Collects the licence texts of the bundled packages, because most licences require that their text is distributed with the code.
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../run.mjs';
 
-/** Of a file, the folder of the package that it belongs to. */
+/** Matches the directory of the package that a file belongs to. */
 const PACKAGE = /^.*node_modules\/(@[^/]+\/)?[^/]+/;
 
-/** @param files paths below the root of the workspace */
+/** @param files Paths relative to the root of the workspace. */
 export function licencesOf(files) {
   const folders = new Set(files.flatMap((file) => PACKAGE.exec(file)?.[0] ?? []));
   return [...folders]

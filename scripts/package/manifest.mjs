@@ -1,4 +1,4 @@
-// The package.json that ships has nothing of the workspace, and no scripts: npm would ask each user to approve them.
+// The published package.json has no workspace fields. It has no scripts either, because npm would ask every user to approve them.
 import { copyFileSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '../run.mjs';

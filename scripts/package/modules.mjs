@@ -1,5 +1,5 @@
-// dist/{storage,queue,health}: the modules for applications, as CommonJS, file by file. `import` and `require` both take it, so a process has
-// one copy of each class, and Jest can load and mock it without flags.
+// Converts the modules for applications to CommonJS, file by file. Both `import` and `require` can load CommonJS, so a process has one
+// copy of each class, and Jest can load and mock the modules without flags.
 import { transform } from 'esbuild';
 import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
@@ -23,22 +23,22 @@ async function convert(name) {
   await Promise.all(
     files.map(async (file) => {
       const target = join(root, 'dist', name, file);
-      // The modules import one another by the name of the one package that they are in now.
+      // In the published package, the modules import each other as `orchd/...`.
       const text = readFileSync(join(from, file), 'utf8')
         .replaceAll(/(['"])@orchd\//g, '$1orchd/')
         .replace(/^\/\/# sourceMappingURL=.*\n?/m, '');
-      const output = file.endsWith('.js') ? checkOf(target, name, needed) + (await commonJs(text)) : text;
+      const output = file.endsWith('.js') ? requirementsCheck(target, name, needed) + (await commonJs(text)) : text;
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, output);
     }),
   );
 }
 
-/** The first line of each file that the package exports: is Node new enough, and is all there that it needs? */
-function checkOf(file, name, peers) {
+/** Returns the first line of an entry point, which checks the Node version and the peer dependencies. Other files get an empty string. */
+function requirementsCheck(file, name, peers) {
   const entry = Object.keys(EXPORTS).find((path) => join(root, EXPORTS[path]) === file);
   if (entry === undefined) return '';
-  // The adapters and tools of the storage work without Nest.
+  // The storage adapters and tools work without Nest.
   const packages = name === 'storage' && entry !== './storage' ? (CLIENTS[entry] ?? []) : peers;
   const needs = relative(dirname(file), join(root, 'dist/needs.js')).replaceAll(sep, '/');
   return `require('${needs}')('orchd${entry.slice(1)}', ${JSON.stringify(packages)});\n`;
@@ -50,7 +50,7 @@ async function commonJs(text) {
     platform: 'node',
     target: 'node20',
     keepNames: true,
-    // Jest refuses `import()`. Only a module that is not ours, known by its URL, needs it: threads load it, and they run outside of Jest.
+    // Jest rejects `import()`, so it is kept only for users' handler modules, which threads load by URL outside Jest.
     supported: { 'dynamic-import': /\bimport\((?!['"])/.test(text) },
     define: { 'import.meta.url': 'fileUrl' },
     banner: text.includes('import.meta.url') ? "const fileUrl = require('node:url').pathToFileURL(__filename).href;" : '',

@@ -1,7 +1,7 @@
-// Ships as dist/needs.js. Each module calls it first: Node would name a file deep inside, and not say what to type.
+// Published as dist/needs.js. Every entry point calls it first, because Node's own error would not say which package to install.
 const oldNode = require('./service/old-node.js');
 
-/** @param packages what the module `name` needs beside it */
+/** @param packages The peer dependencies of the entry point `name`. */
 module.exports = function needs(name, packages) {
   if (oldNode) throw new Error(oldNode);
   const missing = packages.filter(isMissing);
@@ -19,7 +19,7 @@ function isMissing(name) {
   }
 }
 
-/** The newest would bring a second Nest into an application on an older one. */
+/** Pins a Nest package to the application's major version, because the latest one could bring in a second copy of Nest. */
 function versioned(name) {
   if (!name.startsWith('@nestjs/')) return name;
   try {

@@ -1,4 +1,4 @@
-// dist/service: the service with everything that it needs, so that its Nest and the Nest of an application beside it never mix.
+// Writes dist/service: the service bundled with all its dependencies, so that its Nest never mixes with an application's Nest.
 import { build } from 'esbuild';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { licencesOf } from './licences.mjs';
 
 const APP = 'apps/orchd/dist/app';
 const INSIDE = 'libs/queue/dist/worker-pool/sandbox/child-side';
-/** Threads and processes are started by file name, so each of their first modules is a file of its own, where the bundle looks for it. */
+/** Threads and processes are started by file name, so each of their entry files is a separate output at the path that the bundle expects. */
 const ENTRY_POINTS = {
   main: `${APP}/main.js`,
   'cpu.thread': `${APP}/handlers/cpu/cpu.thread.js`,
@@ -18,14 +18,14 @@ const ENTRY_POINTS = {
   'child-side/orphan-watch': `${INSIDE}/orphan-watch.js`,
 };
 
-/** Nest looks for these and does without. Left to Node, it would find those of the application beside it, made for another Nest. */
+/** Nest loads these packages if they exist. Node would find the application's copies, which may be built for another Nest version. */
 const NOT_USED =
   /^(@nestjs\/(microservices|websockets|platform-express|axios|mongoose|sequelize|typeorm)|@fastify\/(static|view|multipart)|class-transformer|@grpc|@mikro-orm|mongoose|sequelize|typeorm|@prisma)(\/|$)/;
 const notInstalled = {
   name: 'not installed',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: NOT_USED }, ({ path }) => ({ path, namespace: 'not-installed' }));
-    // Nest's ValidationPipe, which the service does not use, would bring in all of class-validator; the API needs a few functions of it.
+    // The service does not use Nest's ValidationPipe, which would pull all of class-validator into the bundle.
     onResolve({ filter: /^class-validator$/ }, ({ path, importer }) =>
       importer.includes('@nestjs') ? { path, namespace: 'not-installed' } : undefined,
     );
@@ -36,8 +36,8 @@ const notInstalled = {
 };
 
 /**
- * Nest's ES modules make themselves a `require`, which esbuild does not see through: what they load by it would be looked for outside of the
- * bundle, and what is found there was made for another Nest.
+ * Nest's ES modules create their own `require`, which esbuild cannot follow. What they load with it would be resolved outside the bundle,
+ * and could be built for another Nest version.
  */
 const plainRequire = {
   name: 'plain require',
@@ -58,12 +58,12 @@ export async function bundleService() {
     format: 'esm',
     platform: 'node',
     target: 'node20',
-    // The CommonJS of some packages (UMD) hides what it requires from esbuild.
+    // ES modules are preferred, because esbuild cannot see what a UMD build requires.
     mainFields: ['module', 'main'],
     keepNames: true,
     metafile: true,
-    legalComments: 'none', // licences.txt has them
-    external: ['fs-native-extensions'], // native code
+    legalComments: 'none', // They are collected in licences.txt.
+    external: ['fs-native-extensions'], // A native addon cannot be bundled.
     banner: { js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);" },
     plugins: [notInstalled, plainRequire],
     logLevel: 'warning',
