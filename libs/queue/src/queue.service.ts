@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { OnModuleDestroy, Type } from '@nestjs/common';
+import { Logger, type OnModuleDestroy, type Type } from '@nestjs/common';
 import {
   checkNewJob,
   hasCode,
@@ -109,6 +109,7 @@ export class QueueService implements OnModuleDestroy {
       handlers: () => [...this.#remote, ...Array.from(registry.all(), (handler) => [handler.type, handler.options] as const)],
       check: (request) => void checkNewJob(this.#newJob(request, request)),
       enqueue: (request) => this.enqueue(request),
+      warn: (message) => new Logger('schedules').warn(message),
     });
     pool?.scheduleInto(this);
   }

@@ -11,7 +11,7 @@ import type { JobSchedules } from './job-schedule.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
-/** The clock of a fixture stands at the first instant of 2030. */
+/** The fixture's clock starts at midnight on 1 January 2030. */
 const NIGHTLY = { nightly: { cron: '0 3 * * *', payload: { full: true } } } satisfies JobSchedules;
 const FIRST = 'report:nightly:2030-01-01T03:00:00.000Z';
 const SECOND = 'report:nightly:2030-01-02T03:00:00.000Z';
@@ -25,7 +25,8 @@ describe('The schedules of handlers', () => {
   });
 
   afterEach(async () => {
-    await Promise.all(others.splice(0).map((pool) => (pool.hurry(), pool.stop())));
+    for (const pool of others) pool.hurry();
+    await Promise.all(others.splice(0).map((pool) => pool.stop()));
     await fixture.close();
   });
 
@@ -34,7 +35,7 @@ describe('The schedules of handlers', () => {
     await turns();
   };
 
-  /** A process of its own on the same storage, with its version of the handler. */
+  /** Creates another process on the same storage, with its own version of the handler. */
   const another = (schedules: JobSchedules, options: HandlerOptions = {}, workers: WorkerPoolOptions = {}): WorkerPool => {
     const registry = new HandlerRegistry();
     registry.register('report', () => null, { ...options, schedules });

@@ -8,11 +8,12 @@ import { silentLog } from '../maintenance/log.js';
 import { QueueService } from '../queue.service.js';
 import { turns } from '../worker-pool/pool.fixture.js';
 import { WorkerPool } from '../worker-pool/worker-pool.js';
+import type { Schedule } from './schedule.js';
 import type { ScheduleRequest } from './stored-schedule.js';
 
 const HOUR = 3_600_000;
 const HOURLY = { type: 'report', cron: '0 * * * *', payload: { full: true } } satisfies ScheduleRequest;
-/** The clock begins at the first instant of 2030. */
+/** The clock starts at midnight on 1 January 2030. */
 const at = (hour: number) => Date.UTC(2030, 0, 1, hour);
 const idAt = (hour: number) => `schedule:hourly:${new Date(at(hour)).toISOString()}`;
 
@@ -37,7 +38,7 @@ describe('Stored schedules', () => {
   const stopAll = () => Promise.all(pools.splice(0).map((pool) => pool.stop()));
   const ids = async () => (await storage.list()).jobs.map(({ id }) => id);
 
-  /** One more process on the storage. */
+  /** Starts another process on the same storage. */
   async function start(options: HandlerOptions = {}, type = 'report') {
     const registry = new HandlerRegistry();
     registry.register(type, () => null, options);
@@ -165,6 +166,64 @@ describe('Stored schedules', () => {
     ]);
     expect(await storage.get((await schedules.run('report:hourly')).id)).toMatchObject({ payload: '"declared"' });
     await expect(schedules.pause('report:hourly')).rejects.toMatchObject({ field: 'name' });
+  });
+
+  const outcomes = (schedule: Schedule | null | undefined) => schedule?.recentRuns?.map((run) => [(run.at - at(0)) / HOUR, run.state]);
+
+  it('list their queue and the outcome of recent runs, including cancelled, skipped and deleted ones', async () => {
+    const first = await start();
+    await first.put('hourly', HOURLY);
+    await first.put('hourly-too', HOURLY);
+    await pass(HOUR);
+    await storage.pause('default');
+    await pass(HOUR);
+    await storage.cancel(idAt(2));
+    await stopAll();
+    await pass(3.5 * HOUR);
+    const schedules = await start();
+    const [listed] = await schedules.list();
+    expect(listed).toMatchObject({ queue: null, effectiveQueue: 'default', overdue: false, warnings: [] });
+    expect(outcomes(listed)?.join(' ')).toBe('5,ready 4,skipped 2,cancelled 1,done');
+    await storage.cancel(idAt(5));
+    await storage.forget(idAt(5));
+    expect(outcomes(await schedules.get('hourly'))?.[0]).toEqual([5, 'deleted']);
+    expect(await schedules.list({ text: 'TOO' })).toMatchObject([{ name: 'hourly-too' }]);
+  });
+
+  it('list the runs of a declared schedule, and do not announce a cancelled run as the next one', async () => {
+    const options = { schedules: { hourly: { everyMs: HOUR } } };
+    await start(options);
+    await stopAll();
+    await pass(3.5 * HOUR);
+    const schedules = await start(options);
+    await storage.cancel(`report:hourly:${new Date(at(4)).toISOString()}`);
+    const [listed] = await schedules.list();
+    expect(outcomes(listed)?.join(' ')).toBe('4,cancelled 3,skipped 1,done');
+    expect(listed).toMatchObject({ nextAt: at(5), lastAt: at(1), warnings: [] });
+  });
+
+  it('warn about a type without a handler, and about a declared schedule without workers', async () => {
+    await (await start()).put('hourly', HOURLY);
+    await stopAll();
+    const schedules = await start({ queue: 'unserved', schedules: { hourly: { everyMs: HOUR } } }, 'other');
+    expect(await schedules.list()).toMatchObject([
+      { name: 'hourly', effectiveQueue: null, warnings: [expect.stringContaining("no handler for 'report'")] },
+      { name: 'other:hourly', warnings: [expect.stringContaining('no job yet')] },
+    ]);
+  });
+
+  it('keep running with an ambiguous timing and warn about it, but strict mode rejects a new one', async () => {
+    const aws = { ...HOURLY, cron: '0 12 * * ? *' };
+    const schedules = await start({ schedules: { london: { cron: '0 9 1 7 *', timeZone: 'BST' } } });
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/report:london.*Europe\/London/)]]);
+    await expect(schedules.put('aws', aws, { strict: true })).rejects.toMatchObject({ field: 'cron' });
+    expect(await schedules.put('aws', aws)).toMatchObject({ warnings: [expect.stringContaining("'0 12 * * *'")] });
+    await schedules.put('aws', { ...aws, payload: 'edited' }, { strict: true });
+    warn.mockClear();
+    await pass(HOUR / 2);
+    await pass(HOUR);
+    expect((await ids()).filter((id) => id.startsWith('schedule:aws:'))).toHaveLength(2);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('AWS')]]);
   });
 
   it.each([

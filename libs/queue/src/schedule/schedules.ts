@@ -4,156 +4,176 @@ import {
   refuseUnknownOptions,
   type Clock,
   type EnqueueOutcome,
-  type JobMeta,
   type StorageAdapter,
 } from '@orchd/storage';
+import type { HandlerOptions } from '../handler/handler.js';
 import { canonicalJson } from '../job/fingerprint.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
-import type { HandlerOptions } from '../handler/handler.js';
-import { checkedRequest, decodeSchedule, encodeSchedule, jobIdAt, jobOf, nextRunAt, ON_TIME_MS } from './stored-schedule.js';
-import type { MissedRuns, ScheduleRequest, StoredSchedule } from './stored-schedule.js';
-import { firstRuns, readTiming, type ScheduleTiming } from './timing.js';
+import { findAmbiguities } from './ambiguity.js';
+import { findRunJobs, isDeclared, toSchedule, type RunJob } from './schedule-status.js';
+import type { Schedule } from './schedule.js';
+import { checkedRequest, decodeSchedule, encodeSchedule, jobOf, nextRunAt, ON_TIME_MS } from './stored-schedule.js';
+import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
+import { assertUnambiguous, firstRuns, readTiming, type ScheduleTiming } from './timing.js';
 
-/** A schedule as it is shown. Instants are epoch ms. */
-export interface Schedule {
-  /** `type:name` for one that a handler declares. */
-  readonly name: string;
-  /** Only a deploy changes one from `code`. */
-  readonly source: 'stored' | 'code';
-  readonly type: string;
-  /** Null: that of its handler. */
-  readonly queue: string | null;
-  readonly payload: unknown;
-  readonly meta: JobMeta;
-  readonly cron: string | null;
-  readonly timeZone: string | null;
-  readonly everyMs: number | null;
-  readonly missed: MissedRuns;
-  readonly paused: boolean;
-  /** For `ifVersion`; 0 for one from `code`. */
-  readonly version: number;
-  /** Null while it is paused. In the past where no process can run it. */
-  readonly nextAt: number | null;
-  /** The latest run of a stored schedule, and its job. */
-  readonly lastAt: number | null;
-  readonly lastJobId: string | null;
-}
-
+/** Guards a change against concurrent edits. */
 export interface VersionOption {
-  /** The call is a `conflict` unless the schedule still has this version; 0: unless there is none. */
+  /** The call rejects with `conflict` unless the schedule still has this version. Pass 0 to require that it does not exist. */
   readonly ifVersion?: number;
 }
 
-/** What the schedules need of their `QueueService`. */
+/** Set `strict` when the timing comes from a user. */
+export interface StrictOption {
+  /** Rejects an expression or time zone that means something else in crontab, AWS or Quartz, with `invalid_argument`. Default: false. */
+  readonly strict?: boolean;
+}
+
+/** What `Schedules` needs from its `QueueService`. */
 export interface SchedulesHost {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   handlers(): Iterable<readonly [type: string, options: HandlerOptions]>;
-  /** Throws `invalid_argument` where `enqueue` would. */
+  /** Throws `invalid_argument` if `enqueue` would reject the request. */
   check(request: JobRequest): void;
   enqueue(request: JobRequest): Promise<EnqueueOutcome>;
+  warn?(message: string): void;
 }
 
-/** How often other callers may change a schedule between the read and the write of one call. */
-const TRIES = 20;
+/** How often a change is attempted while other callers keep changing the same schedule. */
+const MAX_TRIES = 20;
+/** Looking up recent runs costs one storage call per schedule, so a list does it for this many, a few at a time. */
+const MAX_LOOKUPS = 200;
+const CONCURRENT_LOOKUPS = 4;
 
-/** `queue.schedules`: makes, changes and shows schedules at run time. Each change resolves when it is durable. */
+/** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
   constructor(private readonly host: SchedulesHost) {}
 
-  /** Those that are stored and those that the handlers of this process declare, by name. */
-  async list(): Promise<Schedule[]> {
-    const stored = (await this.host.storage.schedules()).map((record) => shown(record.name, decodeSchedule(record)));
-    const declared = Array.from(this.#declared(), ([name, schedule]) => shown(name, schedule));
-    return [...stored, ...declared].sort((one, other) => (one.name < other.name ? -1 : 1));
+  /**
+   * Lists the stored schedules and those that this process's handlers declare, sorted by name. `recentRuns` is looked up for the first 200
+   * and for all declared ones.
+   *
+   * @param filter.text lists only schedules whose name or type contains this string, ignoring case
+   */
+  async list({ text = '' }: { readonly text?: string } = {}): Promise<Schedule[]> {
+    const stored = (await this.host.storage.schedules()).map((record) => [record.name, decodeSchedule(record)] as const);
+    const matches = [...stored, ...this.#declared()]
+      .filter(([name, { request }]) => `${name} ${request.type}`.toLowerCase().includes(text.toLowerCase()))
+      .sort(([a], [b]) => (a < b ? -1 : 1));
+    const pending = matches.filter(([name], i) => i < MAX_LOOKUPS || isDeclared(name)).values();
+    const jobs = new Map<string, RunJob[] | null>();
+    const lookUp = async (): Promise<void> => {
+      for (const [name] of pending) jobs.set(name, await findRunJobs(this.host.storage, name));
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_LOOKUPS }, lookUp));
+    return this.#describeAll(matches, jobs);
   }
 
-  /** The stored ones whose run is over a minute late: no process has their handler and workers for their queue. */
+  /** Lists the stored schedules that are more than a minute late, because no process has their handler and workers for their queue. */
   async overdue(): Promise<Schedule[]> {
     const records = await this.host.storage.schedules({ dueBy: Math.max(0, Math.floor(this.host.clock.wallMs()) - ON_TIME_MS) });
-    return records.map((record) => shown(record.name, decodeSchedule(record)));
+    return this.#describeAll(records.map((record) => [record.name, decodeSchedule(record)]));
   }
 
+  /** Resolves with the schedule, or with null if it does not exist. */
   async get(name: string): Promise<Schedule | null> {
     const schedule = await this.#find(name);
-    return schedule && shown(name, schedule);
+    return schedule && this.#describe(name, schedule);
   }
 
   /**
-   * Creates the schedule or replaces it; one that is paused stays so. The same request again changes nothing, whatever `ifVersion` is. Rejects
-   * `invalid_argument`, `conflict`.
+   * Creates or replaces a schedule. A paused schedule stays paused. Repeating a request changes nothing, regardless of `ifVersion`.
+   * `strict` applies only to a new or changed timing. Rejects with `invalid_argument` or `conflict`.
    */
   async put<P, T extends string = string>(
     name: string,
-    wanted: Omit<ScheduleRequest, 'type' | 'payload'> & Pick<JobRequestOf<T, P>, 'type' | 'payload'>,
-    { ifVersion, ...others }: VersionOption = {},
+    definition: Omit<ScheduleRequest, 'type' | 'payload'> & Pick<JobRequestOf<T, P>, 'type' | 'payload'>,
+    { ifVersion, strict = false, ...others }: VersionOption & StrictOption = {},
   ): Promise<Schedule & { readonly created: boolean }> {
     refuseUnknownOptions('put', others);
-    const request = checkedRequest(wanted);
-    this.host.check(jobOf(wanted));
+    const request = checkedRequest(definition);
+    this.host.check(jobOf(definition));
     const { before, after } = await this.#change(name, (old, now) => {
       if (old !== null && canonicalJson(old.request) === canonicalJson(request)) return old;
       assertVersion(name, old, ifVersion);
-      const keepsNext = old !== null && (old.paused || isSameTiming(old.request, request));
+      const keepsTiming = old !== null && isSameTiming(old.request, request);
+      if (strict && !keepsTiming) assertUnambiguous(request);
+      const keepsNext = old !== null && (old.paused || keepsTiming);
       const nextAt = keepsNext ? old.nextAt : nextRunAt(request, now);
       return { paused: false, lastAt: null, ...old, request, nextAt, version: nextVersion(old, now) };
     });
-    return { ...shown(name, after), created: before === null };
+    for (const { problem } of findAmbiguities(request)) this.host.warn?.(`schedule '${name}': ${problem}`);
+    return { ...(await this.#describe(name, after)), created: before === null };
   }
 
-  /** Rejects `not_found`. */
+  /** Stops the schedule from enqueuing jobs until it is resumed. Rejects with `not_found`. */
   pause(name: string): Promise<Schedule> {
     return this.#setPaused(name, true);
   }
 
-  /** Runs that fell into the pause are not made up. Rejects `not_found`. */
+  /** Continues with the next run, without making up for runs during the pause. Rejects with `not_found`. */
   resume(name: string): Promise<Schedule> {
     return this.#setPaused(name, false);
   }
 
-  /** Jobs that it has made stay. Resolves with the schedule as it was. Rejects `not_found`, `conflict`. */
+  /** Deletes the schedule but not its jobs, and resolves with its last state. Rejects with `not_found` or `conflict`. */
   async delete(name: string, { ifVersion, ...others }: VersionOption = {}): Promise<Schedule> {
     refuseUnknownOptions('delete', others);
     const { before } = await this.#change(name, (old) => {
-      assertVersion(name, found(name, old), ifVersion);
+      assertVersion(name, mustExist(name, old), ifVersion);
       return null;
     });
-    return shown(name, before!);
+    return this.#describe(name, before!);
   }
 
-  /** Enqueues one more of its jobs, also while it is paused; its next run stays. Rejects `not_found`, and as `enqueue` does. */
+  /** Enqueues an extra job now, even if the schedule is paused. The next run is unaffected. Rejects with `not_found`, or like `enqueue`. */
   async run(name: string, { dedupeKey }: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
-    return this.host.enqueue({ ...jobOf(found(name, await this.#find(name)).request), dedupeKey });
+    return this.host.enqueue({ ...jobOf(mustExist(name, await this.#find(name)).request), dedupeKey });
   }
 
-  /** The next three runs that a schedule with this timing would have. Throws `invalid_argument`. */
-  preview(timing: ScheduleTiming): number[] {
+  /** Returns the next three runs of a timing, in epoch ms. Throws `invalid_argument`. */
+  preview(timing: ScheduleTiming, { strict = false }: StrictOption = {}): number[] {
+    if (strict) assertUnambiguous(timing);
     return firstRuns(readTiming(timing), 3, this.host.clock.wallMs());
   }
 
   async #setPaused(name: string, paused: boolean): Promise<Schedule> {
     const { after } = await this.#change(name, (stored, now) => {
-      const old = found(name, stored);
+      const old = mustExist(name, stored);
       if (old.paused === paused) return old;
       return { ...old, paused, nextAt: paused ? null : nextRunAt(old.request, now), version: nextVersion(old, now) };
     });
-    return shown(name, after);
+    return this.#describe(name, after);
   }
 
-  /** Reads, decides and writes; again where another write came between. */
+  async #describe(name: string, schedule: StoredSchedule): Promise<Schedule> {
+    // A change is already durable at this point, so a failed lookup must not make the call reject.
+    const jobs = await findRunJobs(this.host.storage, name).catch(() => null);
+    return this.#describeAll([[name, schedule]], new Map([[name, jobs]]))[0]!;
+  }
+
+  #describeAll(schedules: readonly (readonly [string, StoredSchedule])[], jobs?: ReadonlyMap<string, RunJob[] | null>): Schedule[] {
+    const now = this.host.clock.wallMs();
+    const handlers = new Map(this.host.handlers());
+    return schedules.map(([name, schedule]) =>
+      toSchedule(name, schedule, { now, handler: handlers.get(schedule.request.type), jobs: jobs?.get(name) ?? null }),
+    );
+  }
+
+  /** Applies a change with compare-and-set, and starts over if another write came first. */
   async #change<T extends StoredSchedule | null>(name: string, decide: (old: StoredSchedule | null, now: number) => T) {
     const { storage, clock } = this.host;
     if (isDeclaredName(name) && this.#declared().has(name))
-      throw new InvalidArgumentError('name', `${name} is declared in the code of its handler: change it there, or pause its queue`);
-    for (let tries = 0; tries < TRIES; tries++) {
+      throw new InvalidArgumentError('name', `${name} is declared in its handler's code. Change it there, or pause its queue`);
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
       const [record] = await storage.schedules({ name });
       const before = record === undefined ? null : decodeSchedule(record);
       const after = decide(before, clock.wallMs());
       const change = { name, expected: record?.text ?? null, next: after === null ? null : encodeSchedule(after) };
       if (after === before || (await storage.changeSchedule(change))) return { before, after };
     }
-    throw new OrchdError('storage_busy', `other callers change the schedule ${name} all the time`);
+    throw new OrchdError('storage_busy', `the schedule ${name} is being changed by too many callers at once`);
   }
 
   async #find(name: string): Promise<StoredSchedule | null> {
@@ -174,36 +194,27 @@ export class Schedules {
   }
 }
 
-/** No stored schedule has a colon in its name, so a deploy never meets one. */
 function isDeclaredName(name: string): boolean {
   if (typeof name !== 'string') throw new InvalidArgumentError('name', 'must be a string');
-  return name.includes(':');
+  return isDeclared(name);
 }
 
-function shown(name: string, { request, version, paused, nextAt, lastAt }: StoredSchedule): Schedule {
-  const { type, queue = null, payload = null, meta = {}, cron = null, everyMs = null, missed = 'one' } = request;
-  const timeZone = cron === null ? null : (request.timeZone ?? 'UTC');
-  const source = isDeclaredName(name) ? 'code' : 'stored';
-  const lastJobId = lastAt === null ? null : jobIdAt(name, lastAt);
-  return { name, source, type, queue, payload, meta, cron, timeZone, everyMs, missed, paused, version, nextAt, lastAt, lastJobId };
-}
-
-function found(name: string, schedule: StoredSchedule | null): StoredSchedule {
+function mustExist(name: string, schedule: StoredSchedule | null): StoredSchedule {
   if (schedule === null) throw new OrchdError('not_found', `there is no schedule ${name}`);
   return schedule;
 }
 
 function assertVersion(name: string, old: StoredSchedule | null, expected: number | undefined): void {
   if (expected === undefined || expected === (old?.version ?? 0)) return;
-  const problem = expected === 0 ? 'exists already' : `was ${old === null ? 'deleted' : 'changed'} since you read it`;
+  const problem = expected === 0 ? 'already exists' : `was ${old === null ? 'deleted' : 'changed'} since you read it`;
   throw new OrchdError('conflict', `the schedule ${name} ${problem}`);
 }
 
-/** By the clock, so that a schedule which is deleted and made again does not repeat its versions. */
+/** Versions follow the clock, so a schedule that is deleted and created again does not reuse one. */
 function nextVersion(old: StoredSchedule | null, now: number): number {
   return Math.max((old?.version ?? 0) + 1, Math.floor(now));
 }
 
-function isSameTiming(one: ScheduleTiming, other: ScheduleTiming): boolean {
-  return one.cron === other.cron && one.timeZone === other.timeZone && one.everyMs === other.everyMs;
+function isSameTiming(a: ScheduleTiming, b: ScheduleTiming): boolean {
+  return a.cron === b.cron && a.timeZone === b.timeZone && a.everyMs === b.everyMs;
 }

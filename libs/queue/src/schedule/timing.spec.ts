@@ -38,7 +38,11 @@ describe('The runs of a schedule', () => {
   it('are not walked through after a long outage', () => {
     const next = readTiming({ everyMs: 1000 });
     let calls = 0;
-    expect(lastRuns((after) => (calls++, next(after)), 1, 0, 1e12)).toEqual([1e12]);
+    const counted = (after: number): number => {
+      calls++;
+      return next(after);
+    };
+    expect(lastRuns(counted, 1, 0, 1e12)).toEqual([1e12]);
     expect(calls).toBeLessThan(200);
   });
 });

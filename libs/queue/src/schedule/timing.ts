@@ -1,41 +1,54 @@
-import { Cron } from 'croner';
+import { Cron, CronPattern } from 'croner';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage';
+import { findAmbiguities } from './ambiguity.js';
+import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';
 
-/** Either `cron` or `everyMs`. */
+/** When a schedule runs. Set either `cron` or `everyMs`. */
 export interface ScheduleTiming {
-  /** Minute, hour, day of the month, month, weekday; or six parts, with the seconds in front. */
+  /**
+   * A cron expression: minute, hour, day of the month, month and weekday (Sunday is 0 or 7). With six fields, the first is the second.
+   * Names such as `@daily` also work.
+   */
   readonly cron?: string;
-  /** The time zone of `cron`, by its IANA name; default `UTC`. */
+  /** The IANA name of the time zone for `cron`, such as `Europe/Berlin`. Default: `UTC`. */
   readonly timeZone?: string;
-  /** At every multiple of so many ms since 1970, 1000 at least: all processes mean the same instants. */
+  /** An interval of at least 1000 ms. Runs fall on its multiples since the Unix epoch, so all processes agree on them. */
   readonly everyMs?: number;
 }
 
-/** The first run later than an instant, epoch ms; Infinity where there is none. */
+/** Returns the first run after a timestamp, in epoch ms, or Infinity if there is none. */
 export type NextRun = (afterMs: number) => number;
 
-type Refuse = (problem: string, field?: string) => Error;
+type ErrorFactory = (problem: string, field?: string) => Error;
 
-const SHORTEST_MS = 1000;
-/** Or a name: `@daily`. */
-const PATTERN = /^\s*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|\S+(\s+\S+){4,5})\s*$/i;
+const MIN_INTERVAL_MS = 1000;
+const CRON_SHAPE = /^\s*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|\S+(\s+\S+){4,5})\s*$/i;
 
-const byField: Refuse = (problem, field = 'schedule') => new InvalidArgumentError(field, problem);
+const invalidField: ErrorFactory = (problem, field = 'schedule') => new InvalidArgumentError(field, problem);
 
-/** Throws what `refuse` makes of a wrong field. */
-export function readTiming({ cron, timeZone, everyMs }: ScheduleTiming, refuse = byField): NextRun {
-  if ((cron === undefined) === (everyMs === undefined)) throw refuse('must have either cron or everyMs');
-  if (everyMs !== undefined && timeZone !== undefined) throw refuse('belongs to cron', 'timeZone');
-  if (timeZone !== undefined && !isTimeZone(timeZone))
-    throw refuse('must be the IANA name of a time zone, such as Europe/Berlin', 'timeZone');
+/** Parses a timing. If a field is invalid, it throws the error that `invalid` creates. */
+export function readTiming({ cron, timeZone, everyMs }: ScheduleTiming, invalid = invalidField): NextRun {
+  if ((cron === undefined) === (everyMs === undefined)) throw invalid('must have either cron or everyMs');
+  if (everyMs !== undefined && timeZone !== undefined) throw invalid('can only be combined with cron', 'timeZone');
+  if (timeZone !== undefined && resolveTimeZone(timeZone) === null) {
+    const hint = findAmbiguities({ timeZone })[0]?.problem;
+    throw invalid(hint ?? 'must be the IANA name of a time zone, such as Europe/Berlin', 'timeZone');
+  }
   try {
-    return cron === undefined ? byLength(everyMs!) : byCron(cron, timeZone ?? 'UTC');
+    return cron === undefined ? byInterval(everyMs!) : byCron(cron, timeZone ?? 'UTC');
   } catch (error) {
-    throw refuse((error as Error).message.replace(/^CronPattern: /, ''), cron === undefined ? 'everyMs' : 'cron');
+    const hint = findAmbiguities({ cron })[0]?.problem;
+    throw invalid(hint ?? (error as Error).message.replace(/^CronPattern: /, ''), cron === undefined ? 'everyMs' : 'cron');
   }
 }
 
-/** The first `count` runs later than `after`, and not later than `until`. */
+/** Throws `invalid_argument` if the expression or the time zone means something else in another system. */
+export function assertUnambiguous(timing: ScheduleTiming): void {
+  const [ambiguity] = findAmbiguities(timing);
+  if (ambiguity) throw new InvalidArgumentError(ambiguity.field, ambiguity.problem);
+}
+
+/** Returns the first `count` runs after `after`, up to and including `until`. */
 export function firstRuns(next: NextRun, count: number, after: number, until = Number.MAX_SAFE_INTEGER): number[] {
   const runs: number[] = [];
   while (runs.length < count) {
@@ -46,7 +59,7 @@ export function firstRuns(next: NextRun, count: number, after: number, until = N
   return runs;
 }
 
-/** The last `count` of them. By bisection: an outage of a month has millions. */
+/** Returns the last `count` runs in the same range. It bisects, because a month-long outage can span millions of runs. */
 export function lastRuns(next: NextRun, count: number, after: number, until: number): number[] {
   const tooMany = 2 * count + 1;
   for (let [early, from, late] = [after, after, until]; ; from = Math.floor((early + late) / 2)) {
@@ -58,28 +71,44 @@ export function lastRuns(next: NextRun, count: number, after: number, until: num
   }
 }
 
-function isTimeZone(name: string): boolean {
-  try {
-    new Intl.DateTimeFormat('en', { timeZone: name });
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function byLength(everyMs: number): NextRun {
-  if (!Number.isSafeInteger(everyMs) || everyMs < SHORTEST_MS || everyMs > LIMITS.durationMs) {
-    throw new Error(`must be an integer ${SHORTEST_MS}..${LIMITS.durationMs}`);
+function byInterval(everyMs: number): NextRun {
+  if (!Number.isSafeInteger(everyMs) || everyMs < MIN_INTERVAL_MS || everyMs > LIMITS.durationMs) {
+    throw new Error(`must be an integer ${MIN_INTERVAL_MS}..${LIMITS.durationMs}`);
   }
   return (after) => (Math.floor(after / everyMs) + 1) * everyMs;
 }
 
-/** Throws what croner throws, and for a day that never comes. */
-function byCron(pattern: string, timezone: string): NextRun {
-  // It would take a date too, which comes once.
-  if (typeof pattern !== 'string' || !PATTERN.test(pattern)) throw new Error('must have five or six parts, such as 30 3 * * MON');
-  const cron = new Cron(pattern, { timezone, mode: '5-or-6-parts' });
-  const next = (after: number): number => cron.nextRun(new Date(after))?.getTime() ?? Infinity;
-  if (next(Date.now()) === Infinity) throw new Error(`'${pattern}' never comes`);
+function byCron(pattern: string, timeZone: string): NextRun {
+  // croner would also accept a date, which runs only once.
+  if (typeof pattern !== 'string' || !CRON_SHAPE.test(pattern)) throw new Error('must have five or six fields, such as 30 3 * * MON');
+  const next = hasFixedTimes(pattern) ? oncePerLocalTime(pattern, timeZone) : byCroner(pattern, { timezone: timeZone });
+  if (next(Date.now()) === Infinity) throw new Error(`'${pattern}' never matches a date`);
   return next;
+}
+
+function byCroner(pattern: string, zone: { timezone: string } | { utcOffset: number }): NextRun {
+  const cron = new Cron(pattern, { ...zone, mode: '5-or-6-parts' });
+  return (after) => cron.nextRun(new Date(after))?.getTime() ?? Infinity;
+}
+
+/** As in crontab, an expression lists times of day unless its minute or hour is a wildcard. A range of all 24 hours counts as one. */
+function hasFixedTimes(pattern: string): boolean {
+  const minuteAndHour = pattern.trim().split(/\s+/).slice(-5, -3);
+  if (pattern.includes(':') || minuteAndHour.some((field) => /^[*?]/.test(field))) return false;
+  return new CronPattern(pattern).hour.includes(0);
+}
+
+/**
+ * Runs each matching local time once, even if a clock change skips or repeats it. croner's own rule does not cover ranges with steps, and
+ * it loses the run when the clocks jump across midnight, as they do in Greenland.
+ */
+function oncePerLocalTime(pattern: string, timeZone: string): NextRun {
+  const nextLocalTime = byCroner(pattern, { utcOffset: 0 });
+  return (after) => {
+    for (let local = nextLocalTime(toLocalTime(after, timeZone)); local !== Infinity; local = nextLocalTime(local)) {
+      const at = firstReachedAt(local, timeZone);
+      if (at > after) return at;
+    }
+    return Infinity;
+  };
 }

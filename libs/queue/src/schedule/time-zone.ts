@@ -1,0 +1,46 @@
+const DAY_MS = 86_400_000;
+const OFFSET = /GMT([+-])(\d+):(\d+)(?::(\d+))?/;
+
+/** Creating a formatter is slow. Keys are in lower case, so there is at most one entry per zone name. */
+const formatters = new Map<string, Intl.DateTimeFormat>();
+
+function formatterFor(timeZone: string): Intl.DateTimeFormat {
+  const key = String(timeZone).toLowerCase();
+  const formatter = formatters.get(key) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+  formatters.set(key, formatter);
+  return formatter;
+}
+
+/** Returns the zone that Node.js uses for this name, or null if it does not know the name. */
+export function resolveTimeZone(name: string): string | null {
+  try {
+    return formatterFor(name).resolvedOptions().timeZone;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns what the zone's clocks show at a timestamp, encoded as the epoch ms at which a UTC clock shows the same. */
+export function toLocalTime(at: number, timeZone: string): number {
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = OFFSET.exec(formatterFor(timeZone).format(at)) ?? [];
+  const offsetMs = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1000;
+  return sign === '-' ? at - offsetMs : at + offsetMs;
+}
+
+/**
+ * Returns the first timestamp at which the zone's clocks have reached a local time. That is the first occurrence of a repeated time, and
+ * the moment of the clock change for a skipped one.
+ */
+export function firstReachedAt(localTime: number, timeZone: string): number {
+  const usingOffsetOf = (at: number): number => localTime - (toLocalTime(at, timeZone) - at);
+  let [late, early] = [usingOffsetOf(localTime - DAY_MS), usingOffsetOf(localTime + DAY_MS)];
+  const exact = [late, early].find((at) => toLocalTime(at, timeZone) === localTime);
+  if (exact !== undefined) return exact;
+  // The time is skipped, so the clock change lies between the two candidates.
+  while (late - early > 1000) {
+    const middle = early + Math.floor((late - early) / 2000) * 1000;
+    if (toLocalTime(middle, timeZone) < localTime) early = middle;
+    else late = middle;
+  }
+  return late;
+}
