@@ -66,9 +66,9 @@ module.exports = {
     ),
     rule(
       'dashboard-knows-shapes',
-      'The dashboard runs in browsers, so it imports only types from the server code.',
+      'The dashboard runs in browsers, so it imports only types from the server code, and safe-text.ts, which has no imports.',
       { path: DASHBOARD },
-      { path: '^(apps/orchd|libs/[^/]+)/src/', dependencyTypesNot: ['type-only'] },
+      { path: '^(apps/orchd|libs/[^/]+)/src/', pathNot: `${API}/safe-text[.]ts$`, dependencyTypesNot: ['type-only'] },
     ),
     rule(
       'through-the-front-door',

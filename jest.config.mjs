@@ -21,6 +21,7 @@ const common = {
     '^\\./entry-files\\.js$': '<rootDir>/scripts/jest/entry-files.mjs',
     '^(\\.{1,2}/.*)\\.js$': '$1',
     '^@?orchd/queue/testing$': '<rootDir>/libs/queue/src/testing/index.ts',
+    '^@orchd/api/safe-text$': '<rootDir>/libs/api/src/safe-text.ts',
     '^@?orchd/storage/testing$': '<rootDir>/libs/storage/src/testing/index.ts',
     '^@?orchd/storage/(settings|wal-tools|migration)$': '<rootDir>/libs/storage/src/$1.ts',
     '^@?orchd/storage/(memory|wal|redis|postgres)$': '<rootDir>/libs/storage/src/adapters/$1/index.ts',

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { refusalText } from './refusal-text.js';
 
-const url = new URL('https://me:open%20sesame@example.org/hook');
+const url = new URL('https://me:open%20sesame@example.org/hook?api_key=k-123');
 const text = (body: string, headers = {}): string => refusalText(400, body, { url, headers });
 
 describe('the error of a refused request', () => {
@@ -13,7 +13,7 @@ describe('the error of a refused request', () => {
 
   it('leaves out what the request had shown as secret', () => {
     const headers = { Authorization: 'Bearer abc.def', Cookie: 'sid=12345', 'x-api-key': 'hunter2', accept: 'text/plain' };
-    const said = text('abc.def 12345 hunter2 text/plain open sesame open%20sesame bWU6b3BlbiBzZXNhbWU=', headers);
-    expect(said).toBe('the answer was 400: [secret] [secret] [secret] text/plain [secret] [secret] [secret]');
+    const said = text('k-123 abc.def 12345 hunter2 text/plain open sesame open%20sesame bWU6b3BlbiBzZXNhbWU=', headers);
+    expect(said).toBe('the answer was 400: [secret] [secret] [secret] [secret] text/plain [secret] [secret] [secret]');
   });
 });
