@@ -1,18 +1,18 @@
-# orchd in Kubernetes, in two variants; apply one of them by its label:
+# This file has two ways to run orchd on Kubernetes. Apply one of them by its label:
 #
 #   kubectl apply -f deploy/orchd.yaml -l app.kubernetes.io/instance=orchd        Deployment `orchd`: any number of pods on one Redis
-#   kubectl apply -f deploy/orchd.yaml -l app.kubernetes.io/instance=orchd-wal    StatefulSet `orchd-wal`: one pod on a log of its own
+#   kubectl apply -f deploy/orchd.yaml -l app.kubernetes.io/instance=orchd-wal    StatefulSet `orchd-wal`: one pod with its own write-ahead log
 #
-# Before that:
+# Before you apply it:
 #
 #   1. Build the image from the Dockerfile of this repository and push it to a registry that your nodes use.
-#   2. Create the token that every request has to show. Until it exists the pods stay in CreateContainerConfigError.
+#   2. Create the token that every request must send. Until it exists, the pods stay in CreateContainerConfigError.
 #        kubectl create secret generic orchd-api --from-literal=token="$(openssl rand -hex 32)"
-#   3. For the variant on Redis, its address. Redis 7.0 or newer, with `appendonly yes`, `appendfsync always`, `maxmemory-policy noeviction`:
+#   3. For Redis, store its URL. Use Redis 7.0 or newer with `appendonly yes`, `appendfsync always`, `maxmemory-policy noeviction`:
 #        kubectl create secret generic orchd-redis --from-literal=url='redis://:password@redis:6379'
-#      On PostgreSQL instead, set ORCHD_STORAGE to `postgres`, and ORCHD_POSTGRES_URL instead of ORCHD_REDIS_URL below.
-#   4. Your handlers (docs/handlers.md), if you have any. After a change: `kubectl rollout restart`. Handlers that need packages of their own
-#      belong into an image `FROM orchd:0.3.0`, in a folder that ORCHD_HANDLERS names.
+#      To use PostgreSQL instead, set ORCHD_STORAGE to `postgres` below, and replace ORCHD_REDIS_URL with ORCHD_POSTGRES_URL.
+#   4. Add your handlers, if any (docs/handlers.md), and run `kubectl rollout restart` after each change. If they need other packages,
+#      build them into an image `FROM orchd:0.3.0` and point ORCHD_HANDLERS at their directory.
 #        kubectl create configmap orchd-handlers --from-file=handlers/
 ---
 apiVersion: apps/v1
@@ -37,10 +37,10 @@ spec:
       # Otherwise Kubernetes sets ORCHD_PORT=tcp://... in every pod, for the Service named orchd.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The pause container becomes PID 1 and reaps the orphaned child processes of handlers; orchd does not.
+      # The pause container becomes PID 1 and reaps the orphaned child processes of handlers, which orchd does not do.
       shareProcessNamespace: true
-      # preStop takes 3 s, running jobs get 25 s (ORCHD_SHUTDOWN_GRACE_MS), and orchd ends at most 2 s later. Jobs that are still running then
-      # go back to the queue.
+      # preStop takes 3 s, running jobs get 25 s (ORCHD_SHUTDOWN_GRACE_MS), and orchd exits at most 2 s later. Jobs that are still
+      # running then are released back to the queue.
       terminationGracePeriodSeconds: 35
       securityContext:
         runAsNonRoot: true
@@ -67,19 +67,19 @@ spec:
                 secretKeyRef:
                   name: orchd-redis
                   key: url
-            # Requests without it get 401, except for the probes.
+            # Requests without this token get 401, except for the probes.
             - name: ORCHD_API_TOKEN
               valueFrom:
                 secretKeyRef: { name: orchd-api, key: token }
             - name: ORCHD_SHUTDOWN_GRACE_MS
               value: '25000'
-            # The files of the ConfigMap `orchd-handlers`; without it the folder is empty.
+            # This directory holds the files of the ConfigMap `orchd-handlers`, and is empty if that does not exist.
             - name: ORCHD_HANDLERS
               value: /handlers
           ports:
             - name: http
               containerPort: 8080
-          # 200 while the event loop turns, also during a long replay of the log. An unreachable Redis makes a pod unready; it does not restart it.
+          # Liveness passes while the event loop runs, even during a long WAL replay. A Redis outage only makes the pod unready.
           livenessProbe:
             httpGet:
               path: /healthz
@@ -94,12 +94,12 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # The pod takes requests for three more seconds, until every proxy has stopped sending them here.
+          # The pod keeps accepting requests for three seconds, so that proxies have time to stop routing to it.
           lifecycle:
             preStop:
               exec:
                 command: [sleep, '3']
-          # No CPU limit: throttling can stop orchd for so long that its jobs are given to another pod.
+          # There is no CPU limit, because throttling can stall orchd until its jobs are requeued for another pod.
           resources:
             requests:
               cpu: 250m
@@ -148,12 +148,12 @@ metadata:
     app.kubernetes.io/instance: orchd
 spec:
   minAvailable: 1
-  # While Redis is down no pod is ready. Without this their nodes could not be drained until it is back.
+  # No pod is ready while Redis is down. Without this setting, their nodes could not be drained during an outage.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: *labels
 ---
-# Reachable from this namespace only. Needs a network plugin that enforces policies. Probes come from the node and always pass.
+# Allows traffic only from this namespace, if the network plugin enforces policies. Probes come from the node and are always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -168,12 +168,12 @@ spec:
   ingress:
     - from:
         - podSelector: {}
-        # An ingress controller or Prometheus in a namespace of its own:
+        # To allow an ingress controller or Prometheus from another namespace, add:
         # - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
       ports:
         - port: http
 ---
-# One replica and no more: a log belongs to one process. A second pod would wait for the volume or for the lock in it.
+# Keep this at one replica, because a write-ahead log belongs to one process. A second pod would wait for the volume or its lock.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -208,10 +208,10 @@ spec:
           env:
             - name: ORCHD_STORAGE
               value: wal
-            # A folder inside the volume, so that orchd creates it, readable for its own user only.
+            # This is a subdirectory of the volume, so that orchd creates it and makes it readable only by its own user.
             - name: ORCHD_DATA_DIR
               value: /data/log
-            # Requests without it get 401, except for the probes.
+            # Requests without this token get 401, except for the probes.
             - name: ORCHD_API_TOKEN
               valueFrom:
                 secretKeyRef: { name: orchd-api, key: token }
@@ -264,7 +264,7 @@ spec:
           configMap: { name: orchd-handlers, optional: true }
         - name: tmp
           emptyDir: { sizeLimit: 1Gi }
-  # The disk has to write what is synced; orchd times it at its start and warns. The volume stays when the StatefulSet is deleted.
+  # The disk must honor fsync. orchd times it at startup and warns if it seems not to. The volume outlives the StatefulSet.
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -307,7 +307,7 @@ spec:
       port: 8080
       targetPort: http
 ---
-# The one pod may be evicted; a budget that protects it would keep its node from being drained.
+# The single pod may be evicted, because a budget that protected it would block draining its node.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -321,7 +321,7 @@ spec:
   selector:
     matchLabels: *labels
 ---
-# As for the variant on Redis.
+# This is the same policy as for the Redis variant.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
