@@ -15,6 +15,8 @@ const SECRET_NAME =
   /(^|_)(o?auth(orization|entication)?|pass|pwd|sig|jwt|session(id)?)(_|$)|cookie|secret|passw|credential|signature|(key|token)(_|$)/;
 /** Shorter values would also match ordinary words of a message. */
 const MIN_SECRET_LENGTH = 4;
+/** Bounds the work for a payload that has thousands of fields with secret names. */
+const MAX_SECRETS = 200;
 
 const URL_USER = /(:\/\/)([^\s/?#:]*)(?::([^\s/?#]*))?@/g;
 const PARAMETER = /(^|[?&#])([\w.%[\]-]{1,64})=([^\s&#"']+)/g;
@@ -40,10 +42,14 @@ export function maskerFor(request: unknown): (text: string) => string {
   const secrets = [...new Set(findSecrets(request).flatMap((secret) => [secret, decoded(secret)]))]
     .filter((secret) => secret.length >= MIN_SECRET_LENGTH && !/^(bearer|basic|token)$/i.test(secret))
     .sort((a, b) => b.length - a.length)
-    .slice(0, 200);
-  if (secrets.length === 0) return maskText;
-  const anySecret = new RegExp([MASK, ...secrets].map((secret) => secret.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|'), 'g');
-  return (text) => maskText(text.replace(anySecret, MASK));
+    .slice(0, MAX_SECRETS);
+  return (text) => maskText(secrets.reduce(maskSecret, text));
+}
+
+/** Leaves earlier masks intact, even if the secret is a part of the mask itself. */
+function maskSecret(text: string, secret: string): string {
+  const parts = text.split(MASK);
+  return parts.map((part) => part.replaceAll(secret, MASK)).join(MASK);
 }
 
 /** The fields of a job that can quote its request. */
