@@ -28,6 +28,8 @@ export class AppModule {
           redisUrl,
           redisPrefix,
           postgresUrl,
+          postgresSchema: settings.postgresSchema,
+          postgresConnections: settings.postgresConnections,
           redisCa,
           redisCert,
           redisKey,
@@ -37,6 +39,7 @@ export class AppModule {
           redisSentinelTls,
           ...hooks,
           autoOpen: false,
+          warnUnused: false, // Every setting is passed here, including defaults that the operator never set.
         }),
         QueueModule.forRoot({
           maxAttempts: maxAttempts ?? undefined,

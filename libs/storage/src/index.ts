@@ -1,5 +1,5 @@
 export * from './contract/index.js';
-export { assertPostgresUrl, assertRedisPem, assertRedisUrl, createStorage } from './storage.factory.js';
+export { assertPostgresSchema, assertPostgresUrl, assertRedisPem, assertRedisUrl, createStorage } from './storage.factory.js';
 export { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
 export { StorageModule, type StorageModuleOptions } from './storage.module.js';
 export {
@@ -10,3 +10,4 @@ export {
   type StorageKind,
   type StorageSettings,
 } from './storage.settings.js';
+export { storageOfSetting } from './unused-settings.js';

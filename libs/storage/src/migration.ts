@@ -198,9 +198,9 @@ async function openPatiently(target: StorageAdapter): Promise<void> {
 }
 
 /** The target as people write it, and as the marker keeps it. */
-function placeOf({ storage, dataDir, redisUrl, redisPrefix, postgresUrl }: ResolvedStorageSettings): string {
+function placeOf({ storage, dataDir, redisUrl, redisPrefix, postgresUrl, postgresSchema }: ResolvedStorageSettings): string {
   if (storage === 'redis') return `${withoutPassword(redisUrl)} (prefix ${redisPrefix})`;
-  if (storage === 'postgres') return withoutPassword(postgresUrl);
+  if (storage === 'postgres') return withoutPassword(postgresUrl) + (postgresSchema === 'orchd' ? '' : ` (schema ${postgresSchema})`);
   return `${storage}:${path.resolve(dataDir)}`;
 }
 

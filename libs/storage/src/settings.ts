@@ -1,3 +1,3 @@
-/* Front door of settings as people write them, for programs that should start without loading Nest. */
+/* Entry point for the setting parsers. It lets a command-line program start without loading Nest. */
 export { OrchdError } from './contract/errors.js';
 export { bareText, durationMs, environmentText } from './setting-text.js';

@@ -1,18 +1,20 @@
-import { accessOptions, pemOf } from './adapters/redis/connection/access.js'; // needs no Redis client
-import { checkPostgresUrl, type SchemaMigration } from './adapters/postgres/postgres-options.js'; // needs no client either
-import { parseRedisUrl } from './adapters/redis/connection/redis-url.js'; // nor does this
+// These three imports load no database client.
+import { checkPostgresUrl, checkSchema, type SchemaMigration } from './adapters/postgres/postgres-options.js';
+import { accessOptions, pemOf } from './adapters/redis/connection/access.js';
+import { parseRedisUrl } from './adapters/redis/connection/redis-url.js';
 import { OrchdError, type StorageAdapter } from './contract/index.js';
 import { upgradeAdapter } from './contract/older-adapters.js';
 import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageSettings } from './storage.settings.js';
 
 /**
- * Makes the adapter that the settings name, without opening it. Only this file knows all adapters; each is loaded when it is used, so that an
- * application on the log needs no client of a server.
+ * Creates the adapter that the settings select, without opening it. Adapters are loaded on demand, so an application that uses the WAL needs
+ * no database client. Rejects with `invalid_argument` for a bad setting, and with `storage_unavailable` if the client is not installed.
  */
 export async function createStorage(settings: StorageSettings = {}): Promise<StorageAdapter> {
   const { adapter, lockWaitMs, force, warn, onReplay, ...place } = settings;
   if (adapter !== undefined) return upgradeAdapter(adapter);
-  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, postgresUrl, ...access } = resolveStorageSettings(place);
+  const resolved = resolveStorageSettings(place);
+  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix } = resolved;
   switch (storage) {
     case 'memory': {
       const { MemoryStorageAdapter } = await import('./adapters/memory/index.js');
@@ -31,43 +33,57 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
       });
     }
     case 'redis': {
-      const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(needs('ioredis', storage));
-      return new RedisStorageAdapter({ url: redisUrl, prefix: redisPrefix, ioredis: accessOptions(redisUrl, access), warn });
+      const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(explainMissing('ioredis', storage));
+      return new RedisStorageAdapter({ url: redisUrl, prefix: redisPrefix, ioredis: accessOptions(redisUrl, resolved), warn });
     }
     case 'postgres': {
-      const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(needs('pg', storage));
-      return new PostgresStorageAdapter({ url: postgresUrl, warn });
+      const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));
+      return new PostgresStorageAdapter({
+        url: resolved.postgresUrl,
+        schema: resolved.postgresSchema,
+        password: resolved.postgresPassword,
+        connections: resolved.postgresConnections - 1, // The listening connection is not part of the pool.
+        warn,
+      });
     }
   }
 }
 
 /**
- * Makes or updates the schema that the storage `postgres` uses, and lets the role `grantTo` use it. For databases in which the user of the
- * application may change no tables; otherwise opening does the same.
+ * Creates or upgrades the PostgreSQL schema, and optionally grants the role `grantTo` access to it. Opening the storage does the same, so this
+ * is only needed if the application's database user is not allowed to change tables.
  */
-export async function migratePostgres(settings: Pick<StorageSettings, 'postgresUrl'> = {}, grantTo?: string): Promise<SchemaMigration> {
-  const { postgresUrl } = resolveStorageSettings(settings);
-  const { migrateSchema } = await import('./adapters/postgres/index.js').catch(needs('pg', 'postgres'));
-  return migrateSchema({ url: checkPostgresUrl(postgresUrl), schema: 'orchd' }, grantTo);
+export async function migratePostgres(
+  settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword'> = {},
+  grantTo?: string,
+): Promise<SchemaMigration> {
+  const { postgresUrl, postgresSchema: schema, postgresPassword: password } = resolveStorageSettings(settings);
+  const { migrateSchema } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
+  return migrateSchema({ url: checkPostgresUrl(postgresUrl), schema, password }, grantTo);
 }
 
-/** Throws `invalid_argument` for a URL that the storage `redis` would refuse when it is made. The message never shows the password. */
+/** Throws `invalid_argument` if the `redis` storage would reject the URL. The message never includes the password. */
 export function assertRedisUrl(url: string): void {
   parseRedisUrl(url);
 }
 
-/** The same for the storage `postgres`. */
+/** Throws `invalid_argument` if the `postgres` storage would reject the URL. The message never includes the password. */
 export function assertPostgresUrl(url: string): void {
   checkPostgresUrl(url);
 }
 
-/** Throws `invalid_argument` for what is neither PEM nor a file with it. */
+/** Throws `invalid_argument` if the `postgres` storage would reject the schema name. */
+export function assertPostgresSchema(schema: string): void {
+  checkSchema(schema);
+}
+
+/** Throws `invalid_argument` unless the value is PEM text or the path of a PEM file. */
 export function assertRedisPem(setting: PemSetting, textOrFile: string): void {
   pemOf(setting, textOrFile);
 }
 
-/** The clients are optional peers: where one is not installed, the error says its name. */
-function needs(client: string, storage: string): (cause: unknown) => never {
+/** The database clients are optional peer dependencies, so a failed import gets an error that says which package to install. */
+function explainMissing(client: string, storage: string): (cause: unknown) => never {
   return (cause) => {
     const isMissing =
       cause instanceof Error &&

@@ -158,6 +158,9 @@ describe('storage settings', () => {
     ['ORCHD_WAL_SEGMENT_BYTES', '100'],
     ['ORCHD_WAL_SEGMENT_BYTES', '1000000000000000'],
     ['ORCHD_DATA_DIR', ''],
+    ['ORCHD_POSTGRES_SCHEMA', 'my jobs'],
+    ['ORCHD_POSTGRES_CONNECTIONS', '1'],
+    ['ORCHD_POSTGRES_CONNECTIONS', 'many'],
   ])('are refused by name: %s=%s', (name, value) => {
     expect(() => resolveStorageSettings({}, { [name]: value })).toThrow(expect.objectContaining({ code: 'invalid_argument', field: name }));
   });

@@ -12,10 +12,13 @@ import {
 import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
 import { createStorage } from './storage.factory.js';
 import { resolveLockWait, type StorageSettings } from './storage.settings.js';
+import { unusedSettingWarnings } from './unused-settings.js';
 
 export interface StorageModuleOptions extends StorageSettings {
-  /** Open the storage while the application starts (default). With false the application calls `storage.open()` itself. */
+  /** Opens the storage while the application starts. If false, the application calls `storage.open()` itself. Default: true. */
   readonly autoOpen?: boolean;
+  /** Logs a warning for each storage option or variable that has no effect, such as the URL of a storage that is not selected. Default: true. */
+  readonly warnUnused?: boolean;
 }
 
 const LOCK_POLL_MS = 200;
@@ -25,27 +28,34 @@ const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModule
   .build();
 
 function logWarning(message: string, details: object): void {
-  new Logger(StorageModule.name).warn(`${message} ${JSON.stringify(details)}`);
+  new Logger(StorageModule.name).warn(Object.keys(details).length === 0 ? message : `${message} ${JSON.stringify(details)}`);
+}
+
+async function createModuleStorage({ autoOpen, warnUnused = true, ...settings }: StorageModuleOptions): Promise<StorageAdapter> {
+  const { warn = logWarning } = settings;
+  const storage = await createStorage({ ...settings, warn, lockWaitMs: resolveLockWait(settings.lockWaitMs, Infinity) });
+  if (warnUnused) for (const message of unusedSettingWarnings(settings)) warn(message, {});
+  return storage;
 }
 
 /**
- * Provides the one {@link StorageAdapter} of an application, everywhere (global). `forRoot()` alone reads `ORCHD_STORAGE` and its
- * settings; `forRoot({ storage: 'memory' })`, `forRoot({ adapter })` and `forRootAsync({ inject: [ConfigService], useFactory })` choose
- * in code. The storage is open when `onApplicationBootstrap` of any module runs, and is closed last, in `onApplicationShutdown`.
+ * Provides the application's {@link StorageAdapter} as a global provider. Without arguments, `forRoot()` reads `ORCHD_STORAGE` and the related
+ * variables. To choose in code, use `forRoot({ storage: 'memory' })`, `forRoot({ adapter })` or `forRootAsync({ inject, useFactory })`.
+ *
+ * The storage is open before any module's `onApplicationBootstrap` runs. It is closed last, in `onApplicationShutdown`.
  */
 @Module({
   providers: [
     {
       provide: StorageAdapter,
       inject: [MODULE_OPTIONS_TOKEN],
-      useFactory: ({ autoOpen, ...settings }: StorageModuleOptions) =>
-        createStorage({ warn: logWarning, ...settings, lockWaitMs: resolveLockWait(settings.lockWaitMs, Infinity) }),
+      useFactory: createModuleStorage,
     },
   ],
   exports: [StorageAdapter],
 })
 export class StorageModule extends ConfigurableModuleClass implements OnModuleInit, OnApplicationShutdown {
-  #endsBySignal = false;
+  #isStoppedBySignal = false;
   #isClosing = false;
 
   constructor(
@@ -66,35 +76,36 @@ export class StorageModule extends ConfigurableModuleClass implements OnModuleIn
   async onModuleInit(): Promise<void> {
     if (this.options.autoOpen === false) return;
     this.storage.subscribe((event) => {
-      if (event.type === 'failed') new Logger(StorageModule.name).error(`${event.error.message}: this process takes no more jobs, end it`);
+      if (event.type === 'failed')
+        new Logger(StorageModule.name).error(`${event.error.message}; this process accepts no more jobs and must be restarted`);
     });
     try {
       await this.#open();
     } catch (error) {
-      if (!this.#endsBySignal) throw error;
-      // Stopped by a signal while it waited, and Nest ends the process by that signal: there is no error to tell.
+      if (!this.#isStoppedBySignal) throw error;
+      // A signal interrupted the wait. Nest terminates the process with that signal, so there is no error to report.
       await new Promise<never>(() => undefined);
     }
   }
 
-  /** The log waits until its folder is free; this waits for custom adapters that do not. */
+  /** The WAL adapter waits for its own lock. This loop does the same for custom adapters that reject with `storage_locked` instead. */
   async #open(): Promise<void> {
     const giveUpAt = performance.now() + resolveLockWait(this.options.lockWaitMs, Infinity);
-    for (let isTold = false; ; isTold = true) {
+    for (let hasWarned = false; ; hasWarned = true) {
       try {
         return await this.storage.open();
       } catch (error) {
         if (!hasCode(error, 'storage_locked') || performance.now() >= giveUpAt) throw error;
-        if (!isTold) logWarning(`${error.message}; waiting until it has ended`, {});
+        if (!hasWarned) logWarning(`${error.message}; waiting for that process to exit`, {});
       }
       await setTimeout(LOCK_POLL_MS);
-      if (this.#isClosing) throw new OrchdError('not_open', 'the application was shut down before its storage was free');
+      if (this.#isClosing) throw new OrchdError('not_open', 'the application was shut down while it was waiting for the storage lock');
     }
   }
 
   async onApplicationShutdown(signal?: string): Promise<void> {
     this.#isClosing = true;
-    this.#endsBySignal = signal !== undefined;
+    this.#isStoppedBySignal = signal !== undefined;
     await this.storage.close();
   }
 }

@@ -1,142 +1,183 @@
+import { checkSchema, DEFAULT_SCHEMA, type PostgresPassword } from './adapters/postgres/postgres-options.js';
 import { InvalidArgumentError, refuseUnknownOptions, type StorageAdapter } from './contract/index.js';
 import { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
 
-/** The storages that come with orchd. */
+/** The built-in storages. */
 export const STORAGE_KINDS = ['wal', 'redis', 'postgres', 'memory'] as const;
 export type StorageKind = (typeof STORAGE_KINDS)[number];
 export const FSYNC_MODES = ['always', 'interval', 'never'] as const;
 
-/** Access to Redis beyond what the URL says. Certificates and keys are PEM, or the name of a file that is read for each connection. */
+/** Redis TLS and Sentinel settings. A certificate or key is either PEM text or the path of a file, which is read for each new connection. */
 export interface RedisAccess {
-  /** `ORCHD_REDIS_CA`: certificate authorities to trust instead of Node's. */
+  /** Certificate authorities to trust instead of Node's. Variable: `ORCHD_REDIS_CA`. */
   readonly redisCa?: string;
-  /** `ORCHD_REDIS_CERT`: the certificate of this client. */
+  /** The client certificate. Variable: `ORCHD_REDIS_CERT`. */
   readonly redisCert?: string;
-  /** `ORCHD_REDIS_KEY`: the key of that certificate. */
+  /** The private key of the client certificate. Variable: `ORCHD_REDIS_KEY`. */
   readonly redisKey?: string;
-  /** `ORCHD_REDIS_TLS_NAME`: the name in the servers' certificates, if it differs from the host in the URL. */
+  /** The name in the servers' certificates, if it differs from the host in the URL. Variable: `ORCHD_REDIS_TLS_NAME`. */
   readonly redisTlsName?: string;
-  /** `ORCHD_REDIS_SENTINEL_USER` */
+  /** The user for the Sentinels. The URL holds the master's credentials. Variable: `ORCHD_REDIS_SENTINEL_USER`. */
   readonly redisSentinelUser?: string;
-  /** `ORCHD_REDIS_SENTINEL_PASSWORD`: user and password in the URL are those of the master. */
+  /** The password for the Sentinels. Variable: `ORCHD_REDIS_SENTINEL_PASSWORD`. */
   readonly redisSentinelPassword?: string;
-  /** `ORCHD_REDIS_SENTINEL_TLS`: the Sentinels themselves are behind TLS; for the master use `rediss+sentinel://`. */
+  /** Connects to the Sentinels over TLS. For the master, use `rediss+sentinel://`. Variable: `ORCHD_REDIS_SENTINEL_TLS`. */
   readonly redisSentinelTls?: boolean;
 }
 
 export type PemSetting = 'ORCHD_REDIS_CA' | 'ORCHD_REDIS_CERT' | 'ORCHD_REDIS_KEY';
 
-/** Settings that are left out come from the environment, then from the defaults. */
+/** Selects and configures a storage. An omitted setting is read from its environment variable, and otherwise takes its default. */
 export interface StorageSettings extends RedisAccess {
-  /** `ORCHD_STORAGE`, default `wal`. */
+  /** Where jobs are stored. Variable: `ORCHD_STORAGE`. Default: `wal`. */
   readonly storage?: StorageKind;
-  /** `ORCHD_DATA_DIR`, default `./data`; for `wal`. */
+  /** The directory of the WAL. Variable: `ORCHD_DATA_DIR`. Default: `./data`. */
   readonly dataDir?: string;
-  /** `ORCHD_FSYNC`, default `always`; for `wal`. */
+  /** When the WAL is flushed to disk. Variable: `ORCHD_FSYNC`. Default: `always`. */
   readonly fsync?: (typeof FSYNC_MODES)[number];
-  /** `ORCHD_WAL_SEGMENT_BYTES` (`16mb` in the environment), default 16 MiB, 64 KiB to 1 GiB; for `wal`. */
+  /** The size of one WAL file, from 64 KiB to 1 GiB. Variable: `ORCHD_WAL_SEGMENT_BYTES`, which also accepts `16mb`. Default: 16 MiB. */
   readonly walSegmentBytes?: number;
-  /** `ORCHD_REDIS_URL`, or the file that `ORCHD_REDIS_URL_FILE` names; default `redis://127.0.0.1:6379`; for `redis`. */
+  /** The Redis server. Variable: `ORCHD_REDIS_URL` or `ORCHD_REDIS_URL_FILE`. Default: `redis://127.0.0.1:6379`. */
   readonly redisUrl?: string;
-  /** `ORCHD_REDIS_PREFIX`, default `orchd`; for `redis`. */
+  /** The prefix of every Redis key. Variable: `ORCHD_REDIS_PREFIX`. Default: `orchd`. */
   readonly redisPrefix?: string;
-  /**
-   * `ORCHD_POSTGRES_URL`, or the file that `ORCHD_POSTGRES_URL_FILE` names; default `postgres://orchd@127.0.0.1`; for `postgres`.
-   * The jobs are in the schema `orchd` of that database.
-   */
+  /** The PostgreSQL database. Variable: `ORCHD_POSTGRES_URL` or `ORCHD_POSTGRES_URL_FILE`. Default: `postgres://orchd@127.0.0.1`. */
   readonly postgresUrl?: string;
+  /** The schema that holds the jobs. Processes share jobs if they use the same schema. Variable: `ORCHD_POSTGRES_SCHEMA`. Default: `orchd`. */
+  readonly postgresSchema?: string;
   /**
-   * `ORCHD_LOCK_WAIT`: how long an opening waits for another process that has the storage; 0 refuses at once (`storage_locked`), `Infinity`
-   * (`forever`) waits until it is free. Default: 0 for `createStorage`, `Infinity` for the module.
+   * The maximum number of connections that this process opens, at least 2. One of them listens for notifications.
+   * Variable: `ORCHD_POSTGRES_CONNECTIONS`. Default: 13.
+   */
+  readonly postgresConnections?: number;
+  /** Overrides the password in the URL. A function is called for each new connection, which suits short-lived tokens. */
+  readonly postgresPassword?: PostgresPassword;
+  /**
+   * How long to wait for another process to release the storage. With 0, opening fails at once with `storage_locked`. With `Infinity`, it
+   * waits indefinitely. Variable: `ORCHD_LOCK_WAIT`, which also accepts `forever`. Default: 0 for `createStorage`, `Infinity` for the module.
    */
   readonly lockWaitMs?: number;
-  /** Open a log even if its jobs were moved to another storage; for `wal`. */
+  /** Opens a WAL even if its jobs were migrated to another storage. Default: false. */
   readonly force?: boolean;
-  /** A custom adapter; the other settings are ignored then. */
+  /** A custom adapter. It replaces the built-in storages, so their settings are ignored. */
   readonly adapter?: StorageAdapter;
+  /** Receives the storage's warnings. `StorageModule` sends them to the Nest logger by default. */
   readonly warn?: (message: string, details: object) => void;
+  /** Reports progress while the WAL is replayed at startup. */
   readonly onReplay?: (done: number, total: number) => void;
 }
 
-/** Where the jobs are. */
+/** The settings that locate a storage and give access to it. */
 export type PlaceSettings = Omit<StorageSettings, 'lockWaitMs' | 'force' | 'adapter' | 'warn' | 'onReplay'>;
 export type ResolvedStorageSettings = Required<PlaceSettings>;
 
 export const MIN_SEGMENT_BYTES = 64 * 1024;
 export const MAX_SEGMENT_BYTES = 1024 ** 3;
-const DEFAULTS: ResolvedStorageSettings = {
-  storage: 'wal',
-  dataDir: './data',
-  fsync: 'always',
-  walSegmentBytes: 16 * 1024 * 1024,
-  redisUrl: 'redis://127.0.0.1:6379',
-  redisPrefix: 'orchd',
-  postgresUrl: 'postgres://orchd@127.0.0.1',
-  redisCa: '',
-  redisCert: '',
-  redisKey: '',
-  redisTlsName: '',
-  redisSentinelUser: '',
-  redisSentinelPassword: '',
-  redisSentinelTls: false,
-};
 
-/** Throws `invalid_argument` with the name of the setting. */
-export function resolveStorageSettings(settings: PlaceSettings, env: NodeJS.ProcessEnv = process.env): ResolvedStorageSettings {
-  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, postgresUrl, ...rest } = settings;
-  const { redisCa, redisCert, redisKey, redisTlsName, redisSentinelUser, redisSentinelPassword, redisSentinelTls, ...others } = rest;
-  refuseUnknownOptions('the storage', others);
-  return {
-    storage: oneOf('ORCHD_STORAGE', storage ?? environmentText(env, 'ORCHD_STORAGE') ?? DEFAULTS.storage, STORAGE_KINDS),
-    dataDir: folder(dataDir ?? environmentText(env, 'ORCHD_DATA_DIR') ?? DEFAULTS.dataDir),
-    fsync: oneOf('ORCHD_FSYNC', fsync ?? environmentText(env, 'ORCHD_FSYNC') ?? DEFAULTS.fsync, FSYNC_MODES),
-    walSegmentBytes: segmentBytes(walSegmentBytes ?? environmentText(env, 'ORCHD_WAL_SEGMENT_BYTES') ?? DEFAULTS.walSegmentBytes),
-    redisUrl: bareText(redisUrl ?? environmentText(env, 'ORCHD_REDIS_URL', true) ?? DEFAULTS.redisUrl),
-    redisPrefix: bareText(redisPrefix ?? environmentText(env, 'ORCHD_REDIS_PREFIX') ?? DEFAULTS.redisPrefix),
-    postgresUrl: bareText(postgresUrl ?? environmentText(env, 'ORCHD_POSTGRES_URL', true) ?? DEFAULTS.postgresUrl),
-    redisCa: bareText(redisCa ?? environmentFile(env, 'ORCHD_REDIS_CA') ?? ''),
-    redisCert: bareText(redisCert ?? environmentFile(env, 'ORCHD_REDIS_CERT') ?? ''),
-    redisKey: bareText(redisKey ?? environmentFile(env, 'ORCHD_REDIS_KEY') ?? ''),
-    redisTlsName: bareText(redisTlsName ?? environmentText(env, 'ORCHD_REDIS_TLS_NAME') ?? ''),
-    redisSentinelUser: bareText(redisSentinelUser ?? environmentText(env, 'ORCHD_REDIS_SENTINEL_USER') ?? ''),
-    redisSentinelPassword: bareText(redisSentinelPassword ?? environmentText(env, 'ORCHD_REDIS_SENTINEL_PASSWORD', true) ?? ''),
-    redisSentinelTls: redisSentinelTls ?? onOrOff('ORCHD_REDIS_SENTINEL_TLS', environmentText(env, 'ORCHD_REDIS_SENTINEL_TLS') ?? 'off'),
-  };
+interface Setting<T> {
+  /** The storage that uses the setting, or null if it applies to all of them. */
+  readonly storage: StorageKind | null;
+  /** Null if the setting can only be passed in code. */
+  readonly variable: string | null;
+  /** How the variable is read. By default, it has no `_FILE` form. */
+  readonly read?: (env: NodeJS.ProcessEnv, variable: string) => string | undefined;
+  readonly default: T;
+  readonly parse: (value: T | string, variable: string) => T;
 }
 
-/** In ms. Throws `invalid_argument` for what is neither a duration nor `forever`. */
-export function resolveLockWait(lockWaitMs: number | undefined, otherwise: number, env: NodeJS.ProcessEnv = process.env): number {
-  const text = bareText(environmentText(env, 'ORCHD_LOCK_WAIT') ?? String(otherwise));
+const readSecret = (env: NodeJS.ProcessEnv, variable: string): string | undefined => environmentText(env, variable, true);
+
+export const STORAGE_SETTINGS: { readonly [K in keyof ResolvedStorageSettings]: Setting<ResolvedStorageSettings[K]> } = {
+  storage: { storage: null, variable: 'ORCHD_STORAGE', default: 'wal', parse: oneOf(STORAGE_KINDS) },
+  dataDir: { storage: 'wal', variable: 'ORCHD_DATA_DIR', default: './data', parse: directory },
+  fsync: { storage: 'wal', variable: 'ORCHD_FSYNC', default: 'always', parse: oneOf(FSYNC_MODES) },
+  walSegmentBytes: { storage: 'wal', variable: 'ORCHD_WAL_SEGMENT_BYTES', default: 16 * 1024 * 1024, parse: segmentBytes },
+  redisUrl: { storage: 'redis', variable: 'ORCHD_REDIS_URL', read: readSecret, default: 'redis://127.0.0.1:6379', parse: bareText },
+  redisPrefix: { storage: 'redis', variable: 'ORCHD_REDIS_PREFIX', default: 'orchd', parse: bareText },
+  redisCa: { storage: 'redis', variable: 'ORCHD_REDIS_CA', read: environmentFile, default: '', parse: bareText },
+  redisCert: { storage: 'redis', variable: 'ORCHD_REDIS_CERT', read: environmentFile, default: '', parse: bareText },
+  redisKey: { storage: 'redis', variable: 'ORCHD_REDIS_KEY', read: environmentFile, default: '', parse: bareText },
+  redisTlsName: { storage: 'redis', variable: 'ORCHD_REDIS_TLS_NAME', default: '', parse: bareText },
+  redisSentinelUser: { storage: 'redis', variable: 'ORCHD_REDIS_SENTINEL_USER', default: '', parse: bareText },
+  redisSentinelPassword: { storage: 'redis', variable: 'ORCHD_REDIS_SENTINEL_PASSWORD', read: readSecret, default: '', parse: bareText },
+  redisSentinelTls: { storage: 'redis', variable: 'ORCHD_REDIS_SENTINEL_TLS', default: false, parse: onOrOff },
+  postgresUrl: {
+    storage: 'postgres',
+    variable: 'ORCHD_POSTGRES_URL',
+    read: readSecret,
+    default: 'postgres://orchd@127.0.0.1',
+    parse: bareText,
+  },
+  postgresSchema: {
+    storage: 'postgres',
+    variable: 'ORCHD_POSTGRES_SCHEMA',
+    default: DEFAULT_SCHEMA,
+    parse: (value, variable) => checkSchema(bareText(value), variable),
+  },
+  postgresConnections: { storage: 'postgres', variable: 'ORCHD_POSTGRES_CONNECTIONS', default: 13, parse: connectionCount },
+  postgresPassword: { storage: 'postgres', variable: null, default: '', parse: (value) => value },
+};
+
+/** Applies the environment and the defaults. Throws `invalid_argument` with the name of the first bad setting. */
+export function resolveStorageSettings(settings: PlaceSettings, env: NodeJS.ProcessEnv = process.env): ResolvedStorageSettings {
+  const unknown = Object.entries(settings).filter(([option]) => !Object.hasOwn(STORAGE_SETTINGS, option));
+  refuseUnknownOptions('the storage', Object.fromEntries(unknown));
+  const options = Object.keys(STORAGE_SETTINGS) as (keyof PlaceSettings)[];
+  return Object.fromEntries(options.map((option) => [option, resolveSetting(option, settings, env)])) as ResolvedStorageSettings;
+}
+
+export function resolveSetting<K extends keyof PlaceSettings>(
+  option: K,
+  settings: PlaceSettings,
+  env: NodeJS.ProcessEnv,
+): ResolvedStorageSettings[K] {
+  const { variable, read = environmentText, default: defaultValue, parse } = STORAGE_SETTINGS[option];
+  const inCode = settings[option] as ResolvedStorageSettings[K] | undefined;
+  return parse(inCode ?? (variable === null ? undefined : read(env, variable)) ?? defaultValue, variable ?? option);
+}
+
+/** Returns the lock wait in ms. Throws `invalid_argument` if it is neither a duration nor `forever`. */
+export function resolveLockWait(lockWaitMs: number | undefined, defaultMs: number, env: NodeJS.ProcessEnv = process.env): number {
+  const text = bareText(environmentText(env, 'ORCHD_LOCK_WAIT') ?? String(defaultMs));
   const wait = lockWaitMs ?? (/^(forever|infinity)$/i.test(text) ? Infinity : durationMs(text));
   if (wait >= 0) return wait;
   throw new InvalidArgumentError(
     'ORCHD_LOCK_WAIT',
-    `must be ms, a duration such as 30s or 5m, or forever, not ${shownText(String(lockWaitMs ?? text))}`,
+    `must be a number of ms, a duration such as 30s or 5m, or forever, not ${shownText(String(lockWaitMs ?? text))}`,
   );
 }
 
-function oneOf<T extends string>(name: string, text: string, allowed: readonly T[]): T {
-  const value = bareText(text).toLowerCase();
-  if ((allowed as readonly string[]).includes(value)) return value as T;
-  throw new InvalidArgumentError(name, `must be one of ${allowed.join(', ')}, not ${shownText(text)}`);
+function oneOf<T extends string>(allowed: readonly T[]): (text: string, variable: string) => T {
+  return (text, variable) => {
+    const value = bareText(text).toLowerCase();
+    if ((allowed as readonly string[]).includes(value)) return value as T;
+    throw new InvalidArgumentError(variable, `must be one of ${allowed.join(', ')}, not ${shownText(text)}`);
+  };
 }
 
-function onOrOff(name: string, text: string): boolean {
-  const value = trueOrFalse(bareText(text));
-  if (value === null) throw new InvalidArgumentError(name, `must be on or off, not ${shownText(text)}`);
-  return value;
+function onOrOff(value: boolean | string, variable: string): boolean {
+  if (typeof value !== 'string') return value;
+  const isOn = trueOrFalse(bareText(value));
+  if (isOn === null) throw new InvalidArgumentError(variable, `must be on or off, not ${shownText(value)}`);
+  return isOn;
 }
 
-/** An empty one would be the working directory. */
-function folder(text: string): string {
-  const name = folderName(text);
-  if (name !== '') return name;
-  throw new InvalidArgumentError('ORCHD_DATA_DIR', 'must not be empty');
+/** An empty path is rejected because it would mean the working directory. */
+function directory(text: string, variable: string): string {
+  const path = folderName(text);
+  if (path !== '') return path;
+  throw new InvalidArgumentError(variable, 'must not be empty');
 }
 
-function segmentBytes(value: string | number): number {
+function segmentBytes(value: string | number, variable: string): number {
   const bytes = typeof value === 'number' ? value : sizeBytes(bareText(value));
   if (Number.isSafeInteger(bytes) && bytes >= MIN_SEGMENT_BYTES && bytes <= MAX_SEGMENT_BYTES) return bytes;
   const form = `bytes or a size such as 64kb or 16mb, from ${MIN_SEGMENT_BYTES} to ${MAX_SEGMENT_BYTES}`;
-  throw new InvalidArgumentError('ORCHD_WAL_SEGMENT_BYTES', `must be ${form}, not ${shownText(String(value))}`);
+  throw new InvalidArgumentError(variable, `must be ${form}, not ${shownText(String(value))}`);
+}
+
+function connectionCount(value: string | number, variable: string): number {
+  const text = bareText(String(value));
+  if (/^\d{1,4}$/.test(text) && Number(text) >= 2 && Number(text) <= 1000) return Number(text);
+  throw new InvalidArgumentError(variable, `must be an integer from 2 to 1000, not ${shownText(text)}`);
 }

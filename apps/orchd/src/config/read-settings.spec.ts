@@ -34,6 +34,8 @@ describe('settings', () => {
       redisUrl: 'redis://127.0.0.1:6379',
       redisPrefix: 'orchd',
       postgresUrl: 'postgres://orchd@127.0.0.1',
+      postgresSchema: 'orchd',
+      postgresConnections: 13,
       redisCa: '',
       redisCert: '',
       redisKey: '',
@@ -279,7 +281,7 @@ describe('a secret in a file', () => {
     expect(refused({ ORCHD_API_TOKEN_FILE: file('\n') })).toEqual(['ORCHD_API_TOKEN_FILE: names an empty file']);
     expect(refused({ ORCHD_API_TOKEN_FILE: file('hunter2') }).join()).toMatch(/^--api-token .*got a value that is not shown$/);
     expect(refused({ ORCHD_API_TOKEN_FILE: file('x'), ORCHD_API_TOKEN: 'a-token-of-a-variable' })).toEqual([
-      'ORCHD_API_TOKEN_FILE: must not be set beside ORCHD_API_TOKEN',
+      'ORCHD_API_TOKEN_FILE: cannot be combined with ORCHD_API_TOKEN',
     ]);
   });
 });

@@ -1,4 +1,5 @@
 import {
+  assertPostgresSchema,
   assertPostgresUrl,
   assertRedisPem,
   assertRedisUrl,
@@ -98,6 +99,7 @@ export function matching(pattern: RegExp): SettingParser<string> {
 
 export const redisUrl = checkedBy(assertRedisUrl);
 export const postgresUrl = checkedBy(assertPostgresUrl);
+export const postgresSchema = checkedBy(assertPostgresSchema);
 
 /** PEM, or the name of a file with it; empty: none. */
 export function pem(setting: Parameters<typeof assertRedisPem>[0]): SettingParser<string> {

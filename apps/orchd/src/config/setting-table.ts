@@ -12,6 +12,7 @@ import {
   oneOf,
   pem,
   plainText,
+  postgresSchema,
   postgresUrl,
   queueList,
   redisUrl,
@@ -155,6 +156,20 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     parse: postgresUrl,
     secret: true,
     help: 'database of --storage postgres: postgres://user:password@host/database',
+  },
+  postgresSchema: {
+    flag: 'postgres-schema',
+    value: 'NAME',
+    default: 'orchd',
+    parse: postgresSchema,
+    help: 'PostgreSQL schema that holds the jobs',
+  },
+  postgresConnections: {
+    flag: 'postgres-connections',
+    value: 'N',
+    default: '13',
+    parse: integer(2, 1000),
+    help: 'maximum number of PostgreSQL connections that this process opens',
   },
   role: {
     flag: 'role',

@@ -34,6 +34,8 @@ export interface Settings {
   readonly redisUrl: string;
   readonly redisPrefix: string;
   readonly postgresUrl: string;
+  readonly postgresSchema: string;
+  readonly postgresConnections: number;
   /** PEM, or the name of a file with it; empty for none, here and below. */
   readonly redisCa: string;
   readonly redisCert: string;

@@ -39,7 +39,7 @@ export class OrchdTestingModule {
       module: OrchdTestingModule,
       global: true,
       imports: [
-        StorageModule.forRoot({ adapter: storage }),
+        StorageModule.forRoot({ adapter: storage, warnUnused: false }),
         QueueModule.forRoot(queue),
         WorkerPoolModule.forRoot({ ...DEFAULTS, ...workers, queues: withoutRates(workers?.queues), clock, random: NO_CHANCE }),
       ],

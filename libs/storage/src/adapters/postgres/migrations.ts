@@ -1,7 +1,7 @@
 import { OrchdError } from '../../contract/index.js';
 import pg from 'pg';
 import { clientConfig, inSchema, type ConnectionOptions } from './postgres-connections.js';
-import type { SchemaMigration } from './postgres-options.js';
+import type { PostgresStorageOptions, SchemaMigration } from './postgres-options.js';
 import { connectionError, sqlState, statementError } from './server-errors.js';
 import { MIGRATIONS } from './sql/schema.js';
 
@@ -24,7 +24,7 @@ export interface FactsRow extends Omit<ServerFacts, 'sharesSessions'> {
   readonly backend: number;
 }
 
-type Place = Pick<ConnectionOptions, 'url' | 'schema'>;
+type Place = Pick<ConnectionOptions, 'url' | 'schema'> & Pick<PostgresStorageOptions, 'password'>;
 
 const OLDEST = { number: 140_000, name: '14' };
 /** A busy pool in transaction mode may look like one in session mode once, by chance. */

@@ -1,7 +1,12 @@
 import { InvalidArgumentError, type Clock } from '../../contract/index.js';
 import { trueOrFalse } from '../../setting-text.js';
 
+/** A password, or a function that returns the current one. The function is called for each new connection. */
+export type PostgresPassword = string | (() => string | Promise<string>);
+
 export interface PostgresStorageOptions {
+  /** Overrides the password in the URL. Pass a function for short-lived tokens. */
+  readonly password?: PostgresPassword;
   /** `postgres://[user[:password]@]host[:port]/database`, with the options that `pg` takes. Default `postgres://127.0.0.1:5432/postgres`. */
   readonly url?: string;
   /** The schema that holds the jobs, made at the first open. Processes with the same one share their jobs. Default `orchd`. */
@@ -27,6 +32,7 @@ export interface SchemaMigration {
 }
 
 export const DEFAULT_URL = 'postgres://127.0.0.1:5432/postgres';
+export const DEFAULT_SCHEMA = 'orchd';
 const SCHEMA = /^[a-z_][a-z0-9_]{0,39}$/;
 
 /** Throws `invalid_argument` for what cannot be a URL of PostgreSQL. The message never shows it: there may be a password in it. */
@@ -61,7 +67,7 @@ export function checkNotify(notify: boolean): boolean {
   throw new InvalidArgumentError('notify', 'must be true or false');
 }
 
-export function checkSchema(schema: string): string {
+export function checkSchema(schema: string, field = 'schema'): string {
   if (SCHEMA.test(schema)) return schema;
-  throw new InvalidArgumentError('schema', 'must be 1 to 40 small letters, digits and _, and not begin with a digit');
+  throw new InvalidArgumentError(field, 'must be 1 to 40 lowercase letters, digits or underscores, and must not start with a digit');
 }

@@ -1,0 +1,57 @@
+import { environmentText } from './setting-text.js';
+import {
+  resolveLockWait,
+  resolveSetting,
+  STORAGE_SETTINGS,
+  type PlaceSettings,
+  type StorageKind,
+  type StorageSettings,
+} from './storage.settings.js';
+
+type Option = keyof PlaceSettings | 'lockWaitMs' | 'force';
+
+const SCOPES: Readonly<Record<Option, { readonly storage: StorageKind | null; readonly variable: string | null }>> = {
+  ...STORAGE_SETTINGS,
+  lockWaitMs: { storage: 'wal', variable: 'ORCHD_LOCK_WAIT' },
+  force: { storage: 'wal', variable: null },
+};
+
+/** Returns the built-in storage that uses an option of {@link StorageSettings}, or null if the option is not specific to one storage. */
+export function storageOfSetting(option: string): StorageKind | null {
+  return Object.hasOwn(SCOPES, option) ? SCOPES[option as Option].storage : null;
+}
+
+/** Returns a warning for each option or variable that is set but has no effect. Warnings never include a value, which may be a secret. */
+export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.ProcessEnv = process.env): string[] {
+  return (Object.keys(SCOPES) as Option[]).flatMap((option) => {
+    const { variable } = SCOPES[option];
+    const isInCode = Boolean(settings[option]);
+    const variables = variable === null ? [] : [variable, `${variable}_FILE`].filter((name) => environmentText(env, name));
+    const reason = whyUnused(option, settings, env);
+    if (reason !== null)
+      return [...(isInCode ? [`The option ${option}`] : []), ...variables].map((name) => `${name} has no effect: ${reason}`);
+    if (variables.length === 0 || !isOverridden(option, settings, env)) return [];
+    return [`${variables[0]} has no effect: the option ${option} is set in code and takes precedence`];
+  });
+}
+
+function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): string | null {
+  // StorageModule also waits for the lock of a custom adapter.
+  if (settings.adapter !== undefined) return option === 'lockWaitMs' ? null : 'the option adapter replaces the built-in storages';
+  const { storage } = SCOPES[option];
+  const selected = resolveSetting('storage', settings, env);
+  if (storage === null || storage === selected) return null;
+  const remedy = settings.storage === undefined ? `ORCHD_STORAGE=${storage}` : `storage: '${storage}'`;
+  return `the storage is ${selected}. To use ${storage}, set ${remedy}`;
+}
+
+/** An option that only repeats its variable, as one taken from `ConfigService` does, overrides nothing. */
+function isOverridden(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): boolean {
+  if (settings[option] === undefined || option === 'force') return false;
+  try {
+    if (option === 'lockWaitMs') return resolveLockWait(undefined, 0, env) !== settings.lockWaitMs;
+    return resolveSetting(option, {}, env) !== resolveSetting(option, settings, env);
+  } catch {
+    return true; // The variable is invalid, so the option cannot be a copy of it.
+  }
+}
