@@ -7,7 +7,7 @@ const DEADLINE_MS = 3000;
 const QUIET_TURNS = 20;
 
 /** The call is refused, by this code. */
-export async function refused(call: Promise<unknown>, code: ErrorCode, claim = `the call is refused with ${code}`): Promise<void> {
+export async function rejects(call: Promise<unknown>, code: ErrorCode, claim = `the call is refused with ${code}`): Promise<void> {
   const error = await within(
     call.then(
       (value) => assert.fail(`${claim}; it resolved with ${JSON.stringify(value)}`),
@@ -21,7 +21,7 @@ export async function refused(call: Promise<unknown>, code: ErrorCode, claim = `
 }
 
 /** The argument is refused, by the name of its field. */
-export async function refusedField(call: Promise<unknown>, field: string, what = 'the call'): Promise<void> {
+export async function rejectsField(call: Promise<unknown>, field: string, what = 'the call'): Promise<void> {
   const error: unknown = await call.then(
     () => assert.fail(`${what} is refused for its ${field}; it was accepted`),
     (reason: unknown) => reason,

@@ -17,6 +17,7 @@ export function assertSound(job: JobRecord): void {
   if (job.cancelRequested)
     assert.ok(job.state === 'active' || job.state === 'cancelled', `${of}: cancelRequested belongs to active or cancelled`);
   if (job.state !== 'done') assert.equal(job.result, null, `${of}: only ack sets a result`);
+  if (job.waitsFor !== undefined) assert.equal(job.state, 'delayed', `${of}: only a delayed job has waitsFor`);
   if (job.state === 'dead') {
     assert.ok(job.error !== null, `${of}: a dead job says why`);
     // A storage may be told to give a job up early ({dead: true}), never to keep it going beyond its limits.
@@ -24,4 +25,36 @@ export function assertSound(job: JobRecord): void {
     assert.ok(job.attempts < job.maxAttempts, `${of}: ${job.attempts} attempts of ${job.maxAttempts} and not dead (R5)`);
     assert.ok(job.requeues <= job.maxRequeues, `${of}: ${job.requeues} requeues of ${job.maxRequeues} and not dead (R6)`);
   }
+}
+
+/** Returns true if the job occupies a slot in its group (R19). */
+export function holdsSlot({ state, waitsFor, startedAt }: Pick<JobRecord, 'state' | 'waitsFor' | 'startedAt'>, limit: number): boolean {
+  if (state === 'delayed') return limit === 1 && waitsFor === undefined && startedAt !== null;
+  return state === 'ready' || state === 'active';
+}
+
+/** Asserts that no group exceeds its limit, that no job waits in vain and that no unique key has two holders (R17, R18, R22, R24). */
+export function assertComposed(jobs: readonly JobRecord[]): void {
+  const unfinished = jobs.filter(({ finishedAt }) => finishedAt === null);
+  const groups = new Map<string, JobRecord[]>();
+  for (const job of unfinished) {
+    if (job.group === undefined) continue;
+    const name = `${job.queue} ${job.group.key}`;
+    if (groups.has(name)) groups.get(name)!.push(job);
+    else groups.set(name, [job]);
+  }
+  for (const [name, members] of groups) {
+    const holders = members.filter((job) => holdsSlot(job, job.group!.limit));
+    const parked = members.filter(({ waitsFor }) => waitsFor === 'group');
+    const fits = (job: JobRecord): boolean => job.group!.limit >= holders.length;
+    assert.ok(holders.length === 0 || holders.some(fits), `group ${name} stays within its limit; ${holders.length} jobs hold a slot`);
+    const isBlocked = (job: JobRecord): boolean => job.group!.limit <= holders.length;
+    assert.ok(parked.length === 0 || parked.some(isBlocked), `no job of group ${name} waits while it could take a slot`);
+  }
+
+  const parents = new Set(unfinished.map(({ parent }) => parent));
+  for (const { id, waitsFor } of unfinished) assert.ok(waitsFor !== 'children' || parents.has(id), `${id} waits only for open children`);
+
+  const held = unfinished.filter(({ unique, startedAt }) => unique !== undefined && (unique.until === 'finished' || startedAt === null));
+  assert.equal(new Set(held.map(({ type, unique }) => `${type} ${unique!.key}`)).size, held.length, 'every unique key has one holder');
 }

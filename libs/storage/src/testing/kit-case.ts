@@ -14,6 +14,10 @@ export type KitCondition =
   | 'earlierErrors'
   | 'meta'
   | 'schedules'
+  | 'steps'
+  | 'groups'
+  | 'unique'
+  | 'children'
   | 'importer';
 
 /** A claim about every storage adapter, and how to try it. Plain data, so that any runner, and the kit's own test, can run it. */
@@ -55,7 +59,7 @@ async function tryOut(kitCase: KitCase, fixture: StorageFixture): Promise<void> 
   const bench = new Workbench(fixture);
   if (!kitCase.closed) await fixture.adapter.open();
   await kitCase.run(bench);
-  await bench.checkBooks();
+  await bench.checkInvariants();
 }
 
 function isAbout(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {

@@ -1,67 +1,83 @@
 import assert from './assert.js';
 import { DEFAULT_BACKOFF, type JobRecord, type JobState, type NewJob } from '../contract/index.js';
+import type { SavedValue, UniqueKey, WaitReason } from '../contract/index.js';
 
-/** When a delayed job is due: after a duration by the monotonic clock, or at an instant of the wall clock (R9). */
+/** When a delayed job is due: after a duration on the monotonic clock, or at a timestamp of the wall clock (R9). */
 export type Due =
   { readonly clock: 'mono'; readonly at: number; readonly lengthMs: number } | { readonly clock: 'wall'; readonly at: number };
 
-/** What cannot be known before the storage shows it, and the bounds it must keep. */
+/** The values that the storage chooses, which the model learns when it next sees the job, and their bounds. */
 interface Unknown {
-  /** The epoch rose, by as much as the storage likes. */
+  /** The epoch has increased by an amount of the storage's choice. */
   readonly epochAbove?: number;
-  /** The job waits, jitter included, for this long from `mono` on. */
+  /** The job's backoff, including jitter, started at `mono` and has a length in this range. */
   readonly wait?: { readonly mono: number; readonly lowMs: number; readonly highMs: number };
-  /** An error message in the storage's own words. */
+  /** The storage has chosen the error message. */
   readonly message?: true;
 }
 
-/** Every request of the walk has an id, so that its answer is known before the call. */
+/** Every request has an id, so that the model can predict its outcome. */
 export type ModelRequest = NewJob & { readonly id: string };
 
-/** A job as the model keeps it: plain fields, in the words of the contract. */
+/** A job in the model. Objects in its fields are replaced rather than changed, so a shallow copy is independent of the original. */
 export interface ModelJob {
   readonly id: string;
+  /** Distinguishes the job from earlier and later jobs with the same id. */
+  readonly serial: number;
+  readonly parentSerial: number | undefined;
   readonly request: ModelRequest;
   readonly priority: number;
   readonly maxAttempts: number;
   readonly maxRequeues: number;
   readonly backoff: { readonly baseMs: number; readonly capMs: number };
   readonly createdAt: number;
+  payload: string;
   state: JobState;
+  waitsFor: WaitReason | undefined;
+  unique: UniqueKey | undefined;
   epoch: number;
   starts: number;
   attempts: number;
   requeues: number;
   releases: number;
   cancelRequested: boolean;
-  /** Null where the rules leave it open: a job that became ready again at once. */
+  /** Null if the rules do not specify it, as for a job that became ready again without a delay. */
   runAt: number | null;
   due: Due | null;
-  /** Its turn within its class; jobs with the same turn may go in any order. */
+  /** The job's position in the ready queue or in its group's wait queue. Jobs with the same turn can be delivered in any order. */
   turn: number;
-  /** It became ready when its time had come, not by a call. */
-  wasDue: boolean;
+  /** Why the job became ready: a call on the job itself, its run time, or a slot or its children. */
+  readyBy: 'call' | 'time' | 'others';
+  /** The number of the call during which the job became ready. */
+  readyIn: number;
   startedAt: number | null;
   finishedAt: number | null;
-  /** When it was finished, by the monotonic clock that the store has seen: a restart leaves bounds. */
+  /** When the job finished, on the monotonic clock. It is a range, because the storage may or may not count the time before a restart. */
   finished: { readonly latest: number; readonly earliest: number } | null;
   result: string | null;
   error: { readonly code: string; readonly message: string; readonly at: number } | null;
-  /** The last settle, while nothing happened since (R4). */
+  /** The last settle call, for as long as repeating it succeeds (R4). */
   lastSettle: { readonly epoch: number; readonly call: string } | null;
+  steps: ReadonlyMap<string, SavedValue>;
+  outcomes: ReadonlyMap<string, SavedValue>;
   unknown: Unknown;
 }
 
-export function newModelJob(request: ModelRequest, wall: number): ModelJob {
+export function newModelJob(request: ModelRequest, wall: number, serial: number, parentSerial: number | undefined): ModelJob {
   return {
     id: request.id,
+    serial,
+    parentSerial,
     request,
     priority: request.priority ?? 5,
     maxAttempts: request.maxAttempts ?? 5,
     maxRequeues: request.maxRequeues ?? 10,
     backoff: request.backoff ?? DEFAULT_BACKOFF,
     createdAt: wall,
-    state: 'ready',
+    payload: request.payload,
+    state: 'delayed',
+    waitsFor: undefined,
+    unique: request.unique && { key: request.unique.key, until: request.unique.until ?? 'finished' },
     epoch: 0,
     starts: 0,
     attempts: 0,
@@ -71,13 +87,16 @@ export function newModelJob(request: ModelRequest, wall: number): ModelJob {
     runAt: wall,
     due: null,
     turn: 0,
-    wasDue: false,
+    readyBy: 'call',
+    readyIn: 0,
     startedAt: null,
     finishedAt: null,
     finished: null,
     result: null,
     error: null,
     lastSettle: null,
+    steps: new Map(),
+    outcomes: new Map(),
     unknown: {},
   };
 }
@@ -87,28 +106,28 @@ export function isFinal(state: JobState): boolean {
 }
 
 /**
- * The storage shows the job as the model expects it; throws an AssertionError where it does not. What the model could not know it learns
- * here. `exact` is false where the storage's clock is not the model's: then an instant is only compared with "there is none".
+ * Asserts that the storage's record matches the model's job, and copies the values that the storage chose into the model. If `exact` is
+ * false, the storage has its own clock, so timestamps are only checked for being present or null.
  */
 export function observe(job: ModelJob, record: JobRecord, exact: boolean): void {
   const { epochAbove, wait, message } = job.unknown;
   if (epochAbove !== undefined) {
-    assert.ok(record.epoch > epochAbove, `the epoch of ${job.id} rises above ${epochAbove}; it is ${record.epoch}`);
+    assert.ok(record.epoch > epochAbove, `the epoch of ${job.id} is above ${epochAbove}; it is ${record.epoch}`);
     job.epoch = record.epoch;
   }
   if (message && record.error !== null && job.error !== null) {
-    assert.ok(record.error.message.length > 0, `the error of ${job.id} says something`);
+    assert.ok(record.error.message.length > 0, `the error of ${job.id} has a message`);
     job.error = { ...job.error, message: record.error.message };
   }
   if (wait !== undefined && record.error !== null) {
-    // The storage takes the error and begins to wait in the same moment.
+    // The backoff starts at the moment when the error is stored.
     const ms = record.runAt - record.error.at;
     assert.ok(ms >= wait.lowMs && ms <= wait.highMs, `${job.id} waits ${wait.lowMs}..${wait.highMs} ms; it waits ${ms}`);
     job.due = { clock: 'mono', at: wait.mono + ms, lengthMs: ms };
     job.runAt = record.runAt;
   }
   job.unknown = {};
-  assert.deepEqual(blurred(record, exact), blurred(expected(job, record), exact), `${job.id} is what the model says`);
+  assert.deepEqual(comparable(record, exact), comparable(expected(job, record), exact), `${job.id} matches the model`);
 }
 
 function expected(job: ModelJob, record: JobRecord): JobRecord {
@@ -118,7 +137,7 @@ function expected(job: ModelJob, record: JobRecord): JobRecord {
     epoch: job.epoch,
     queue: request.queue,
     type: request.type,
-    payload: request.payload,
+    payload: job.payload,
     state: job.state,
     priority: job.priority,
     dedupeKey: request.dedupeKey ?? null,
@@ -139,13 +158,19 @@ function expected(job: ModelJob, record: JobRecord): JobRecord {
     log: [],
     result: job.result,
     error: job.error as JobRecord['error'],
-    ...(record.earlierErrors && { earlierErrors: record.earlierErrors }), // a chapter of their own
+    ...(request.group && { group: request.group }),
+    ...(request.parent && { parent: request.parent }),
+    ...(job.unique && { unique: job.unique }),
+    ...(job.waitsFor && { waitsFor: job.waitsFor }),
+    // Earlier errors have their own chapter, and the counts of children have their own step in the walk.
+    ...(record.earlierErrors && { earlierErrors: record.earlierErrors }),
+    ...(record.children && { children: record.children }),
   };
 }
 
-function blurred(record: JobRecord, exact: boolean): object {
+function comparable(record: JobRecord, exact: boolean): object {
   if (exact) return { ...record };
-  const blur = (instant: number | null): string | null => (instant === null ? null : 'some time');
+  const blur = (timestamp: number | null): string | null => (timestamp === null ? null : 'some time');
   return {
     ...record,
     createdAt: blur(record.createdAt),

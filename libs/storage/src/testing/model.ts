@@ -1,127 +1,90 @@
 import assert from './assert.js';
-import type { ErrorCode, JobError, JobRecord, JobState, Lease, NackDisposition } from '../contract/index.js';
-import type { PrunePolicy, QueueCounts, RequeueReason } from '../contract/index.js';
+import { LIMITS, type ClaimRequest, type ErrorCode, type JobError, type JobRecord, type JobState } from '../contract/index.js';
+import type { EnqueueOutcome, Lease, NackDisposition, PrunePolicy, QueueCounts, RequeueReason } from '../contract/index.js';
+import { inSameGroup } from './model-composition.js';
+import { matchRequests } from './model-enqueue.js';
 import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
 import { assertOldest, prunable } from './model-prune.js';
+import { ModelTransitions } from './model-transitions.js';
 
-/** What a call must come to. */
-export type Answer<T> = { readonly value: T } | { readonly refused: ErrorCode };
+/** The expected result of a call: its value, or the code with which it is rejected. */
+export type Answer<T> = { readonly value: T } | { readonly rejected: ErrorCode };
 const DONE: Answer<void> = { value: undefined };
 
-/** Due jobs that one claim makes ready (R10). */
-const PROMOTED_BY_A_CLAIM = 100;
-const FIRST_REQUEUE_THAT_WAITS = 3;
-
 /**
- * All the rules R1-R16 that one client can see, in the plainest form: an array and loops. It knows nothing of how a storage is built and
- * shares no code with one; where the two disagree, one of them has misread the rules. Chosen for being obviously right, not fast.
+ * The reference model: all the rules that one client can observe, written with an array and loops so that they are obviously right. It shares
+ * no code with any storage. If a storage and the model disagree, one of them has misread the rules.
  */
-export class Model {
-  readonly #exact: boolean;
-  #jobs: ModelJob[] = [];
+export class Model extends ModelTransitions {
   #paused: readonly string[] = [];
-  #mono = 0;
-  #wall: number;
-  #turns = 0;
 
-  /** @param wall what the storage's wall clock shows; @param exact whether the storage's clock is moved together with this one */
-  constructor(wall: number, exact: boolean) {
-    this.#wall = wall;
-    this.#exact = exact;
-  }
-
-  get jobs(): readonly Readonly<ModelJob>[] {
-    return this.#jobs;
-  }
-
-  get mono(): number {
-    return this.#mono;
-  }
-
-  get wall(): number {
-    return this.#wall;
-  }
-
-  /** A copy that lives its own life from now on; "now" is that of `clock`, where it is given. */
+  /** Returns an independent copy, whose time is that of `clock`. */
   fork(clock: Model = this): Model {
-    const copy = new Model(clock.#wall, this.#exact);
-    copy.#mono = clock.#mono;
-    copy.#jobs = this.#jobs.map((job) => ({ ...job }));
+    const copy = new Model(clock.wall, this.exact);
+    copy.mono = clock.mono;
+    copy.jobs = this.jobs.map((job) => ({ ...job }));
     copy.#paused = this.#paused;
-    copy.#turns = this.#turns;
+    copy.turns = this.turns;
+    copy.calls = this.calls;
     return copy;
   }
 
-  find(id: string): Readonly<ModelJob> | undefined {
-    return this.#find(id);
+  find(id: string): ModelJob | undefined {
+    return this.jobs.find((job) => job.id === id);
   }
 
   advance(ms: number): void {
-    this.#mono += ms;
-    this.#wall += ms;
+    this.mono += ms;
+    this.wall += ms;
   }
 
   jumpWall(ms: number): void {
-    this.#wall += ms;
+    this.wall += ms;
   }
 
-  // The verbs -----------------------------------------------------------------------------------------------------------------------
-
-  /** R11, R12. */
-  enqueue(requests: readonly ModelRequest[]): Answer<{ id: string; state: JobState; created: boolean }[]> {
-    const fresh: ModelJob[] = [];
-    const answers: { job: ModelJob; created: boolean }[] = [];
-    for (const request of requests) {
-      const known = [...this.#jobs, ...fresh];
-      const byId = known.find(({ id }) => id === request.id);
-      const byKey = known.find((job) => request.dedupeKey !== undefined && job.request.dedupeKey === request.dedupeKey);
-      const first = byId ?? byKey;
-      if (first === undefined) {
-        const job = newModelJob(request, this.#wall);
-        fresh.push(job);
-        answers.push({ job, created: true });
-      } else {
-        const same = first.request.fingerprint !== undefined && first.request.fingerprint === request.fingerprint;
-        if (!same || (byKey !== undefined && byKey !== first)) return { refused: 'conflict' };
-        answers.push({ job: first, created: false });
-      }
-    }
-    for (const job of fresh) {
-      this.#jobs.push(job);
-      if (job.request.runAt !== undefined && job.request.runAt > this.#wall) this.#waitUntil(job, job.request.runAt);
-      else this.#waitFor(job, job.request.delayMs ?? 0);
-      if (job.state === 'ready') job.runAt = job.createdAt;
-    }
-    return { value: answers.map(({ job, created }) => ({ id: job.id, state: job.state, created })) };
+  /** R11, R12, R21, R24. */
+  enqueue(requests: readonly ModelRequest[], lease?: Lease): Answer<EnqueueOutcome[]> {
+    if (lease !== undefined && this.extend(lease) === 'lost') return { rejected: 'lease_lost' };
+    const matches = matchRequests(this.jobs, requests, (request, parent) => newModelJob(request, this.wall, ++this.turns, parent?.serial));
+    if (matches === null) return { rejected: 'conflict' };
+    matches.forEach(({ job, created }, i) => (created ? this.#add(job) : this.#replace(job, requests[i]!)));
+    this.reconcile();
+    return {
+      value: matches.map(({ job: { id, state, request }, created }) => ({ id, state, queue: request.queue, type: request.type, created })),
+    };
   }
 
-  /** R3, R10: judges what a claim gave, because jobs of the same turn may come in any order. */
-  claim(queue: string, limit: number, records: readonly JobRecord[], types?: readonly string[]): void {
-    this.#promote();
+  /** R3, R10, R20: verifies what a claim returned instead of predicting it, because some jobs can be delivered in any order. */
+  claim(
+    { queue, limit, types, maxActive }: Pick<ClaimRequest, 'queue' | 'limit' | 'types' | 'maxActive'>,
+    records: readonly JobRecord[],
+  ): void {
+    this.promoteDueJobs();
+    this.reconcile();
     const fits = ({ request }: ModelJob): boolean => request.queue === queue && (types?.includes(request.type) ?? true);
-    const waiting = this.#jobs.filter((job) => job.state === 'ready' && fits(job) && !this.#paused.includes(queue));
-    assert.equal(records.length, Math.min(limit, waiting.length), `a claim of ${limit} from ${waiting.length} ready jobs of ${queue}`);
+    const waiting = this.jobs.filter((job) => job.state === 'ready' && fits(job) && !this.#paused.includes(queue));
+    const room = Math.max(0, (maxActive ?? Infinity) - this.#count(queue, ({ state }) => state === 'active'));
+    assert.equal(
+      records.length,
+      Math.min(limit, room, waiting.length),
+      `a claim of ${limit} from ${waiting.length} ready jobs of ${queue}`,
+    );
     for (const record of records) {
-      const job = this.#find(record.id);
+      const job = this.find(record.id);
       assert.ok(job?.state === 'ready' && fits(job), `the claimed job ${record.id} was ready in ${queue}`);
-      for (const other of waiting) {
-        // A due job may stand where its instant puts it, or behind what is ready.
-        const comparable = other.wasDue === job.wasDue;
-        const before = other.priority > job.priority || (other.priority === job.priority && comparable && other.turn < job.turn);
-        assert.ok(other.state !== 'ready' || !before, `${other.id} is claimed before ${job.id}`);
-      }
+      for (const other of waiting)
+        assert.ok(other.state !== 'ready' || !mustPrecede(other, job), `${other.id} is claimed before ${job.id}`);
       job.state = 'active';
       job.starts++;
-      job.startedAt = this.#wall;
-      job.due = null;
+      job.startedAt = this.wall;
       job.lastSettle = null;
       job.unknown = { epochAbove: job.epoch };
-      observe(job, record, this.#exact);
+      observe(job, record, this.exact);
     }
   }
 
   extend(lease: Lease): 'held' | 'lost' | 'cancel_requested' {
-    const job = this.#find(lease.id);
+    const job = this.find(lease.id);
     if (job?.state !== 'active' || job.epoch !== lease.epoch) return 'lost';
     return job.cancelRequested ? 'cancel_requested' : 'held';
   }
@@ -129,12 +92,12 @@ export class Model {
   ack(lease: Lease, result: string | null): Answer<void> {
     const cancelled = this.extend(lease) === 'cancel_requested';
     const answer = this.#settle(lease, JSON.stringify(['ack', result]), (job) => {
-      this.#finish(job, 'done');
       job.result = result;
+      this.finish(job, 'done');
     });
     if (!cancelled) return answer;
-    this.#find(lease.id)!.lastSettle = null;
-    return { refused: 'lease_lost' };
+    this.find(lease.id)!.lastSettle = null;
+    return { rejected: 'lease_lost' };
   }
 
   /** R5. */
@@ -144,61 +107,75 @@ export class Model {
       JSON.stringify(['nack', error.code, error.message, disposition]),
       (job) => {
         job.attempts++;
-        if ('dead' in disposition || job.attempts >= job.maxAttempts) this.#finish(job, 'dead');
-        else this.#waitFor(job, disposition.retryInMs);
+        if ('dead' in disposition || job.attempts >= job.maxAttempts) this.finish(job, 'dead');
+        else this.delayBy(job, disposition.retryInMs);
       },
-      { ...error, at: this.#wall },
+      { ...error, at: this.wall },
     );
   }
 
-  release(lease: Lease, inMs: number): Answer<void> {
-    return this.#settle(lease, JSON.stringify(['release', inMs]), (job) => {
+  /** R22. */
+  release(lease: Lease, inMs: number, forChildren = false): Answer<void> {
+    return this.#settle(lease, JSON.stringify(['release', inMs, forChildren]), (job) => {
       job.releases++;
-      this.#waitFor(job, inMs);
+      this.delayBy(job, inMs);
+      if (forChildren && inMs > 0) job.waitsFor = 'children';
     });
   }
 
   requeue(lease: Lease, reason: RequeueReason): Answer<void> {
-    return this.#settle(lease, JSON.stringify(['requeue', reason]), (job) => this.#takeAway(job), this.#reason(reason), true);
+    return this.#settle(lease, JSON.stringify(['requeue', reason]), (job) => this.requeueJob(job), this.#errorFor(reason), true);
+  }
+
+  /** R26. */
+  save(lease: Lease, name: string, text: string): Answer<void> {
+    if (this.extend(lease) === 'lost') return { rejected: 'lease_lost' };
+    const job = this.find(lease.id)!;
+    job.steps = new Map(job.steps).set(name, { name, state: null, text });
+    return DONE;
   }
 
   cancel(id: string): Answer<void> {
-    const job = this.#find(id);
-    if (job === undefined) return { refused: 'not_found' };
-    if (isFinal(job.state)) return { refused: 'already_finished' };
+    const job = this.find(id);
+    if (job === undefined) return { rejected: 'not_found' };
+    if (isFinal(job.state)) return { rejected: 'already_finished' };
     if (job.state === 'active') {
       job.cancelRequested = true;
     } else {
       job.lastSettle = null;
-      this.#finish(job, 'cancelled');
+      this.finish(job, 'cancelled');
     }
+    this.reconcile();
     return DONE;
   }
 
   promote(id: string): Answer<void> {
-    const job = this.#find(id);
-    if (job === undefined) return { refused: 'not_found' };
-    if (isFinal(job.state)) return { refused: 'already_finished' };
-    if (job.state === 'delayed') this.#ready(job);
+    const job = this.find(id);
+    if (job === undefined) return { rejected: 'not_found' };
+    if (isFinal(job.state)) return { rejected: 'already_finished' };
+    if (job.state === 'delayed' && job.waitsFor !== 'group') this.makeDue(job);
+    this.reconcile();
     return DONE;
   }
 
   redrive(id: string): Answer<void> {
-    const job = this.#find(id);
-    if (job === undefined) return { refused: 'not_found' };
-    if (job.state !== 'dead') return { refused: 'not_dead' };
+    const job = this.find(id);
+    if (job === undefined) return { rejected: 'not_found' };
+    if (job.state !== 'dead') return { rejected: 'not_dead' };
     job.starts = job.attempts = job.requeues = job.releases = 0;
     job.finishedAt = job.finished = job.lastSettle = null;
-    this.#ready(job);
+    job.unique = undefined;
+    this.makeDue(job);
+    this.reconcile();
     return DONE;
   }
 
   /** R16. */
   forget(id: string): Answer<void> {
-    const job = this.#find(id);
-    if (job === undefined) return { refused: 'not_found' };
-    if (!isFinal(job.state)) return { refused: 'not_finished' };
-    this.#jobs = this.#jobs.filter((other) => other !== job);
+    const job = this.find(id);
+    if (job === undefined) return { rejected: 'not_found' };
+    if (!isFinal(job.state)) return { rejected: 'not_finished' };
+    this.jobs = this.jobs.filter((other) => other !== job);
     return DONE;
   }
 
@@ -207,146 +184,128 @@ export class Model {
     this.#paused = paused ? [...others, queue] : others;
   }
 
-  /** R16: how many a step forgets. Which ones of the same age is open: `pruned` judges that. */
+  /** R16: returns how many jobs one call deletes. The storage can choose among jobs of the same age, and `pruned` verifies its choice. */
   prunable(policy: PrunePolicy): number {
-    return prunable(this.#jobs, policy, this.#mono);
+    return prunable(this.jobs, policy, this.mono);
   }
 
-  /** The storage has forgotten these jobs. */
+  /** Records that the storage has deleted these jobs. */
   pruned(ids: ReadonlySet<string>): void {
-    const gone = this.#jobs.filter(({ id }) => ids.has(id));
-    this.#jobs = this.#jobs.filter(({ id }) => !ids.has(id));
-    assertOldest(gone, this.#jobs);
+    const gone = this.jobs.filter(({ id }) => ids.has(id));
+    this.jobs = this.jobs.filter(({ id }) => !ids.has(id));
+    assertOldest(gone, this.jobs);
   }
 
-  /** The storage was closed, or died, and is open again: no lease of the time before is good any more (R6, R9). */
+  /** R6, R9: the storage has been reopened after a close or a crash, so all earlier leases are lost. */
   reopen(): void {
-    const turn = ++this.#turns;
-    for (const job of this.#jobs) {
+    const turn = ++this.turns;
+    for (const job of this.jobs) {
       if (job.due?.clock === 'mono') {
-        const rest = Math.min(job.runAt! - this.#wall, job.due.lengthMs); // what is overdue stays overdue by as much
-        job.due = { ...job.due, at: this.#mono + rest };
+        // An overdue job stays overdue by the same amount.
+        const remainingMs = Math.min(job.runAt! - this.wall, job.due.lengthMs);
+        job.due = { ...job.due, at: this.mono + remainingMs };
       }
-      if (job.finished !== null) job.finished = { ...job.finished, latest: this.#mono };
+      if (job.finished !== null) job.finished = { ...job.finished, latest: this.mono };
       if (job.state !== 'active') continue;
-      const takeAway = (): void => {
-        this.#takeAway(job);
-        job.turn = turn; // in no order among each other
-      };
-      this.#end(job, takeAway, this.#reason('lease_expired'), true);
+      this.#endDelivery(job, () => this.requeueJob(job), this.#errorFor('lease_expired'), true);
+      // The requeued jobs can be delivered in any order.
+      job.turn = turn;
     }
+    this.reconcile();
   }
-
-  // What can be seen ----------------------------------------------------------------------------------------------------------------
 
   observe(record: JobRecord): void {
-    const job = this.#find(record.id);
-    assert.ok(job !== undefined, `the storage shows ${record.id}, which should not be there`);
-    observe(job, record, this.#exact);
+    const job = this.find(record.id);
+    assert.ok(job !== undefined, `the storage returns ${record.id}, which should not exist`);
+    observe(job, record, this.exact);
   }
 
   observeAll(records: readonly JobRecord[]): void {
-    const ids = this.#jobs.map(({ id }) => id).sort();
+    const ids = this.jobs.map(({ id }) => id).sort();
     assert.deepEqual(
       records.map(({ id }) => id),
       ids,
-      'the storage keeps the jobs that the model keeps',
+      'the storage has the same jobs as the model',
     );
     for (const record of records) this.observe(record);
   }
 
   counts(): Record<JobState, number> {
     const counts = { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
-    for (const { state } of this.#jobs) counts[state]++;
+    for (const { state } of this.jobs) counts[state]++;
     return counts;
   }
 
   queues(): QueueCounts[] {
-    const busy = this.#jobs.filter(({ state }) => state === 'ready' || state === 'active').map(({ request }) => request.queue);
-    return [...new Set([...busy, ...this.#paused])].sort().map((queue) => {
-      const count = (state: JobState): number => this.#jobs.filter((job) => job.state === state && job.request.queue === queue).length;
-      return { queue, paused: this.#paused.includes(queue), ready: count('ready'), active: count('active') };
+    const busy = this.jobs.filter(({ state, waitsFor }) => state === 'ready' || state === 'active' || waitsFor === 'group');
+    return [...new Set([...busy.map(({ request }) => request.queue), ...this.#paused])].sort().map((queue) => {
+      const waitingForSlot = this.#count(queue, ({ waitsFor }) => waitsFor === 'group');
+      return {
+        queue,
+        paused: this.#paused.includes(queue),
+        ready: this.#count(queue, ({ state }) => state === 'ready'),
+        active: this.#count(queue, ({ state }) => state === 'active'),
+        ...(waitingForSlot > 0 && { waitingForSlot }),
+      };
     });
   }
 
-  // Transitions ---------------------------------------------------------------------------------------------------------------------
+  #add(job: ModelJob): void {
+    const { runAt, delayMs, forChildren } = job.request;
+    this.jobs.push(job);
+    if (runAt !== undefined && runAt > this.wall) this.delayUntil(job, runAt);
+    else this.delayBy(job, delayMs ?? (forChildren && runAt === undefined ? LIMITS.durationMs : 0));
+    if (job.due === null) job.runAt = job.createdAt;
+    else if (forChildren) job.waitsFor = 'children';
+  }
+
+  /** R25. */
+  #replace(holder: ModelJob, { unique, payload, delayMs = 0 }: ModelRequest): void {
+    if (unique?.replace === undefined || holder.startedAt !== null) return;
+    holder.payload = payload;
+    const runAt = Math.min(this.wall + delayMs, holder.createdAt + unique.replace.maxDelayMs);
+    if (holder.due === null || runAt <= holder.runAt!) return;
+    holder.runAt = runAt;
+    holder.due = { clock: 'mono', at: this.mono + runAt - this.wall, lengthMs: runAt - holder.createdAt };
+  }
 
   /** R3, R4. */
-  #settle(lease: Lease, call: string, effect: (job: ModelJob) => void, error?: ModelJob['error'], raises = false): Answer<void> {
-    const job = this.#find(lease.id);
+  #settle(lease: Lease, call: string, effect: (job: ModelJob) => void, error?: ModelJob['error'], raisesEpoch = false): Answer<void> {
+    const job = this.find(lease.id);
     if (job?.state === 'active' && job.epoch === lease.epoch) {
-      this.#end(job, effect, error, raises);
+      this.#endDelivery(job, effect, error, raisesEpoch);
       job.lastSettle = { epoch: lease.epoch, call };
+      this.reconcile();
       return DONE;
     }
     const repeated = job?.lastSettle?.epoch === lease.epoch && job.lastSettle.call === call;
-    return repeated ? DONE : { refused: 'lease_lost' };
+    return repeated ? DONE : { rejected: 'lease_lost' };
   }
 
-  #end(job: ModelJob, effect: (job: ModelJob) => void, error: ModelJob['error'] | undefined, raises: boolean): void {
+  #endDelivery(job: ModelJob, effect: (job: ModelJob) => void, error: ModelJob['error'] | undefined, raisesEpoch: boolean): void {
     if (error !== undefined) job.error = error;
-    job.unknown = raises ? { epochAbove: job.epoch, message: true } : {};
-    if (job.cancelRequested) this.#finish(job, 'cancelled');
+    job.unknown = raisesEpoch ? { epochAbove: job.epoch, message: true } : {};
+    if (job.cancelRequested) this.finish(job, 'cancelled');
     else effect(job);
   }
 
-  /** R6. */
-  #takeAway(job: ModelJob): void {
-    const n = ++job.requeues;
-    if (n > job.maxRequeues) return this.#finish(job, 'dead');
-    const lowMs = n < FIRST_REQUEUE_THAT_WAITS ? 0 : Math.min(job.backoff.capMs, job.backoff.baseMs * 2 ** (n - 1));
-    if (lowMs === 0) return this.#ready(job);
-    job.state = 'delayed';
-    job.unknown = { ...job.unknown, wait: { mono: this.#mono, lowMs, highMs: Math.ceil(lowMs * 1.5) } };
+  #errorFor(code: RequeueReason): ModelJob['error'] {
+    return { code, message: '', at: this.wall };
   }
 
-  #reason(code: RequeueReason): ModelJob['error'] {
-    return { code, message: '', at: this.#wall };
+  #count(queue: string, matches: (job: ModelJob) => boolean): number {
+    return this.jobs.filter((job) => job.request.queue === queue && matches(job)).length;
   }
+}
 
-  #waitFor(job: ModelJob, ms: number): void {
-    if (ms === 0) return this.#ready(job);
-    job.state = 'delayed';
-    job.runAt = this.#wall + ms;
-    job.due = { clock: 'mono', at: this.#mono + ms, lengthMs: ms };
+/** R10, R18: returns true if the rules require the ready job `a` to be delivered before the ready job `b`. */
+function mustPrecede(a: ModelJob, b: ModelJob): boolean {
+  if (a.priority !== b.priority) return a.priority > b.priority;
+  // A due job can either join the end of the queue or take the position that its run time gives it.
+  if ((a.readyBy === 'time') !== (b.readyBy === 'time')) return false;
+  // Among the jobs that one call makes ready, an admitted or woken job is ordered only within its own group.
+  if (a.readyIn === b.readyIn && (a.readyBy === 'others' || b.readyBy === 'others')) {
+    return a.readyBy === b.readyBy && inSameGroup(a, b) && a.turn < b.turn;
   }
-
-  #waitUntil(job: ModelJob, instant: number): void {
-    job.state = 'delayed';
-    job.runAt = instant;
-    job.due = { clock: 'wall', at: instant };
-  }
-
-  #ready(job: ModelJob): void {
-    job.state = 'ready';
-    job.runAt = null;
-    job.due = null;
-    job.turn = ++this.#turns;
-    job.wasDue = false;
-  }
-
-  /** R10: the job that is late by most goes first. Where only the storage's clock knows the order, all that are due share a turn. */
-  #promote(): void {
-    const late = (job: ModelJob): number => (job.due!.clock === 'mono' ? this.#mono : this.#wall) - job.due!.at;
-    const due = this.#jobs.filter((job) => job.state === 'delayed' && late(job) >= 0).sort((a, b) => late(b) - late(a));
-    let latest = Infinity;
-    for (const job of due.slice(0, PROMOTED_BY_A_CLAIM)) {
-      if (this.#exact ? late(job) < latest : latest === Infinity) this.#turns++;
-      latest = late(job);
-      job.state = 'ready';
-      job.turn = this.#turns;
-      job.wasDue = true;
-    }
-  }
-
-  #finish(job: ModelJob, state: 'done' | 'dead' | 'cancelled'): void {
-    job.state = state;
-    job.due = null;
-    job.finishedAt = this.#wall;
-    job.finished = { latest: this.#mono, earliest: this.#mono };
-  }
-
-  #find(id: string): ModelJob | undefined {
-    return this.#jobs.find((job) => job.id === id);
-  }
+  return a.turn < b.turn;
 }

@@ -1,8 +1,8 @@
 import assert from './assert.js';
 import { LIMITS, type ClaimRequest, type JobRecord, type ListQuery, type NewJob, type StorageAdapter } from '../contract/index.js';
-import type { StorageCapabilities } from '../contract/index.js';
+import type { Lease, SavedQuery, SavedValue, StorageCapabilities } from '../contract/index.js';
 import { turns, within } from './expectations.js';
-import { assertSound } from './invariants.js';
+import { assertComposed, assertSound } from './invariants.js';
 import type { StorageFixture } from './storage-fixture.js';
 
 /** Longer than any case lives, so that no lease ends but where a case wants it. */
@@ -97,11 +97,39 @@ export class Workbench {
   }
 
   /** The job as it stands, checked. */
-  async look(id: string): Promise<JobRecord> {
+  async get(id: string): Promise<JobRecord> {
     const job = await this.adapter.get(id);
     assert.ok(job !== null, `job ${id} is kept`);
     assertSound(job);
     return job;
+  }
+
+  /** Claims all ready jobs of the default queue, and returns their ids in the order of delivery. */
+  async claimIds(request: Partial<ClaimRequest> = {}): Promise<string[]> {
+    return (await this.claim({ limit: 100, ...request })).map(({ id }) => id);
+  }
+
+  /** Fails a delivery. The job is retried after `retryInMs`, or is dead if that is not given. */
+  fail(lease: Lease, retryInMs?: number): Promise<void> {
+    return this.adapter.nack(lease, { code: 'failed', message: 'it failed' }, retryInMs === undefined ? { dead: true } : { retryInMs });
+  }
+
+  /** Asserts the state of each given job. For a job that waits for its `group` or its `children`, that reason replaces the state. */
+  async assertStates(expected: Readonly<Record<string, string>>, message?: string): Promise<void> {
+    const jobs = await Promise.all(Object.keys(expected).map((id) => this.get(id)));
+    assert.deepEqual(Object.fromEntries(jobs.map(({ id, state, waitsFor }) => [id, waitsFor ?? state])), expected, message);
+  }
+
+  /** Reads all pages of a job's saved values. */
+  async saved(id: string, query: SavedQuery): Promise<SavedValue[]> {
+    const values: SavedValue[] = [];
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const page = await this.adapter.saved(id, { ...query, ...(cursor !== '' && { cursor }) });
+      assert.ok(page.values.length <= (query.limit ?? 100), 'a page of saved values respects its limit');
+      values.push(...page.values);
+      cursor = page.nextCursor;
+    }
+    return values;
   }
 
   /** Every job the query selects, by pages of `limit`. */
@@ -116,13 +144,15 @@ export class Workbench {
   }
 
   /** Whatever a case did: every job is sound, and the counts are those of a recount. */
-  async checkBooks(): Promise<void> {
+  async checkInvariants(): Promise<void> {
     if (this.adapter.health().state !== 'open') return;
     const recount = { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
-    for (const job of await this.all()) {
+    const jobs = await this.all();
+    for (const job of jobs) {
       assertSound(job);
       recount[job.state]++;
     }
+    assertComposed(jobs);
     assert.deepEqual(await this.adapter.counts(), recount, 'counts() equals a recount of list()');
   }
 

@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import { LIMITS, type NewJob, type StorageAdapter } from '../../contract/index.js';
-import { refusedField } from '../expectations.js';
+import { rejectsField } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -119,7 +119,7 @@ const BAD_CALLS: BadFields<Call> = [
 ];
 
 async function refuseAll(bench: Workbench, field: string, calls: readonly Call[]): Promise<void> {
-  for (const [index, call] of calls.entries()) await refusedField(call(bench.adapter, bench), field, `call ${index} with a bad ${field}`);
+  for (const [index, call] of calls.entries()) await rejectsField(call(bench.adapter, bench), field, `call ${index} with a bad ${field}`);
 }
 
 const jobCases: KitCase[] = BAD_JOBS.map(([field, bad]) => ({
@@ -127,8 +127,8 @@ const jobCases: KitCase[] = BAD_JOBS.map(([field, bad]) => ({
   async run(bench) {
     for (const job of bad) {
       const batch = [bench.newJob({ id: 'good' }), bench.newJob(job)];
-      await refusedField(bench.adapter.enqueue(batch), `jobs[1].${field}`, `a batch with ${JSON.stringify(job)}`);
-      await refusedField(bench.adapter.enqueue(batch.slice(1)), field, `a job with ${JSON.stringify(job)}`);
+      await rejectsField(bench.adapter.enqueue(batch), `jobs[1].${field}`, `a batch with ${JSON.stringify(job)}`);
+      await rejectsField(bench.adapter.enqueue(batch.slice(1)), field, `a job with ${JSON.stringify(job)}`);
     }
     assert.deepEqual(await bench.all(), [], 'nothing was kept');
   },
@@ -143,7 +143,7 @@ export const badArguments: KitChapter = {
       async run(bench) {
         const id = await bench.add();
         await bench.take();
-        const before = await bench.look(id);
+        const before = await bench.get(id);
         for (const [field, calls] of BAD_CALLS) await refuseAll(bench, field, calls);
         assert.deepEqual(await bench.all(), [before]);
       },
@@ -153,11 +153,11 @@ export const badArguments: KitChapter = {
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
-        await refusedField(bench.adapter.ack(lease, LONE), 'result', 'ack');
-        await refusedField(bench.adapter.nack(lease, ERROR, { retryInMs: -1 }), 'retryInMs', 'nack');
-        await refusedField(bench.adapter.release(lease, { inMs: -1 }), 'inMs', 'release');
-        await refusedField(bench.adapter.requeue(lease, wrong('bored')), 'reason', 'requeue');
-        assert.deepEqual(await bench.look(id), lease);
+        await rejectsField(bench.adapter.ack(lease, LONE), 'result', 'ack');
+        await rejectsField(bench.adapter.nack(lease, ERROR, { retryInMs: -1 }), 'retryInMs', 'nack');
+        await rejectsField(bench.adapter.release(lease, { inMs: -1 }), 'inMs', 'release');
+        await rejectsField(bench.adapter.requeue(lease, wrong('bored')), 'reason', 'requeue');
+        assert.deepEqual(await bench.get(id), lease);
         await bench.adapter.ack(lease);
       },
     },
@@ -166,9 +166,9 @@ export const badArguments: KitChapter = {
       async run(bench) {
         const id = await bench.add({ maxAttempts: 2 });
         await bench.adapter.nack(await bench.take(), { code: 'failed', message: 'm'.repeat(LIMITS.errorMessage + 1) }, { retryInMs: 0 });
-        assert.equal((await bench.look(id)).error?.message, 'm'.repeat(LIMITS.errorMessage));
+        assert.equal((await bench.get(id)).error?.message, 'm'.repeat(LIMITS.errorMessage));
         await bench.adapter.nack(await bench.take(), { code: 'failed', message: LONE }, { dead: true });
-        assert.equal((await bench.look(id)).error?.message, 'half a pair \ufffd');
+        assert.equal((await bench.get(id)).error?.message, 'half a pair \ufffd');
       },
     },
     {
@@ -207,7 +207,7 @@ export const badArguments: KitChapter = {
           const lease = await bench.take();
           assert.equal(lease.payload, text);
           await bench.adapter.ack(lease, text);
-          const { payload, result } = await bench.look(id);
+          const { payload, result } = await bench.get(id);
           assert.deepEqual([payload, result], [text, text]);
         }
       },

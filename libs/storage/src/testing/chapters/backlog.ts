@@ -18,8 +18,8 @@ export const backlog: KitChapter = {
         await bench.advance(20);
         const later = await bench.add({ queue: 'archive', type: 'video' });
         await bench.add({ type: 'report', delayMs: 600_000 });
-        const oldestAt = (await bench.look(first!)).runAt;
-        const archived = { queue: 'archive', type: 'video', ready: 1, oldestAt: (await bench.look(later)).runAt };
+        const oldestAt = (await bench.get(first!)).runAt;
+        const archived = { queue: 'archive', type: 'video', ready: 1, oldestAt: (await bench.get(later)).runAt };
         assert.deepEqual(await backlogOf(bench), [
           archived,
           { queue: 'default', type: 'mail', ready: 8, oldestAt },
@@ -33,7 +33,7 @@ export const backlog: KitChapter = {
       title: 'counts a job that was delayed from when it was due',
       async run(bench) {
         const id = await bench.add({ delayMs: 30 });
-        const { createdAt } = await bench.look(id);
+        const { createdAt } = await bench.get(id);
         await bench.advance(60);
         await bench.claim({ queue: 'other' }); // due jobs of all queues become ready
         const [{ ready, oldestAt } = { ready: 0, oldestAt: 0 }] = await backlogOf(bench);

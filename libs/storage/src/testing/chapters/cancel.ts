@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import type { Lease, StorageAdapter } from '../../contract/index.js';
-import { pending, refused } from '../expectations.js';
+import { pending, rejects } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 
 const NO = { code: 'failed', message: 'no' } as const;
@@ -22,13 +22,13 @@ const endings: KitCase[] = Object.entries(ENDINGS).map(([what, end]) => ({
     const lease = await bench.take();
     await bench.adapter.cancel(id);
     await end(bench.adapter, lease);
-    const job = await bench.look(id);
+    const job = await bench.get(id);
     assert.equal(job.state, 'cancelled');
     assert.deepEqual([job.starts, job.attempts, job.requeues, job.releases], [1, 0, 0, 0]);
     assert.ok(job.finishedAt !== null);
     await end(bench.adapter, lease); // a repetition, as of any settle (R4)
-    await refused(bench.adapter.ack(lease), 'lease_lost');
-    assert.deepEqual(await bench.look(id), job);
+    await rejects(bench.adapter.ack(lease), 'lease_lost');
+    assert.deepEqual(await bench.get(id), job);
     await bench.advance(10);
     assert.deepEqual(await bench.claim({ limit: 10 }), []);
   },
@@ -42,11 +42,11 @@ export const cancel: KitChapter = {
       async run(bench) {
         const ids = await bench.addAll(2, (i) => (i === 0 ? {} : { delayMs: 50 }));
         for (const id of ids) {
-          const before = await bench.look(id);
+          const before = await bench.get(id);
           const job = await bench.adapter.cancel(id);
           assert.ok(job.finishedAt !== null);
           assert.deepEqual(job, { ...before, state: 'cancelled', finishedAt: job.finishedAt });
-          assert.deepEqual(await bench.look(id), job);
+          assert.deepEqual(await bench.get(id), job);
         }
         await bench.advance(60);
         assert.deepEqual(await bench.claim({ limit: 10 }), []);
@@ -73,7 +73,7 @@ export const cancel: KitChapter = {
         assert.deepEqual(job, { ...lease, cancelRequested: true });
         assert.deepEqual(await bench.adapter.extend([{ lease }], 1000), ['cancel_requested']);
         assert.deepEqual(await bench.adapter.cancel(id), job, 'again is the same');
-        assert.deepEqual(await bench.look(id), job);
+        assert.deepEqual(await bench.get(id), job);
       },
     },
     ...endings,
@@ -83,11 +83,11 @@ export const cancel: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         await bench.adapter.cancel(id);
-        await refused(bench.adapter.ack(lease, 'result'), 'lease_lost');
-        const job = await bench.look(id);
+        await rejects(bench.adapter.ack(lease, 'result'), 'lease_lost');
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.result, job.starts, job.attempts + job.requeues + job.releases], ['cancelled', null, 1, 0]);
-        await refused(bench.adapter.ack(lease, 'result'), 'lease_lost', 'the same ack again is still refused');
-        await refused(bench.adapter.release(lease), 'lease_lost', 'the delivery has ended');
+        await rejects(bench.adapter.ack(lease, 'result'), 'lease_lost', 'the same ack again is still refused');
+        await rejects(bench.adapter.release(lease), 'lease_lost', 'the delivery has ended');
       },
     },
     {
@@ -100,11 +100,11 @@ export const cancel: KitChapter = {
         await bench.adapter.cancel(cancelled!.id);
         await bench.adapter.release(cancelled!);
         for (const { id } of [done!, dead!, cancelled!]) {
-          const before = await bench.look(id);
-          await refused(bench.adapter.cancel(id), 'already_finished');
-          assert.deepEqual(await bench.look(id), before);
+          const before = await bench.get(id);
+          await rejects(bench.adapter.cancel(id), 'already_finished');
+          assert.deepEqual(await bench.get(id), before);
         }
-        await refused(bench.adapter.cancel('nobody'), 'not_found');
+        await rejects(bench.adapter.cancel('nobody'), 'not_found');
       },
     },
     {
@@ -118,7 +118,7 @@ export const cancel: KitChapter = {
           const calls = cancelFirst ? [cancelling(), acking()] : [acking(), cancelling()];
           const [first, second] = await Promise.allSettled(calls);
           const ack = cancelFirst ? second! : first!;
-          const { state } = await bench.look(id);
+          const { state } = await bench.get(id);
           assert.equal(state, ack.status === 'fulfilled' ? 'done' : 'cancelled');
         }
       },
@@ -135,7 +135,7 @@ export const cancel: KitChapter = {
             jobs.map((lease) => ({ lease })),
             1000,
           );
-          if (jobs.length === 0) assert.equal((await bench.look(id)).state, 'cancelled');
+          if (jobs.length === 0) assert.equal((await bench.get(id)).state, 'cancelled');
           else assert.deepEqual(outcomes, ['cancel_requested']);
           for (const job of jobs) await bench.adapter.release(job);
         }

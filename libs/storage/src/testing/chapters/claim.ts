@@ -13,13 +13,13 @@ export const claim: KitChapter = {
       title: 'hands out a job once: active, with a new epoch, one start, and all that was enqueued',
       async run(bench) {
         const id = await bench.add({ payload: 'p', priority: 7 });
-        const before = await bench.look(id);
+        const before = await bench.get(id);
         const [job, ...others] = await bench.claim({ limit: 10 });
         assert.deepEqual(others, []);
         assert.ok(job!.epoch > before.epoch);
         assert.ok(job!.startedAt !== null && job!.startedAt >= job!.createdAt);
         assert.deepEqual(job, { ...before, state: 'active', epoch: job!.epoch, starts: 1, startedAt: job!.startedAt });
-        assert.deepEqual(await bench.look(id), job, 'get shows what claim gave');
+        assert.deepEqual(await bench.get(id), job, 'get shows what claim gave');
         assert.deepEqual(await bench.claim({ limit: 10 }), []);
       },
     },

@@ -39,7 +39,7 @@ export const clocks: KitChapter = {
       title: 'lets the wall clock decide about jobs with an instant, and nothing else',
       only: ['unshared'],
       async run(bench) {
-        const { createdAt } = await bench.look(await bench.add({ queue: 'probe' }));
+        const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const id = await bench.add({ runAt: createdAt + DAY_MS });
         await bench.jumpWall(-1000);
         await bench.advance(DAY_MS);

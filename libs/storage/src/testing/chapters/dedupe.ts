@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 const PRUNE_ALL = { keepFinishedMs: 1, keepFinished: 0, keepDeadMs: 1 };
@@ -34,7 +34,7 @@ export const dedupe: KitChapter = {
         const id = await bench.add({ queue: 'first', dedupeKey: 'key', fingerprint: 'f', payload: 'first' });
         const [outcome] = await bench.adapter.enqueue([bench.newJob({ queue: 'second', dedupeKey: 'key', fingerprint: 'f' })]);
         assert.deepEqual(outcome, { id, state: 'ready', queue: 'first', type: 'kit', created: false });
-        assert.equal((await bench.look(id)).payload, 'first');
+        assert.equal((await bench.get(id)).payload, 'first');
         assert.equal((await bench.all()).length, 1);
       },
     },
@@ -42,9 +42,9 @@ export const dedupe: KitChapter = {
       title: 'refuses another request with the same id or the same key',
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key', fingerprint: 'f' });
-        await refused(bench.adapter.enqueue([bench.newJob({ id: 'one', fingerprint: 'g' })]), 'conflict');
-        await refused(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
-        await refused(bench.adapter.enqueue([bench.newJob({ id: 'one' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one', fingerprint: 'g' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one' })]), 'conflict');
         assert.equal((await bench.all()).length, 1);
       },
     },
@@ -52,8 +52,8 @@ export const dedupe: KitChapter = {
       title: 'takes no two requests without fingerprint for the same',
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key' });
-        await refused(bench.adapter.enqueue([bench.newJob({ id: 'one' })]), 'conflict');
-        await refused(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key' })]), 'conflict');
       },
     },
     {
@@ -61,7 +61,7 @@ export const dedupe: KitChapter = {
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key 1', fingerprint: 'f' });
         await bench.add({ id: 'two', dedupeKey: 'key 2', fingerprint: 'f' });
-        await refused(bench.adapter.enqueue([bench.newJob({ id: 'one', dedupeKey: 'key 2', fingerprint: 'f' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one', dedupeKey: 'key 2', fingerprint: 'f' })]), 'conflict');
       },
     },
     {
@@ -86,7 +86,7 @@ export const dedupe: KitChapter = {
           [bench.newJob({ dedupeKey: 'key', fingerprint: 'f' }), bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })],
           [bench.newJob({ id: 'one' }), bench.newJob({ id: 'one' })],
         ];
-        for (const pair of duplicates) await refused(bench.adapter.enqueue([bench.newJob({ id: 'good' }), ...pair]), 'conflict');
+        for (const pair of duplicates) await rejects(bench.adapter.enqueue([bench.newJob({ id: 'good' }), ...pair]), 'conflict');
         assert.deepEqual(await bench.all(), []);
         await bench.add({ id: 'one', dedupeKey: 'key' });
       },
@@ -112,8 +112,8 @@ export const dedupe: KitChapter = {
         const results = await Promise.allSettled(calls);
         const won = results.flatMap(({ status }, i) => (status === 'fulfilled' ? [i] : []));
         assert.equal(won.length, 1);
-        assert.equal((await bench.look('one')).payload, String(won[0]));
-        for (const [i, call] of calls.entries()) if (i !== won[0]) await refused(call, 'conflict');
+        assert.equal((await bench.get('one')).payload, String(won[0]));
+        for (const [i, call] of calls.entries()) if (i !== won[0]) await rejects(call, 'conflict');
       },
     },
     {
@@ -122,7 +122,7 @@ export const dedupe: KitChapter = {
         const job = bench.newJob({ id: 'one', dedupeKey: 'key', fingerprint: 'f' });
         await bench.adapter.enqueue([job]);
         await bench.adapter.ack(await bench.take());
-        await refused(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
         await bench.advance(10);
         assert.equal(await bench.adapter.prune(PRUNE_ALL), 1);
         const [outcome] = await bench.adapter.enqueue([{ ...job, fingerprint: 'g' }]);
@@ -162,7 +162,7 @@ export const dedupe: KitChapter = {
         await bench.add({ id: 'one' });
         const second = await bench.take();
         assert.ok(second.epoch > first.epoch, 'its epochs go on where those of the forgotten job ended');
-        await refused(bench.adapter.ack(first), 'lease_lost', 'a late worker of the forgotten job is refused');
+        await rejects(bench.adapter.ack(first), 'lease_lost', 'a late worker of the forgotten job is refused');
         await bench.adapter.ack(second);
       },
     },

@@ -16,7 +16,7 @@ export const delayed: KitChapter = {
       title: 'hands out a delayed job when it is due, not before',
       async run(bench) {
         const id = await bench.add({ delayMs: bench.ms(300) });
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.runAt], ['delayed', job.createdAt + bench.ms(300)]);
         await bench.advance(bench.ms(150));
         assert.deepEqual(await claimedIds(bench), []);
@@ -39,18 +39,18 @@ export const delayed: KitChapter = {
       title: 'takes a delay of 0 and an instant in the past for now',
       async run(bench) {
         const first = await bench.add({ delayMs: 0 });
-        const { createdAt } = await bench.look(first);
+        const { createdAt } = await bench.get(first);
         const later = await bench.addAll(3, (i) => ({ runAt: [0, createdAt - DAY_MS, createdAt][i]! }));
-        for (const id of later) assert.equal((await bench.look(id)).state, 'ready');
+        for (const id of later) assert.equal((await bench.get(id)).state, 'ready');
         assert.deepEqual(await claimedIds(bench), [first, ...later], 'in the order of enqueue');
       },
     },
     {
       title: 'hands out a job with an instant when the wall clock has reached it',
       async run(bench) {
-        const { createdAt } = await bench.look(await bench.add({ queue: 'probe' }));
+        const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const id = await bench.add({ runAt: createdAt + bench.ms(500) });
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.runAt], ['delayed', createdAt + bench.ms(500)]);
         await bench.advance(bench.ms(200));
         assert.deepEqual(await claimedIds(bench), []);
@@ -64,9 +64,9 @@ export const delayed: KitChapter = {
         const delays = [50, 10, 40, 20, 30];
         const ids = await bench.addAll(5, (i) => ({ delayMs: delays[i]! }));
         await bench.advance(60);
-        assert.equal((await bench.look(ids[0]!)).state, 'delayed', 'there was no claim since they are due');
+        assert.equal((await bench.get(ids[0]!)).state, 'delayed', 'there was no claim since they are due');
         assert.deepEqual(await claimedIds(bench, 1, 'another'), []);
-        assert.equal((await bench.look(ids[0]!)).state, 'ready');
+        assert.equal((await bench.get(ids[0]!)).state, 'ready');
         assert.deepEqual(
           await claimedIds(bench),
           [1, 3, 4, 2, 0].map((i) => ids[i]),
@@ -76,7 +76,7 @@ export const delayed: KitChapter = {
     {
       title: 'hands out jobs due at one instant in the order in which they came, whatever their ids are',
       async run(bench) {
-        const { createdAt } = await bench.look(await bench.add({ queue: 'probe' }));
+        const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const ids = ['b', '9', '10', 'a', '11', 'B', '1'];
         const runAt = createdAt + 500;
         await bench.addAll(4, (i) => ({ id: ids[i]!, runAt }));

@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import type { JobRecord } from '../../contract/index.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -40,7 +40,7 @@ export const durability: KitChapter = {
       for (let i = 0; i < 3; i++) {
         await die();
         assert.deepEqual(await bench.all(), before);
-        await bench.checkBooks();
+        await bench.checkInvariants();
       }
     }),
     ...both('keeps the order of ready jobs: priority, then first in, then those that came back', async (bench, die) => {
@@ -77,8 +77,8 @@ export const durability: KitChapter = {
           ['one', false],
         ],
       );
-      await refused(bench.adapter.enqueue([{ ...job, fingerprint: 'g' }]), 'conflict');
-      await refused(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
+      await rejects(bench.adapter.enqueue([{ ...job, fingerprint: 'g' }]), 'conflict');
+      await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
     }),
     ...both('knows the last settle again (R4)', async (bench, die) => {
       await bench.addAll(4, () => ({ backoff: { baseMs: 0, capMs: 0 } }));
@@ -94,7 +94,7 @@ export const durability: KitChapter = {
       await die();
       for (const call of calls) {
         await call();
-        await refused(call(true), 'lease_lost');
+        await rejects(call(true), 'lease_lost');
       }
       assert.deepEqual(await bench.all(), before);
     }),
@@ -104,9 +104,9 @@ export const durability: KitChapter = {
       await bench.adapter.nack(lease, NO, { dead: true });
       const redriven = await bench.adapter.redrive(id);
       await die();
-      assert.deepEqual(await bench.look(id), redriven);
+      assert.deepEqual(await bench.get(id), redriven);
       assert.ok((await bench.take()).epoch > lease.epoch);
-      await refused(bench.adapter.nack(lease, NO, { dead: true }), 'lease_lost');
+      await rejects(bench.adapter.nack(lease, NO, { dead: true }), 'lease_lost');
     }),
     ...both('keeps forgotten jobs forgotten', async (bench, die) => {
       const ids = await bench.addAll(20);
@@ -135,7 +135,7 @@ export const durability: KitChapter = {
       const young = await bench.add();
       await bench.adapter.ack(await bench.take());
       assert.equal(await bench.adapter.prune({ keepFinishedMs: bench.ms(300), keepFinished: 0, keepDeadMs: 0 }), 1);
-      assert.deepEqual([await bench.adapter.get(old), (await bench.look(young)).state], [null, 'done']);
+      assert.deepEqual([await bench.adapter.get(old), (await bench.get(young)).state], [null, 'done']);
     }),
     {
       title: 'keeps the last progress of a running job, over a clean close',
@@ -147,7 +147,7 @@ export const durability: KitChapter = {
           await bench.adapter.extend([{ lease, progress: { percent: i, note: `step ${i}` }, log: [`line ${i}`] }], 60_000);
         }
         await bench.reopen();
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.progress, job.log], [{ percent: 3, note: 'step 3' }, ['line 1', 'line 2', 'line 3']]);
       },
     },
@@ -159,9 +159,9 @@ export const durability: KitChapter = {
         const [one, two] = await bench.claim({ limit: 2 });
         await bench.adapter.release(one!);
         await bench.adapter.requeue(two!, 'hung');
-        const shown = [await bench.look(released!), await bench.look(requeued!)];
+        const shown = [await bench.get(released!), await bench.get(requeued!)];
         await bench.crash();
-        assert.deepEqual([await bench.look(released!), await bench.look(requeued!)], shown);
+        assert.deepEqual([await bench.get(released!), await bench.get(requeued!)], shown);
       },
     },
     {

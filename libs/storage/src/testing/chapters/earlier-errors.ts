@@ -10,7 +10,7 @@ const LIVES_LONG = { maxAttempts: 100, backoff: { baseMs: 0, capMs: 0 } };
 async function fail(bench: Workbench, message: string, place?: string): Promise<RecordedError> {
   const lease = await bench.take();
   await bench.adapter.nack(lease, { code: 'failed', message, place }, { retryInMs: 0 });
-  return (await bench.look(lease.id)).error!;
+  return (await bench.get(lease.id)).error!;
 }
 
 function messages({ earlierErrors = [] }: JobRecord): string[] {
@@ -25,22 +25,22 @@ export const earlierErrors: KitChapter = {
       only: ['earlierErrors'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);
-        assert.equal((await bench.look(id)).earlierErrors, undefined);
+        assert.equal((await bench.get(id)).earlierErrors, undefined);
         const errors = [await fail(bench, 'no 0')];
-        assert.equal((await bench.look(id)).earlierErrors, undefined, 'the only one is the latest');
+        assert.equal((await bench.get(id)).earlierErrors, undefined, 'the only one is the latest');
         for (let i = 1; i < 7; i++) {
           errors.push(await fail(bench, `no ${i}: \u{1f4a5} ü`));
-          assert.deepEqual((await bench.look(id)).earlierErrors, errors.slice(0, -1).slice(-LIMITS.earlierErrors));
+          assert.deepEqual((await bench.get(id)).earlierErrors, errors.slice(0, -1).slice(-LIMITS.earlierErrors));
           await bench.advance(2);
         }
         await bench.adapter.requeue(await bench.take(), 'hung');
-        assert.deepEqual((await bench.look(id)).earlierErrors, errors.slice(-LIMITS.earlierErrors), 'a requeue has an error as well');
+        assert.deepEqual((await bench.get(id)).earlierErrors, errors.slice(-LIMITS.earlierErrors), 'a requeue has an error as well');
         const lease = await bench.take();
         await bench.adapter.release(lease);
-        const before = await bench.look(id);
+        const before = await bench.get(id);
         assert.deepEqual(before.earlierErrors, errors.slice(-LIMITS.earlierErrors), 'a release has none');
         await bench.adapter.nack(await bench.take(), { code: 'discarded', message: 'useless' }, { dead: true });
-        const { earlierErrors: kept } = await bench.look(id);
+        const { earlierErrors: kept } = await bench.get(id);
         assert.deepEqual((await bench.adapter.redrive(id)).earlierErrors, kept);
         assert.equal(kept?.at(-1)?.code, 'hung');
       },
@@ -53,7 +53,7 @@ export const earlierErrors: KitChapter = {
         for (const place of ['a.js:1 on one', undefined, 'two\tlines\n', `a${'é'.repeat(100)}`]) await fail(bench, 'a\tb', place);
         if (bench.capabilities.persistent) await bench.crash();
         await bench.adapter.requeue(await bench.take(), 'hung');
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         const places = [...job.earlierErrors!, job.error!].map(({ place }) => place);
         assert.deepEqual(places, ['a.js:1 on one', undefined, 'two lines ', `a${'é'.repeat(31)}`, undefined]);
         assert.equal(messages(job)[0], 'a\tb');
@@ -66,7 +66,7 @@ export const earlierErrors: KitChapter = {
         const id = await bench.add(LIVES_LONG);
         const long = ['é'.repeat(1000), `a${'é'.repeat(1000)}`, 'x'.repeat(LIMITS.errorMessage), '\u{1f4a5}'.repeat(500)];
         for (const message of [...long, 'last']) await fail(bench, message);
-        const kept = messages(await bench.look(id));
+        const kept = messages(await bench.get(id));
         assert.equal(kept.length, long.length);
         for (const [i, message] of kept.entries()) {
           assert.ok(message.length >= 40 && long[i]!.startsWith(message), `${message} is the beginning of error ${i}`);
@@ -81,7 +81,7 @@ export const earlierErrors: KitChapter = {
         for (let i = 0; i < 4; i++) await fail(bench, `no ${i}`);
         for (const end of ['crash', 'reopen'] as const) {
           await bench[end]();
-          assert.deepEqual(messages(await bench.look(id)), ['no 0', 'no 1', 'no 2']);
+          assert.deepEqual(messages(await bench.get(id)), ['no 0', 'no 1', 'no 2']);
         }
       },
     },
@@ -92,12 +92,12 @@ export const earlierErrors: KitChapter = {
         const id = await bench.add(LIVES_LONG);
         for (let i = 0; i < 4; i++) await fail(bench, `no ${i}`, `line ${i}`);
         await bench.adapter.nack(await bench.take(), { code: 'failed', message: 'last', place: 'the end' }, { dead: true });
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         const moved: MovedJob = { ...job, id: 'moved', fingerprint: null, delayMs: null, finishedForMs: 1000 };
         assert.ok(isJobImporter(bench.adapter));
         assert.deepEqual(await bench.adapter.importJobs([moved], 0), ['imported']);
-        assert.deepEqual((await bench.look('moved')).earlierErrors, job.earlierErrors);
-        assert.deepEqual((await bench.look('moved')).error, job.error);
+        assert.deepEqual((await bench.get('moved')).earlierErrors, job.earlierErrors);
+        assert.deepEqual((await bench.get('moved')).error, job.error);
       },
     },
   ],

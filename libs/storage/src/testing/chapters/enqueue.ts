@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import { DEFAULT_BACKOFF, LIMITS } from '../../contract/index.js';
-import { assertRising, refused } from '../expectations.js';
+import { assertRising, rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 const UUID_V7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
@@ -15,7 +15,7 @@ export const enqueue: KitChapter = {
       async run(bench) {
         const [outcome] = await bench.adapter.enqueue([{ queue: 'mail', type: 'send', payload: '{"to":1}' }]);
         assert.deepEqual(outcome, { id: outcome!.id, state: 'ready', queue: 'mail', type: 'send', created: true });
-        const job = await bench.look(outcome.id);
+        const job = await bench.get(outcome.id);
         const { epoch, createdAt, runAt } = job;
         assert.deepEqual(job, {
           ...{ id: outcome.id, epoch, createdAt, runAt, queue: 'mail', type: 'send', payload: '{"to":1}', state: 'ready' },
@@ -34,7 +34,7 @@ export const enqueue: KitChapter = {
           ...{ timeoutMs: LIMITS.durationMs, backoff: { baseMs: 0, capMs: LIMITS.durationMs }, dedupeKey: 'k'.repeat(255) },
         };
         await bench.adapter.enqueue([{ ...given, delayMs: LIMITS.durationMs, fingerprint: 'f' }]);
-        const job = await bench.look('mine:1');
+        const job = await bench.get('mine:1');
         assert.deepEqual(job, {
           ...given,
           epoch: job.epoch,
@@ -88,7 +88,7 @@ export const enqueue: KitChapter = {
         for (const at of [0, 1, 3]) {
           const batch = ['a', 'b', 'c'].map((id) => bench.newJob({ id, dedupeKey: `key of ${id}` }));
           batch.splice(at, 0, other);
-          await refused(bench.adapter.enqueue(batch), 'conflict');
+          await rejects(bench.adapter.enqueue(batch), 'conflict');
         }
         assert.deepEqual(
           (await bench.all()).map(({ id }) => id),
@@ -103,10 +103,10 @@ export const enqueue: KitChapter = {
       async run(bench) {
         await bench.add({ id: 'taken' });
         const good = bench.newJob({ id: 'good', dedupeKey: 'good key', fingerprint: 'f' });
-        await refused(bench.adapter.enqueue([good, bench.newJob({ id: 'taken' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([good, bench.newJob({ id: 'taken' })]), 'conflict');
         const [outcome] = await bench.adapter.enqueue([{ ...good, fingerprint: 'g' }]);
         assert.equal(outcome?.created, true);
-        await refused(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'good key', fingerprint: 'f' })]), 'conflict');
+        await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'good key', fingerprint: 'f' })]), 'conflict');
       },
     },
     {
@@ -114,7 +114,7 @@ export const enqueue: KitChapter = {
       async run(bench) {
         const calls = Array.from({ length: 20 }, async (_, i) => {
           const id = await bench.add({ queue: `q${i}` });
-          assert.equal((await bench.look(id)).state, 'ready');
+          assert.equal((await bench.get(id)).state, 'ready');
           assert.equal((await bench.take(`q${i}`)).id, id);
         });
         await Promise.all(calls);

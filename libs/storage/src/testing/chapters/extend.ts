@@ -33,9 +33,9 @@ export const extend: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         for (let i = 0; i < 5; i++) assert.deepEqual(await bench.adapter.extend([{ lease }], 1000 + i), ['held']);
-        assert.deepEqual(await bench.look(id), lease);
+        assert.deepEqual(await bench.get(id), lease);
         await bench.adapter.extend([{ lease, progress: { percent: 12.5, note: 'half of a quarter' }, log: ['begun'] }], LEASE_MS);
-        assert.deepEqual(await bench.look(id), { ...lease, progress: { percent: 12.5, note: 'half of a quarter' }, log: ['begun'] });
+        assert.deepEqual(await bench.get(id), { ...lease, progress: { percent: 12.5, note: 'half of a quarter' }, log: ['begun'] });
         await bench.adapter.ack(lease);
       },
     },
@@ -55,7 +55,7 @@ export const extend: KitChapter = {
           await bench.adapter.extend([{ lease, ...report }], LEASE_MS);
           await bench.advance(NEXT_WRITE_MS);
         }
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual(job.progress, { percent: 100, note: 'done \u{1f389}' });
         assert.deepEqual(job.log, ['one', 'two', 'three']);
       },
@@ -71,7 +71,7 @@ export const extend: KitChapter = {
         await bench.advance(NEXT_WRITE_MS);
         await bench.adapter.extend([{ lease }], LEASE_MS);
         const expected = lines.slice(-LIMITS.logLines).map((line) => line.slice(0, LIMITS.logLine));
-        assert.deepEqual((await bench.look(id)).log, expected);
+        assert.deepEqual((await bench.get(id)).log, expected);
       },
     },
     {
@@ -85,7 +85,7 @@ export const extend: KitChapter = {
         assert.ok((await Promise.all(calls)).flat().every((outcome) => outcome === 'held'));
         await bench.advance(NEXT_WRITE_MS);
         await bench.adapter.extend([{ lease }], LEASE_MS);
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.equal(job.progress?.note, '499');
         assert.deepEqual(
           job.log,
@@ -100,13 +100,13 @@ export const extend: KitChapter = {
         const first = await bench.take();
         await bench.adapter.extend([{ lease: first, progress: { percent: 90, note: null }, log: ['first'] }], LEASE_MS);
         await bench.adapter.nack(first, NO, { retryInMs: 0 });
-        assert.equal((await bench.look(id)).progress?.percent, 90, 'it shows how far the failed delivery came');
+        assert.equal((await bench.get(id)).progress?.percent, 90, 'it shows how far the failed delivery came');
         const second = await bench.take();
         assert.deepEqual([second.progress, second.log], [null, ['first']]);
         await bench.advance(NEXT_WRITE_MS);
         await bench.adapter.extend([{ lease: second, progress: { percent: 100, note: null }, log: ['second'] }], LEASE_MS);
         await bench.adapter.ack(second);
-        const done = await bench.look(id);
+        const done = await bench.get(id);
         assert.deepEqual([done.progress?.percent, done.log], [100, ['first', 'second']]);
       },
     },

@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import { finish } from './prune.js';
 
@@ -13,10 +13,10 @@ export const forget: KitChapter = {
       async run(bench) {
         for (const how of ENDS) {
           const [before, id, after] = [await finish(bench, how), await finish(bench, how), await finish(bench, how)];
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.deepEqual(await bench.adapter.forget(id), job);
           assert.equal(await bench.adapter.get(id), null);
-          await refused(bench.adapter.forget(id), 'not_found');
+          await rejects(bench.adapter.forget(id), 'not_found');
           assert.equal((await bench.adapter.counts())[how], 2);
           const left = await bench.all({ state: how });
           assert.deepEqual(new Set(left.map((each) => each.id)), new Set([before, after]));
@@ -31,11 +31,11 @@ export const forget: KitChapter = {
         await bench.adapter.cancel(stopping!.id);
         const [ready, delayed] = await bench.addAll(2, (i) => (i === 1 ? { delayMs: 100_000 } : {}));
         for (const id of [active!.id, stopping!.id, ready!, delayed!]) {
-          const before = await bench.look(id);
-          await refused(bench.adapter.forget(id), 'not_finished', `forget of a job that is ${before.state}`);
-          assert.deepEqual(await bench.look(id), before);
+          const before = await bench.get(id);
+          await rejects(bench.adapter.forget(id), 'not_finished', `forget of a job that is ${before.state}`);
+          assert.deepEqual(await bench.get(id), before);
         }
-        await refused(bench.adapter.forget('nobody'), 'not_found');
+        await rejects(bench.adapter.forget('nobody'), 'not_found');
       },
     },
     {
@@ -50,7 +50,7 @@ export const forget: KitChapter = {
         assert.equal(outcome!.created, true);
         const lease = await bench.take();
         assert.ok(lease.epoch > late.epoch);
-        await refused(bench.adapter.ack(late), 'lease_lost');
+        await rejects(bench.adapter.ack(late), 'lease_lost');
         await bench.adapter.ack(lease);
       },
     },

@@ -2,6 +2,7 @@ import type { KitChapter } from '../kit-case.js';
 import { badArguments } from './arguments.js';
 import { backlog } from './backlog.js';
 import { cancel } from './cancel.js';
+import { children } from './children.js';
 import { claim } from './claim.js';
 import { clocks } from './clocks.js';
 import { dedupe } from './dedupe.js';
@@ -12,13 +13,17 @@ import { enqueue } from './enqueue.js';
 import { events } from './events.js';
 import { extend } from './extend.js';
 import { forget } from './forget.js';
+import { groups } from './groups.js';
 import { lease } from './lease.js';
 import { lifecycle } from './lifecycle.js';
 import { limits } from './limits.js';
 import { list } from './list.js';
 import { longPoll } from './long-poll.js';
+import { maxActive } from './max-active.js';
 import { meta } from './meta.js';
 import { moving } from './moving.js';
+import { movingComposed } from './moving-composed.js';
+import { outcomes } from './outcomes.js';
 import { pause } from './pause.js';
 import { promote } from './promote.js';
 import { prune } from './prune.js';
@@ -30,9 +35,11 @@ import { repeat } from './repeat.js';
 import { restart } from './restart.js';
 import { schedules } from './schedules.js';
 import { settle } from './settle.js';
+import { steps } from './steps.js';
 import { twoClients } from './two-clients.js';
 import { types } from './types.js';
-import { walk } from './walk.js';
+import { unique } from './unique.js';
+import { composedWalk, walk } from './walk.js';
 
 /** The kit, in the order in which an adapter is written. */
 export const chapters: readonly KitChapter[] = [
@@ -70,4 +77,12 @@ export const chapters: readonly KitChapter[] = [
   moving,
   twoClients,
   walk,
+  steps,
+  groups,
+  maxActive,
+  unique,
+  children,
+  outcomes,
+  movingComposed,
+  composedWalk,
 ];

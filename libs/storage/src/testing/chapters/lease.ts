@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import type { JobRecord, Lease, StorageAdapter } from '../../contract/index.js';
-import { assertRising, refused } from '../expectations.js';
+import { assertRising, rejects } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -36,7 +36,7 @@ const ENDS: Readonly<Record<string, (bench: Workbench, lease: JobRecord) => Prom
 async function refuseAllSettles(bench: Workbench, lease: Lease, why: string): Promise<void> {
   const before = await bench.adapter.get(lease.id);
   for (const [verb, settle] of Object.entries(SETTLES))
-    await refused(settle(bench.adapter, lease), 'lease_lost', `${verb} is refused: ${why}`);
+    await rejects(settle(bench.adapter, lease), 'lease_lost', `${verb} is refused: ${why}`);
   const progress = { percent: 50, note: 'late' };
   assert.deepEqual(await bench.adapter.extend([{ lease, progress, log: ['late'] }], 1000), ['lost'], `extend says lost: ${why}`);
   assert.deepEqual(await bench.adapter.get(lease.id), before, `the refusals changed nothing: ${why}`);
@@ -95,11 +95,11 @@ export const lease: KitChapter = {
         for (let round = 0; round < 2; round++) {
           await bench.adapter.release(await take());
           await bench.adapter.requeue(await take(), 'hung');
-          epochs.push((await bench.look(id)).epoch);
+          epochs.push((await bench.get(id)).epoch);
           await bench.adapter.nack(await take(), FAILED, { retryInMs: 3 });
           await bench.advance(10);
           await bench.adapter.requeue(await take(), 'lease_expired');
-          epochs.push((await bench.look(id)).epoch);
+          epochs.push((await bench.get(id)).epoch);
           await bench.adapter.nack(await take(), FAILED, { dead: true });
           assert.equal((await bench.adapter.redrive(id)).epoch, epochs.at(-1), 'a redrive keeps the epoch');
         }
@@ -120,7 +120,7 @@ export const lease: KitChapter = {
         for (const end of endings) {
           const { epoch } = await bench.take();
           await end({ id, epoch });
-          assert.equal((await bench.look(id)).epoch, epoch);
+          assert.equal((await bench.get(id)).epoch, epoch);
         }
       },
     },
@@ -136,8 +136,8 @@ export const lease: KitChapter = {
           const results = await Promise.allSettled(calls);
           const won = results.findIndex(({ status }) => status === 'fulfilled');
           assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
-          await refused(calls[1 - won]!, 'lease_lost');
-          assert.equal((await bench.look(id)).state, (won === 0) === ackFirst ? 'done' : 'dead', 'the job is what the winner made it');
+          await rejects(calls[1 - won]!, 'lease_lost');
+          assert.equal((await bench.get(id)).state, (won === 0) === ackFirst ? 'done' : 'dead', 'the job is what the winner made it');
         }
       },
     },
@@ -150,7 +150,7 @@ export const lease: KitChapter = {
           const calls = Object.values(SETTLES).flatMap((settle) => [settle(bench.adapter, held)]);
           const results = await Promise.allSettled(calls);
           assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
-          const { attempts, requeues, releases, starts } = await bench.look(id);
+          const { attempts, requeues, releases, starts } = await bench.get(id);
           assert.ok(starts === 1 && attempts + requeues + releases <= 1, 'one delivery has one end');
         }
       },
@@ -162,8 +162,8 @@ export const lease: KitChapter = {
         const first = await bench.take();
         await bench.adapter.nack(first, FAILED, { retryInMs: 0 });
         const second = await bench.take();
-        await refused(bench.adapter.requeue(first, 'hung'), 'lease_lost');
-        assert.deepEqual(await bench.look(id), second, 'the second delivery goes on');
+        await rejects(bench.adapter.requeue(first, 'hung'), 'lease_lost');
+        assert.deepEqual(await bench.get(id), second, 'the second delivery goes on');
         await bench.adapter.ack(second);
       },
     },

@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { pending, refused, within } from '../expectations.js';
+import { pending, rejects, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import { VERBS } from './verbs.js';
 
@@ -46,7 +46,7 @@ export const lifecycle: KitChapter = {
         await adapter.close();
         await opening;
         assert.equal(adapter.health().state, 'closed');
-        await refused(adapter.counts(), 'not_open');
+        await rejects(adapter.counts(), 'not_open');
       },
     },
     {
@@ -62,7 +62,7 @@ export const lifecycle: KitChapter = {
       title: 'refuses every call before it is opened',
       closed: true,
       async run({ adapter }) {
-        for (const [name, call] of Object.entries(VERBS)) await refused(call(adapter), 'not_open', `${name} is refused before open`);
+        for (const [name, call] of Object.entries(VERBS)) await rejects(call(adapter), 'not_open', `${name} is refused before open`);
       },
     },
     {
@@ -70,7 +70,7 @@ export const lifecycle: KitChapter = {
       closed: true,
       async run({ adapter }) {
         const opening = adapter.open();
-        const calls = Object.entries(VERBS).map(([name, call]) => refused(call(adapter), 'starting', `${name} is refused while it opens`));
+        const calls = Object.entries(VERBS).map(([name, call]) => rejects(call(adapter), 'starting', `${name} is refused while it opens`));
         await Promise.all([opening, ...calls]);
       },
     },
@@ -78,7 +78,7 @@ export const lifecycle: KitChapter = {
       title: 'refuses every call after it is closed',
       async run({ adapter }) {
         await adapter.close();
-        for (const [name, call] of Object.entries(VERBS)) await refused(call(adapter), 'not_open', `${name} is refused after close`);
+        for (const [name, call] of Object.entries(VERBS)) await rejects(call(adapter), 'not_open', `${name} is refused after close`);
       },
     },
     {
@@ -131,7 +131,7 @@ export const lifecycle: KitChapter = {
         const id = await bench.add({ payload: 'kept' });
         await bench.adapter.close();
         await bench.adapter.open();
-        assert.equal((await bench.look(id)).payload, 'kept');
+        assert.equal((await bench.get(id)).payload, 'kept');
       },
     },
   ],

@@ -12,7 +12,7 @@ async function requeueTimes(bench: Workbench, count: number, waitMs: number): Pr
   for (let i = 0; i < count; i++) {
     const lease = await bench.take();
     await bench.adapter.requeue(lease, 'hung');
-    seen.push(await bench.look(lease.id));
+    seen.push(await bench.get(lease.id));
     await bench.advance(waitMs);
   }
   return seen;
@@ -27,11 +27,11 @@ export const limits: KitChapter = {
         const id = await bench.add({ maxAttempts: 3 });
         for (let attempts = 1; attempts <= 3; attempts++) {
           await bench.adapter.nack(await bench.take(), { code: 'failed', message: `no ${attempts}` }, { retryInMs: 0 });
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.deepEqual([job.state, job.attempts], [attempts < 3 ? 'ready' : 'dead', attempts]);
           assert.equal(job.error?.message, `no ${attempts}`);
         }
-        assert.ok((await bench.look(id)).finishedAt !== null);
+        assert.ok((await bench.get(id)).finishedAt !== null);
         assert.deepEqual(await bench.claim(), []);
       },
     },
@@ -40,7 +40,7 @@ export const limits: KitChapter = {
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: 1000 });
-        assert.equal((await bench.look(id)).state, 'dead');
+        assert.equal((await bench.get(id)).state, 'dead');
       },
     },
     {
@@ -48,9 +48,9 @@ export const limits: KitChapter = {
       async run(bench) {
         const id = await bench.add();
         for (let i = 0; i < 4; i++) await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-        assert.equal((await bench.look(id)).state, 'ready');
+        assert.equal((await bench.get(id)).state, 'ready');
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-        assert.equal((await bench.look(id)).state, 'dead');
+        assert.equal((await bench.get(id)).state, 'dead');
       },
     },
     {
@@ -58,7 +58,7 @@ export const limits: KitChapter = {
       async run(bench) {
         const id = await bench.add({ maxAttempts: 10 });
         await bench.adapter.nack(await bench.take(), { code: 'discarded', message: 'useless' }, { dead: true });
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.attempts, job.error?.code], ['dead', 1, 'discarded']);
       },
     },
@@ -71,7 +71,7 @@ export const limits: KitChapter = {
           await bench.adapter.requeue(await bench.take(), 'hung');
         }
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-        assert.equal((await bench.look(id)).state, 'ready', 'this was the first attempt of two');
+        assert.equal((await bench.get(id)).state, 'ready', 'this was the first attempt of two');
       },
     },
     {
@@ -94,7 +94,7 @@ export const limits: KitChapter = {
       async run(bench) {
         const id = await bench.add({ maxRequeues: 0 });
         await bench.adapter.requeue(await bench.take(), 'lease_expired');
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.requeues, job.error?.code], ['dead', 1, 'lease_expired']);
       },
     },
@@ -142,7 +142,7 @@ export const limits: KitChapter = {
           const jobs = await bench.claim({ limit: 100 });
           assert.equal(jobs.length, 40);
           await Promise.all(jobs.map((job) => bench.adapter.requeue(job, 'hung')));
-          if (n === 3) for (const { id } of jobs) waits.add(await bench.look(id).then(({ runAt, error }) => runAt - error!.at));
+          if (n === 3) for (const { id } of jobs) waits.add(await bench.get(id).then(({ runAt, error }) => runAt - error!.at));
         }
         assert.ok(waits.size > 5, `40 jobs come back at ${waits.size} different times`);
       },

@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import { JOB_STATES, LIMITS, type Lease, type ListQuery } from '../../contract/index.js';
-import { assertRising, refused } from '../expectations.js';
+import { assertRising, rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -50,7 +50,7 @@ export const list: KitChapter = {
       title: 'gives snapshots: what was given does not change when the job does',
       async run(bench) {
         const id = await bench.add({ backoff: { baseMs: 7, capMs: 9 } });
-        const before = await bench.look(id);
+        const before = await bench.get(id);
         const copy = JSON.stringify(before);
         const lease = await bench.take();
         await bench.adapter.extend([{ lease, progress: { percent: 1, note: null }, log: ['line'] }], 1000);
@@ -77,7 +77,7 @@ export const list: KitChapter = {
           jobs.map(({ id }) => id),
           [...ids].sort(),
         );
-        for (const job of jobs) assert.deepEqual(job, await bench.look(job.id));
+        for (const job of jobs) assert.deepEqual(job, await bench.get(job.id));
       },
     },
     {
@@ -237,7 +237,7 @@ export const list: KitChapter = {
         const ids = await bench.addAll(7);
         await Promise.all((await bench.claim({ limit: 7 })).map((lease) => bench.adapter.ack(lease)));
         assert.deepEqual((await bench.all({ state: 'done', order: 'ended', limit: 2 })).map(({ id }) => id).sort(), [...ids].sort());
-        await refused(bench.adapter.list({ state: 'ready', order: 'ended' }), 'invalid_argument');
+        await rejects(bench.adapter.list({ state: 'ready', order: 'ended' }), 'invalid_argument');
       },
     },
     {

@@ -1,6 +1,6 @@
 import { isJobImporter, LIMITS, type JobMeta } from '../../contract/index.js';
 import assert from '../assert.js';
-import { refusedField } from '../expectations.js';
+import { rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 const entries = (count: number, value: string): JobMeta => Object.fromEntries(Array.from({ length: count }, (_, i) => [`n${i}`, value]));
@@ -35,17 +35,17 @@ export const meta: KitChapter = {
         await bench.add({ ...request, meta: SMALL });
         assert.deepEqual((await bench.adapter.cancel('one')).meta, LARGEST);
         await bench.adapter.forget('one');
-        assert.equal((await bench.look(await bench.add({ ...request, meta: {} }))).meta, undefined);
+        assert.equal((await bench.get(await bench.add({ ...request, meta: {} }))).meta, undefined);
       },
     },
     {
       title: 'moves with its job',
       only: ['meta', 'importer'],
       async run(bench) {
-        const job = await bench.look(await bench.add({ meta: SMALL }));
+        const job = await bench.get(await bench.add({ meta: SMALL }));
         assert.ok(isJobImporter(bench.adapter));
         await bench.adapter.importJobs([{ ...job, id: 'moved', fingerprint: null, delayMs: null, finishedForMs: null }], 0);
-        assert.deepEqual((await bench.look('moved')).meta, SMALL);
+        assert.deepEqual((await bench.get('moved')).meta, SMALL);
       },
     },
     {
@@ -53,9 +53,9 @@ export const meta: KitChapter = {
       async run(bench) {
         const add = (value: unknown) => bench.add({ meta: value as JobMeta });
         for (const value of [null, ['a'], new Map(), { 'a b': '' }, entries(LIMITS.metaEntries + 1, '')])
-          await refusedField(add(value), 'meta');
-        for (const tenant of [7, 'x'.repeat(LIMITS.metaValue + 1)]) await refusedField(add({ tenant }), 'meta.tenant');
-        if (!bench.capabilities.meta) await refusedField(add(SMALL), 'meta');
+          await rejectsField(add(value), 'meta');
+        for (const tenant of [7, 'x'.repeat(LIMITS.metaValue + 1)]) await rejectsField(add({ tenant }), 'meta.tenant');
+        if (!bench.capabilities.meta) await rejectsField(add(SMALL), 'meta');
         assert.deepEqual(await bench.all(), []);
       },
     },

@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import { isJobImporter, type ImportOutcome, type JobState, type MovedJob } from '../../contract/index.js';
-import { refused, refusedField } from '../expectations.js';
+import { rejects, rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -11,7 +11,7 @@ const HIGH_EPOCH = 2 ** 52;
 const LONG_TEXT = 'é€🙂 '.repeat(500);
 
 /** A job that waits and was never delivered, made an hour ago. */
-async function movedJob(bench: Workbench, fields: Partial<MovedJob> & { readonly id: string }): Promise<MovedJob> {
+export async function movedJob(bench: Workbench, fields: Partial<MovedJob> & { readonly id: string }): Promise<MovedJob> {
   const createdAt = (await now(bench)) - HOUR_MS;
   return {
     epoch: 0,
@@ -47,7 +47,7 @@ async function movedJob(bench: Workbench, fields: Partial<MovedJob> & { readonly
 
 /** The wall clock of the storage: it creates a job, which stays in a queue of its own. */
 async function now(bench: Workbench): Promise<number> {
-  const { createdAt } = await bench.look(await bench.add({ queue: 'clock' }));
+  const { createdAt } = await bench.get(await bench.add({ queue: 'clock' }));
   return createdAt;
 }
 
@@ -70,7 +70,7 @@ async function pastLives(bench: Workbench): Promise<MovedJob[]> {
   ]);
 }
 
-async function bringIn(bench: Workbench, jobs: readonly MovedJob[], epochFloor = 0): Promise<ImportOutcome[]> {
+export async function importJobs(bench: Workbench, jobs: readonly MovedJob[], epochFloor = 0): Promise<ImportOutcome[]> {
   const { adapter } = bench;
   assert.ok(isJobImporter(adapter));
   return adapter.importJobs(jobs, epochFloor);
@@ -82,7 +82,7 @@ function shown({ fingerprint: _1, delayMs: _2, finishedForMs: _3, ...record }: M
 }
 
 async function assertShown(bench: Workbench, jobs: readonly MovedJob[]): Promise<void> {
-  for (const job of jobs) assert.deepEqual(await bench.look(job.id), shown(job));
+  for (const job of jobs) assert.deepEqual(await bench.get(job.id), shown(job));
 }
 
 async function claimed(bench: Workbench): Promise<string[]> {
@@ -99,7 +99,7 @@ export const moving: KitChapter = {
         const jobs = await pastLives(bench);
         const before = await bench.adapter.counts();
         assert.deepEqual(
-          await bringIn(bench, jobs),
+          await importJobs(bench, jobs),
           jobs.map(() => 'imported'),
         );
         await assertShown(bench, jobs);
@@ -116,7 +116,7 @@ export const moving: KitChapter = {
       async run(bench) {
         const jobs = await pastLives(bench);
         const row = await Promise.all(['b', 'a', 'd', 'c'].map((id) => movedJob(bench, { id })));
-        await bringIn(bench, [...jobs, ...row]);
+        await importJobs(bench, [...jobs, ...row]);
         await bench.crash();
         await assertShown(bench, [...jobs, ...row]);
         assert.deepEqual(await claimed(bench), ['fresh', 'b', 'a', 'd', 'c']);
@@ -128,7 +128,7 @@ export const moving: KitChapter = {
       async run(bench) {
         const first = await bench.add();
         const ids = ['z', 'a', 'm', 'b'];
-        await bringIn(bench, await Promise.all(ids.map((id) => movedJob(bench, { id, priority: id === 'b' ? 9 : 5 }))));
+        await importJobs(bench, await Promise.all(ids.map((id) => movedJob(bench, { id, priority: id === 'b' ? 9 : 5 }))));
         const last = await bench.add();
         assert.deepEqual(await claimed(bench), ['b', first, 'z', 'a', 'm', last]);
       },
@@ -139,7 +139,7 @@ export const moving: KitChapter = {
       async run(bench) {
         const job = await movedJob(bench, { id: 'awaited' });
         const waiting = bench.claim({ waitMs: 2000 });
-        await bringIn(bench, [job]);
+        await importJobs(bench, [job]);
         assert.deepEqual(
           (await bench.during(waiting, 2000, 'the claim')).map(({ id }) => id),
           ['awaited'],
@@ -151,12 +151,12 @@ export const moving: KitChapter = {
       only: ['importer'],
       async run(bench) {
         const jobs = await Promise.all(['one', 'two'].map((id) => movedJob(bench, { id, dedupeKey: id })));
-        await bringIn(bench, jobs);
+        await importJobs(bench, jobs);
         await bench.adapter.ack(await bench.take(), 'mine');
-        const [one, two] = [await bench.look('one'), await bench.look('two')];
+        const [one, two] = [await bench.get('one'), await bench.get('two')];
         const three = await movedJob(bench, { id: 'three' });
-        assert.deepEqual(await bringIn(bench, [...jobs, three]), ['present', 'present', 'imported']);
-        assert.deepEqual([await bench.look('one'), await bench.look('two')], [one, two]);
+        assert.deepEqual(await importJobs(bench, [...jobs, three]), ['present', 'present', 'imported']);
+        assert.deepEqual([await bench.get('one'), await bench.get('two')], [one, two]);
         assert.deepEqual(await claimed(bench), ['two', 'three']);
       },
     },
@@ -168,7 +168,7 @@ export const moving: KitChapter = {
         await bench.add({ id: 'other', dedupeKey: 'key' });
         const before = await bench.all();
         const jobs = [await movedJob(bench, { id: 'same' }), await movedJob(bench, { id: 'new', dedupeKey: 'key' })];
-        assert.deepEqual(await bringIn(bench, jobs), ['taken', 'taken']);
+        assert.deepEqual(await importJobs(bench, jobs), ['taken', 'taken']);
         assert.equal(await bench.adapter.get('new'), null);
         assert.deepEqual(
           (await bench.all()).filter(({ queue }) => queue !== 'clock'),
@@ -180,11 +180,11 @@ export const moving: KitChapter = {
       title: 'are still the answer to their request when it is repeated, and to no other',
       only: ['importer'],
       async run(bench) {
-        await bringIn(bench, [await movedJob(bench, { id: 'asked', dedupeKey: 'key', fingerprint: LONG_TEXT })]);
+        await importJobs(bench, [await movedJob(bench, { id: 'asked', dedupeKey: 'key', fingerprint: LONG_TEXT })]);
         const again = (fingerprint: string) => bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint })]);
         const [outcome] = await again(LONG_TEXT);
         assert.deepEqual([outcome!.id, outcome!.created], ['asked', false]);
-        await refused(again(`${LONG_TEXT}!`), 'conflict');
+        await rejects(again(`${LONG_TEXT}!`), 'conflict');
       },
     },
     {
@@ -192,17 +192,17 @@ export const moving: KitChapter = {
       only: ['importer'],
       async run(bench) {
         const past = { epoch: HIGH_EPOCH, starts: 1, releases: 1, startedAt: 1 };
-        await bringIn(bench, [await movedJob(bench, { id: 'old', ...past })]);
+        await importJobs(bench, [await movedJob(bench, { id: 'old', ...past })]);
         const { epoch } = await bench.take();
         assert.ok(epoch > HIGH_EPOCH);
-        await refused(bench.adapter.ack({ id: 'old', epoch: HIGH_EPOCH }), 'lease_lost', 'its lease there is refused here');
+        await rejects(bench.adapter.ack({ id: 'old', epoch: HIGH_EPOCH }), 'lease_lost', 'its lease there is refused here');
       },
     },
     {
       title: 'raise the floor for what comes later, for a job may take the id of one that was forgotten there',
       only: ['importer'],
       async run(bench) {
-        await bringIn(bench, [], HIGH_EPOCH);
+        await importJobs(bench, [], HIGH_EPOCH);
         const id = await bench.add();
         assert.ok((await bench.take()).epoch >= HIGH_EPOCH);
         if (!bench.capabilities.persistent) return;
@@ -220,7 +220,7 @@ export const moving: KitChapter = {
       async run(bench) {
         const at = await now(bench);
         const delayed = (id: string, runAt: number, delayMs: number | null) => movedJob(bench, { id, state: 'delayed', runAt, delayMs });
-        await bringIn(
+        await importJobs(
           bench,
           [
             await delayed('later', at + HOUR_MS, null),
@@ -245,7 +245,7 @@ export const moving: KitChapter = {
         const at = await now(bench);
         const done = (id: string, ageMs: number) =>
           movedJob(bench, { id, state: 'done', starts: 1, epoch: 1, startedAt: at - HOUR_MS, finishedAt: at - 1, finishedForMs: ageMs });
-        await bringIn(bench, await Promise.all([done('c', 3 * HOUR_MS), done('a', 2 * HOUR_MS), done('b', HOUR_MS)]));
+        await importJobs(bench, await Promise.all([done('c', 3 * HOUR_MS), done('a', 2 * HOUR_MS), done('b', HOUR_MS)]));
         const left = async () => (await bench.all()).filter(({ queue }) => queue !== 'clock').map(({ id }) => id);
         await bench.adapter.prune({ keepFinishedMs: 2.5 * HOUR_MS, keepFinished: 0, keepDeadMs: 0 });
         assert.deepEqual(await left(), ['a', 'b']);
@@ -259,7 +259,7 @@ export const moving: KitChapter = {
       only: ['importer'],
       async run(bench) {
         const jobs = [await movedJob(bench, { id: 'good' }), await movedJob(bench, { id: 'bad', state: 'active', starts: 1, epoch: 1 })];
-        await refusedField(bringIn(bench, jobs), 'state', 'an active job');
+        await rejectsField(importJobs(bench, jobs), 'state', 'an active job');
         assert.equal(await bench.adapter.get('good'), null);
       },
     },

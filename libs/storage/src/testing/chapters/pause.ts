@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import { LIMITS } from '../../contract/index.js';
-import { refusedField } from '../expectations.js';
+import { rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 export const pause: KitChapter = {
@@ -88,7 +88,7 @@ export const pause: KitChapter = {
       title: 'refuses one queue more than may be paused, and none that is paused already',
       async run(bench) {
         for (let i = 0; i < LIMITS.pausedQueues; i++) await bench.adapter.pause(`queue-${i}`);
-        await refusedField(bench.adapter.pause('more'), 'queue', 'a pause beyond the limit');
+        await rejectsField(bench.adapter.pause('more'), 'queue', 'a pause beyond the limit');
         await bench.adapter.pause('queue-0');
         await bench.adapter.resume('queue-1');
         await bench.adapter.pause('more');

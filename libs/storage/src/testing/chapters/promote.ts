@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 
 const NO = { code: 'failed', message: 'no' } as const;
@@ -11,10 +11,10 @@ const cases: readonly KitCase[] = [
     async run(bench) {
       const later = await bench.add({ delayMs: HOUR_MS });
       const ready = await bench.add();
-      const before = await bench.look(later);
+      const before = await bench.get(later);
       const job = await bench.adapter.promote(later);
       assert.deepEqual(job, { ...before, state: 'ready' });
-      assert.deepEqual(await bench.look(later), job);
+      assert.deepEqual(await bench.get(later), job);
       assert.deepEqual(
         (await bench.claim({ limit: 5 })).map(({ id }) => id),
         [ready, later],
@@ -28,7 +28,7 @@ const cases: readonly KitCase[] = [
       await bench.adapter.nack(await bench.take(), NO, { retryInMs: HOUR_MS });
       assert.equal((await bench.adapter.promote(id)).attempts, 1);
       await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-      assert.equal((await bench.look(id)).state, 'dead');
+      assert.equal((await bench.get(id)).state, 'dead');
     },
   },
   {
@@ -45,12 +45,12 @@ const cases: readonly KitCase[] = [
     title: 'shows a job that is ready or active as it is, and refuses one that is over or not there',
     async run(bench) {
       const id = await bench.add();
-      assert.deepEqual(await bench.adapter.promote(id), await bench.look(id));
+      assert.deepEqual(await bench.adapter.promote(id), await bench.get(id));
       const lease = await bench.take();
       assert.deepEqual(await bench.adapter.promote(id), lease);
       await bench.adapter.ack(lease);
-      await refused(bench.adapter.promote(id), 'already_finished');
-      await refused(bench.adapter.promote('nobody'), 'not_found');
+      await rejects(bench.adapter.promote(id), 'already_finished');
+      await rejects(bench.adapter.promote('nobody'), 'not_found');
     },
   },
   {

@@ -148,7 +148,7 @@ export const prune: KitChapter = {
         await bench.adapter.prune({ ...NO_LIMIT, keepFinishedMs: 1 });
         assert.deepEqual(await bench.adapter.list(), { jobs: [], nextCursor: null });
         const [outcome] = await bench.adapter.enqueue([bench.newJob({ id })]);
-        assert.deepEqual([outcome!.created, (await bench.look(id)).starts], [true, 0]);
+        assert.deepEqual([outcome!.created, (await bench.get(id)).starts], [true, 0]);
       },
     },
   ],

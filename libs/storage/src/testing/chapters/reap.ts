@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 const SHORT_MS = 200;
@@ -18,7 +18,7 @@ export const reap: KitChapter = {
         await bench.advance(86_400_000);
         assert.equal(await bench.adapter.reap(100), 0);
         assert.deepEqual(await bench.claim({ limit: 10 }), []);
-        assert.deepEqual(await bench.look(lease.id), lease);
+        assert.deepEqual(await bench.get(lease.id), lease);
         await bench.adapter.ack(lease);
       },
     },
@@ -29,7 +29,7 @@ export const reap: KitChapter = {
         const jobs = await bench.claim({ limit: 3, leaseMs: LONG_MS });
         await bench.advance(bench.ms(SHORT_MS));
         assert.equal(await bench.adapter.reap(100), 0);
-        for (const job of jobs) assert.deepEqual(await bench.look(job.id), job);
+        for (const job of jobs) assert.deepEqual(await bench.get(job.id), job);
       },
     },
     {
@@ -41,10 +41,10 @@ export const reap: KitChapter = {
         await bench.advance(2 * bench.ms(SHORT_MS));
         assert.equal(await bench.adapter.reap(100), 1);
         assert.equal(await bench.adapter.reap(100), 0);
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.requeues, job.attempts, job.error?.code], ['ready', 1, 0, 'lease_expired']);
         assert.ok(job.epoch > lease!.epoch);
-        await refused(bench.adapter.ack(lease!), 'lease_lost');
+        await rejects(bench.adapter.ack(lease!), 'lease_lost');
         assert.equal((await bench.take()).id, id);
       },
     },
@@ -57,8 +57,8 @@ export const reap: KitChapter = {
         assert.deepEqual(await bench.adapter.extend([{ lease: extended! }], LONG_MS), ['held']);
         await bench.advance(2 * bench.ms(SHORT_MS));
         assert.equal(await bench.adapter.reap(100), 1);
-        assert.equal((await bench.look(extended!.id)).state, 'active');
-        assert.equal((await bench.look(forgotten!.id)).state, 'ready');
+        assert.equal((await bench.get(extended!.id)).state, 'active');
+        assert.equal((await bench.get(forgotten!.id)).state, 'ready');
       },
     },
     {
@@ -89,7 +89,7 @@ export const reap: KitChapter = {
         await bench.adapter.cancel(unwanted);
         await bench.advance(2 * bench.ms(SHORT_MS));
         assert.equal(await bench.adapter.reap(100), 2);
-        assert.deepEqual([(await bench.look(poison)).state, (await bench.look(unwanted)).state], ['dead', 'cancelled']);
+        assert.deepEqual([(await bench.get(poison)).state, (await bench.get(unwanted)).state], ['dead', 'cancelled']);
       },
     },
   ],

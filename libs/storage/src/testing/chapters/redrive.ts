@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -22,11 +22,11 @@ export const redrive: KitChapter = {
         await bench.adapter.requeue(await bench.take(), 'hung');
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
         await die(bench, id);
-        const dead = await bench.look(id);
+        const dead = await bench.get(id);
         const job = await bench.adapter.redrive(id);
         const zero = { starts: 0, attempts: 0, requeues: 0, releases: 0 };
         assert.deepEqual(job, { ...dead, ...zero, state: 'ready', finishedAt: null, runAt: job.runAt });
-        assert.deepEqual(await bench.look(id), job);
+        assert.deepEqual(await bench.get(id), job);
         const next = await bench.take();
         assert.deepEqual([next.id, next.starts], [id, 1]);
         assert.ok(next.epoch > dead.epoch);
@@ -38,9 +38,9 @@ export const redrive: KitChapter = {
         const id = await bench.add({ maxAttempts: 2 });
         for (let round = 0; round < 2; round++) {
           await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-          assert.equal((await bench.look(id)).state, 'ready');
+          assert.equal((await bench.get(id)).state, 'ready');
           await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
-          assert.equal((await bench.look(id)).state, 'dead');
+          assert.equal((await bench.get(id)).state, 'dead');
           await bench.adapter.redrive(id);
         }
       },
@@ -52,7 +52,7 @@ export const redrive: KitChapter = {
         for (let round = 0; round < 2; round++) {
           for (const state of ['ready', 'ready', 'dead']) {
             await bench.adapter.requeue(await bench.take(), 'hung');
-            assert.equal((await bench.look(id)).state, state);
+            assert.equal((await bench.get(id)).state, state);
           }
           await bench.adapter.redrive(id);
         }
@@ -67,11 +67,11 @@ export const redrive: KitChapter = {
         const [ready, delayed, cancelled] = await bench.addAll(3, (i) => (i === 1 ? { delayMs: 100_000 } : {}));
         await bench.adapter.cancel(cancelled!);
         for (const id of [done!.id, active!.id, ready!, delayed!, cancelled!]) {
-          const before = await bench.look(id);
-          await refused(bench.adapter.redrive(id), 'not_dead', `redrive of a job that is ${before.state}`);
-          assert.deepEqual(await bench.look(id), before);
+          const before = await bench.get(id);
+          await rejects(bench.adapter.redrive(id), 'not_dead', `redrive of a job that is ${before.state}`);
+          assert.deepEqual(await bench.get(id), before);
         }
-        await refused(bench.adapter.redrive('nobody'), 'not_found');
+        await rejects(bench.adapter.redrive('nobody'), 'not_found');
       },
     },
     {

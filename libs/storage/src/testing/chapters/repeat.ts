@@ -1,6 +1,6 @@
 import assert from '../assert.js';
 import type { JobError, Lease, StorageAdapter } from '../../contract/index.js';
-import { refused } from '../expectations.js';
+import { rejects } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 
 const NO: JobError = { code: 'failed', message: 'no' };
@@ -53,11 +53,11 @@ function repeatCase(what: string): KitCase {
       const id = await bench.add();
       const lease = await bench.take();
       await call(bench.adapter, lease);
-      const after = await bench.look(id);
+      const after = await bench.get(id);
       await call(bench.adapter, lease);
-      for (const other of [...others, ...verbs.filter((verb) => verb !== call)]) await refused(other(bench.adapter, lease), 'lease_lost');
+      for (const other of [...others, ...verbs.filter((verb) => verb !== call)]) await rejects(other(bench.adapter, lease), 'lease_lost');
       await call(bench.adapter, lease);
-      assert.deepEqual(await bench.look(id), after, 'no repetition changed anything');
+      assert.deepEqual(await bench.get(id), after, 'no repetition changed anything');
     },
   };
 }
@@ -73,7 +73,7 @@ export const repeat: KitChapter = {
           const id = await bench.add({ queue: 'twice', maxAttempts: 9 });
           const lease = await bench.take('twice');
           await Promise.all([call(bench.adapter, lease), call(bench.adapter, lease), call(bench.adapter, lease)]);
-          const { starts, attempts, requeues, releases, state } = await bench.look(id);
+          const { starts, attempts, requeues, releases, state } = await bench.get(id);
           assert.equal(attempts + requeues + releases, state === 'done' ? 0 : 1, 'the delivery ended once');
           assert.equal(starts, 1);
           if (state === 'ready') await bench.adapter.cancel(id);
@@ -88,9 +88,9 @@ export const repeat: KitChapter = {
         await bench.adapter.nack(lease, NO, { retryInMs: 5 });
         await bench.advance(20);
         await bench.claim({ queue: 'another' });
-        assert.equal((await bench.look(id)).state, 'ready');
+        assert.equal((await bench.get(id)).state, 'ready');
         await bench.adapter.nack(lease, NO, { retryInMs: 5 });
-        assert.equal((await bench.look(id)).attempts, 1);
+        assert.equal((await bench.get(id)).attempts, 1);
       },
     },
     {
@@ -102,8 +102,8 @@ export const repeat: KitChapter = {
           await call(bench.adapter, lease);
           const [next] = await bench.claim({ queue: 'claimed' });
           if (next !== undefined) {
-            await refused(call(bench.adapter, lease), 'lease_lost', `${what} is not repeated after the next claim`);
-            assert.deepEqual(await bench.look(id), next);
+            await rejects(call(bench.adapter, lease), 'lease_lost', `${what} is not repeated after the next claim`);
+            assert.deepEqual(await bench.get(id), next);
           }
         }
       },
@@ -115,12 +115,12 @@ export const repeat: KitChapter = {
         const released = await bench.take();
         await bench.adapter.release(released);
         await bench.adapter.cancel(released.id);
-        await refused(bench.adapter.release(released), 'lease_lost');
+        await rejects(bench.adapter.release(released), 'lease_lost');
         await bench.add();
         const dead = await bench.take();
         await bench.adapter.nack(dead, NO, { dead: true });
         await bench.adapter.redrive(dead.id);
-        await refused(bench.adapter.nack(dead, NO, { dead: true }), 'lease_lost');
+        await rejects(bench.adapter.nack(dead, NO, { dead: true }), 'lease_lost');
       },
     },
     {
@@ -129,8 +129,8 @@ export const repeat: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         await bench.adapter.ack(lease, 'result');
-        await refused(bench.adapter.cancel(id), 'already_finished');
-        await refused(bench.adapter.redrive(id), 'not_dead');
+        await rejects(bench.adapter.cancel(id), 'already_finished');
+        await rejects(bench.adapter.redrive(id), 'not_dead');
         await bench.adapter.ack(lease, 'result');
       },
     },
@@ -142,7 +142,7 @@ export const repeat: KitChapter = {
         await bench.adapter.release(first);
         const second = await bench.take();
         await bench.adapter.release(second);
-        await refused(bench.adapter.release(first), 'lease_lost');
+        await rejects(bench.adapter.release(first), 'lease_lost');
         await bench.adapter.release(second);
       },
     },

@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { assertRising, refused, turns } from '../expectations.js';
+import { assertRising, rejects, turns } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import { SeededRandom } from '../seeded-random.js';
 import type { Workbench } from '../workbench.js';
@@ -45,10 +45,10 @@ export const restart: KitChapter = {
         await bench.all();
         await bench.crash();
         for (const [i, id] of ids.entries()) {
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.deepEqual([job.state, job.starts, job.requeues, job.attempts, job.error?.code], ['ready', 1, 1, 0, 'lease_expired']);
           assert.ok(job.epoch > jobs[i]!.epoch);
-          await refused(bench.adapter.ack(jobs[i]!), 'lease_lost', 'a worker of the dead boot is refused');
+          await rejects(bench.adapter.ack(jobs[i]!), 'lease_lost', 'a worker of the dead boot is refused');
           assert.deepEqual(await bench.adapter.extend([{ lease: jobs[i]! }], 1000), ['lost']);
         }
         assert.equal((await bench.claim({ limit: 10 })).length, 3);
@@ -61,9 +61,9 @@ export const restart: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         await bench.reopen();
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.requeues, job.error?.code], ['ready', 1, 'lease_expired']);
-        await refused(bench.adapter.ack(lease), 'lease_lost');
+        await rejects(bench.adapter.ack(lease), 'lease_lost');
       },
     },
     {
@@ -91,11 +91,11 @@ export const restart: KitChapter = {
           await bench.all();
           await bench.crash();
         }
-        const waiting = await bench.look(patient);
+        const waiting = await bench.get(patient);
         assert.deepEqual([waiting.state, waiting.requeues], ['delayed', 3]);
         const wait = waiting.runAt - waiting.error!.at;
         assert.ok(wait >= 4000 && wait <= 6000, `it waits 4000..6000 ms, not ${wait}`);
-        const dead = await bench.look(poison);
+        const dead = await bench.get(poison);
         assert.deepEqual([dead.state, dead.requeues, dead.error?.code], ['dead', 3, 'lease_expired']);
         await bench.advance(3999);
         assert.deepEqual(await bench.claim({ limit: 2 }), []);
@@ -111,9 +111,9 @@ export const restart: KitChapter = {
         const lease = await bench.take();
         await bench.adapter.cancel(id);
         await bench.crash();
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.deepEqual([job.state, job.starts, job.requeues], ['cancelled', 1, 0]);
-        await refused(bench.adapter.nack(lease, NO, { retryInMs: 0 }), 'lease_lost');
+        await rejects(bench.adapter.nack(lease, NO, { retryInMs: 0 }), 'lease_lost');
       },
     },
     {
@@ -129,7 +129,7 @@ export const restart: KitChapter = {
           if (crashes % 3 === 1) await bench.adapter.release(lease);
           if (crashes % 3 === 2) await bench.adapter.requeue(lease, 'hung');
           await bench.crash();
-          await refused(bench.adapter.nack(lease, NO, { dead: true }), 'lease_lost');
+          await rejects(bench.adapter.nack(lease, NO, { dead: true }), 'lease_lost');
         }
         assertRising(epochs, 'epochs');
       },
@@ -180,7 +180,7 @@ export const restart: KitChapter = {
             const job = jobs.get(id);
             assert.deepEqual([job?.state, job?.result], ['done', result], `round ${round}: the ack of ${id} was answered`);
           }
-          await bench.checkBooks();
+          await bench.checkInvariants();
         }
       },
     },

@@ -1,6 +1,6 @@
 import { LIMITS, type ScheduleQuery } from '../../contract/index.js';
 import assert from '../assert.js';
-import { refusedField } from '../expectations.js';
+import { rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -80,10 +80,10 @@ export const schedules: KitChapter = {
     {
       title: 'are refused by name when they are malformed, and by a storage that keeps none',
       async run(bench) {
-        await refusedField(change(bench, 'a b', null, 'text'), 'name');
-        await refusedField(change(bench, 'one', null, ''), 'next.text');
-        await refusedField(change(bench, 'one', null, 'text', NaN), 'next.dueAt');
-        if (!bench.capabilities.schedules) await refusedField(change(bench, 'one', null, 'text'), 'schedule');
+        await rejectsField(change(bench, 'a b', null, 'text'), 'name');
+        await rejectsField(change(bench, 'one', null, ''), 'next.text');
+        await rejectsField(change(bench, 'one', null, 'text', NaN), 'next.dueAt');
+        if (!bench.capabilities.schedules) await rejectsField(change(bench, 'one', null, 'text'), 'schedule');
         assert.deepEqual(await names(bench), []);
       },
     },

@@ -17,7 +17,7 @@ export const settle: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         await bench.adapter.ack(lease, '{"ok":true}');
-        const job = await bench.look(id);
+        const job = await bench.get(id);
         assert.ok(job.finishedAt !== null && job.finishedAt >= lease.startedAt!);
         assert.deepEqual(job, { ...lease, state: 'done', result: '{"ok":true}', finishedAt: job.finishedAt });
         assert.deepEqual(await bench.claim(), []);
@@ -29,7 +29,7 @@ export const settle: KitChapter = {
         const [nothing, empty] = await bench.addAll(2);
         const [first, second] = await bench.claim({ limit: 2 });
         await Promise.all([bench.adapter.ack(first!), bench.adapter.ack(second!, '')]);
-        assert.deepEqual([(await bench.look(nothing!)).result, (await bench.look(empty!)).result], [null, '']);
+        assert.deepEqual([(await bench.get(nothing!)).result, (await bench.get(empty!)).result], [null, '']);
       },
     },
     {
@@ -37,13 +37,13 @@ export const settle: KitChapter = {
       async run(bench) {
         const id = await bench.add();
         await bench.adapter.nack(await bench.take(), { code: 'timeout', message: 'too slow' }, { retryInMs: 0 });
-        const failed = await bench.look(id);
+        const failed = await bench.get(id);
         assert.equal(failed.state, 'ready');
         assert.deepEqual(counters(failed), [1, 1, 0, 0]);
         assert.deepEqual(failed.error, { code: 'timeout', message: 'too slow', at: failed.error!.at });
         assert.ok(failed.error.at >= failed.startedAt!);
         await bench.adapter.ack(await bench.take());
-        const done = await bench.look(id);
+        const done = await bench.get(id);
         assert.deepEqual(counters(done), [2, 1, 0, 0]);
         assert.deepEqual(done.error, failed.error);
       },
@@ -53,7 +53,7 @@ export const settle: KitChapter = {
       async run(bench) {
         const id = await bench.add();
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: bench.ms(300) });
-        const waiting = await bench.look(id);
+        const waiting = await bench.get(id);
         assert.equal(waiting.state, 'delayed');
         assert.equal(waiting.runAt, waiting.error!.at + bench.ms(300));
         await bench.advance(bench.ms(100));
@@ -68,7 +68,7 @@ export const settle: KitChapter = {
         const id = await bench.add({ maxAttempts: 1 });
         for (let count = 1; count <= 3; count++) {
           await bench.adapter.release(await bench.take());
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.equal(job.state, 'ready');
           assert.equal(job.error, null, 'a release is no failure');
           assert.deepEqual(counters(job), [count, 0, 0, count]);
@@ -80,7 +80,7 @@ export const settle: KitChapter = {
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         await bench.adapter.release(await bench.take(), { inMs: bench.ms(300) });
-        assert.deepEqual([(await bench.look(id)).state, counters(await bench.look(id))], ['delayed', [1, 0, 0, 1]]);
+        assert.deepEqual([(await bench.get(id)).state, counters(await bench.get(id))], ['delayed', [1, 0, 0, 1]]);
         await bench.advance(bench.ms(100));
         assert.deepEqual(await bench.claim(), []);
         await bench.advance(bench.ms(210));
@@ -94,7 +94,7 @@ export const settle: KitChapter = {
         for (const [i, reason] of (['hung', 'lease_expired'] as const).entries()) {
           const lease = await bench.take();
           await bench.adapter.requeue(lease, reason);
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.equal(job.state, 'ready');
           assert.ok(job.epoch > lease.epoch);
           assert.deepEqual(counters(job), [i + 1, 0, i + 1, 0]);
@@ -115,11 +115,11 @@ export const settle: KitChapter = {
           else if (step === 'q') await bench.adapter.requeue(lease, 'hung');
           else await bench.adapter.release(lease, { inMs: 1 });
           charged[step as 'n']++;
-          assert.deepEqual(counters(await bench.look(id)), [i + 1, charged.n, charged.q, charged.r]);
+          assert.deepEqual(counters(await bench.get(id)), [i + 1, charged.n, charged.q, charged.r]);
           await bench.advance(10);
         }
         await bench.adapter.ack(await bench.take());
-        assert.deepEqual(counters(await bench.look(id)), [steps.length + 1, charged.n, charged.q, charged.r]);
+        assert.deepEqual(counters(await bench.get(id)), [steps.length + 1, charged.n, charged.q, charged.r]);
       },
     },
     {
@@ -135,7 +135,7 @@ export const settle: KitChapter = {
           }),
         );
         for (const [i, id] of ids.entries()) {
-          const job = await bench.look(id);
+          const job = await bench.get(id);
           assert.equal(job.state, ['done', 'dead', 'ready', 'ready'][i % 4]);
           if (i % 4 === 0) assert.equal(job.result, String(i));
           if (i % 4 === 1) assert.equal(job.error?.message, String(i));

@@ -1,5 +1,5 @@
 import assert from '../assert.js';
-import { pending, refused, within } from '../expectations.js';
+import { pending, rejects, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { StorageAdapter } from '../../contract/index.js';
 
@@ -20,7 +20,7 @@ export const twoClients: KitChapter = {
       async run(bench) {
         const other = await bench.second();
         const id = await bench.add({ payload: 'p' });
-        assert.deepEqual(await other.get(id), await bench.look(id));
+        assert.deepEqual(await other.get(id), await bench.get(id));
         assert.deepEqual(await other.counts(), await bench.adapter.counts());
         assert.deepEqual((await other.list()).jobs, (await bench.adapter.list()).jobs);
       },
@@ -73,7 +73,7 @@ export const twoClients: KitChapter = {
         const outcomes = (await Promise.all(calls)).flat();
         assert.equal(new Set(outcomes.map(({ id }) => id)).size, 1);
         assert.equal(outcomes.filter(({ created }) => created).length, 1);
-        await refused(other.enqueue([{ ...job, fingerprint: 'g' }]), 'conflict');
+        await rejects(other.enqueue([{ ...job, fingerprint: 'g' }]), 'conflict');
       },
     },
     {
@@ -100,7 +100,7 @@ export const twoClients: KitChapter = {
         assert.equal(await other.reap(10), 1);
         const [next] = await bench.claim({}, other);
         assert.deepEqual([next?.id, next?.requeues], [id, 1]);
-        await refused(bench.adapter.ack(lease!), 'lease_lost');
+        await rejects(bench.adapter.ack(lease!), 'lease_lost');
         await other.ack(next!);
       },
     },

@@ -19,10 +19,10 @@ const cases: readonly KitCase[] = [
         const fits = ids.filter((_, i) => wanted.includes(kinds[i % 3]!));
         return [...fits.filter((id) => ids.indexOf(id) >= 15), ...fits.filter((id) => ids.indexOf(id) < 15)];
       };
-      const untouched = await bench.look(of('video')[0]!);
+      const untouched = await bench.get(of('video')[0]!);
       assert.deepEqual(await claimed(bench, 'mail', 'report', 'unknown'), of('mail', 'report'));
       assert.deepEqual(await claimed(bench, 'mail', 'report'), []);
-      assert.deepEqual(await bench.look(untouched.id), untouched);
+      assert.deepEqual(await bench.get(untouched.id), untouched);
       assert.deepEqual(idsOf(await bench.claim({ limit: 100 })), of('video'), 'a claim that names no types gets all');
     },
   },

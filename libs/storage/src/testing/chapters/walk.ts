@@ -1,28 +1,30 @@
 import type { KitCase, KitChapter } from '../kit-case.js';
+import { COMPOSED_STEPS, COMPOSED_WEIGHTS } from '../walk/composed-steps.js';
 import { STEPS, WEIGHTS } from '../walk/steps.js';
 import { Walk } from '../walk/walk.js';
 import type { Workbench } from '../workbench.js';
 
-const SEEDS = [1, 2, 3, 4];
-const STEPS_OF_A_WALK = 2000;
-/** Where a step may have to wait for the clock of a server. */
-const STEPS_OF_A_SLOW_WALK = 200;
+/** ORCHD_KIT_SEED replaces the default seeds with a number, or with several numbers separated by commas. */
+const SEEDS = process.env.ORCHD_KIT_SEED?.split(',').map(Number) ?? [1, 2, 3, 4];
 
-function walkCase(seed: number): KitCase {
-  return {
-    title: `answers as the model does over ${STEPS_OF_A_WALK} random steps (seed ${seed})`,
-    run: (bench: Workbench) =>
-      new Walk(bench, seed).run(bench.capabilities.shared ? STEPS_OF_A_SLOW_WALK : STEPS_OF_A_WALK, STEPS, WEIGHTS),
-  };
-}
-
-/** ORCHD_KIT_SEED walks others: a number, or several with commas. */
-function seeds(): readonly number[] {
-  const asked = process.env.ORCHD_KIT_SEED;
-  return asked === undefined ? SEEDS : asked.split(',').map(Number);
+/** A walk on a shared storage is shorter, because its steps wait for a server. */
+function stepCount({ capabilities }: Workbench, onSharedStorage: number): number {
+  return capabilities.shared ? onSharedStorage : 2000;
 }
 
 export const walk: KitChapter = {
-  title: 'a random walk beside the model',
-  cases: seeds().map(walkCase),
+  title: 'a random walk',
+  cases: SEEDS.map((seed): KitCase => ({
+    title: `matches the reference model (seed ${seed})`,
+    run: (bench) => new Walk(bench, seed).run(stepCount(bench, 200), STEPS, WEIGHTS),
+  })),
+};
+
+export const composedWalk: KitChapter = {
+  title: 'a random walk with composed jobs',
+  cases: SEEDS.map((seed): KitCase => ({
+    title: `matches the reference model (seed ${seed})`,
+    only: ['steps', 'groups', 'unique', 'children', 'promotes'],
+    run: (bench) => new Walk(bench, seed, true).run(stepCount(bench, 500), COMPOSED_STEPS, COMPOSED_WEIGHTS),
+  })),
 };

@@ -59,8 +59,11 @@ export function keeps(change: (job: NewJob) => Partial<NewJob>): Fault {
     const requested = new Map<string, Partial<JobRecord>>();
     return {
       ...shows(({ id }) => requested.get(id) ?? {})(sound, clock, boot),
-      async enqueue(jobs) {
-        const outcomes = await sound.enqueue(jobs.map((job) => ({ ...job, ...change(job) })));
+      async enqueue(jobs, options) {
+        const outcomes = await sound.enqueue(
+          jobs.map((job) => ({ ...job, ...change(job) })),
+          options,
+        );
         outcomes.forEach(({ id, created }, i) => {
           const fields = Object.keys(change(jobs[i]!)).map((field) => [field, jobs[i]![field as keyof NewJob]] as const);
           if (created) requested.set(id, Object.fromEntries(fields.filter(([, value]) => value !== undefined)));

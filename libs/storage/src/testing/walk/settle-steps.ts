@@ -1,16 +1,16 @@
-import type { JobError, Lease, NackDisposition, RequeueReason, StorageAdapter } from '../../contract/index.js';
+import { LIMITS, type JobError, type Lease, type NackDisposition, type RequeueReason, type StorageAdapter } from '../../contract/index.js';
 import type { Answer, Model } from '../model.js';
 import { anyDelay } from './requests.js';
 import type { Step, Walk } from './walk.js';
 
-/** One call of a worker or of its pool, kept so that it can be made again. */
+/** A call that settles a delivery. It is kept so that it can be repeated. */
 interface SettleCall {
   readonly line: string;
   readonly lease: Lease;
-  /** It resolves when it is durable; release and requeue resolve earlier. */
+  /** True if the call is durable when it resolves. `release` and `requeue` can resolve earlier. */
   readonly durable: boolean;
-  readonly ask: (adapter: StorageAdapter) => Promise<void>;
-  readonly judge: (model: Model) => Answer<void>;
+  readonly send: (adapter: StorageAdapter) => Promise<void>;
+  readonly predict: (model: Model) => Answer<void>;
 }
 
 const REMEMBERED_CALLS = 20;
@@ -25,7 +25,7 @@ export const settle: Step = async (walk) => {
   return perform(walk, call);
 };
 
-/** A worker whose answer was lost asks again (R4), mostly at once. */
+/** Repeats a call, usually the latest one, as a worker does when the reply was lost (R4). */
 export const repeatSettle: Step = async (walk) => {
   const made = calls.get(walk);
   if (made === undefined) return 'nothing to repeat';
@@ -34,27 +34,32 @@ export const repeatSettle: Step = async (walk) => {
 
 async function perform(walk: Walk, call: SettleCall): Promise<string> {
   const held = walk.model.extend(call.lease) !== 'lost';
-  if (held) walk.unsettled();
-  const expected = call.judge(walk.model);
-  await walk.same(call.ask(walk.bench.adapter), expected);
+  if (held) walk.markVolatile();
+  const expected = call.predict(walk.model);
+  await walk.same(call.send(walk.bench.adapter), expected);
   const done = 'value' in expected;
-  if (held && done && call.durable) walk.settled();
-  // What the storage alone decides (a requeue's epoch and wait) is learnt at once; the rest is also left unseen, as workers leave it.
+  if (held && done && call.durable) walk.markDurable();
+  // The model must learn a requeue's epoch and backoff immediately. Other jobs are often not read back, because workers do not read them.
   if (!call.durable || walk.random.chance(0.5)) await walk.see(call.lease.id);
-  return `${call.line} -> ${done ? 'done' : expected.refused}`;
+  return `${call.line} -> ${done ? 'done' : expected.rejected}`;
 }
 
 function anyCall(walk: Walk, lease: Lease): SettleCall {
-  const verb = walk.random.weighted({ ack: 5, nack: 5, release: 3, requeue: 4 });
-  const call = { ack: ackCall, nack: nackCall, release: releaseCall, requeue: requeueCall }[verb](walk, lease);
-  return { ...call, lease, line: `${verb} ${lease.id}@${lease.epoch} ${call.line}` };
+  const method = walk.random.weighted({ ack: 5, nack: 5, release: 3, requeue: 4, wait: walk.composed ? 2 : 0 });
+  const call = { ack: ackCall, nack: nackCall, release: releaseCall, requeue: requeueCall, wait: waitCall }[method](walk, lease);
+  return { ...call, lease, line: `${method} ${lease.id}@${lease.epoch} ${call.line}` };
 }
 
 type CallParts = Omit<SettleCall, 'lease'>;
 
 function ackCall({ random }: Walk, lease: Lease): CallParts {
   const result = random.pick([null, '', '{"ok":true}']);
-  return { line: String(result), durable: true, ask: (adapter) => adapter.ack(lease, result), judge: (model) => model.ack(lease, result) };
+  return {
+    line: String(result),
+    durable: true,
+    send: (adapter) => adapter.ack(lease, result),
+    predict: (model) => model.ack(lease, result),
+  };
 }
 
 function nackCall(walk: Walk, lease: Lease): CallParts {
@@ -64,8 +69,8 @@ function nackCall(walk: Walk, lease: Lease): CallParts {
   return {
     line: JSON.stringify([error, disposition]),
     durable: true,
-    ask: (adapter) => adapter.nack(lease, error, disposition),
-    judge: (model) => model.nack(lease, error, disposition),
+    send: (adapter) => adapter.nack(lease, error, disposition),
+    predict: (model) => model.nack(lease, error, disposition),
   };
 }
 
@@ -74,12 +79,27 @@ function releaseCall(walk: Walk, lease: Lease): CallParts {
   return {
     line: String(inMs),
     durable: false,
-    ask: (adapter) => adapter.release(lease, inMs === 0 ? {} : { inMs }),
-    judge: (model) => model.release(lease, inMs),
+    send: (adapter) => adapter.release(lease, inMs === 0 ? {} : { inMs }),
+    predict: (model) => model.release(lease, inMs),
+  };
+}
+
+function waitCall(walk: Walk, lease: Lease): CallParts {
+  const inMs = anyDelay(walk) || LIMITS.durationMs;
+  return {
+    line: String(inMs),
+    durable: false,
+    send: (adapter) => adapter.release(lease, { inMs, forChildren: true }),
+    predict: (model) => model.release(lease, inMs, true),
   };
 }
 
 function requeueCall({ random }: Walk, lease: Lease): CallParts {
   const reason: RequeueReason = random.pick(['hung', 'lease_expired']);
-  return { line: reason, durable: false, ask: (adapter) => adapter.requeue(lease, reason), judge: (model) => model.requeue(lease, reason) };
+  return {
+    line: reason,
+    durable: false,
+    send: (adapter) => adapter.requeue(lease, reason),
+    predict: (model) => model.requeue(lease, reason),
+  };
 }

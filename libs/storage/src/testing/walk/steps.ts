@@ -1,10 +1,10 @@
 import assert from '../assert.js';
 import { LIMITS, type PrunePolicy } from '../../contract/index.js';
-import { newAppointment, newRequest, QUEUES, repeatedRequest, TYPES } from './requests.js';
+import { newTimedRequest, newRequest, QUEUES, repeatedRequest, TYPES } from './requests.js';
 import { repeatSettle, settle } from './settle-steps.js';
 import type { Step, Walk } from './walk.js';
 
-/** Where the storage's clock cannot be moved: longer than every delay that is meant to pass (see `anyDelay`). */
+/** On a real clock, every short delay from `anyDelay` has passed after this long. */
 const SURE_TO_BE_DUE_MS = 40;
 const LEASE_MS = 3_600_000;
 
@@ -13,33 +13,29 @@ const enqueue: Step = async (walk) => {
   const size = random.chance(0.7) ? 1 : random.between(2, 6);
   const requests = Array.from({ length: size }, () => {
     const repeated = random.chance(0.1) ? repeatedRequest(walk) : undefined;
-    return repeated ?? (random.chance(0.1) ? newAppointment(walk) : newRequest(walk));
+    return repeated ?? (random.chance(0.1) ? newTimedRequest(walk) : newRequest(walk));
   });
   if (random.chance(0.05)) requests.push(requests[0]!);
-  walk.unsettled();
+  walk.markVolatile();
   const expected = walk.model.enqueue(requests);
-  if ('refused' in expected) await walk.same(walk.bench.adapter.enqueue(requests), expected);
-  else {
-    const value = expected.value.map((outcome) => {
-      const { queue, type } = walk.model.find(outcome.id)!.request;
-      return { ...outcome, queue, type };
-    });
-    await walk.same(walk.bench.adapter.enqueue(requests), { value });
-    if (value.some(({ created }) => created)) walk.settled();
-    if (random.chance(0.3)) await walk.see(random.pick(value).id);
+  await walk.same(walk.bench.adapter.enqueue(requests), expected);
+  if ('value' in expected) {
+    if (expected.value.some(({ created }) => created)) walk.markDurable();
+    if (random.chance(0.3)) await walk.see(random.pick(expected.value).id);
   }
-  return `${requests.map(({ id }) => id).join(' ')} -> ${'refused' in expected ? expected.refused : 'taken'}`;
+  return `${requests.map(({ id }) => id).join(' ')} -> ${'rejected' in expected ? expected.rejected : 'stored'}`;
 };
 
 const claim: Step = async (walk) => {
   const { random, model, bench } = walk;
-  if (!walk.exact) await advance(walk, SURE_TO_BE_DUE_MS);
+  if (!walk.exact && !walk.composed) await walk.advance(SURE_TO_BE_DUE_MS);
   const queue = random.pick(QUEUES);
   const limit = random.chance(0.9) ? random.between(1, 4) : 200;
-  walk.unsettled();
+  walk.markVolatile();
   const types = bench.capabilities.types && random.chance(0.2) ? [random.pick(TYPES), random.pick(TYPES)] : undefined;
-  const records = await bench.claim({ queue, limit, types, leaseMs: LEASE_MS, owner: 'walk' });
-  model.claim(queue, limit, records, types);
+  const maxActive = walk.composed && random.chance(0.2) ? random.between(1, 6) : undefined;
+  const records = await bench.claim({ queue, limit, types, maxActive, leaseMs: LEASE_MS, owner: 'walk' });
+  model.claim({ queue, limit, types, maxActive }, records);
   for (const record of records) walk.leased(record);
   return `${limit} of ${queue}${types ? ` (${types.join(', ')})` : ''} -> ${records.map(({ id, epoch }) => `${id}@${epoch}`).join(' ') || 'nothing'}`;
 };
@@ -63,17 +59,17 @@ const cancel: Step = async (walk) => {
   const unchanged = before === undefined || before.cancelRequested;
   const expected = walk.model.cancel(id);
   await walk.same(walk.bench.adapter.cancel(id).then(seen(walk)), expected);
-  if ('value' in expected && !unchanged) walk.settled();
-  return `${id} -> ${'value' in expected ? walk.model.find(id)!.state : expected.refused}`;
+  if ('value' in expected && !unchanged) walk.markDurable();
+  return `${id} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
 };
 
 const promote: Step = async (walk) => {
-  if (!walk.bench.adapter.capabilities.promotes) return 'not known';
+  if (!walk.bench.adapter.capabilities.promotes) return 'not supported';
   const delayed = walk.model.jobs.filter(({ state }) => state === 'delayed');
   const id = delayed.length > 0 && walk.random.chance(0.8) ? walk.random.pick(delayed).id : anyJob(walk);
   const expected = walk.model.promote(id);
   await walk.same(walk.bench.adapter.promote(id).then(seen(walk)), expected);
-  return `${id} -> ${'value' in expected ? 'ready' : expected.refused}`;
+  return `${id} -> ${'value' in expected ? 'ready' : expected.rejected}`;
 };
 
 const redrive: Step = async (walk) => {
@@ -81,22 +77,22 @@ const redrive: Step = async (walk) => {
   const id = dead.length > 0 && walk.random.chance(0.8) ? walk.random.pick(dead).id : anyJob(walk);
   const expected = walk.model.redrive(id);
   await walk.same(walk.bench.adapter.redrive(id).then(seen(walk)), expected);
-  if ('value' in expected) walk.settled();
-  return `${id} -> ${'value' in expected ? 'ready' : expected.refused}`;
+  if ('value' in expected) walk.markDurable();
+  return `${id} -> ${'value' in expected ? 'ready' : expected.rejected}`;
 };
 
 const forget: Step = async (walk) => {
-  const over = walk.model.jobs.filter(({ finished }) => finished !== null);
-  const id = over.length > 0 && walk.random.chance(0.5) ? walk.random.pick(over).id : anyJob(walk);
+  const finished = walk.model.jobs.filter((job) => job.finished !== null);
+  const id = finished.length > 0 && walk.random.chance(0.5) ? walk.random.pick(finished).id : anyJob(walk);
   const request = walk.model.find(id)?.request;
   const expected = walk.model.forget(id);
   await walk.same(
     walk.bench.adapter.forget(id).then(() => undefined),
     expected,
   );
-  if ('refused' in expected) return `${id} -> ${expected.refused}`;
-  walk.forgotten.push(request!);
-  walk.settled();
+  if ('rejected' in expected) return `${id} -> ${expected.rejected}`;
+  walk.deleted.push(request!);
+  walk.markDurable();
   return `${id} -> gone`;
 };
 
@@ -106,8 +102,8 @@ const pause: Step = async (walk) => {
   const paused = random.chance(0.3);
   await bench.adapter[paused ? 'pause' : 'resume'](queue);
   model.pause(queue, paused);
-  walk.settled();
-  return `${queue} ${paused ? 'paused' : 'goes on'}`;
+  walk.markDurable();
+  return `${queue} ${paused ? 'paused' : 'resumed'}`;
 };
 
 const prune: Step = async (walk) => {
@@ -121,8 +117,8 @@ const prune: Step = async (walk) => {
   await walk.same(bench.adapter.prune(policy), { value });
   const kept = new Set((await bench.all()).map(({ id }) => id));
   const gone = new Set(model.jobs.map(({ id }) => id).filter((id) => !kept.has(id)));
-  assert.equal(gone.size, value, 'as many jobs are gone as prune said');
-  for (const id of gone) walk.forgotten.push(model.find(id)!.request);
+  assert.equal(gone.size, value, 'prune returns the number of jobs that it deleted');
+  for (const id of gone) walk.deleted.push(model.find(id)!.request);
   model.pruned(gone);
   await walk.checkAll();
   return `${JSON.stringify(policy)} -> ${value}`;
@@ -148,13 +144,13 @@ const list: Step = async (walk) => {
 const wait: Step = async (walk) => {
   const { random, exact } = walk;
   const ms = exact ? random.pick([1, random.between(2, 100), random.between(101, 3000), 3_600_001, 2 ** 31 + 7]) : 1;
-  await advance(walk, ms);
+  await walk.advance(ms);
   return `${ms} ms`;
 };
 
 const jumpWall: Step = async (walk) => {
-  if (!walk.exact) return 'the clock is not ours';
-  // Forward only: after a jump back two openings in a row may count the rest of a delay differently, and both keep the rules.
+  if (!walk.exact) return 'the storage has its own clock';
+  // The clock only jumps forward. After a jump back, the rules allow two consecutive restarts to compute the remaining delay differently.
   const ms = walk.random.pick([walk.random.between(1, 1000), 600_000, 86_400_000]);
   await walk.bench.jumpWall(ms);
   walk.model.jumpWall(ms);
@@ -162,17 +158,17 @@ const jumpWall: Step = async (walk) => {
 };
 
 const crash: Step = async (walk) => {
-  if (!walk.bench.capabilities.persistent) return 'would lose everything';
-  await giveBack(walk);
+  if (!walk.bench.capabilities.persistent) return 'not persistent';
+  await releaseBeforeRestart(walk);
   await walk.bench.crash();
-  return walk.hasCrashed();
+  return walk.checkAfterCrash();
 };
 
 const reopen: Step = async (walk) => {
-  if (!walk.bench.capabilities.persistent) return 'would lose everything';
-  await giveBack(walk);
+  if (!walk.bench.capabilities.persistent) return 'not persistent';
+  await releaseBeforeRestart(walk);
   await walk.bench.reopen();
-  await walk.wasReopened();
+  await walk.checkAfterReopen();
   return 'nothing is missing';
 };
 
@@ -200,30 +196,31 @@ export const WEIGHTS: Readonly<Record<keyof typeof STEPS, number>> = {
   ...{ forget: 2, pause: 2, prune: 2, list: 2, wait: 8, jumpWall: 0.5, crash: 1, reopen: 0.5 },
 };
 
-async function advance(walk: Walk, ms: number): Promise<void> {
-  await walk.bench.advance(ms);
-  walk.model.advance(ms);
-}
-
-/** Leases of a shared storage outlive a client, and end at a moment that only its server knows: they are given back before. */
-async function giveBack(walk: Walk): Promise<void> {
-  if (!walk.bench.capabilities.shared) return;
-  for (const { id, epoch } of walk.model.jobs.filter(({ state }) => state === 'active')) {
+/**
+ * Releases the leases whose fate the model cannot predict. On a shared storage, leases outlive the client and expire by the server's clock. On
+ * other storages, a restart finishes jobs in no particular order, which could decide the order in which their parents are woken.
+ */
+async function releaseBeforeRestart(walk: Walk): Promise<void> {
+  const { shared } = walk.bench.capabilities;
+  const active = walk.model.jobs.filter(({ state }) => state === 'active');
+  const finishing = walk.composed ? active.filter((job) => job.cancelRequested || job.requeues >= job.maxRequeues) : [];
+  if (!shared && finishing.length < 2) return;
+  for (const { id, epoch } of shared ? active : finishing.slice(1)) {
     await walk.same(walk.bench.adapter.release({ id, epoch }), walk.model.release({ id, epoch }, 0));
   }
   await walk.checkAll();
 }
 
-/** The job that a verb resolved with is the job as the model has it now. */
+/** Returns a function that compares the record that a call resolved with to the model. */
 function seen(walk: Walk): (record: Parameters<Walk['observe']>[0]) => void {
   return (record) => walk.observe(record);
 }
 
-function anyJob({ random, model }: Walk): string {
-  return model.jobs.length === 0 || random.chance(0.03) ? 'nobody' : random.pick(model.jobs).id;
+export function anyJob({ random, model }: Walk): string {
+  return model.jobs.length === 0 || random.chance(0.03) ? 'missing' : random.pick(model.jobs).id;
 }
 
-/** A limit of age that no job stands at: on one side of it, or on the other. 0 = no limit. */
+/** Returns an age limit that every job is clearly above or clearly below, or 0 for no limit. */
 function anyAge({ random, model, exact }: Walk): number {
   const ms = random.pick([0, 0, 2000, 1_800_000, 7_200_000]);
   const uncertain = model.jobs.some(({ finished }) => {

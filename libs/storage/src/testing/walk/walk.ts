@@ -9,26 +9,28 @@ const TRACE_LINES = 30;
 const REMEMBERED_LEASES = 40;
 const STEPS_BETWEEN_CHECKS = 100;
 
-/** One kind of step: does it, on the storage and on the model, and says in a line what it did. */
+/** Performs one operation on both the storage and the model, and returns a one-line description of it. */
 export type Step = (walk: Walk) => Promise<string>;
 
 /**
- * A random walk: thousands of operations, each done on the storage and on the model, each answer compared. The seed decides everything, so
- * that a walk that went wrong can be walked again.
+ * A random walk performs thousands of operations on a storage and on the model, and compares every result. The seed determines all choices,
+ * so a failed walk can be repeated.
  */
 export class Walk {
   readonly random: SeededRandom;
-  /** The storage's clock is moved by hand, together with the model's. */
+  /** True if the storage has a manual clock, which is moved together with the model's. */
   readonly exact: boolean;
-  /** Leases that were given out, lost ones too: late workers exist. */
+  /** Recent leases, including lost ones, because a worker can be late. */
   readonly leases: Lease[] = [];
-  /** Requests of jobs that were pruned: their ids and keys are free again. */
-  readonly forgotten: ModelRequest[] = [];
+  /** The requests of deleted jobs, whose ids and keys are free again. */
+  readonly deleted: ModelRequest[] = [];
+  /** The timestamps at which jobs of a composed walk have been made due. */
+  readonly dueTimes = new Set<number>();
   model!: Model;
 
   /**
-   * What a storage that dies now may come back as, besides what it is: the states before each step since the last one that had to be
-   * durable. Those steps did not wait for the disk; a crash may take back a suffix of them, never one from the middle.
+   * The earlier states to which a crash can return the storage. There is one for each step since the last durable step. A crash can undo any
+   * number of these steps from the end, but never one from the middle.
    */
   #survivors: Model[] = [];
   readonly #epochs = new Map<string, number>();
@@ -36,9 +38,11 @@ export class Walk {
   readonly #seed: number;
   #number = 0;
 
+  /** @param composed True if the walk uses groups, unique keys, children and steps. */
   constructor(
     readonly bench: Workbench,
     seed: number,
+    readonly composed = false,
   ) {
     this.#seed = seed;
     this.random = new SeededRandom(seed);
@@ -46,7 +50,7 @@ export class Walk {
   }
 
   async run<K extends string>(count: number, steps: Readonly<Record<K, Step>>, weights: Readonly<Record<K, number>>): Promise<void> {
-    this.model = new Model(await this.#wallOfTheStorage(), this.exact);
+    this.model = new Model(await this.#readWallClock(), this.exact);
     for (let step = 1; step <= count; step++) {
       const kind = this.random.weighted(weights);
       try {
@@ -58,32 +62,38 @@ export class Walk {
     }
   }
 
-  /** 1, 2, 3 ...: for names. */
-  number(): number {
+  /** Returns 1, 2, 3 and so on, for use in names. */
+  nextNumber(): number {
     return ++this.#number;
+  }
+
+  async advance(ms: number): Promise<void> {
+    await this.bench.advance(ms);
+    this.model.advance(ms);
   }
 
   // Comparing -----------------------------------------------------------------------------------------------------------------------
 
-  /** The storage's answer is the model's. */
+  /** Asserts that the call has the result that the model expects. */
   async same<T>(call: Promise<T>, expected: Answer<unknown>): Promise<void> {
     const actual: Answer<T> = await call.then(
       (value) => ({ value }),
       (error: unknown) => {
-        if (error instanceof OrchdError) return { refused: error.code };
+        if (error instanceof OrchdError) return { rejected: error.code };
         throw error;
       },
     );
-    assert.deepEqual(actual, expected, 'the storage answers as the model does');
+    assert.deepEqual(actual, expected, 'the storage returns the same result as the model');
   }
 
-  /** The job is shown as the model has it, and what was shown cannot be taken back by a crash (R14). */
+  /** Reads a job and compares it with the model. A crash cannot undo what has been read (R14). */
   async see(id: string): Promise<void> {
     const record = await this.bench.adapter.get(id);
     const job = this.model.find(id);
-    if (record === null || job === undefined) assert.equal(record === null, job === undefined, `${id} is kept by both or by neither`);
+    if (record === null || job === undefined)
+      assert.equal(record === null, job === undefined, `${id} exists in both the storage and the model, or in neither`);
     else this.observe(record);
-    this.#survivors = this.#survivors.filter((model) => looks(model.find(id)) === looks(this.model.find(id)));
+    this.#survivors = this.#survivors.filter((model) => summary(model.find(id)) === summary(this.model.find(id)));
   }
 
   observe(record: JobRecord): void {
@@ -101,13 +111,13 @@ export class Walk {
       readyJobs(records.filter(({ state }) => state === 'ready')),
       'backlog()',
     );
-    this.settled();
+    this.markDurable();
     return records;
   }
 
   // Leases --------------------------------------------------------------------------------------------------------------------------
 
-  /** A lease was given out. Its epoch was never seen before, not even on a delivery that a crash has made undone (R3). */
+  /** Records a new lease. Its epoch must not have been used before, even by a delivery that a crash has undone (R3). */
   leased(record: JobRecord): void {
     const highest = this.#epochs.get(record.id) ?? -1;
     assert.ok(record.epoch > highest, `the lease of ${record.id} has an epoch above ${highest}; it has ${record.epoch}`);
@@ -116,33 +126,33 @@ export class Walk {
     if (this.leases.length > REMEMBERED_LEASES) this.leases.shift();
   }
 
-  /** Mostly one that is held, sometimes one that was. */
+  /** Usually returns a lease that is still held, and sometimes a lost one. */
   anyLease(): Lease | undefined {
     const held = this.leases.filter((lease) => this.model.extend(lease) !== 'lost');
     if (held.length > 0 && this.random.chance(0.7)) return this.random.pick(held);
     return this.leases.length === 0 ? undefined : this.random.pick(this.leases);
   }
 
-  // Dying ---------------------------------------------------------------------------------------------------------------------------
+  // Crashes -------------------------------------------------------------------------------------------------------------------------
 
-  /** To be called before a step that may change the storage without waiting until that is durable. */
-  unsettled(): void {
+  /** Call this before a step that can change the storage without waiting for the change to be durable. */
+  markVolatile(): void {
     if (this.bench.capabilities.persistent) this.#survivors.push(this.model.fork());
   }
 
-  /** A step has waited until it was durable, and so is all before it. */
-  settled(): void {
+  /** Call this after a step that waited for durability, which makes all earlier steps durable too. */
+  markDurable(): void {
     this.#survivors = [];
   }
 
-  /** The storage is open again after a clean close: nothing may be missing. */
-  async wasReopened(): Promise<void> {
+  /** Asserts that a clean close lost nothing. */
+  async checkAfterReopen(): Promise<void> {
     this.model.reopen();
     await this.checkAll();
   }
 
-  /** The storage is open again after it died: it is one of those that could survive. */
-  async hasCrashed(): Promise<string> {
+  /** Asserts that the storage is in one of the states that a crash can leave, and continues from that state. */
+  async checkAfterCrash(): Promise<string> {
     const records = await this.bench.all();
     const candidates = [...this.#survivors, this.model].reverse();
     let closest: unknown;
@@ -164,9 +174,9 @@ export class Walk {
 
   // -----------------------------------------------------------------------------------------------------------------------------------
 
-  /** Read off a job that is gone again when this resolves. */
-  async #wallOfTheStorage(): Promise<number> {
-    const { id, createdAt } = await this.bench.look(await this.bench.add({ queue: 'probe' }));
+  /** Reads the storage's wall clock from a temporary job. */
+  async #readWallClock(): Promise<number> {
+    const { id, createdAt } = await this.bench.get(await this.bench.add({ queue: 'probe' }));
     await this.bench.adapter.cancel(id);
     await this.bench.adapter.forget(id);
     return createdAt;
@@ -180,22 +190,22 @@ export class Walk {
   #diverged(step: number, kind: string, cause: unknown): Error {
     const what = cause instanceof Error ? cause.message : String(cause);
     const message = [
-      `The storage and the model part at step ${step} (${kind}). Walk it again with ORCHD_KIT_SEED=${this.#seed}.`,
+      `The storage and the model diverge at step ${step} (${kind}). Repeat the walk with ORCHD_KIT_SEED=${this.#seed}.`,
       what,
-      'The steps before it:',
+      'The preceding steps:',
       ...this.#trace,
     ].join('\n');
     return new Error(message, { cause });
   }
 }
 
-/** What a reader can tell of a job. */
-function looks(job: Readonly<ModelJob> | undefined): string {
+/** Returns the fields by which a reader can distinguish two states of a job. */
+function summary(job: Readonly<ModelJob> | undefined): string {
   if (job === undefined) return 'nothing';
-  return [job.state, job.epoch, job.starts, job.attempts, job.requeues, job.releases, job.cancelRequested].join();
+  return [job.state, job.waitsFor, job.epoch, job.starts, job.attempts, job.requeues, job.releases, job.cancelRequested].join();
 }
 
-/** How many of each queue and type. */
+/** Counts jobs by queue and type. */
 function readyJobs(parts: readonly (Pick<JobRecord, 'queue' | 'type'> & { ready?: number })[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { queue, type, ready = 1 } of parts) counts[`${queue} ${type}`] = (counts[`${queue} ${type}`] ?? 0) + ready;

@@ -1,0 +1,74 @@
+import type { MovedJob } from '../../contract/index.js';
+import assert from '../assert.js';
+import type { KitChapter } from '../kit-case.js';
+import type { Workbench } from '../workbench.js';
+import { importJobs, movedJob } from './moving.js';
+
+const HOUR_MS = 3_600_000;
+
+/** Imports each job with a call of its own and then repeats them all, as an interrupted migration does. Then crashes, if possible. */
+async function importEach(bench: Workbench, jobs: readonly MovedJob[]): Promise<void> {
+  for (const job of jobs) assert.deepEqual(await importJobs(bench, [job]), ['imported']);
+  assert.deepEqual(new Set(await importJobs(bench, jobs)), new Set(['present']));
+  if (bench.capabilities.persistent) await bench.crash();
+}
+
+export const movingComposed: KitChapter = {
+  title: 'composed jobs from another storage',
+  cases: [
+    {
+      title: 'keep their slots and their order in the wait queue',
+      only: ['importer', 'groups', 'promotes'],
+      async run(bench) {
+        const base = await movedJob(bench, { id: 'base', state: 'delayed', group: { key: 'acme', limit: 1 } });
+        const retrying = { epoch: 1, starts: 1, releases: 1, startedAt: base.createdAt, runAt: base.runAt + 2 * HOUR_MS };
+        const parked = ['z', 'a', 'm'].map((id): MovedJob => ({ ...base, id, waitsFor: 'group' }));
+        await importEach(bench, [{ ...base, id: 'holder', ...retrying }, ...parked]);
+        assert.deepEqual(await bench.claimIds(), []);
+        assert.equal((await bench.get('z')).runAt, base.runAt);
+        await bench.adapter.promote('holder');
+        for (const id of ['holder', 'z', 'a', 'm']) {
+          const claimed = await bench.claim({ limit: 10 });
+          assert.deepEqual(claimed, [await bench.get(id)]);
+          await bench.adapter.ack(claimed[0]!);
+        }
+      },
+    },
+    {
+      title: 'keep the unique keys that they hold, and no others',
+      only: ['importer', 'unique'],
+      async run(bench) {
+        const holder = await movedJob(bench, { id: 'holder', unique: { key: 'key', until: 'started' } });
+        const started = { ...holder, epoch: 1, starts: 1, releases: 1, startedAt: holder.createdAt };
+        await importEach(bench, [{ ...started, id: 'before' }, holder, { ...started, id: 'after' }]);
+        assert.deepEqual(await importJobs(bench, [{ ...holder, id: 'rival' }]), ['taken']);
+        assert.equal(await bench.add({ unique: { key: 'key' } }), 'holder');
+        assert.deepEqual((await bench.get('after')).unique, holder.unique);
+      },
+    },
+    {
+      title: 'keep their steps, their outcomes and their open children',
+      only: ['importer', 'steps', 'children'],
+      async run(bench) {
+        const base = await movedJob(bench, { id: 'base' });
+        const step = { name: 'step', state: null, text: '\0é' };
+        const pruned = [
+          { name: 'a', state: 'done', text: 'result' },
+          { name: 'b', state: 'done', text: null, omitted: true },
+        ] as const;
+        const child = { ...base, parent: 'parent', parentCreatedAt: base.createdAt };
+        await importEach(bench, [
+          { ...child, id: 'child' },
+          { ...child, id: 'orphan', parentCreatedAt: base.createdAt - 1 },
+          { ...base, id: 'parent', state: 'delayed', waitsFor: 'children', runAt: base.runAt + 2 * HOUR_MS, saved: [...pruned, step] },
+        ]);
+        await bench.assertStates({ parent: 'children' });
+        assert.deepEqual((await bench.get('parent')).children, { open: 1, done: 2, dead: 0, cancelled: 0 });
+        await bench.adapter.ack(await bench.take(), 'new');
+        await bench.assertStates({ parent: 'ready', orphan: 'ready' });
+        assert.deepEqual(await bench.saved('parent', { of: 'steps' }), [step]);
+        assert.deepEqual(await bench.saved('parent', { of: 'outcomes' }), [...pruned, { name: 'child', state: 'done', text: 'new' }]);
+      },
+    },
+  ],
+};

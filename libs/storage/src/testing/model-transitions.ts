@@ -1,0 +1,99 @@
+import { holdsSlot } from './invariants.js';
+import { nextToAdmit, openChildren, saveOutcome } from './model-composition.js';
+import type { ModelJob } from './model-job.js';
+
+/** The number of due jobs that one claim makes ready (R10). */
+const PROMOTED_PER_CLAIM = 100;
+const FIRST_REQUEUE_WITH_BACKOFF = 3;
+
+/** The state of the reference model, and the transitions from which its methods are built. */
+export class ModelTransitions {
+  jobs: ModelJob[] = [];
+  /** The monotonic clock. */
+  mono = 0;
+  protected turns = 0;
+  protected calls = 0;
+
+  /**
+   * @param wall The time on the storage's wall clock.
+   * @param exact True if the storage's clock is moved together with the model's.
+   */
+  constructor(
+    public wall: number,
+    protected readonly exact: boolean,
+  ) {}
+
+  /** R6. */
+  protected requeueJob(job: ModelJob): void {
+    const n = ++job.requeues;
+    if (n > job.maxRequeues) return this.finish(job, 'dead');
+    const lowMs = n < FIRST_REQUEUE_WITH_BACKOFF ? 0 : Math.min(job.backoff.capMs, job.backoff.baseMs * 2 ** (n - 1));
+    if (lowMs === 0) return this.makeDue(job);
+    job.state = 'delayed';
+    job.unknown = { ...job.unknown, wait: { mono: this.mono, lowMs, highMs: Math.ceil(lowMs * 1.5) } };
+  }
+
+  protected delayBy(job: ModelJob, ms: number): void {
+    if (ms === 0) return this.makeDue(job);
+    job.state = 'delayed';
+    job.runAt = this.wall + ms;
+    job.due = { clock: 'mono', at: this.mono + ms, lengthMs: ms };
+  }
+
+  protected delayUntil(job: ModelJob, timestamp: number): void {
+    job.state = 'delayed';
+    job.runAt = timestamp;
+    job.due = { clock: 'wall', at: timestamp };
+  }
+
+  /** R17: the job joins the end of the ready queue or, if it needs a slot, the end of its group's wait queue. */
+  protected makeDue(job: ModelJob, readyBy: ModelJob['readyBy'] = 'call'): void {
+    const { group } = job.request;
+    const needsSlot = group !== undefined && !holdsSlot(job, group.limit);
+    this.#queueUp(job, readyBy);
+    if (!needsSlot) return;
+    job.state = 'delayed';
+    job.waitsFor = 'group';
+  }
+
+  /** R10: the most overdue job goes first. If only the storage's clock knows the order, all due jobs share one turn. */
+  protected promoteDueJobs(): void {
+    const overdue = (job: ModelJob): number => (job.due!.clock === 'mono' ? this.mono : this.wall) - job.due!.at;
+    const due = this.jobs.filter((job) => job.due !== null && overdue(job) >= 0).sort((a, b) => overdue(b) - overdue(a));
+    let previous: { overdueMs: number; turn: number } | undefined;
+    for (const job of due.slice(0, PROMOTED_PER_CLAIM)) {
+      const overdueMs = this.exact ? overdue(job) : 0;
+      const { runAt } = job;
+      this.makeDue(job, 'time');
+      job.runAt = runAt;
+      if (previous?.overdueMs === overdueMs) job.turn = previous.turn;
+      previous = { overdueMs, turn: job.turn };
+    }
+  }
+
+  protected finish(job: ModelJob, state: 'done' | 'dead' | 'cancelled'): void {
+    job.state = state;
+    job.waitsFor = undefined;
+    job.due = null;
+    job.finishedAt = this.wall;
+    job.finished = { latest: this.mono, earliest: this.mono };
+    saveOutcome(this.jobs, job);
+  }
+
+  /** R18, R22: finishes a call by waking the parents that have no open children and then filling the free slots. */
+  protected reconcile(): void {
+    for (const job of this.jobs) if (job.waitsFor === 'children' && openChildren(this.jobs, job).length === 0) this.makeDue(job, 'others');
+    for (let job = nextToAdmit(this.jobs); job !== undefined; job = nextToAdmit(this.jobs)) this.#queueUp(job, 'others');
+    this.calls++;
+  }
+
+  #queueUp(job: ModelJob, readyBy: ModelJob['readyBy']): void {
+    job.state = 'ready';
+    job.waitsFor = undefined;
+    job.runAt = null;
+    job.due = null;
+    job.turn = ++this.turns;
+    job.readyBy = readyBy;
+    job.readyIn = this.calls;
+  }
+}
