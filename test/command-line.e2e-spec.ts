@@ -1,5 +1,8 @@
 import { expect, it } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { ServiceFixture, type ServiceProcess } from './harness/index.js';
 
 const TOKEN = 'not-a-word-of-any-language';
@@ -18,6 +21,25 @@ function speaker(service: ServiceProcess, env: NodeJS.ProcessEnv = { ORCHD_API_T
     const { code } = await process.exited;
     return { code, stdout: process.stdout, stderr: process.stderr };
   };
+}
+
+/** Runs orchd as "$0" "$@" inside a shell command. */
+async function inShell(script: string, flags: string[], env: NodeJS.ProcessEnv = {}): Promise<Ran> {
+  const process = orchd.launchBare({ wrapper: ['bash', '-c', script], flags, env });
+  const { code } = await process.exited;
+  return { code, stdout: process.stdout, stderr: process.stderr };
+}
+
+/** Runs a command against a server that stands in for the service. */
+async function withStub(listener: RequestListener, flags: string[], login = ''): Promise<Ran> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  try {
+    return await inShell('"$0" "$@"', flags, { ORCHD_URL: `http://${login}127.0.0.1:${(server.address() as AddressInfo).port}` });
+  } finally {
+    server.closeAllConnections();
+    await once(server.close(), 'close');
+  }
 }
 
 it('an incident is seen, stopped and run again from a shell', async () => {
@@ -63,7 +85,10 @@ it('a job is added, waited for and shown; what it says of itself does nothing to
     /^error +failed: simulated failure, \d{4}-.*\nbefore +failed: simulated failure, \d{4}-/m,
   );
   const first = await run('enqueue', 'simulated', '{"work_ms":1}', '--key', BIDI, '--delay', '1h');
-  expect(await run('enqueue', 'simulated', '{"work_ms":1}', '--key', BIDI, '--delay', '1h')).toEqual(first);
+  expect(await run('enqueue', 'simulated', '{"work_ms":1}', '--key', BIDI, '--delay', '1h')).toEqual({
+    ...first,
+    stderr: expect.stringContaining('no job was added'),
+  });
   const shown = await run('jobs', 'show', first.stdout.trim());
   expect(shown.stdout).toMatch(/^state +delayed$/m);
   expect(shown.stdout).not.toContain('\u202e');
@@ -71,13 +96,19 @@ it('a job is added, waited for and shown; what it says of itself does nothing to
 });
 
 it.each([
-  [['jobs'], 78, /say which: jobs list, jobs show/],
-  [['jobs', 'list', '--sate', 'dead'], 78, /Unknown option '--sate'/],
-  [['jobs', 'retry'], 78, /name jobs by their IDs, or --all/],
-  [['enqueue', 'simulated', '{work_ms:1}'], 78, /PAYLOAD is not JSON/],
-  [['enqueue', 'simulated', '{"x":1e999}'], 78, /the number at 'x' is too large/],
-  [['jobs', 'show', ''], 78, /name one job/],
-  [['queues', '--url', 'http://127.0.0.1:9'], 69, /no answer from http:\/\/127\.0\.0\.1:9/],
+  [['jobs'], 78, /Usage: orchd jobs/],
+  [['jobs', 'list', '--sate', 'dead'], 78, /unknown option '--sate'; did you mean --state/],
+  [['jobs', 'retry'], 78, /specify either job IDs or --all/],
+  [['enqueue', 'simulated', '{work_ms:1}'], 78, /payload: must be JSON: line 1, column 2/],
+  [['enqueue', 'simulated', '{"x":1e999}'], 78, /1e999 does not fit/],
+  [['jobs', 'show', ''], 78, /not a valid job ID/],
+  [['jobs', 'retry', '.'], 78, /not a valid job ID/],
+  [['jobs', 'cancel', '--all', '--queue', '--yes'], 78, /--queue needs a value/],
+  [['jobs', 'cancel', 'some-id', '--queue', 'mail'], 78, /--queue requires --all/],
+  [['schedules', 'remove', 'nightly'], 78, /unknown command; expected one of list, set/],
+  [['postgres', 'migrate', '--grant', 'a', '--grant', 'b'], 78, /--grant can be given only once/],
+  [['wal'], 78, /Usage: orchd wal/],
+  [['queues', '--url', 'http://127.0.0.1:9'], 69, /no response from http:\/\/127\.0\.0\.1:9/],
 ])('%j is refused with a reason', async (flags, code, reason) => {
   const process = orchd.launchBare({ flags });
   expect({ ...(await process.exited), stderr: process.stderr }).toMatchObject({ code, stderr: expect.stringMatching(reason) });
@@ -90,6 +121,8 @@ it.each([
   ['jobs list --state d', 'delayed done dead'],
   ['schedules set --cr', '--cron'],
   ['completion ', 'bash zsh'],
+  ['wal salvage data --t', '--to'],
+  ['--port 80 --keep-d', '--keep-dead-ms'],
 ])('bash completes "orchd %s" with %s', async (typed, offered) => {
   const script = orchd.launchBare({ flags: ['completion', 'bash'] });
   await script.exited;
@@ -126,7 +159,7 @@ it('a schedule is made, paused, run and deleted from a shell', async () => {
   expect(await set('--every', '5m', '--if-version', '0')).toMatchObject({ code: 1, stderr: expect.stringContaining('exists already') });
   expect(await set('--every', '5m', '--meta', 'a=b')).toMatchObject({
     code: 78,
-    stderr: expect.stringContaining('--meta must stand once'),
+    stderr: expect.stringContaining('--meta can be given only once'),
   });
   await run('schedules', 'pause', 'new-year');
   expect((await run('schedules')).stdout).toMatch(/^new-year +stored +simulated +0 9 1 1 \* Asia.Tokyo +paused$/m);
@@ -134,4 +167,65 @@ it('a schedule is made, paused, run and deleted from a shell', async () => {
   expect((await run('jobs', 'show', id)).stdout).toMatch(/^meta +tenant=acme$/m);
   await run('schedules', 'delete', 'new-year');
   expect((await run('schedules', 'list', '--json')).stdout).toBe('[]\n');
+});
+
+it('warns about input that does not mean what it appears to mean', async () => {
+  const service = await orchd.start();
+  const run = speaker(service, { ORCHD_API_TOKN: TOKEN });
+  const first = ['{"work_ms":7}', '--cron', '0 3 * * *', '--zone', 'Europe/Berlin', '--meta', 'a=b', '--missed', '3'];
+  expect((await run('schedules', 'set', 'nightly', 'simulated', ...first)).stderr).toMatch(/^.*did you mean ORCHD_API_TOKEN\?\n$/);
+  const { code, stderr } = await run('schedules', 'set', 'nightly', 'simulated', '{}', '--every', '3600000');
+  expect(code).toBe(0);
+  expect(stderr).toContain('--every 3600000 has no unit');
+  expect(stderr).toContain('dropped: --zone Europe/Berlin; --missed 3; --meta a=b\n');
+  expect((await run('enqueue', 'simulated', '--at', '2020-01-01T00:00:00Z')).stderr).toContain('--at is in the past');
+});
+
+it.each([`printf '"Zo\\xeb"' | "$0" "$@" -`, `"$0" "$@" $'"Zo\\xeb"'`])('rejects a payload that is not UTF-8: %s', async (script) => {
+  expect(await inShell(script, ['enqueue', 'greet'])).toMatchObject({ code: 78, stderr: expect.stringContaining('must be UTF-8') });
+});
+
+it.each([
+  ['queues', '--url', 'http://me:hunter2@127.0.0.1:9'],
+  ['queues', '--url', 'http://127.0.0.1:9/hunter2@127.0.0.1'],
+  ['queues', '--url', 'http://127.0.0.1:9/?token=hunter2'],
+  ['queues', '--url', 'postgres://me:hunter2@127.0.0.1:9'],
+  ['queues', '--tokn=hunter2'],
+  ['http://me:hunter2@127.0.0.1:9', 'queues'],
+])('never prints the password in: %s %s', async (...flags) => {
+  const { code, stdout, stderr } = await inShell('"$0" "$@"', flags);
+  expect(code).not.toBe(0);
+  expect(stdout + stderr).toMatch(/^orchd: (?!.*hunter2).*\n$/);
+});
+
+it('fails when its output cannot be written', async () => {
+  expect(await inShell('"$0" "$@" > /dev/full', ['completion', 'bash'])).toMatchObject({ code: 74 });
+});
+
+it('fails when a proxy redirects a POST, which would turn it into a GET', async () => {
+  const redirect: RequestListener = ({ method }, response) =>
+    response.writeHead(method === 'POST' ? 301 : 200, { location: '/' }).end('{}');
+  expect(await withStub(redirect, ['enqueue', 'mail'])).toMatchObject({ code: 69, stdout: '' });
+});
+
+it('retries an enqueue with the same idempotency key, and sends the login of the URL to a proxy', async () => {
+  const seen: unknown[] = [];
+  const busyOnce: RequestListener = ({ headers }, response) => {
+    seen.push([headers['idempotency-key'], headers.authorization]);
+    response.writeHead(seen.length === 1 ? 503 : 201, { 'retry-after': '0.01' }).end('{"id":"a"}');
+  };
+  expect(await withStub(busyOnce, ['enqueue', 'mail'], 'me:p%40ss@')).toMatchObject({ code: 0, stdout: 'a\n' });
+  expect(seen).toEqual([[expect.any(String), `Basic ${btoa('me:p@ss')}`], seen[0]]);
+});
+
+it('asks before --all on a terminal, unless --yes is given', async () => {
+  const service = await orchd.start();
+  const addJob = () => service.call('POST', '/jobs', { json: { type: 'simulated', delay_ms: 3_600_000 } });
+  const onTerminal = (typed: string, ...flags: string[]) =>
+    inShell(`echo ${typed} | script -qec "$0 $*" /dev/null`, ['jobs', 'cancel', '--all', ...flags], { ORCHD_URL: service.url });
+  await addJob();
+  expect(await onTerminal('n')).toMatchObject({ code: 1, stdout: expect.stringMatching(/Cancel 1 job\? \[y.N\].*nothing was changed/s) });
+  expect(await onTerminal('y')).toMatchObject({ code: 0, stdout: expect.stringContaining('Cancelled 1 job.') });
+  await addJob();
+  expect(await onTerminal('n', '--yes')).toMatchObject({ code: 0, stdout: expect.stringContaining('Cancelled 1 job.') });
 });

@@ -127,7 +127,7 @@ describeWith([C_COMPILER], 'a disk that does not answer any more', () => {
   it('does not hold up the end: the process is killed, for Node would wait', async () => {
     const { service, waiting } = await stuckService('0');
     expect(await service.stop()).toEqual({ code: null, signal: 'SIGKILL' });
-    expect(service.stderr).toContain('does not answer');
+    expect(service.stderr).toContain('is not responding');
     expect((await waiting)?.status ?? 503).toBe(503);
   });
 

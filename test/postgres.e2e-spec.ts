@@ -88,9 +88,9 @@ describePostgres('services on one PostgreSQL', () => {
     };
     expect(await run('migrate', '--grant', 'app')).toMatchObject({
       code: 0,
-      stdout: expect.stringMatching(/version \d+, made; app may use it\n$/),
+      stdout: expect.stringMatching(/version \d+, created; app may use it\n$/),
     });
-    expect(await run('migrate')).toMatchObject({ code: 0, stdout: expect.stringContaining('was up to date') });
+    expect(await run('migrate')).toMatchObject({ code: 0, stdout: expect.stringContaining('already up to date') });
     const service = await orchd.start({ storage: 'postgres', flags: ['--postgres-url', server.url('app', 'shared')] });
     await submit(service, { work_ms: 0 });
     expect((await recount(service)).jobs.filter(({ state }) => state !== 'done')).toEqual([]);

@@ -39,7 +39,7 @@ describe('--help and --version', () => {
   it('print to stdout and exit 0', async () => {
     const help = orchd.launchBare({ flags: ['--help'] });
     expect(await help.exited).toEqual({ code: 0, signal: null });
-    expect(help.stdout).toContain('--hb-timeout-ms MS');
+    expect(help.stdout).toContain('--hb-timeout-ms <ms>');
     const version = orchd.launchBare({ flags: ['--version'] });
     expect(await version.exited).toEqual({ code: 0, signal: null });
     expect(version.stdout).toMatch(/^\d+\.\d+\.\d+\n$/);

@@ -286,12 +286,12 @@ describeWith([ROOT], 'orchd wal as another user', () => {
 });
 
 describe('the words of orchd wal', () => {
-  it.each([[[]], [['fix', 'data']], [['verify']], [['salvage', 'data']], [['dump', 'data', '--to', 'x']]])(
+  it.each([[['fix', 'data']], [['verify']], [['salvage', 'data']], [['dump', 'data', '--to', 'x']]])(
     '%j are refused: exit 78',
     async (args) => {
       const { code, stdout, stderr } = await wal(...args);
       expect({ code, stdout }).toEqual({ code: 78, stdout: '' });
-      expect(stderr).toMatch(/^orchd: wal: [^\n]*see orchd wal --help\)\n$/);
+      expect(stderr).toMatch(/^orchd: (wal\b[^:]*): [^\n]*see orchd \1 --help\)\n$/);
     },
   );
 

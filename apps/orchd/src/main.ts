@@ -1,27 +1,15 @@
 import { onTerminationSignal } from './life-cycle/signals.js';
 
-// A closed pipe loses output, also that of threads; it must not end the process.
+// A closed pipe must not crash the process. Commands report lost output through their exit code.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
-/** Words that speak to a running service. */
-const CLIENT_WORDS = ['jobs', 'queues', 'pause', 'resume', 'errors', 'schedules', 'enqueue', 'top', 'completion'];
-
-// Each command is loaded on demand, so that only the service waits for its frameworks.
-const [first, ...rest] = process.argv.slice(2);
-if (first === 'wal') {
-  const { walCommand } = await import('./wal/wal-command.js');
-  process.exitCode = await walCommand(rest, process);
-} else if (first === 'migrate') {
-  const { migrateCommand } = await import('./migrate/migrate-command.js');
-  process.exitCode = await migrateCommand(rest, process);
-} else if (first === 'postgres') {
-  const { postgresCommand } = await import('./postgres/postgres-command.js');
-  process.exitCode = await postgresCommand(rest, process);
-} else if (CLIENT_WORDS.includes(first ?? '')) {
-  const { clientCommand } = await import('./client/client-command.js');
-  process.exitCode = await clientCommand(process.argv.slice(2), process);
-} else {
+const argv = process.argv.slice(2);
+if (argv[0] === undefined || argv[0].startsWith('-')) {
+  // The handler is installed before anything is loaded, so that a signal during start-up exits with code 0.
   onTerminationSignal();
-  const { serviceCommand } = await import('./service-command.js');
-  await serviceCommand();
+  const { runService } = await import('./service-command.js');
+  await runService(argv);
+} else {
+  const { createProgram } = await import('./cli/program.js');
+  await createProgram().run(argv);
 }

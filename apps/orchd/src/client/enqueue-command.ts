@@ -1,57 +1,64 @@
-import { BadArguments, CLIENT_EXIT, type ClientExit, type Command, type Given } from './command.js';
-import { described, FINAL_STATES, path, type JobView } from './job-commands.js';
-import { firstLine } from './text.js';
-import { duration, META_FLAG, readMeta, readPayload, whole } from './values.js';
+import type { JobDto } from '@orchd/api';
+import type { Command } from 'commander';
+import { report, warn } from '../cli/output.js';
+import { firstLine } from '../cli/text.js';
+import { EXIT } from '../life-cycle/exit-codes.js';
+import { clientCommand, type ClientContext } from './client-command.js';
+import { describeJob, FINAL_STATES } from './job-text.js';
+import { PAYLOAD_HELP, readPayload } from './payload.js';
+import type { JobRequestDto } from './requests.js';
+import { pathOf } from './service-client.js';
+import { addFlags, duration, freeText, META_FLAG, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
-const WAIT_MS = 5000;
+const LONG_POLL_MS = 5000;
 const ERROR_WIDTH = 100;
+/** `--at "$(date -Is)"` is slightly in the past by the time it arrives, and deserves no warning. */
+const PAST_TOLERANCE_MS = 60_000;
 
-export const ENQUEUE: Command = {
-  name: 'enqueue',
-  operands: 'TYPE [PAYLOAD | -]',
-  help: 'Adds a job. PAYLOAD is JSON; - reads it from the standard input.',
-  flags: {
-    queue: { value: 'QUEUE', help: 'where it waits; the service knows the queue of its own types' },
-    priority: { value: 'N', help: '0 to 9, 9 first' },
-    delay: { value: 'TIME', help: 'runs after 30s, 5m, 2h ...' },
-    at: { value: 'INSTANT', help: 'runs at 2027-01-31T08:00:00Z or the like' },
-    key: { value: 'KEY', help: 'a second job with this key is the first one again' },
-    'max-attempts': { value: 'N', help: 'failures before it is dead' },
-    meta: META_FLAG,
-    wait: { help: 'until it is over; the exit code is 1 unless it is done' },
-  },
-  run: enqueue,
+/** A new job option needs one line here. */
+const JOB_FLAGS: RequestFlags<JobRequestDto> = {
+  queue: ['--queue <queue>', "queue of the job (default: its handler's queue)", word],
+  priority: ['--priority <n>', '0 to 9; 9 runs first', wholeNumber],
+  delay_ms: ['--delay <duration>', 'run after a delay such as 30s, 5m or 2h', duration],
+  run_at: ['--at <timestamp>', 'run at a time such as 2027-01-31T08:00:00Z', word],
+  dedupe_key: ['--key <key>', 'idempotency key; repeating it returns the existing job', freeText],
+  max_attempts: ['--max-attempts <n>', 'failed attempts before the job is dead', wholeNumber],
+  meta: META_FLAG,
 };
 
-async function enqueue(given: Given): Promise<ClientExit> {
-  const { operands, service, output } = given;
-  const [type, payload, ...more] = operands;
-  if (type === undefined || more.length > 0) throw new BadArguments('say TYPE and at most one PAYLOAD; a PAYLOAD with blanks wants quotes');
-  const request = {
-    type,
-    payload: await readPayload(payload),
-    queue: given.text('queue'),
-    priority: whole(given, 'priority'),
-    delay_ms: duration(given, 'delay'),
-    run_at: given.text('at'),
-    dedupe_key: given.text('key'),
-    max_attempts: whole(given, 'max-attempts'),
-    meta: readMeta(given),
-  };
-  const accepted = await service.post<{ id: string }>('/jobs', {}, request);
-  if (!given.has('wait')) {
-    output.answer(accepted, () => `${accepted.id}\n`);
-    return CLIENT_EXIT.done;
+export function addEnqueueCommand(program: Command): void {
+  const command = program
+    .command('enqueue')
+    .description('add a job and print its ID')
+    .argument('<type>', 'job type')
+    .argument('[payload]', PAYLOAD_HELP);
+  addFlags(command, JOB_FLAGS).option('--wait', 'wait until the job finishes, and exit with 1 unless it succeeds');
+  clientCommand(command, enqueue);
+}
+
+async function enqueue(context: ClientContext<{ wait?: true }>, type: string, payload: string | undefined): Promise<void> {
+  const request: JobRequestDto = { ...requestFields(JOB_FLAGS, context.flags), type, payload: await readPayload(payload) };
+  const { status, body: accepted } = await context.service.request<Pick<JobDto, 'id' | 'state'>>('POST', '/jobs', {}, request);
+  if (status === 200 && request.dedupe_key !== undefined) {
+    warn(`a job with this key already exists and is ${accepted.state}, so no job was added`);
+  } else if (accepted.state !== 'delayed' && Date.parse(String(request.run_at)) < Date.now() - PAST_TOLERANCE_MS) {
+    warn('--at is in the past, so the job is due now');
   }
-  for (let failed = 0; ;) {
-    const job = await service.get<JobView>(path(accepted.id), { wait_ms: WAIT_MS });
-    if (!FINAL_STATES.includes(job.state)) {
-      if (job.attempts > failed)
-        output.tell(`attempt ${job.attempts} of ${job.max_attempts} failed: ${firstLine(job.error?.message ?? '', ERROR_WIDTH)}`);
-      failed = job.attempts;
-      continue;
+  if (context.flags.wait) await waitForJob(context, accepted.id);
+  else context.answer(accepted, () => `${accepted.id}\n`);
+}
+
+async function waitForJob({ service, answer }: ClientContext, id: string): Promise<void> {
+  for (let reportedAttempts = 0; ;) {
+    const job = await service.get<JobDto>(pathOf('jobs', id), { wait_ms: LONG_POLL_MS });
+    if (FINAL_STATES.includes(job.state)) {
+      answer(job, () => describeJob(job));
+      if (job.state !== 'done') process.exitCode = EXIT.incomplete;
+      return;
     }
-    output.answer(job, () => described(job));
-    return job.state === 'done' ? CLIENT_EXIT.done : CLIENT_EXIT.refused;
+    if (job.attempts > reportedAttempts) {
+      report(`attempt ${job.attempts} of ${job.max_attempts} failed: ${firstLine(job.error?.message ?? '', ERROR_WIDTH)}`);
+    }
+    reportedAttempts = job.attempts;
   }
 }

@@ -1,132 +1,92 @@
-import type { ListedScheduleDto, ScheduleDto, SchedulesDto } from '@orchd/api';
-import { BadArguments, CLIENT_EXIT, type ClientExit, type Command, type Given } from './command.js';
-import { age, plain, table } from './text.js';
-import { duration, META_FLAG, readMeta, readPayload, whole } from './values.js';
+import type { JobDto, ScheduleDto, SchedulesDto } from '@orchd/api';
+import type { Command } from 'commander';
+import { UsageError } from '../cli/command-error.js';
+import { warn } from '../cli/output.js';
+import { clientCommand, type ClientContext } from './client-command.js';
+import { PAYLOAD_HELP, readPayload } from './payload.js';
+import type { ScheduleRequestDto } from './requests.js';
+import { describeSchedule, scheduleTable } from './schedule-text.js';
+import { pathOf, ServiceRejection, type ServiceClient } from './service-client.js';
+import { addFlags, duration, META_FLAG, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
-/** A run that is later than this waits for a process that can run it. */
-const OVERDUE_MS = 10_000;
+const SCHEDULE_FLAGS: RequestFlags<ScheduleRequestDto> = {
+  cron: ['--cron <expression>', "cron expression in quotes, such as '30 3 * * MON-FRI'", word],
+  time_zone: ['--zone <zone>', 'time zone for --cron, such as Europe/Berlin (default: UTC)', word],
+  every_ms: ['--every <duration>', 'interval such as 30s, 5m or 2h, instead of --cron', duration],
+  queue: ['--queue <queue>', "queue of the jobs (default: their handler's queue)", word],
+  missed: ['--missed <one|none|n>', 'after an outage, add one job (default), none, or one for each of the last n runs', missedRuns],
+  meta: META_FLAG,
+  if_version: ['--if-version <n>', 'fail unless the schedule has this version; 0 means that it must not exist', wholeNumber],
+};
 
-/** Longer names first: the first that fits is taken. */
-export const SCHEDULE_COMMANDS: readonly Command[] = [
-  {
-    name: 'schedules set',
-    operands: 'NAME TYPE [PAYLOAD | -]',
-    help: 'Creates or replaces a schedule, and shows its next three runs. PAYLOAD is JSON; - reads it from the standard input.',
-    flags: {
-      cron: { value: 'CRON', help: "such as '30 3 * * MON-FRI', in quotes" },
-      zone: { value: 'ZONE', help: 'of --cron, such as Europe/Berlin; default UTC' },
-      every: { value: 'TIME', help: 'instead of --cron: 30s, 5m, 2h ...' },
-      queue: { value: 'QUEUE', help: 'of its jobs; default that of their handler' },
-      missed: { value: 'one|none|N', help: 'after an outage: one job for all missed runs (default), none, or each of the last N' },
-      meta: META_FLAG,
-      'if-version': { value: 'N', help: 'refuses if it was changed since this version; 0: if it exists' },
-    },
-    run: set,
-  },
-  onOne<ScheduleDto>('show', 'A schedule with its payload and its next three runs.', ({ service }, at) => service.get(at), described),
-  onOne<ScheduleDto>(
-    'pause',
-    'Makes no jobs until it is resumed.',
-    ({ service }, at) => service.post(`${at}/pause`),
-    ({ name }) => `${name} is paused.\n`,
-  ),
-  onOne<ScheduleDto>('resume', 'Goes on with the next run.', ({ service }, at) => service.post(`${at}/resume`), described),
-  onOne<{ id: string }>(
-    'run',
-    'Adds one more of its jobs now, and prints the id.',
-    ({ service }, at) => service.post(`${at}/run`, {}, {}),
-    ({ id }) => `${id}\n`,
-  ),
-  onOne<ScheduleDto>(
-    'delete',
-    'Deletes a schedule; its jobs stay.',
-    ({ service }, at) => service.delete(at),
-    ({ name }) => `${name} is deleted.\n`,
-  ),
-  {
-    name: 'schedules',
-    operands: '[list | show | set | pause | resume | run | delete]',
-    help: 'Stored schedules, and those that handlers declare in code.',
-    run: list,
-  },
-];
+export function addScheduleCommands(program: Command): void {
+  const schedules = clientCommand(program.command('schedules').description('list and manage schedules'), list);
+  clientCommand(schedules.command('list').description('list stored schedules and those declared in code (default)'), list);
 
-function onOne<T>(verb: string, help: string, call: (given: Given, path: string) => Promise<T>, text: (answer: T) => string): Command {
-  return {
-    name: `schedules ${verb}`,
-    operands: 'NAME',
-    help,
-    async run(given) {
-      const [name, ...more] = given.operands;
-      if (!name || more.length > 0) throw new BadArguments('name one schedule');
-      const answer = await call(given, pathOf(name));
-      given.output.answer(answer, () => text(answer));
-      return CLIENT_EXIT.done;
-    },
-  };
+  const setCommand = schedules
+    .command('set')
+    .description('create or replace a schedule, and show its next three runs')
+    .argument('<name>', 'name of the schedule')
+    .argument('<type>', 'job type')
+    .argument('[payload]', PAYLOAD_HELP);
+  clientCommand(addFlags(setCommand, SCHEDULE_FLAGS), set);
+
+  const add = <T>(verb: string, help: string, call: (service: ServiceClient, path: string) => Promise<T>, text: (result: T) => string) =>
+    clientCommand(schedules.command(`${verb} <name>`).description(help), async ({ service, answer }: ClientContext, name: string) => {
+      const result = await call(service, pathOf('schedules', name));
+      answer(result, () => text(result));
+    });
+  const hasBeen = (state: string) => (schedule: ScheduleDto) => `${schedule.name} is ${state}.\n`;
+  const jobId = (job: Pick<JobDto, 'id'>): string => `${job.id}\n`;
+  add('show', 'show a schedule with its payload and next three runs', (service, path) => service.get(path), describeSchedule);
+  add('pause', 'stop adding jobs until the schedule is resumed', (service, path) => service.post(`${path}/pause`), hasBeen('paused'));
+  add('resume', 'continue with the next run', (service, path) => service.post(`${path}/resume`), describeSchedule);
+  add('run', 'add an extra job now, and print its ID', (service, path) => service.post(`${path}/run`, {}, {}), jobId);
+  add('delete', 'delete a schedule, but keep its jobs', (service, path) => service.delete(path), hasBeen('deleted'));
 }
 
-async function list({ operands, service, output }: Given): Promise<ClientExit> {
-  if (operands.some((word) => word !== 'list')) throw new BadArguments('say list, show, set, pause, resume, run or delete');
+/** The service validates the keyword. */
+function missedRuns(value: string, flag: string): ScheduleRequestDto['missed'] {
+  const text = word(value, flag);
+  return /^\d+$/.test(text) ? Number(text) : (text as 'one' | 'none');
+}
+
+async function list({ service, answer }: ClientContext): Promise<void> {
   const { schedules } = await service.get<SchedulesDto>('/schedules');
-  output.answer(schedules, () => {
-    if (schedules.length === 0) return 'There is no schedule. orchd schedules set makes one.\n';
-    const rows = schedules.map((one) => [one.name, one.source, one.type, rule(one), next(one)].map(plain));
-    return table(['NAME', 'SOURCE', 'TYPE', 'WHEN', 'NEXT'], rows);
+  answer(schedules, () =>
+    schedules.length === 0 ? 'There are no schedules. Add one with orchd schedules set.\n' : scheduleTable(schedules),
+  );
+}
+
+async function set({ flags, service, answer }: ClientContext, name: string, type: string, payload: string | undefined): Promise<void> {
+  const fields = requestFields(SCHEDULE_FLAGS, flags);
+  if ((fields.cron === undefined) === (fields.every_ms === undefined)) throw new UsageError('specify either --cron or --every');
+  const request: ScheduleRequestDto = { ...fields, type, payload: await readPayload(payload) };
+  const path = pathOf('schedules', name);
+  const previous = await service.get<ScheduleDto>(path).catch((error: unknown) => {
+    if (error instanceof ServiceRejection && error.status === 404) return null;
+    throw error;
   });
-  return CLIENT_EXIT.done;
+  const schedule = await service.put<ScheduleDto>(path, request);
+  answer(schedule, () => describeSchedule(schedule));
+
+  const dropped = previous === null ? [] : droppedFields(previous, request, schedule);
+  if (dropped.length > 0) warn(`set replaces the whole schedule, so these were dropped: ${dropped.join('; ')}`);
+  if (schedule.paused) warn(`${name} is paused, so it adds no jobs until you run orchd schedules resume ${name}`);
 }
 
-async function set(given: Given): Promise<ClientExit> {
-  const [name, type, payload, ...more] = given.operands;
-  if (!name || !type || more.length > 0) throw new BadArguments('say NAME, TYPE and at most one PAYLOAD; PAYLOAD and CRON want quotes');
-  if (given.has('cron') === given.has('every')) throw new BadArguments('say either --cron or --every');
-  const missed = given.text('missed');
-  const schedule = await given.service.put<ScheduleDto>(pathOf(name), {
-    type,
-    payload: await readPayload(payload),
-    queue: given.text('queue'),
-    meta: readMeta(given),
-    cron: given.text('cron'),
-    time_zone: given.text('zone'),
-    every_ms: duration(given, 'every'),
-    missed: /^\d+$/.test(missed ?? '') ? Number(missed) : missed,
-    if_version: whole(given, 'if-version'),
-  });
-  given.output.answer(schedule, () => described(schedule));
-  return CLIENT_EXIT.done;
-}
-
-function described(schedule: ScheduleDto): string {
-  const facts: readonly (readonly [string, string | number | null])[] = [
-    ['name', schedule.name],
-    ['type', schedule.type],
-    ['queue', schedule.queue],
-    ['when', rule(schedule)],
-    ['missed', schedule.missed],
-    ['payload', JSON.stringify(schedule.payload)],
-    ...Object.entries(schedule.meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
-    ['version', schedule.version],
-    ['last job', schedule.last_job_id],
-    ['next', next(schedule)],
-    ...schedule.next_runs.filter((at) => at !== schedule.next_at).map((at) => ['then', instant(at)] as const),
-  ];
-  return facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(String(value))}\n`)).join('');
-}
-
-function rule({ cron, time_zone: zone, every_ms: everyMs }: ListedScheduleDto): string {
-  return cron === null ? `every ${age(everyMs ?? 0)}` : `${cron} ${zone}`;
-}
-
-function next({ paused, next_at: at }: ListedScheduleDto): string {
-  if (at === null) return paused ? 'paused' : 'never';
-  return Date.now() - at > OVERDUE_MS ? `overdue by ${age(Date.now() - at)}: does a process have its handler and queue?` : instant(at);
-}
-
-function instant(at: number): string {
-  return `${new Date(at).toISOString()}, in ${age(at - Date.now())}`;
-}
-
-function pathOf(name: string): string {
-  return `/schedules/${encodeURIComponent(name)}`;
+/** Lists the values that were reset because the request left them out, as they would be written to restore them. */
+function droppedFields(previous: ScheduleDto, request: ScheduleRequestDto, current: ScheduleDto): string[] {
+  const meta = Object.entries(previous.meta).map(([name, value]) => `${name}=${value}`);
+  const spellings = {
+    time_zone: previous.time_zone !== 'UTC' && `--zone ${previous.time_zone}`,
+    queue: `--queue ${previous.queue}`,
+    missed: `--missed ${previous.missed}`,
+    meta: `--meta ${meta.join(',')}`,
+    payload: `the payload ${JSON.stringify(previous.payload)}`,
+  };
+  return (Object.keys(spellings) as (keyof typeof spellings)[])
+    .filter((field) => request[field] === undefined && previous[field] !== null)
+    .filter((field) => JSON.stringify(previous[field]) !== JSON.stringify(current[field]))
+    .flatMap((field) => spellings[field] || []);
 }

@@ -1,99 +1,131 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
+import { CommandError, UsageError } from '../cli/command-error.js';
+import { EXIT } from '../life-cycle/exit-codes.js';
 
-/** Also of answers that the service holds back, as `wait_ms` asks for. */
-const PATIENCE_MS = 90_000;
-const TRIES = 6;
-const LONGEST_PAUSE_S = 5;
+/** Long enough for a response that the service delays on purpose, as `wait_ms` asks it to. */
+const TIMEOUT_MS = 90_000;
+const MAX_TRIES = 6;
+const MAX_RETRY_DELAY_S = 5;
+const REDIRECTS_THAT_KEEP_THE_METHOD = [307, 308];
 
-/** The service has answered, and refused. */
-export class ServiceRefusal extends Error {
+export type Query = Readonly<Record<string, string | number | undefined>>;
+
+export interface ServiceResponse<T> {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly body: T;
+}
+
+/** The service rejected the request. */
+export class ServiceRejection extends CommandError {
   constructor(
     readonly status: number,
     readonly code: string,
     message: string,
   ) {
-    super(message);
+    super(status === 400 ? EXIT.badSetting : status === 401 ? EXIT.unauthorized : EXIT.incomplete, message);
   }
 }
 
-/** No answer that could be one of an orchd. */
-export class NoService extends Error {}
+/** There was no response, or the response did not come from orchd. */
+export class ServiceUnreachable extends CommandError {
+  constructor(message: string) {
+    super(EXIT.unreachable, message);
+  }
+}
 
 /**
- * The HTTP API of a running orchd. A call that is answered with 503 or 429 is repeated a few times, after the pause that the service names. That
- * makes no second job: each new job has an idempotency key.
+ * The HTTP API of a running service. A request that gets a 503 or 429 is retried a few times, after the delay that the service asks for. A retry
+ * cannot create a second job, because every new job has an idempotency key.
  */
 export class ServiceClient {
   constructor(
     private readonly base: string,
-    private readonly token?: string,
+    private readonly authorization?: string,
   ) {}
 
-  get<T>(path: string, query: Query = {}): Promise<T> {
-    return this.#call<T>('GET', path, query);
+  async get<T>(path: string, query: Query = {}): Promise<T> {
+    return (await this.request<T>('GET', path, query)).body;
   }
 
-  post<T>(path: string, query: Query = {}, body?: unknown): Promise<T> {
-    return this.#call<T>('POST', path, query, body);
+  async post<T>(path: string, query: Query = {}, body?: unknown): Promise<T> {
+    return (await this.request<T>('POST', path, query, body)).body;
   }
 
-  put<T>(path: string, body: unknown): Promise<T> {
-    return this.#call<T>('PUT', path, {}, body);
+  async put<T>(path: string, body: unknown): Promise<T> {
+    return (await this.request<T>('PUT', path, {}, body)).body;
   }
 
-  delete<T>(path: string): Promise<T> {
-    return this.#call<T>('DELETE', path, {});
+  async delete<T>(path: string): Promise<T> {
+    return (await this.request<T>('DELETE', path, {})).body;
   }
 
-  async #call<T>(method: string, path: string, query: Query, body?: unknown): Promise<T> {
+  async request<T>(method: string, path: string, query: Query, body?: unknown): Promise<ServiceResponse<T>> {
     const url = new URL(this.base + path);
     for (const [name, value] of Object.entries(query)) if (value !== undefined) url.searchParams.set(name, String(value));
     const headers: Record<string, string> = {};
-    if (this.token) headers.authorization = `Bearer ${this.token}`;
+    if (this.authorization) headers.authorization = this.authorization;
     if (body !== undefined) {
       headers['content-type'] = 'application/json';
       if (!hasKey(body)) headers['idempotency-key'] = randomUUID();
     }
     const request = { method, headers, body: body === undefined ? null : JSON.stringify(body) };
-    for (let tried = 1; ; tried++) {
-      const response = await this.#fetch(url, request);
+    for (let tries = 1; ; tries++) {
+      const response = await this.#send(url, request);
+      const { status } = response;
       const text = await response.text().catch((error: unknown) => this.#unreachable(error));
-      if (response.ok) return this.#read(text) as T;
-      if ((response.status !== 503 && response.status !== 429) || tried === TRIES) throw this.#refusal(response.status, text);
-      await setTimeout(1000 * Math.min(Number(response.headers.get('retry-after')) || 1, LONGEST_PAUSE_S));
+      if (response.ok) return { status, headers: response.headers, body: this.#parse(text) as T };
+      if ((status !== 503 && status !== 429) || tries === MAX_TRIES) throw this.#rejection(status, text);
+      await setTimeout(1000 * Math.min(Number(response.headers.get('retry-after')) || 1, MAX_RETRY_DELAY_S));
     }
   }
 
+  /** After a 301, 302 or 303, fetch would turn a POST into a GET, which succeeds without doing anything. */
+  async #send(url: URL, request: RequestInit): Promise<Response> {
+    if (request.method !== 'POST') return this.#fetch(url, request);
+    const response = await this.#fetch(url, { ...request, redirect: 'manual' });
+    if (response.status < 300 || response.status >= 400) return response;
+    await response.body?.cancel();
+    if (REDIRECTS_THAT_KEEP_THE_METHOD.includes(response.status)) return this.#fetch(url, request);
+    throw new ServiceUnreachable(
+      `${this.base} responded with a redirect (${response.status}); set --url or ORCHD_URL to the final address`,
+    );
+  }
+
   #fetch(url: URL, request: RequestInit): Promise<Response> {
-    return fetch(url, { ...request, signal: AbortSignal.timeout(PATIENCE_MS) }).catch((error: unknown) => this.#unreachable(error));
+    return fetch(url, { ...request, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch((error: unknown) => this.#unreachable(error));
   }
 
   #unreachable(error: unknown): never {
     const { cause, message } = error as Error & { cause?: NodeJS.ErrnoException };
-    throw new NoService(
-      `no answer from ${this.base}: ${cause?.code ?? cause?.message ?? message}. --url or ORCHD_URL names another service`,
-    );
+    const reason = cause?.code ?? cause?.message ?? message;
+    throw new ServiceUnreachable(`no response from ${this.base}: ${reason}. Set --url or ORCHD_URL to use another address`);
   }
 
-  #read(text: string): unknown {
+  #parse(text: string): unknown {
     try {
       return JSON.parse(text);
     } catch {
-      throw new NoService(`${this.base} answers, and is no orchd: its answer is not JSON`);
+      throw new ServiceUnreachable(`${this.base} does not look like orchd: its response is not JSON`);
     }
   }
 
-  #refusal(status: number, text: string): Error {
-    const answer = this.#read(text) as { code?: string; message?: string } | null;
-    if (typeof answer?.code !== 'string') return new NoService(`${this.base} answers ${status}, and not as an orchd does`);
-    const hint = status === 401 ? '. --token or ORCHD_API_TOKEN shows it' : '';
-    return new ServiceRefusal(status, answer.code, `${answer.message ?? answer.code}${hint}`);
+  #rejection(status: number, text: string): Error {
+    const body = this.#parse(text) as { code?: string; message?: string } | null;
+    if (typeof body?.code !== 'string') return new ServiceUnreachable(`${this.base} does not look like orchd: it responded with ${status}`);
+    const hint = status === 401 ? '. Pass the token with --token or ORCHD_API_TOKEN' : '';
+    return new ServiceRejection(status, body.code, `${body.message ?? body.code}${hint}`);
   }
 }
 
-export type Query = Readonly<Record<string, string | number | undefined>>;
+/** Returns the path of one job, queue or schedule. A URL drops dot segments, so `/jobs/./redrive` would retry every dead job. */
+export function pathOf(collection: 'jobs' | 'queues' | 'schedules', name: string): string {
+  if (/^\.{0,2}$/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid ${collection === 'jobs' ? 'job ID' : 'name'}`);
+  return `/${collection}/${encodeURIComponent(name)}`;
+}
 
 function hasKey(body: unknown): boolean {
-  return typeof body === 'object' && body !== null && ('dedupe_key' in body || 'id' in body);
+  const { id, dedupe_key: key } = body as { id?: string; dedupe_key?: string };
+  return id !== undefined || key !== undefined;
 }

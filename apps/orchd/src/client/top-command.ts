@@ -1,64 +1,54 @@
-import type { ActivityDto, AllQueuesDto } from '@orchd/api';
+import type { ActivityDto, AllQueuesDto, StatsDto } from '@orchd/api';
+import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
-import { CLIENT_EXIT, type ClientExit, type Command, type Given } from './command.js';
+import { CommandError } from '../cli/command-error.js';
+import { print } from '../cli/output.js';
+import { count, plain, table } from '../cli/text.js';
+import { clientCommand, type ClientContext } from './client-command.js';
 import { queueTable } from './queue-commands.js';
-import { NoService, ServiceRefusal } from './service-client.js';
-import { count, table } from './text.js';
 
-const EVERY_MS = 1000;
+const REFRESH_MS = 1000;
 const MINUTE_MS = 60_000;
-const CLEAR = '\u001b[H\u001b[J';
-const STATES = { ready: 'WAITING', delayed: 'SCHEDULED', active: 'RUNNING', done: 'DONE', dead: 'DEAD' } as const;
+const CLEAR_SCREEN = '\u001b[H\u001b[J';
 
-type Stats = Readonly<Record<keyof typeof STATES, number>> & { readonly workers?: { readonly configured: number; readonly busy: number } };
+export function addTopCommand(program: Command): void {
+  clientCommand(program.command('top').description('watch jobs and queues; prints once if the output is not a terminal'), top);
+}
 
-export const TOP: Command = {
-  name: 'top',
-  operands: '',
-  help: 'Jobs and queues, once a second, until Ctrl-C. Where the output is no terminal: once.',
-  run: top,
-};
-
-async function top({ service, output }: Given): Promise<ClientExit> {
-  const isLive = process.stdout.isTTY && !output.isJson;
-  let before: ActivityDto | null = null;
-  for (; ; await setTimeout(EVERY_MS)) {
+async function top({ service, answer, isJson }: ClientContext): Promise<void> {
+  const isLive = process.stdout.isTTY && !isJson;
+  let previous: ActivityDto | null = null;
+  for (;;) {
     try {
       const [stats, all, activity] = await Promise.all([
-        service.get<Stats>('/stats'),
+        service.get<StatsDto>('/stats'),
         service.get<AllQueuesDto>('/queues', { states: 'all' }),
         service.get<ActivityDto>('/activity'),
       ]);
-      const rates = stats.workers?.configured === 0 ? '' : ratesSince(before, activity);
-      output.answer({ stats, queues: all.queues }, () => (isLive ? CLEAR : '') + picture(stats, rates, all));
-      if (!isLive) return CLIENT_EXIT.done;
-      before = activity;
+      const rates = stats.workers.configured === 0 ? '' : ratesSince(previous, activity);
+      answer({ stats, queues: all.queues }, () => (isLive ? CLEAR_SCREEN : '') + screen(stats, rates, all));
+      if (!isLive) return;
+      previous = activity;
     } catch (error) {
-      // It goes on over a restart of the service.
-      if (before === null || !(error instanceof NoService || error instanceof ServiceRefusal)) throw error;
-      output.answer(null, () => `${CLEAR}${error.message}\n`);
+      // Once it has connected, top keeps running across restarts of the service.
+      if (previous === null || !(error instanceof CommandError)) throw error;
+      print(`${CLEAR_SCREEN}${plain(error.message)}\n`);
     }
+    await setTimeout(REFRESH_MS);
   }
 }
 
-/** From what the workers tell: the number of stored jobs stands still once old ones are pruned. */
-export function ratesSince(before: ActivityDto | null, now: ActivityDto): string {
-  if (before?.process !== now.process) return '';
-  const passed = (now.from - before.from) / MINUTE_MS;
-  const rise = (series: 'done' | 'died'): string =>
-    count(now[series].reduce((sum, jobs, i) => sum + jobs - (before[series][i + passed] ?? 0), 0));
-  return `${rise('done')} done and ${rise('died')} dead in the last second, in this process.\n`;
+/** Rates come from the workers' counters, because the number of stored jobs stops growing once old jobs are pruned. */
+export function ratesSince(previous: ActivityDto | null, current: ActivityDto): string {
+  if (previous?.process !== current.process) return '';
+  const minutesPassed = (current.from - previous.from) / MINUTE_MS;
+  const increase = (series: 'done' | 'died'): string =>
+    count(current[series].reduce((sum, jobs, i) => sum + jobs - (previous[series][i + minutesPassed] ?? 0), 0));
+  return `${increase('done')} done and ${increase('died')} dead in the last second, in this process.\n`;
 }
 
-function picture(stats: Stats, rates: string, all: AllQueuesDto): string {
-  const names = Object.keys(STATES) as (keyof typeof STATES)[];
-  const numbers = table(
-    names.map((name) => STATES[name]),
-    [names.map((name) => stats[name])],
-  );
-  const workers =
-    stats.workers === undefined
-      ? ''
-      : `${count(stats.workers.busy)} of ${count(stats.workers.configured)} workers of this process are busy.\n`;
-  return `${numbers}\n${rates}${workers}${all.queues.length === 0 ? '' : `\n${queueTable(all)}`}`;
+function screen({ ready, delayed, active, done, dead, workers }: StatsDto, rates: string, all: AllQueuesDto): string {
+  const totals = table(['WAITING', 'SCHEDULED', 'RUNNING', 'DONE', 'DEAD'], [[ready, delayed, active, done, dead]]);
+  const busy = `${count(workers.busy)} of ${count(workers.configured)} workers in this process are busy.\n`;
+  return `${totals}\n${rates}${busy}${all.queues.length === 0 ? '' : `\n${queueTable(all)}`}`;
 }

@@ -1,45 +1,76 @@
-import { durationMs } from '@orchd/storage/settings';
-import { text as readAll } from 'node:stream/consumers';
-import { BadArguments, type Flag, type Given } from './command.js';
+import { bareText, durationMs } from '@orchd/storage/settings';
+import { Option, type Command } from 'commander';
+import { UsageError } from '../cli/command-error.js';
+import { warn } from '../cli/output.js';
 
-export const META_FLAG: Flag = { value: 'A=B,C=D', help: 'short texts for the handler and for operators' };
+/** Converts the value of a flag, or throws a `UsageError` that mentions `flag`. */
+type ValueParser<T> = (value: string, flag: string) => T;
 
-export async function readPayload(given: string | undefined): Promise<unknown> {
-  if (given === undefined) return undefined;
-  const json = given === '-' ? await readAll(process.stdin) : given;
-  try {
-    return JSON.parse(json.replace(/^\ufeff/, ''), (name, value: unknown) => {
-      if (value === Infinity || value === -Infinity) throw new Error(`the number at '${name}' is too large`);
-      return value;
-    });
-  } catch (error) {
-    throw new BadArguments(`PAYLOAD is not JSON: ${(error as Error).message}. A text is '"text"'`, { cause: error });
+/** The flags that fill in a request, keyed by the field of the HTTP API that each of them sets. */
+export type RequestFlags<Request> = {
+  readonly [Field in keyof Request]?: readonly [syntax: string, help: string, parse: ValueParser<Request[Field]>];
+};
+
+export function addFlags<Request>(command: Command, table: RequestFlags<Request>): Command {
+  for (const [, option] of optionsOf(table)) command.addOption(option);
+  return command;
+}
+
+/** Returns the request fields for the flags that were given. */
+export function requestFields<Request>(table: RequestFlags<Request>, flags: object): Partial<Request> {
+  const fields: Partial<Request> = {};
+  for (const [field, option] of optionsOf(table)) {
+    const value = (flags as Record<string, string | undefined>)[option.attributeName()];
+    if (value !== undefined) fields[field] = table[field]![2](value, `--${option.name()}`);
   }
+  return fields;
 }
 
-export function whole(given: Given, flag: string): number | undefined {
-  const text = given.text(flag);
-  if (text === undefined) return undefined;
-  if (!/^\d+$/.test(text)) throw new BadArguments(`--${flag} must be a whole number`);
+function optionsOf<Request>(table: RequestFlags<Request>): [keyof Request, Option][] {
+  return (Object.keys(table) as (keyof Request)[]).map((field) => [field, new Option(table[field]![0], table[field]![1])]);
+}
+
+/** A name or keyword. Quotes around it are dropped, because cmd.exe passes single quotes through. */
+export const word: ValueParser<string> = (value) => bareText(value);
+
+/** Like `word`, but for text in which quotes and spaces could have been intended. */
+export const freeText: ValueParser<string> = (value, flag) => {
+  const text = bareText(value);
+  if (text !== value) warn(`the quotes or spaces around the value of ${flag} are dropped; using ${JSON.stringify(text)}`);
+  return text;
+};
+
+export const wholeNumber: ValueParser<number> = (value, flag) => {
+  const text = bareText(value);
+  if (!/^\d{1,15}$/.test(text)) throw new UsageError(`${flag} must be a whole number`);
   return Number(text);
-}
+};
 
-export function duration(given: Given, flag: string): number | undefined {
-  const text = given.text(flag);
-  if (text === undefined) return undefined;
+export const positiveNumber: ValueParser<number> = (value, flag) => {
+  const number = wholeNumber(value, flag);
+  if (number === 0) throw new UsageError(`${flag} must be at least 1`);
+  return number;
+};
+
+/** Returns milliseconds. */
+export const duration: ValueParser<number> = (value, flag) => {
+  const text = bareText(value);
   const ms = durationMs(text);
-  if (Number.isNaN(ms)) throw new BadArguments(`--${flag} must be a time such as 30s, 5m or 2h`);
+  if (Number.isNaN(ms)) throw new UsageError(`${flag} must be a duration such as 30s, 5m or 2h`);
+  if (/^[1-9]\d*$/.test(text)) warn(`${flag} ${text} has no unit, so it means ${text} milliseconds; write ${text}s for seconds`);
   return Math.round(ms);
-}
+};
 
-export function readMeta(given: Given): Record<string, string> | undefined {
-  const entries = given
-    .text('meta')
-    ?.split(',')
-    .map((pair) => {
-      const at = pair.indexOf('=');
-      if (at < 1) throw new BadArguments('--meta must be as tenant=acme,request=42');
-      return [pair.slice(0, at).trim(), pair.slice(at + 1).trim()] as const;
-    });
-  return entries && Object.fromEntries(entries);
-}
+export const pairs: ValueParser<Record<string, string>> = (value, flag) => {
+  const entries = new Map<string, string>();
+  for (const pair of bareText(value).split(',')) {
+    const separator = pair.indexOf('=');
+    if (separator < 1) throw new UsageError(`${flag} must be a list of pairs such as tenant=acme,request=42`);
+    const name = pair.slice(0, separator).trim();
+    if (entries.has(name)) throw new UsageError(`${flag} sets ${name} twice`);
+    entries.set(name, pair.slice(separator + 1).trim());
+  }
+  return Object.fromEntries(entries);
+};
+
+export const META_FLAG = ['--meta <a=b,c=d>', 'short strings for the handler and for operators', pairs] as const;

@@ -86,9 +86,9 @@ describe('settings', () => {
   it('do not repeat a word that may be a secret behind a misspelt flag', () => {
     expect(problems(['--api-tokens', 'hunter2hunter2hunter2'])).toEqual([
       '--api-tokens: unknown flag (see --help)',
-      'a word behind --api-tokens: is not a flag (see --help)',
+      'unexpected argument after --api-tokens; a command must come before its flags (see --help)',
     ]);
-    expect(problems(['serve'])).toEqual(['"serve": is neither a command nor a flag (see --help)']);
+    expect(problems(['--api-tokens=hunter2'])).toEqual(['--api-tokens: unknown flag (see --help)']);
   });
 
   it('take the last of a flag given twice', () => {
@@ -166,7 +166,7 @@ describe('a bad setting', () => {
   it('is reported together with every other one', () => {
     const found = problems(['--port', 'x', '--nope', 'stray', '--fsync=often'], { ORCHD_WORKERS: '-3' });
     expect(found).toHaveLength(5);
-    for (const name of ['--port', '--nope: unknown', 'a word behind --nope', '--fsync', '--workers (ORCHD_WORKERS)']) {
+    for (const name of ['--port', '--nope: unknown', 'unexpected argument after --nope', '--fsync', '--workers (ORCHD_WORKERS)']) {
       expect(found).toContainEqual(expect.stringContaining(name));
     }
   });
@@ -174,7 +174,7 @@ describe('a bad setting', () => {
   it('is reported with all that is wrong in its list', () => {
     const [problem, ...others] = problems(['--queues', 'a:0,../b,c,c']);
     expect(others).toEqual([]);
-    for (const reason of ['a whole number 1..', 'with names of letters', 'names the queue c twice']) expect(problem).toContain(reason);
+    for (const reason of ['a whole number 1..', 'with names of letters', 'lists the queue c twice']) expect(problem).toContain(reason);
   });
 
   it('may be a flag without its value', () => {
@@ -287,9 +287,9 @@ describe('a secret in a file', () => {
 });
 
 describe('a variable that is no setting', () => {
-  const remarks = (environment: NodeJS.ProcessEnv, argv: string[] = []): readonly string[] => {
+  const warningsOf = (environment: NodeJS.ProcessEnv, argv: string[] = []): readonly string[] => {
     const command = readSettings(argv, environment);
-    return command.kind === 'run' ? command.remarks : [JSON.stringify(command)];
+    return command.kind === 'run' ? command.warnings : [JSON.stringify(command)];
   };
 
   it.each([
@@ -298,7 +298,7 @@ describe('a variable that is no setting', () => {
     ['ORCHD_DATADIR', 'ORCHD_DATA_DIR'],
     ['ORCHD_PORT_FILE', 'ORCHD_PORT'],
   ])('%s is named with the nearest one, %s', (name, nearest) => {
-    expect(remarks({ [name]: '1' })).toEqual([`${name}: is no setting of orchd; the nearest one is ${nearest}`]);
+    expect(warningsOf({ [name]: '1' })).toEqual([`${name}: is not an orchd setting; the closest one is ${nearest}`]);
   });
 
   it.each([
@@ -314,21 +314,24 @@ describe('a variable that is no setting', () => {
     'ORCHD_REDIS_ULR',
   ])('%s refuses the start, for what it was to protect would be open', (name) => {
     expect(problems([], { [name]: 'hunter2hunter2hunter2' })).toEqual([
-      expect.stringMatching(`^${name}: .* ORCHD_[A-Z_]+, and it is not set$`),
+      expect.stringMatching(`^${name}: .* ORCHD_[A-Z_]+, which is not set$`),
     ]);
   });
 
-  it('is a remark where it names the token of something else', () => {
-    expect(readSettings([], { ORCHD_SLACK_TOKEN: 'hunter2hunter2hunter2' })).toMatchObject({ kind: 'run', remarks: [expect.any(String)] });
+  it('is only a warning where it names the token of something else', () => {
+    expect(readSettings([], { ORCHD_SLACK_TOKEN: 'hunter2hunter2hunter2' })).toMatchObject({ kind: 'run', warnings: [expect.any(String)] });
   });
 
-  it('is a remark beside the secret itself', () => {
+  it('is only a warning beside the secret itself', () => {
     const secret = 'hunter2hunter2hunter2';
     expect(readSettings([], { ORCHD_API_TOKN: secret, ORCHD_API_TOKEN: secret })).toMatchObject({
       kind: 'run',
-      remarks: [expect.any(String)],
+      warnings: [expect.any(String)],
     });
-    expect(readSettings(['--api-token', secret], { ORCHD_API_TOKN: secret })).toMatchObject({ kind: 'run', remarks: [expect.any(String)] });
+    expect(readSettings(['--api-token', secret], { ORCHD_API_TOKN: secret })).toMatchObject({
+      kind: 'run',
+      warnings: [expect.any(String)],
+    });
   });
 
   it('is none of ours when Kubernetes made it for a Service', () => {
@@ -342,7 +345,7 @@ describe('a variable that is no setting', () => {
       ORCHD_API_PORT: 'tcp://10.0.0.2:80',
       ORCHD_API_SERVICE_HOST: '10.0.0.2',
     };
-    expect(remarks(links)).toEqual([]);
+    expect(warningsOf(links)).toEqual([]);
     expect(settings([], links).port).toBe(8080);
   });
 });

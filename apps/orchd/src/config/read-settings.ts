@@ -1,99 +1,122 @@
 import { bareText, environmentFile, environmentText, InvalidArgumentError, shownText } from '@orchd/storage';
-import { parseArgs } from 'node:util';
+import { Option, type Command } from 'commander';
+import { CliCommand, lacksValue } from '../cli/cli-command.js';
+import { settingWarnings, type GivenSetting } from './setting-warnings.js';
 import { BadSetting } from './setting-parsers.js';
 import { SETTING_TABLE, environmentName, type SettingDefinition } from './setting-table.js';
 import type { Settings } from './settings.js';
 import { isServiceLink, unknownVariables } from './unknown-variables.js';
 
 export type CommandLine =
-  /** `remarks` for the log, one line each. */
-  | { readonly kind: 'run'; readonly settings: Settings; readonly remarks: readonly string[] }
+  /** Each warning is one line for the log. */
+  | { readonly kind: 'run'; readonly settings: Settings; readonly warnings: readonly string[] }
   | { readonly kind: 'help' }
   | { readonly kind: 'version' }
-  /** One line each, to be shown all at once. */
+  /** Each problem is one line, and all of them are reported together. */
   | { readonly kind: 'problems'; readonly problems: readonly string[] };
 
-const OPTIONS = {
-  ...Object.fromEntries(
-    Object.values(SETTING_TABLE).map(({ flag, value }) => [flag, { type: value === '' ? ('boolean' as const) : ('string' as const) }]),
-  ),
-  help: { type: 'boolean', short: 'h' },
-  version: { type: 'boolean', short: 'v' },
-} as const;
+/** Every value that was given for each flag, in order. */
+type Flags = ReadonlyMap<string, readonly string[]>;
 
-/** Flags beat environment beats defaults. Nothing is opened but the files of secrets, no port is tried. */
+const DEFINITIONS = Object.entries<SettingDefinition<unknown>>(SETTING_TABLE);
+
+const HELP = `
+Flags override environment variables, which override the defaults.
+
+Values:
+  <ms>     a number of milliseconds, or 500ms, 30s, 5m, 2h, 1d
+  <bytes>  a number of bytes, or 64kb, 16mb, 1gb (1kb is 1024 bytes)
+  on|off   also true, false, yes, no, 1, 0
+  Secrets can be read from files: ORCHD_API_TOKEN_FILE=/run/secrets/token
+
+Exit codes of the service:
+  0   stopped by a signal
+  65  the write-ahead log is damaged
+  74  the storage failed or is not writable
+  75  the data directory is locked, or the port is in use
+  78  a setting is invalid, or the jobs were moved to another storage`;
+
+/** Adds one flag per setting. Commander only splits the arguments, so that `readSettings` can report all problems at once. */
+export function addServiceFlags(command: Command): void {
+  for (const [, { flag, value, help, default: preset }] of DEFINITIONS) {
+    const option = new Option(`--${flag} ${value === '' ? '[on|off]' : `<${value.toLowerCase()}>`}`, help).env(environmentName(flag));
+    command.addOption(preset === '' ? option : option.default(preset, preset));
+  }
+  command.option('-v, --version', 'print the version').addHelpText('after', HELP);
+}
+
+/** Flags override the environment, which overrides the defaults. Nothing is opened except the files that hold secrets. */
 export function readSettings(argv: readonly string[], environment: NodeJS.ProcessEnv): CommandLine {
   const { flags, problems } = readFlags(argv);
   if (flags.has('help')) return { kind: 'help' };
   if (flags.has('version')) return { kind: 'version' };
-  const settings = readValues(flags, environment, problems);
-  const remarks = readUnknown(flags, environment, problems);
-  return problems.length > 0 ? { kind: 'problems', problems } : { kind: 'run', settings: settings as Settings, remarks };
+  const { settings, given } = readValues(flags, environment, problems);
+  const unknown = checkUnknownVariables(flags, environment, problems);
+  if (problems.length > 0) return { kind: 'problems', problems };
+  return { kind: 'run', settings, warnings: [...unknown, ...settingWarnings(given, settings, environment)] };
 }
 
-/** A misspelt variable is no reason not to start, unless something would be open that it was to protect. */
-function readUnknown(flags: ReadonlyMap<string, string>, environment: NodeJS.ProcessEnv, problems: string[]): string[] {
+/** A misspelled variable only gets a warning, unless it leaves something unprotected. */
+function checkUnknownVariables(flags: Flags, environment: NodeJS.ProcessEnv, problems: string[]): string[] {
   const isSet = (name: string): boolean =>
     [environment[name], environment[`${name}_FILE`]].some(Boolean) || [...flags.keys()].some((flag) => environmentName(flag) === name);
-  const remarks: string[] = [];
+  const warnings: string[] = [];
   for (const { name, nearest, isUnsafe } of unknownVariables(environment, isSet)) {
-    const remark = `${name}: is no setting of orchd; the nearest one is ${nearest}`;
-    if (isUnsafe) problems.push(`${remark}, and it is not set`);
-    else remarks.push(remark);
+    const warning = `${name}: is not an orchd setting; the closest one is ${nearest}`;
+    if (isUnsafe) problems.push(`${warning}, which is not set`);
+    else warnings.push(warning);
   }
-  return remarks;
+  return warnings;
 }
 
-/** A flag given twice: the last one counts, so that a wrapper script can be overruled. */
-function readFlags(argv: readonly string[]): { flags: Map<string, string>; problems: string[] } {
-  const { tokens } = parseArgs({ args: [...argv], options: OPTIONS, strict: false, allowPositionals: true, tokens: true });
-  const flags = new Map<string, string>();
-  const problems: string[] = [];
-  let before: string | null = null;
-  for (const token of tokens) {
-    // Behind a flag it may be the rest of a secret, or one whose flag is misspelt.
-    if (token.kind === 'positional')
-      problems.push(
-        before === null
-          ? `${shownText(token.value)}: is neither a command nor a flag (see --help)`
-          : `a word behind ${before}: is not a flag (see --help)`,
-      );
-    if (token.kind !== 'option') continue;
-    before = token.rawName;
-    const option = Object.hasOwn(OPTIONS, token.name) ? OPTIONS[token.name as keyof typeof OPTIONS] : undefined;
-    if (option === undefined) problems.push(`${token.rawName}: unknown flag (see --help)`);
-    else if (option.type === 'boolean') flags.set(token.name, token.value ?? 'on');
-    else if (token.value === undefined || (!token.inlineValue && token.value.startsWith('--'))) {
-      problems.push(`${token.rawName} (${environmentName(token.name)}): needs a value`);
-    } else flags.set(token.name, token.value);
+function readFlags(argv: readonly string[]): { flags: Flags; problems: string[] } {
+  const command = new CliCommand('orchd').option('--help, -h');
+  addServiceFlags(command);
+  // The extra `--` becomes the value of a final flag that has none, which is then reported with the other problems.
+  const { operands, unknown } = command.parseOptions([...argv, '--']);
+  const flags = new Map<string, string[]>();
+  const problems = [...operands, ...unknown].filter((word) => word !== '--').map((word) => unexpectedWord(word, argv));
+  for (const use of command.flagUses) {
+    const name = use.option.name();
+    if (lacksValue(use, argv)) problems.push(`--${name} (${environmentName(name)}): needs a value`);
+    else flags.set(name, [...(flags.get(name) ?? []), use.value ?? 'on']);
   }
   return { flags, problems };
 }
 
-function readValues(flags: ReadonlyMap<string, string>, environment: NodeJS.ProcessEnv, problems: string[]): Partial<Settings> {
-  const values: [string, unknown][] = [];
-  for (const [name, definition] of Object.entries<SettingDefinition<unknown>>(SETTING_TABLE)) {
-    const variable = environmentName(definition.flag);
-    let text = definition.default;
+/** The word itself is not shown, because it may be part of a secret, or a secret whose flag is misspelled. */
+function unexpectedWord(word: string, argv: readonly string[]): string {
+  const flagIn = (text: string): string | undefined => /^(--[\w-]*|-\w)/.exec(text)?.[0];
+  if (flagIn(word) !== undefined) return `${flagIn(word)}: unknown flag (see --help)`;
+  const previousFlag = argv.slice(0, argv.indexOf(word)).map(flagIn).findLast(Boolean) ?? 'orchd';
+  return `unexpected argument after ${previousFlag}; a command must come before its flags (see --help)`;
+}
+
+/** The settings are complete only if no problem was added. */
+function readValues(flags: Flags, environment: NodeJS.ProcessEnv, problems: string[]): { settings: Settings; given: GivenSetting[] } {
+  const values: Record<string, unknown> = {};
+  const given: GivenSetting[] = [];
+  for (const [name, definition] of DEFINITIONS) {
+    const flagValues = flags.get(definition.flag) ?? [];
+    let text: string | undefined;
     try {
-      text = flags.get(definition.flag) ?? fromEnvironment(environment, variable, definition) ?? text;
-      values.push([name, definition.parse(bareText(text), text)]);
+      // The last use of a flag wins, so that the flags of a wrapper script can be overridden.
+      text = flagValues.at(-1) ?? fromEnvironment(environment, definition);
+      values[name] = definition.parse(bareText(text ?? definition.default), text ?? definition.default);
+      given.push({ definition, flagValues, text });
     } catch (error) {
       if (error instanceof InvalidArgumentError) problems.push(error.message);
       else if (error instanceof BadSetting) {
-        const seen = definition.secret ? 'a value that is not shown' : shownText(text);
-        problems.push(`--${definition.flag} (${variable}): ${error.message}; got ${seen}`);
+        const shown = definition.secret ? 'a value that is not shown' : shownText(text ?? '');
+        problems.push(`--${definition.flag} (${environmentName(definition.flag)}): ${error.message}; got ${shown}`);
       } else throw error;
     }
   }
-  return Object.fromEntries(values);
+  return { settings: values as unknown as Settings, given };
 }
 
-function fromEnvironment(
-  environment: NodeJS.ProcessEnv,
-  variable: string,
-  { secret, file }: SettingDefinition<unknown>,
-): string | undefined {
+function fromEnvironment(environment: NodeJS.ProcessEnv, { flag, secret, file }: SettingDefinition<unknown>): string | undefined {
+  const variable = environmentName(flag);
   const text = file ? environmentFile(environment, variable) : environmentText(environment, variable, secret);
   return text === undefined || isServiceLink(variable, text) ? undefined : text;
 }

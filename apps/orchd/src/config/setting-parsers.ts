@@ -14,10 +14,10 @@ import {
 import type { HttpHost, QueueSetting } from './settings.js';
 
 /**
- * Reads a setting or throws a {@link BadSetting} that says what would have been right.
+ * Parses a setting, or throws a {@link BadSetting} that describes the valid values.
  *
- * @param text without blanks and quotes around it
- * @param asWritten with them
+ * @param text the value without surrounding spaces and quotes
+ * @param asWritten the original value
  */
 export type SettingParser<T> = (text: string, asWritten?: string) => T;
 
@@ -25,7 +25,7 @@ export class BadSetting extends Error {}
 
 const INTEGER = /^(?:0|[1-9][0-9]*)$/;
 
-/** Decimal digits and nothing else: no sign, exponent, hex, blanks or leading zeroes, of which each reader makes something else. */
+/** Accepts only decimal digits, because tools disagree about signs, exponents, hex and leading zeros. */
 export function integer(min: number, max: number): SettingParser<number> {
   return (text) => {
     const value = Number(text);
@@ -34,19 +34,19 @@ export function integer(min: number, max: number): SettingParser<number> {
   };
 }
 
-/** In ms. */
+/** Returns milliseconds. */
 export function duration(min: number, max: number): SettingParser<number> {
   return (text) => within(durationMs(text), min, max, 'ms, or a duration such as 500ms, 30s, 5m or 2h');
 }
 
-/** In ms; `forever` is Infinity. */
+/** Returns milliseconds, or Infinity for `forever`. */
 export const durationOrForever: SettingParser<number> = (text) => {
   const ms = /^forever$/i.test(text) ? Infinity : durationMs(text);
   if (!(ms >= 0)) throw new BadSetting('must be ms, a duration such as 500ms, 30s or 5m, or forever');
   return ms;
 };
 
-/** In bytes. */
+/** Returns bytes. */
 export function size(min: number, max: number): SettingParser<number> {
   return (text) => within(sizeBytes(text), min, max, 'bytes, or a size such as 64kb or 16mb');
 }
@@ -70,7 +70,7 @@ export const onOff: SettingParser<boolean> = (text) => {
   return value;
 };
 
-/** A host name; what it names is looked at when it is used. */
+/** Accepts any non-empty string. Host names and paths are checked when they are used. */
 export const plainText: SettingParser<string> = (text) => {
   if (text === '' || text.includes('\0')) throw new BadSetting('must not be empty');
   return text;
@@ -78,15 +78,16 @@ export const plainText: SettingParser<string> = (text) => {
 
 export const folder: SettingParser<string> = (text, asWritten = text) => plainText(folderName(asWritten));
 
-/** Nothing stands for no folder. */
 export const folderOrNone: SettingParser<string | null> = (text, asWritten) => (text === '' ? null : folder(text, asWritten));
 
-/** `token,...`, each as the header `Authorization` can hold it (RFC 6750), and too long to be guessed; empty: none. */
+/** Parses a list of tokens. Each must be valid in an `Authorization` header (RFC 6750) and too long to guess. */
 export const tokens: SettingParser<readonly string[]> = (text) => {
   if (text === '') return [];
   return eachOf(text, (token) => {
     if (/^[A-Za-z0-9._~+/-]+=*$/.test(token) && token.length >= 16) return token;
-    throw new BadSetting('must be TOKEN or OLD,NEW, each with 16 or more characters and none but A-Z a-z 0-9 . _ ~ + / - and = at the end');
+    throw new BadSetting(
+      'must be TOKEN or OLD,NEW, each made of 16 or more of the characters A-Z a-z 0-9 . _ ~ + / - and optional = padding',
+    );
   });
 };
 
@@ -101,7 +102,7 @@ export const redisUrl = checkedBy(assertRedisUrl);
 export const postgresUrl = checkedBy(assertPostgresUrl);
 export const postgresSchema = checkedBy(assertPostgresSchema);
 
-/** PEM, or the name of a file with it; empty: none. */
+/** Accepts PEM, the name of a PEM file, or an empty string. */
 export function pem(setting: Parameters<typeof assertRedisPem>[0]): SettingParser<string> {
   return checkedBy((text) => text === '' || assertRedisPem(setting, text));
 }
@@ -118,7 +119,7 @@ function checkedBy(assert: (text: string) => unknown): SettingParser<string> {
   };
 }
 
-/** `name[:workers][@jobs/ms],...`: the queues a process serves, and at which rate. */
+/** Parses `name[:workers][@jobs/ms],...`, which lists the queues of a process with their workers and rate limits. */
 export function queueList(maxWorkers: number): SettingParser<readonly QueueSetting[]> {
   const workerCount = integer(1, maxWorkers);
   const [jobCount, period] = [integer(1, LIMITS.rateJobs), duration(1, LIMITS.ratePerMs)];
@@ -128,7 +129,7 @@ export function queueList(maxWorkers: number): SettingParser<readonly QueueSetti
       const parts = /^([^:@]*)(?::([^:@]*))?(?:@([^/]*)[/](.*))?$/.exec(queue.replace(/\s*([:@/])\s*/g, '$1')) ?? [];
       const [, name = '', workers, jobs, perMs] = parts;
       if (!QUEUE_PATTERN.test(name)) throw new BadSetting('must be name[:workers][@jobs/ms],... with names of letters, digits, _ and -');
-      if (seen.has(name)) throw new BadSetting(`names the queue ${name} twice`);
+      if (seen.has(name)) throw new BadSetting(`lists the queue ${name} twice`);
       seen.add(name);
       const part = <T>(what: string, parse: SettingParser<T>, value: string): T => partOf(`${what} of ${name}`, parse, value);
       const rate = jobs === undefined ? undefined : { jobs: part('jobs', jobCount, jobs), perMs: part('ms', period, perMs!) };
@@ -137,7 +138,7 @@ export function queueList(maxWorkers: number): SettingParser<readonly QueueSetti
   };
 }
 
-/** What is wrong with one part of a setting, with its name. */
+/** Parses one part of a setting, and adds the name of the part to any error. */
 function partOf<T>(name: string, parse: SettingParser<T>, text: string): T {
   try {
     return parse(text);
@@ -146,7 +147,7 @@ function partOf<T>(name: string, parse: SettingParser<T>, text: string): T {
   }
 }
 
-/** The parts of a list with commas between, and perhaps blanks; what is wrong with them, all at once. */
+/** Parses a comma-separated list, and reports the problems of all items together. */
 function eachOf<T>(text: string, parse: SettingParser<T>): T[] {
   const problems = new Set<string>();
   const values = text.split(',').map((part) => {
@@ -164,7 +165,7 @@ function eachOf<T>(text: string, parse: SettingParser<T>): T[] {
 
 const HTTP_HOST = /^((?:[*][.])?[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(?::([0-9]{1,5}))?$/;
 
-/** `host[:port],...`, an IPv6 address in brackets, `*.name` for all names below one; empty: none. As a URL would write it. */
+/** Parses `host[:port],...`. An IPv6 address goes in brackets, as in a URL, and `*.name` matches all subdomains. */
 export const httpHosts: SettingParser<readonly HttpHost[]> = (text) => {
   if (text === '') return [];
   const portNumber = integer(1, 65_535);
@@ -176,7 +177,7 @@ export const httpHosts: SettingParser<readonly HttpHost[]> = (text) => {
   });
 };
 
-/** Nothing stands for what each job type has of its own. */
-export function ofTheType(parse: SettingParser<number>): SettingParser<number | null> {
+/** An empty value becomes null, which leaves each job type its own default. */
+export function optional(parse: SettingParser<number>): SettingParser<number | null> {
   return (text) => (text === '' ? null : parse(text));
 }

@@ -1,5 +1,17 @@
 import { FSYNC_MODES, LIMITS, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, STORAGE_KINDS } from '@orchd/storage';
 import {
+  appliesOnEnqueue,
+  durationNeedsUnit,
+  needsDataDir,
+  needsHealthCheck,
+  needsHigherCap,
+  needsMoreWorkers,
+  needsQueueWithoutCount,
+  needsStorage,
+  needsWorkers,
+  type Caveat,
+} from './setting-caveats.js';
+import {
   duration,
   durationOrForever,
   folder,
@@ -7,7 +19,7 @@ import {
   httpHosts,
   integer,
   matching,
-  ofTheType,
+  optional,
   onOff,
   oneOf,
   pem,
@@ -24,24 +36,26 @@ import { ROLES, type Settings } from './settings.js';
 
 export interface SettingDefinition<T> {
   readonly flag: string;
-  /** As it would be written on the command line. */
+  /** The default, as it would be written on the command line. */
   readonly default: string;
   readonly parse: SettingParser<T>;
-  /** What stands for the value in --help. Empty: the flag alone means `on`. */
+  /** The placeholder for the value in --help. If it is empty, the flag alone means `on`. */
   readonly value: string;
   readonly help: string;
-  /** The value may hold a password: messages never repeat it. */
+  /** The situations in which the setting has no effect, or a surprising one. The first that applies is logged as a warning. */
+  readonly caveats?: readonly Caveat[];
+  /** The value may contain a password, so messages never repeat it. */
   readonly secret?: true;
-  /** The value may be the name of a file, which is read again when it is needed. */
+  /** The value may be a file name. The file is read each time it is needed, so that it can be renewed. */
   readonly file?: true;
 }
 
 const DAY_MS = 86_400_000;
 const MAX_WORKERS = 4096;
 
-/** The order is that of --help. The environment variable of a flag is {@link environmentName}. */
+/** Lists the settings in the order of --help. {@link environmentName} gives the variable for each flag. */
 export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<Settings[K]> } = {
-  port: { flag: 'port', value: 'N', default: '8080', parse: integer(0, 65_535), help: 'TCP port of the HTTP API; 0 takes a free one' },
+  port: { flag: 'port', value: 'N', default: '8080', parse: integer(0, 65_535), help: 'TCP port of the HTTP API; 0 picks a free port' },
   host: { flag: 'host', value: 'ADDRESS', default: '127.0.0.1', parse: plainText, help: 'address to listen on' },
   apiTokens: {
     flag: 'api-token',
@@ -49,55 +63,74 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     default: '',
     parse: tokens,
     secret: true,
-    help: 'requests must show it as Authorization: Bearer; OLD,NEW while clients change over',
+    help: 'bearer token that requests must send; use OLD,NEW while rotating it',
   },
-  // A proxy that still keeps a connection which the server closes answers its next client with 502. Google Cloud's keeps one for 600 s,
-  // AWS' Network Load Balancer for 350 s, Oracle's for 300 s, Azure's for 240 s, AWS' Application Load Balancer and nginx for 60 s.
+  // A proxy returns 502 when it reuses a connection that the server has just closed. Load balancers keep idle connections for 600 s (Google
+  // Cloud), 350 s (AWS NLB), 300 s (Oracle), 240 s (Azure) or 60 s (AWS ALB and nginx).
   keepAliveMs: {
     flag: 'keep-alive-ms',
     value: 'MS',
     default: '620000',
     parse: duration(1000, DAY_MS),
-    help: 'how long idle connections are kept: longer than the proxy in front does',
+    help: "how long idle connections stay open; must exceed your proxy's timeout",
   },
   storage: { flag: 'storage', value: 'KIND', default: 'wal', parse: oneOf(STORAGE_KINDS), help: 'wal, redis, postgres or memory' },
-  dataDir: { flag: 'data-dir', value: 'DIR', default: './data', parse: folder, help: 'folder of the write-ahead log' },
+  dataDir: {
+    flag: 'data-dir',
+    value: 'DIR',
+    default: './data',
+    parse: folder,
+    help: 'directory of the write-ahead log',
+    caveats: [needsDataDir],
+  },
   fsync: {
     flag: 'fsync',
     value: 'MODE',
     default: 'always',
     parse: oneOf(FSYNC_MODES),
-    help: 'always (group commit before every answer), interval or never',
+    help: 'always (before every acknowledgement), interval or never',
+    caveats: [needsStorage('wal')],
   },
   walSegmentBytes: {
     flag: 'wal-segment-bytes',
     value: 'BYTES',
     default: '16777216',
     parse: size(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES),
-    help: 'size of one log file',
+    help: 'size of one segment file',
+    caveats: [needsStorage('wal')],
   },
   lockWaitMs: {
     flag: 'lock-wait',
     value: 'MS',
     default: 'forever',
     parse: durationOrForever,
-    help: 'time to wait for another process that has the data folder; 0: exit 75 at once',
+    help: 'how long to wait for a locked data directory; 0 exits with 75 at once',
+    caveats: [needsStorage('wal'), durationNeedsUnit(/^([1-9]\d{0,2})$/)],
   },
-  force: { flag: 'force', value: '', default: 'off', parse: onOff, help: 'start on a log although it is marked MIGRATED' },
+  force: {
+    flag: 'force',
+    value: '',
+    default: 'off',
+    parse: onOff,
+    help: 'start on a data directory that is marked MIGRATED',
+    caveats: [needsStorage('wal')],
+  },
   redisUrl: {
     flag: 'redis-url',
     value: 'URL',
     default: 'redis://127.0.0.1:6379',
     parse: redisUrl,
     secret: true,
-    help: 'server of --storage redis',
+    help: 'Redis server for --storage redis',
+    caveats: [needsStorage('redis')],
   },
   redisPrefix: {
     flag: 'redis-prefix',
     value: 'NAME',
     default: 'orchd',
     parse: matching(/^[A-Za-z0-9_.-]{1,64}$/),
-    help: 'begin of every key of --storage redis',
+    help: 'prefix of all Redis keys',
+    caveats: [needsStorage('redis')],
   },
   redisCa: {
     flag: 'redis-ca',
@@ -106,7 +139,8 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     parse: pem('ORCHD_REDIS_CA'),
     secret: true,
     file: true,
-    help: 'certificates that vouch for a Redis behind TLS, in PEM; empty: those that Node knows',
+    help: 'CA certificates for Redis over TLS, in PEM, instead of those of Node',
+    caveats: [needsStorage('redis')],
   },
   redisCert: {
     flag: 'redis-cert',
@@ -115,7 +149,8 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     parse: pem('ORCHD_REDIS_CERT'),
     secret: true,
     file: true,
-    help: 'certificate to show to Redis, in PEM',
+    help: 'client certificate for Redis, in PEM',
+    caveats: [needsStorage('redis')],
   },
   redisKey: {
     flag: 'redis-key',
@@ -124,30 +159,41 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     parse: pem('ORCHD_REDIS_KEY'),
     secret: true,
     file: true,
-    help: 'key of that certificate, in PEM',
+    help: 'private key of the client certificate, in PEM',
+    caveats: [needsStorage('redis')],
   },
   redisTlsName: {
     flag: 'redis-tls-name',
     value: 'NAME',
     default: '',
     parse: (text) => text,
-    help: 'name in the certificates of Redis, where it is reached by another one',
+    help: 'name in the Redis certificate, if it differs from the host in the URL',
+    caveats: [needsStorage('redis')],
   },
-  redisSentinelUser: { flag: 'redis-sentinel-user', value: 'NAME', default: '', parse: (text) => text, help: 'user of the Sentinels' },
+  redisSentinelUser: {
+    flag: 'redis-sentinel-user',
+    value: 'NAME',
+    default: '',
+    parse: (text) => text,
+    help: 'Sentinel user name',
+    caveats: [needsStorage('redis')],
+  },
   redisSentinelPassword: {
     flag: 'redis-sentinel-password',
-    value: 'PASSWORD',
+    value: 'SECRET',
     default: '',
     parse: (text) => text,
     secret: true,
-    help: 'password of the Sentinels; the one in --redis-url is that of their master',
+    help: 'Sentinel password; the password in --redis-url is for the master',
+    caveats: [needsStorage('redis')],
   },
   redisSentinelTls: {
     flag: 'redis-sentinel-tls',
     value: 'on|off',
     default: 'off',
     parse: onOff,
-    help: 'the Sentinels are behind TLS, not only their master',
+    help: 'use TLS for the Sentinels, not only for the master',
+    caveats: [needsStorage('redis')],
   },
   postgresUrl: {
     flag: 'postgres-url',
@@ -155,7 +201,8 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     default: 'postgres://orchd@127.0.0.1',
     parse: postgresUrl,
     secret: true,
-    help: 'database of --storage postgres: postgres://user:password@host/database',
+    help: 'database for --storage postgres, as postgres://user:password@host/database',
+    caveats: [needsStorage('postgres')],
   },
   postgresSchema: {
     flag: 'postgres-schema',
@@ -163,6 +210,7 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     default: 'orchd',
     parse: postgresSchema,
     help: 'PostgreSQL schema that holds the jobs',
+    caveats: [needsStorage('postgres')],
   },
   postgresConnections: {
     flag: 'postgres-connections',
@@ -170,120 +218,148 @@ export const SETTING_TABLE: { readonly [K in keyof Settings]: SettingDefinition<
     default: '13',
     parse: integer(2, 1000),
     help: 'maximum number of PostgreSQL connections that this process opens',
+    caveats: [needsStorage('postgres')],
   },
   role: {
     flag: 'role',
     value: 'ROLE',
     default: 'all',
     parse: oneOf(ROLES),
-    help: 'api (takes jobs, runs none), worker (runs them, no /jobs) or all',
+    help: 'api (accepts jobs, runs none), worker (runs jobs, has no /jobs) or all',
   },
   queues: {
     flag: 'queues',
     value: 'LIST',
     default: 'default',
     parse: queueList(MAX_WORKERS),
-    help: 'queues to serve: name[:workers][@jobs/ms],...; mail:4@10/1000 hands out at most ten a second',
+    help: 'queues to serve, as name[:workers][@jobs/ms],...; mail:4@10/1s starts at most 10 jobs a second',
+    caveats: [needsWorkers, durationNeedsUnit(/[/]\s*([1-9]\d?)\s*(?:,|$)/)],
   },
-  workers: { flag: 'workers', value: 'N', default: '16', parse: integer(1, MAX_WORKERS), help: 'worker slots of a queue' },
+  workers: {
+    flag: 'workers',
+    value: 'N',
+    default: '16',
+    parse: integer(1, MAX_WORKERS),
+    help: 'concurrent jobs per queue',
+    caveats: [needsWorkers, needsQueueWithoutCount],
+  },
   handlers: {
     flag: 'handlers',
     value: 'DIR',
     default: '',
     parse: folderOrNone,
-    help: 'folder of handler modules of your own; empty: none',
+    help: 'directory of your handler modules',
   },
   httpAllow: {
     flag: 'http-allow',
     value: 'LIST',
     default: '',
     parse: httpHosts,
-    help: 'hosts that http jobs may speak to: host[:port],...',
+    help: 'hosts that http jobs may connect to, as host[:port],...',
+    caveats: [needsWorkers],
   },
   maxAttempts: {
     flag: 'max-attempts',
     value: 'N',
     default: '',
-    parse: ofTheType(integer(1, LIMITS.attempts)),
-    help: 'failures before a job is dead, unless the job says; else 12, of simulated jobs 5',
+    parse: optional(integer(1, LIMITS.attempts)),
+    help: 'failed attempts before a job is dead (default: 12, or 5 for simulated jobs)',
+    caveats: [appliesOnEnqueue],
   },
   maxRequeues: {
     flag: 'max-requeues',
     value: 'N',
     default: '10',
     parse: integer(0, LIMITS.attempts),
-    help: 'requeues before a job is dead, unless the job says',
+    help: 'requeues before a job is dead',
+    caveats: [appliesOnEnqueue],
   },
   retryBaseMs: {
     flag: 'retry-base-ms',
     value: 'MS',
     default: '',
-    parse: ofTheType(duration(0, DAY_MS)),
-    help: 'delay before the second attempt, doubles with each; else 1000, of simulated jobs 10',
+    parse: optional(duration(0, DAY_MS)),
+    help: 'delay before the first retry, doubled for each one (default: 1000, or 10 for simulated jobs)',
+    caveats: [appliesOnEnqueue, needsHigherCap],
   },
   retryCapMs: {
     flag: 'retry-cap-ms',
     value: 'MS',
     default: '',
-    parse: ofTheType(duration(0, DAY_MS)),
-    help: 'longest delay between attempts; else 3600000, of simulated jobs 60000',
+    parse: optional(duration(0, DAY_MS)),
+    help: 'longest delay between attempts (default: 3600000, or 60000 for simulated jobs)',
+    caveats: [appliesOnEnqueue],
   },
   hbTimeoutMs: {
     flag: 'hb-timeout-ms',
     value: 'MS',
     default: '200',
     parse: duration(20, DAY_MS),
-    help: 'silence after which a simulated job counts as hung; other types set heartbeatTimeoutMs',
+    help: 'time without a heartbeat before a simulated job counts as hung; other types use heartbeatTimeoutMs',
+    caveats: [needsWorkers, needsHealthCheck],
   },
-  healthCheck: { flag: 'health-check', value: 'on|off', default: 'on', parse: onOff, help: 'off: hung workers are left alone' },
+  healthCheck: {
+    flag: 'health-check',
+    value: 'on|off',
+    default: 'on',
+    parse: onOff,
+    help: 'replace workers that hang',
+    caveats: [needsWorkers],
+  },
   timeoutMs: {
     flag: 'timeout-ms',
     value: 'MS',
     default: '0',
     parse: duration(0, 365 * DAY_MS),
-    help: 'longest attempt, where job and handler set none; 0: no limit',
+    help: 'time limit of an attempt, unless the job or handler sets one; 0 means none',
+    caveats: [needsWorkers],
   },
   threads: {
     flag: 'threads',
     value: 'N',
     default: '0',
     parse: integer(0, 10_000),
-    help: 'most handler threads at work; 0: as many as workers',
+    help: 'maximum number of busy handler threads; 0 means one per worker',
+    caveats: [needsWorkers, needsMoreWorkers],
   },
   leaseMs: {
     flag: 'lease-ms',
     value: 'MS',
     default: '30000',
     parse: duration(100, DAY_MS),
-    help: 'time-bound right of a worker to its job',
+    help: 'how long an unresponsive process keeps its jobs',
+    caveats: [needsWorkers],
   },
   shutdownGraceMs: {
     flag: 'shutdown-grace-ms',
     value: 'MS',
     default: '25000',
     parse: duration(0, DAY_MS),
-    help: 'time for running jobs to finish after SIGTERM',
+    help: 'how long running jobs may take to finish after SIGTERM',
   },
   keepFinishedMs: {
     flag: 'keep-finished-ms',
     value: 'MS',
     default: '86400000',
     parse: duration(0, LIMITS.durationMs),
-    help: 'age at which done and cancelled jobs are forgotten; 0 = never',
+    help: 'age at which done and cancelled jobs are deleted; 0 means never',
+    caveats: [needsWorkers],
   },
   keepFinished: {
     flag: 'keep-finished',
     value: 'N',
     default: '100000',
     parse: integer(0, Number.MAX_SAFE_INTEGER),
-    help: 'most done and cancelled jobs to keep; 0 = all',
+    help: 'maximum number of done and cancelled jobs to keep; 0 means all',
+    caveats: [needsWorkers],
   },
   keepDeadMs: {
     flag: 'keep-dead-ms',
     value: 'MS',
     default: '0',
     parse: duration(0, LIMITS.durationMs),
-    help: 'age at which dead jobs are forgotten; 0 = never',
+    help: 'age at which dead jobs are deleted; 0 means never',
+    caveats: [needsWorkers],
   },
 };
 

@@ -2,41 +2,39 @@ import type { ClaimRate, FSYNC_MODES, StorageKind } from '@orchd/storage';
 
 export const ROLES = ['api', 'worker', 'all'] as const;
 
-/** A queue this process serves, how many worker slots it has there (null = as many as `workers` says), and how many jobs may begin. */
+/** A queue that this process serves. If `workers` is null, the `workers` setting applies. */
 export interface QueueSetting {
   readonly name: string;
   readonly workers: number | null;
   readonly rate?: ClaimRate | undefined;
 }
 
-/** A host, or all names below one (`*.`); null = the port of the scheme. */
+/** A host, or all subdomains if it starts with `*.`. A null port means the default port of the scheme. */
 export interface HttpHost {
   readonly host: string;
   readonly port: number | null;
 }
 
-/** Every setting of the service, checked. Durations are milliseconds. */
+/** The validated settings of the service. `SETTING_TABLE` describes each of them. */
 export interface Settings {
   readonly port: number;
   readonly host: string;
-  /** Requests must show one of them; without any the API is open. */
+  /** Requests must send one of these tokens. If there are none, the API is open. */
   readonly apiTokens: readonly string[];
-  /** How long the server keeps a connection that carries no request. */
   readonly keepAliveMs: number;
   readonly storage: StorageKind;
   readonly dataDir: string;
   readonly fsync: (typeof FSYNC_MODES)[number];
   readonly walSegmentBytes: number;
-  /** Infinity: until the folder is free. */
+  /** Infinity waits until the data directory is free. */
   readonly lockWaitMs: number;
-  /** Start on a log whose jobs were moved to another storage. */
   readonly force: boolean;
   readonly redisUrl: string;
   readonly redisPrefix: string;
   readonly postgresUrl: string;
   readonly postgresSchema: string;
   readonly postgresConnections: number;
-  /** PEM, or the name of a file with it; empty for none, here and below. */
+  /** PEM, or the name of a PEM file. This and the following strings are empty if they are not set. */
   readonly redisCa: string;
   readonly redisCert: string;
   readonly redisKey: string;
@@ -47,26 +45,24 @@ export interface Settings {
   readonly role: (typeof ROLES)[number];
   readonly queues: readonly QueueSetting[];
   readonly workers: number;
-  /** Folder of handler modules; null for none. */
+  /** The directory of handler modules, if there is one. */
   readonly handlers: string | null;
-  /** Hosts that jobs of type `http` may speak to. */
   readonly httpAllow: readonly HttpHost[];
-  /** Of all job types; null = what each has of its own, as the two delays below. */
+  /** If this or a retry delay is null, each job type uses its own default. */
   readonly maxAttempts: number | null;
   readonly maxRequeues: number;
   readonly retryBaseMs: number | null;
   readonly retryCapMs: number | null;
-  /** Of the type `simulated` alone. */
+  /** Applies only to `simulated` jobs. */
   readonly hbTimeoutMs: number;
-  /** False: hung workers are left alone. */
   readonly healthCheck: boolean;
-  /** 0 = no limit. */
+  /** 0 means no limit. */
   readonly timeoutMs: number;
-  /** 0 = as many as workers. */
+  /** 0 means one per worker. */
   readonly threads: number;
   readonly leaseMs: number;
   readonly shutdownGraceMs: number;
-  /** 0 = no limit, here and below. */
+  /** In the three retention settings, 0 means no limit. */
   readonly keepFinishedMs: number;
   readonly keepFinished: number;
   readonly keepDeadMs: number;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** The version of the package that this file is installed in, however deep the compiler put it there. */
+/** The version in the enclosing `orchd` package, whose distance from this file depends on the build. */
 export const VERSION = readVersion(import.meta.dirname);
 
 function readVersion(folder: string): string {

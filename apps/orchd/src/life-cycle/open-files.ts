@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 
-/** Below this the frameworks cannot even be loaded, and what then fails says everything but that. */
-export const LEAST_OPEN_FILES = 400;
-/** For the log, handlers and their modules, Redis. */
+/** With a lower limit the frameworks fail to load, with errors that do not mention the limit. */
+export const MIN_OPEN_FILES = 400;
+/** These descriptors are kept free for the storage, the handlers and their modules. */
 const RESERVED = 128;
 
-/** How many files and connections this process may have open; null where the system does not tell (it is no Linux). */
+/** Returns how many files and connections this process may have open, or null on systems other than Linux. */
 export function openFilesLimit(): number | null {
   try {
     const [, limit] = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
@@ -15,7 +15,7 @@ export function openFilesLimit(): number | null {
   }
 }
 
-/** Clients beyond these are not let in: with no descriptor left the log could not go on and no handler could start. */
+/** Further connections are rejected, because without free descriptors the WAL could not grow and no handler could start. */
 export function mostConnections(): number {
   return (openFilesLimit() ?? Infinity) - RESERVED;
 }

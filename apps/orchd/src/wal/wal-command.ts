@@ -1,82 +1,78 @@
-import { dump, OrchdError, salvage, verify } from '@orchd/storage/wal-tools';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { EXIT, exitCodeOf, type ExitCode } from '../life-cycle/exit-codes.js';
-import { readWalArguments, WAL_HELP } from './wal-arguments.js';
-import { badPlaceLine, lossLine, recordLines, salvageCommand, verdictLine } from './wal-report.js';
+import type { Command } from 'commander';
+import { UsageError } from '../cli/command-error.js';
+import { print, printAll, report } from '../cli/output.js';
+import { EXIT } from '../life-cycle/exit-codes.js';
 
-/** Answers go to stdout, what went wrong to stderr. */
-interface Output {
-  readonly stdout: NodeJS.WritableStream;
-  readonly stderr: NodeJS.WritableStream;
+const HELP = `
+These commands read the data directory of a stopped service. They never change
+it, and no service can start on it while they run.
+
+Examples:
+  orchd wal verify DIR
+  orchd wal salvage DIR --to NEW_DIR
+
+Exit codes:
+  0   success, including a torn tail (verify) or lost records (dump, salvage)
+  65  the log is damaged (verify), or the copy needs a newer orchd (salvage)
+  74  DIR cannot be read, or NEW_DIR cannot be written
+  75  a service is running on DIR
+  78  invalid arguments, DIR contains no log, or NEW_DIR already contains one`;
+
+export function addWalCommands(program: Command): void {
+  const wal = program.command('wal').description('verify, dump or salvage a write-ahead log').addHelpText('afterAll', HELP);
+  wal
+    .command('verify')
+    .description('report whether the log is whole, has a torn tail or is damaged, and where')
+    .argument('<dir>', 'data directory', directory)
+    .action(verifyLog);
+  wal
+    .command('dump')
+    .description('print each intact record as a line of JSON, and damaged ranges on stderr')
+    .argument('<dir>', 'data directory', directory)
+    .action((dir: string) => printAll(dumpLog(dir)));
+  wal
+    .command('salvage')
+    .description('copy all intact records to a new log, and list what was lost')
+    .argument('<dir>', 'data directory', directory)
+    .argument('[new_dir]', 'same as --to', directory)
+    .option('--to <new_dir>', 'directory for the new log', directory)
+    .action(salvageLog);
 }
 
-/** `orchd wal ...`, without these two words. Resolves with the exit code when all is written. */
-export async function walCommand(argv: readonly string[], output: Output): Promise<ExitCode> {
-  const command = readWalArguments(argv);
-  try {
-    switch (command.kind) {
-      case 'help':
-        await write([WAL_HELP], output);
-        return EXIT.done;
-      case 'problems':
-        for (const problem of command.problems) complain(`wal: ${problem} (see orchd wal --help)`, output);
-        return EXIT.badSetting;
-      case 'verify':
-        return await verifyLog(command.dir, output);
-      case 'dump':
-        await write(dumped(command.dir, output), output);
-        return EXIT.done;
-      case 'salvage':
-        return await salvageLog(command.dir, command.to, output);
-    }
-  } catch (error) {
-    return refused(error, output);
-  }
+/** An empty name would mean the working directory. */
+function directory(name: string): string {
+  if (name === '') throw new UsageError('the directory name must not be empty');
+  return name;
 }
 
-async function verifyLog(dir: string, output: Output): Promise<ExitCode> {
+async function loadTools() {
+  const [tools, lines] = await Promise.all([import('@orchd/storage/wal-tools'), import('./wal-report.js')]);
+  return { ...tools, ...lines };
+}
+
+async function verifyLog(dir: string): Promise<void> {
+  const { verify, verdictLine, salvageCommand } = await loadTools();
   const verdict = await verify(dir);
-  await write([`${verdictLine(dir, verdict)}\n`], output);
-  if (verdict.verdict !== 'damaged') return EXIT.done;
-  await write([`What is whole can be copied into a new folder: ${salvageCommand(dir)}\n`], output);
-  return EXIT.damagedLog;
+  print(`${verdictLine(dir, verdict)}\n`);
+  if (verdict.verdict !== 'damaged') return;
+  print(`To copy the intact records to a new directory: ${salvageCommand(dir)}\n`);
+  process.exitCode = EXIT.damagedLog;
 }
 
-async function* dumped(dir: string, output: Output): AsyncGenerator<string> {
+async function* dumpLog(dir: string): AsyncGenerator<string> {
+  const { dump, damageLine, recordLines } = await loadTools();
   for await (const finding of dump(dir)) {
-    if (finding.kind === 'bad') complain(badPlaceLine(finding), output);
+    if (finding.kind === 'bad') report(damageLine(finding));
     else yield recordLines(finding);
   }
 }
 
-async function salvageLog(dir: string, to: string, output: Output): Promise<ExitCode> {
+async function salvageLog(dir: string, operand: string | undefined, flags: { to?: string }): Promise<void> {
+  const to = flags.to ?? operand;
+  if (to === undefined) throw new UsageError('--to <new_dir> is required');
+  if (flags.to !== undefined && operand !== undefined) throw new UsageError('the new directory can be given only once');
+  const { salvage, verdictLine, lossLine } = await loadTools();
   const { before, lost, after } = await salvage(dir, to);
-  await write(
-    [verdictLine(dir, before), ...lost.map(lossLine), verdictLine(to, after)].map((line) => `${line}\n`),
-    output,
-  );
-  return after.verdict === 'damaged' ? EXIT.damagedLog : EXIT.done;
-}
-
-/** Waits for a slow reader, so that a dump of any length takes the memory of one segment. */
-async function write(text: Iterable<string> | AsyncIterable<string>, { stdout }: Output): Promise<void> {
-  await pipeline(Readable.from(text), stdout, { end: false });
-}
-
-function complain(problem: string, { stderr }: Output): void {
-  stderr.write(`orchd: ${problem}\n`);
-}
-
-function refused(error: unknown, output: Output): ExitCode {
-  if (error instanceof OrchdError) {
-    complain(error.message, output);
-    return exitCodeOf(error.code);
-  }
-  const { code, syscall, message } = error as NodeJS.ErrnoException;
-  if (syscall !== 'write') throw error;
-  // A reader that has seen enough (`orchd wal dump DIR | head`) is no failure.
-  if (code === 'EPIPE') return EXIT.done;
-  complain(`cannot write: ${message}`, output);
-  return EXIT.storageFailed;
+  print([verdictLine(dir, before), ...lost.map(lossLine), verdictLine(to, after), ''].join('\n'));
+  if (after.verdict === 'damaged') process.exitCode = EXIT.damagedLog;
 }

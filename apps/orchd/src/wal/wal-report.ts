@@ -17,7 +17,7 @@ export function recordLines({ file, segment, offset, batch, lines }: WholeBatch)
   return lines.map((line, index) => `${place},"number":${batch.first + index},"record":${JSON.stringify(recordIn(line))}}\n`).join('');
 }
 
-export function badPlaceLine({ file, offset, bytes }: BadPlace): string {
+export function damageLine({ file, offset, bytes }: BadPlace): string {
   return `${file}, offset ${offset}: ${count(bytes, 'byte')} that hold no whole record`;
 }
 

@@ -1,9 +1,9 @@
-/** Characters that would act on a terminal, or turn the direction of what follows. Joiners stay: they are parts of letters and emoji. */
-const ACTIVE = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+/** Characters that control a terminal or change the text direction. Joiners are allowed, because scripts and emoji need them. */
+const CONTROLS = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
-/** What a job says of itself, harmless on a terminal. */
+/** Escapes untrusted text so that it is safe to print on a terminal. */
 export function plain(text: string): string {
-  return text.replace(ACTIVE, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
+  return text.replace(CONTROLS, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
 }
 
 export function firstLine(text: string, length: number): string {
@@ -11,7 +11,7 @@ export function firstLine(text: string, length: number): string {
   return line.length > length ? `${line.slice(0, length - 1)}…` : line;
 }
 
-/** At most two units: `4 min 10 s`. */
+/** Formats a duration with at most two units, such as `4 min 10 s`. */
 export function age(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000));
   const units: readonly (readonly [number, string])[] = [
@@ -32,15 +32,21 @@ export function count(n: number): string {
   return n.toLocaleString('en-US');
 }
 
-/** `3 jobs`, `1 job`. */
+/** Formats a count with its noun, such as `3 jobs` or `1 job`. */
 export function counted(n: number, noun: string): string {
   return `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 }
 
-/** Columns as wide as their longest cell; numbers stand at the right. */
+/** Joins the first `max` items and counts the rest. */
+export function abbreviatedList(items: readonly string[], max: number): string {
+  const rest = items.length - max;
+  return `${items.slice(0, max).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+}
+
+/** Each column is as wide as its longest cell, and numbers are aligned to the right. */
 export function table(head: readonly string[], rows: readonly (readonly (string | number)[])[]): string {
   const cells = [head, ...rows.map((row) => row.map((cell) => (typeof cell === 'number' ? count(cell) : cell)))];
-  const widths = head.map((_, column) => Math.max(...cells.map((row) => row[column]!.length)));
+  const widths = head.map((_, column) => cells.reduce((width, row) => Math.max(width, row[column]!.length), 0));
   const isNumber = head.map((_, column) => rows.length > 0 && rows.every((row) => typeof row[column] === 'number'));
   const line = (row: readonly string[]): string =>
     row.map((cell, column) => (isNumber[column] ? cell.padStart(widths[column]!) : cell.padEnd(widths[column]!))).join('  ');

@@ -1,0 +1,54 @@
+import { EXIT } from '../life-cycle/exit-codes.js';
+import { plain } from './text.js';
+
+const PROGRESS_INTERVAL_MS = 1000;
+
+let writeFailure: NodeJS.ErrnoException | null = null;
+let lastWrite: Promise<void> = Promise.resolve();
+
+/** Writes a command's result to stdout. `flushOutput` reports a failed write. */
+export function print(text: string): void {
+  lastWrite = new Promise((resolve) => {
+    process.stdout.write(text, (error) => {
+      writeFailure ??= error ?? null;
+      resolve();
+    });
+  });
+}
+
+/** Prints any amount of text at the pace of its reader, and stops as soon as a write fails. */
+export async function printAll(chunks: AsyncIterable<string>): Promise<void> {
+  for await (const chunk of chunks) {
+    print(chunk);
+    await lastWrite;
+    if (writeFailure !== null) return;
+  }
+}
+
+/** Fails the command if its output was lost. A reader that stops early, such as `head`, is not a failure. */
+export async function flushOutput(): Promise<void> {
+  await lastWrite;
+  if (writeFailure === null || writeFailure.code === 'EPIPE') return;
+  report(`cannot write the output: ${writeFailure.message}`);
+  process.exitCode = EXIT.storageFailed;
+}
+
+/** Writes one line to stderr. Control characters are escaped, because the line may quote a job or a response. */
+export function report(line: string): void {
+  process.stderr.write(`orchd: ${plain(line)}\n`);
+}
+
+export function warn(line: string): void {
+  report(`warning: ${line}`);
+}
+
+/** Returns a `report` that prints at most once a second, so that quick commands stay silent. */
+export function progressReporter(): (line: string) => void {
+  let reportedAt = performance.now();
+  return (line) => {
+    const now = performance.now();
+    if (now - reportedAt < PROGRESS_INTERVAL_MS) return;
+    reportedAt = now;
+    report(line);
+  };
+}

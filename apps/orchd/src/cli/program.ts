@@ -1,0 +1,35 @@
+import { addEnqueueCommand } from '../client/enqueue-command.js';
+import { addJobCommands } from '../client/job-commands.js';
+import { addQueueCommands } from '../client/queue-commands.js';
+import { addReportCommands } from '../client/report-commands.js';
+import { addScheduleCommands } from '../client/schedule-commands.js';
+import { addTopCommand } from '../client/top-command.js';
+import { addMigrateCommand } from '../migrate/migrate-command.js';
+import { addPostgresCommands } from '../postgres/postgres-command.js';
+import { addWalCommands } from '../wal/wal-command.js';
+import { CliCommand } from './cli-command.js';
+import { addCompletionCommand } from './completion.js';
+
+/**
+ * Builds the command tree. Each command imports its heavy modules only when it runs. The service's own flags are added separately, by
+ * `addServiceFlags`, because their parsers load Nest.
+ */
+export function createProgram(): CliCommand {
+  const program = new CliCommand('orchd').description('A durable job queue and scheduler. Without a command, orchd starts the service.');
+
+  program.commandsGroup('Commands for a running service:');
+  addEnqueueCommand(program);
+  addJobCommands(program);
+  addQueueCommands(program);
+  addScheduleCommands(program);
+  addReportCommands(program);
+  addTopCommand(program);
+
+  program.commandsGroup('Other commands:');
+  addWalCommands(program);
+  addMigrateCommand(program);
+  addPostgresCommands(program);
+  addCompletionCommand(program);
+
+  return program;
+}

@@ -1,0 +1,54 @@
+import type { StorageKind } from '@orchd/storage';
+import { resolve } from 'node:path';
+import type { Settings } from './settings.js';
+
+/**
+ * Checks a setting that was given explicitly. Returns null if it works as expected, or else the rest of a warning that starts with its name.
+ *
+ * @param text the value as it was written
+ */
+export type Caveat = (settings: Settings, text: string) => string | null;
+
+const ignoredIf =
+  (isIgnored: (settings: Settings) => boolean, reason: string): Caveat =>
+  (settings) =>
+    isIgnored(settings) ? `has no effect, because ${reason}` : null;
+
+export function needsStorage(kind: StorageKind): Caveat {
+  return ({ storage }) =>
+    storage === kind ? null : `has no effect, because the storage is ${storage}; it applies to --storage ${kind} (ORCHD_STORAGE=${kind})`;
+}
+
+/** The container image sets the absolute path of the default directory for every storage, which deserves no warning. */
+export const needsDataDir: Caveat = (settings, text) => (text === resolve('data') ? null : needsStorage('wal')(settings, text));
+
+export const needsWorkers = ignoredIf(({ role }) => role === 'api', 'a process with the role api has no workers; set it on the workers');
+
+export const needsHealthCheck = ignoredIf(({ healthCheck }) => !healthCheck, '--health-check is off');
+
+export const needsQueueWithoutCount = ignoredIf(
+  ({ queues }) => queues.every(({ workers }) => workers !== null),
+  'every queue in --queues has its own number of workers',
+);
+
+export const needsMoreWorkers = ignoredIf(
+  ({ threads, queues, workers }) => threads > queues.reduce((sum, queue) => sum + (queue.workers ?? workers), 0),
+  'there are fewer workers than threads; raise --workers as well',
+);
+
+export const needsHigherCap = ignoredIf(
+  ({ retryBaseMs, retryCapMs }) => retryBaseMs !== null && retryBaseMs > (retryCapMs ?? 3_600_000),
+  'it is above --retry-cap-ms, which limits every delay',
+);
+
+/** Retry settings are stored with each job when it is enqueued. */
+export const appliesOnEnqueue: Caveat = ({ role }) =>
+  role === 'worker' ? 'has no effect on jobs that other processes enqueue; set it on the processes with the role api' : null;
+
+/** Catches a duration below one second without a unit, in a flag whose name does not say that it is in milliseconds. */
+export function durationNeedsUnit(pattern: RegExp): Caveat {
+  return (_settings, text) => {
+    const number = pattern.exec(text)?.[1];
+    return number === undefined ? null : `has no unit after ${number}, so it means milliseconds; write ${number}s for seconds`;
+  };
+}
