@@ -11,8 +11,8 @@ interface Assert {
 }
 
 /**
- * As `node:assert/strict`, but answers are compared by what they hold: a database driver makes its arrays and objects in another realm than a test
- * runner that has one for each file, and their prototypes differ.
+ * Works like `node:assert/strict`, but ignores the prototypes of arrays and objects. A test runner can give each file its own realm, while
+ * a database driver creates its results in another.
  */
 const assert: Assert = {
   AssertionError: strict.AssertionError,

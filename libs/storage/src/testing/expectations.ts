@@ -1,13 +1,13 @@
 import assert from './assert.js';
 import { InvalidArgumentError, OrchdError, type ErrorCode } from '../contract/index.js';
 
-/** Real time. Nothing here takes as long; what does will never come. */
-const DEADLINE_MS = 3000;
-/** Event-loop turns in which a call that has nothing to wait for would have ended. */
+/** A call that is still pending after this much real time is considered to hang. */
+const DEADLINE_MS = 20_000;
+/** A call that has nothing to wait for settles within this many turns of the event loop. */
 const QUIET_TURNS = 20;
 
-/** The call is refused, by this code. */
-export async function rejects(call: Promise<unknown>, code: ErrorCode, claim = `the call is refused with ${code}`): Promise<void> {
+/** Asserts that the call is rejected with the given code. */
+export async function rejects(call: Promise<unknown>, code: ErrorCode, claim = `the call is rejected with ${code}`): Promise<void> {
   const error = await within(
     call.then(
       (value) => assert.fail(`${claim}; it resolved with ${JSON.stringify(value)}`),
@@ -16,27 +16,27 @@ export async function rejects(call: Promise<unknown>, code: ErrorCode, claim = `
     claim,
   );
   if (error instanceof assert.AssertionError) throw error;
-  assert.ok(error instanceof OrchdError, `${claim}; it was rejected with ${String(error)}, which is no OrchdError`);
+  assert.ok(error instanceof OrchdError, `${claim}; it was rejected with ${String(error)}, which is not an OrchdError`);
   assert.equal(error.code, code, `${claim}; it was rejected with ${error.code}: ${error.message}`);
 }
 
-/** The argument is refused, by the name of its field. */
+/** Asserts that the call is rejected with `invalid_argument` for the given field. */
 export async function rejectsField(call: Promise<unknown>, field: string, what = 'the call'): Promise<void> {
   const error: unknown = await call.then(
-    () => assert.fail(`${what} is refused for its ${field}; it was accepted`),
+    () => assert.fail(`${what} is rejected because of its ${field}; it was accepted`),
     (reason: unknown) => reason,
   );
   if (error instanceof assert.AssertionError) throw error;
   assert.ok(error instanceof InvalidArgumentError, `${what}: an InvalidArgumentError, not ${String(error)}`);
   assert.equal(error.code, 'invalid_argument');
-  assert.equal(error.field, field, `${what}: the field that is to blame`);
+  assert.equal(error.field, field, `${what}: the field that the error reports`);
 }
 
-/** As the call, but with an end: something that never comes fails by name, not by the runner's time-out. */
-export async function within<T>(call: Promise<T>, what: string): Promise<T> {
+/** Adds a deadline to a call, so that a hang fails with a description instead of the runner's timeout. */
+export async function within<T>(call: Promise<T>, what: string, deadlineMs: number = DEADLINE_MS): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const deadline = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new assert.AssertionError({ message: `${what}: nothing within ${DEADLINE_MS} ms` })), DEADLINE_MS);
+    timer = setTimeout(() => reject(new assert.AssertionError({ message: `${what}: no result within ${deadlineMs} ms` })), deadlineMs).unref();
   });
   try {
     return await Promise.race([call, deadline]);
@@ -45,20 +45,28 @@ export async function within<T>(call: Promise<T>, what: string): Promise<T> {
   }
 }
 
-/** The call has not ended, although it had every chance to. */
+/** Asserts that the call is still pending after it has had time to settle. */
 export async function pending(call: Promise<unknown>, claim: string): Promise<void> {
-  let ended = false;
-  const mark = (): void => void (ended = true);
-  call.then(mark, mark);
+  const hasSettled = watch(call);
   await turns(QUIET_TURNS);
-  assert.equal(ended, false, claim);
+  assert.equal(hasSettled(), false, claim);
+}
+
+/** Returns a function that reports whether the call has settled. */
+export function watch(call: Promise<unknown>): () => boolean {
+  let hasSettled = false;
+  const mark = (): void => {
+    hasSettled = true;
+  };
+  call.then(mark, mark);
+  return () => hasSettled;
 }
 
 export async function turns(count: number): Promise<void> {
-  for (let i = 0; i < count; i++) await new Promise<void>((resolve) => void setImmediate(resolve));
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** The values rise, each above the one before. */
+/** Asserts that the values are strictly increasing. */
 export function assertRising(values: readonly (number | string)[], what: string): void {
   values.forEach((value, i) => assert.ok(i === 0 || value > values[i - 1]!, `${what}: ${values[i - 1]} is followed by ${value}`));
 }

@@ -2,7 +2,7 @@ import { isJobImporter, type StorageAdapter } from '../contract/index.js';
 import type { StorageFixture, StorageFixtureFactory } from './storage-fixture.js';
 import { Workbench } from './workbench.js';
 
-/** Which adapters a case is about, by what they declare of themselves; an `importer` has the optional port of that name. */
+/** A capability that a case requires. `unshared` means `shared: false`, and `importer` means that the adapter implements `JobImporter`. */
 export type KitCondition =
   | 'persistent'
   | 'shared'
@@ -20,13 +20,13 @@ export type KitCondition =
   | 'children'
   | 'importer';
 
-/** A claim about every storage adapter, and how to try it. Plain data, so that any runner, and the kit's own test, can run it. */
+/** One rule and its test. It is plain data, so that any runner can run it, and so can the kit's own tests. */
 export interface KitCase {
-  /** What holds. */
+  /** The rule, as a sentence. */
   readonly title: string;
-  /** All adapters, where it is not given. */
+  /** The conditions that an adapter must meet for the case to apply. By default it applies to all adapters. */
   readonly only?: readonly KitCondition[];
-  /** The adapter is handed over closed; otherwise it is open. */
+  /** If true, the case receives the adapter before it is opened. */
   readonly closed?: true;
   readonly run: (bench: Workbench) => Promise<void>;
 }
@@ -36,33 +36,33 @@ export interface KitChapter {
   readonly cases: readonly KitCase[];
 }
 
-/** The title, with the condition that an adapter outside it sees as passed without a trial. */
+/** Returns the title with the case's conditions, because the case passes without running on other adapters. */
 export function caseTitle({ title, only }: KitCase): string {
   return only === undefined ? title : `${title} [${only.join(', ')} adapters]`;
 }
 
-/** Runs one case on a storage of its own and leaves nothing behind. Resolves with false when the case is not about this adapter. */
+/** Runs one case on its own storage, and disposes of the storage. Resolves with false if the case does not apply to the adapter. */
 export async function runCase(kitCase: KitCase, { create }: StorageFixtureFactory): Promise<boolean> {
   const fixture = await create();
-  const about = isAbout(kitCase.only, fixture.adapter);
+  const applies = appliesTo(kitCase.only, fixture.adapter);
   try {
-    if (about) await tryOut(kitCase, fixture);
+    if (applies) await runOn(kitCase, fixture);
   } catch (failure) {
-    await fixture.dispose().catch(() => undefined); // The first failure is the one to see.
+    await fixture.dispose().catch(() => undefined); // Report the first failure, not this one.
     throw failure;
   }
   await fixture.dispose();
-  return about;
+  return applies;
 }
 
-async function tryOut(kitCase: KitCase, fixture: StorageFixture): Promise<void> {
+async function runOn(kitCase: KitCase, fixture: StorageFixture): Promise<void> {
   const bench = new Workbench(fixture);
   if (!kitCase.closed) await fixture.adapter.open();
   await kitCase.run(bench);
   await bench.checkInvariants();
 }
 
-function isAbout(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {
+function appliesTo(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {
   const { capabilities } = adapter;
   return conditions.every((condition) => {
     if (condition === 'importer') return isJobImporter(adapter);

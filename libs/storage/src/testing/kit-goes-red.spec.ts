@@ -4,7 +4,7 @@ import { WalFixture } from '../adapters/wal/wal.fixture.js';
 import { badArguments } from './chapters/arguments.js';
 import { chapters } from './chapters/index.js';
 import { limits } from './chapters/limits.js';
-import { walk } from './chapters/walk.js';
+import { composedWalk, walk } from './chapters/walk.js';
 import { within } from './expectations.js';
 import { runCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
@@ -63,11 +63,14 @@ function inLog(fault: Fault): StorageFixture {
   };
 }
 
-/** The first case of the chapter that fails, by its title; null when all hold. */
+/** A broken storage can make a case hang, which counts as a failure after this long. */
+const HANG_MS = 3000;
+
+/** Returns the title of the first case of the chapter that fails, or null if all of them pass. */
 async function firstRed(chapter: KitChapter, create: () => StorageFixture): Promise<string | null> {
   for (const kitCase of chapter.cases) {
     try {
-      await within(runCase(kitCase, { create }), kitCase.title);
+      await within(runCase(kitCase, { create }), kitCase.title, HANG_MS);
     } catch {
       return kitCase.title;
     }
@@ -78,13 +81,13 @@ async function firstRed(chapter: KitChapter, create: () => StorageFixture): Prom
 const named = (mutations: readonly Mutation[]) => mutations.map((mutation) => [mutation.name, mutation] as const);
 
 /** One walk of several; the memory adapter's own spec walks them all. */
-const SHORT = chapters.map((chapter) => (chapter === walk ? { ...walk, cases: walk.cases.slice(0, 1) } : chapter));
+const SHORT = chapters.map((chapter) => ([walk, composedWalk].includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter));
 
 describe('The conformance kit', () => {
   it.each(SHORT.map((chapter) => [chapter.title, chapter] as const))(
     'is green behind faults that change nothing: %s',
     async (_, chapter) => {
-      expect(await firstRed(chapter, () => inMemory(chapter === badArguments ? [] : HARMLESS))).toBeNull();
+      for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
     },
   );
 

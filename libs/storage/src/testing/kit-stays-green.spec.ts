@@ -8,8 +8,8 @@ import { longPoll } from './chapters/long-poll.js';
 import { prune } from './chapters/prune.js';
 import { restart } from './chapters/restart.js';
 import { settle } from './chapters/settle.js';
-import { VERBS } from './chapters/verbs.js';
-import { walk } from './chapters/walk.js';
+import { METHOD_CALLS } from './chapters/method-calls.js';
+import { composedWalk, walk } from './chapters/walk.js';
 import { turns } from './expectations.js';
 import { runCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
@@ -21,7 +21,7 @@ import type { StorageFixture } from './storage-fixture.js';
 function answers(through: (answer: Promise<unknown>) => Promise<unknown>): Fault {
   return (sound) => {
     const calls = sound as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>;
-    return Object.fromEntries(Object.keys(VERBS).map((verb) => [verb, (...args: unknown[]) => through(calls[verb]!(...args))]));
+    return Object.fromEntries(Object.keys(METHOD_CALLS).map((verb) => [verb, (...args: unknown[]) => through(calls[verb]!(...args))]));
   };
 }
 
@@ -59,7 +59,7 @@ function inMemory(
 
 async function run(chapter: KitChapter, create: () => StorageFixture): Promise<void> {
   const { cases } = chapter;
-  for (const kitCase of chapter === walk ? cases.slice(0, 1) : cases) await runCase(kitCase, { create });
+  for (const kitCase of chapter === walk || chapter === composedWalk ? cases.slice(0, 1) : cases) await runCase(kitCase, { create });
 }
 
 const named = (all: readonly KitChapter[]) => all.map((chapter) => [chapter.title, chapter] as const);
@@ -86,7 +86,7 @@ describe('The conformance kit is green for a sound storage', () => {
   );
 
   it('that answers in the same turn, and so leaves its clients none to die in', async () => {
-    const underLoad = restart.cases.find(({ title }) => title.includes('dies under load'))!;
+    const underLoad = restart.cases.find(({ title }) => title.includes('crashes under load'))!;
     const clock = new ManualClock();
     const sound = new MemoryStorageAdapter({ clock });
     /** Survives everything: only the clients of a dead boot get no more answers. */
@@ -101,7 +101,9 @@ describe('The conformance kit is green for a sound storage', () => {
         }),
         clock,
       );
-      return { adapter, die: () => void (isDead = true) };
+      return { adapter, die: () => {
+isDead = true;
+} };
     };
     let now = boot();
     const crash = async () => {

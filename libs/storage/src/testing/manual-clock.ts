@@ -6,12 +6,12 @@ interface Timer {
   readonly callback: () => void;
 }
 
-/** Any instant does; this one is easy to recognise in a failure. */
+/** An arbitrary time that is easy to recognize in a failure message. */
 const START_WALL_MS = Date.UTC(2030, 0, 1);
 
 /**
- * A {@link Clock} that stands still until a test moves it. `advance` moves both hands and fires what falls due on the way, in due order,
- * timers set by those callbacks included; `jumpWall` moves the wall clock alone, as an operator or NTP does.
+ * A {@link Clock} that moves only when a test moves it. `advance` moves both the wall clock and the monotonic clock, and fires the timers
+ * that become due in order, including timers that their callbacks set. `jumpWall` moves only the wall clock, as an operator or NTP does.
  */
 export class ManualClock implements Clock {
   #mono = 0;
@@ -23,7 +23,7 @@ export class ManualClock implements Clock {
     this.#wallOffset = wallMs;
   }
 
-  /** Timers that wait. After the owner of all timers was closed it is 0, or the owner leaks. */
+  /** The number of pending timers. If it is above 0 after the code under test has been closed, that code leaks a timer. */
   get pendingTimers(): number {
     return this.#timers.size;
   }
@@ -37,13 +37,15 @@ export class ManualClock implements Clock {
   }
 
   /**
-   * Cut and rounded up like the system clock's. So a test fails where a longer one is set and not
-   * set again; and a rest that is only a rounding error lets time pass, or it would be set for ever.
+   * Limits and rounds up the delay as the system clock does. Code that does not renew an overlong timer therefore fails its test, and a
+   * tiny remaining delay still advances the time.
    */
   setTimer(ms: number, callback: () => void): () => void {
     const timer: Timer = { due: this.#mono + Math.min(Math.max(0, Math.ceil(ms)), MAX_TIMER_MS), order: ++this.#order, callback };
     this.#timers.add(timer);
-    return () => void this.#timers.delete(timer);
+    return () => {
+ this.#timers.delete(timer);
+};
   }
 
   advance(ms: number): void {

@@ -2,18 +2,18 @@ import assert from './assert.js';
 import type { PrunePolicy } from '../contract/index.js';
 import { isFinal, type ModelJob } from './model-job.js';
 
-const PRUNED_BY_A_STEP = 1000;
+const PRUNED_PER_CALL = 1000;
 
-/** R16: how many jobs a step forgets. */
+/** R16: returns how many jobs one `prune` call deletes. */
 export function prunable(jobs: readonly ModelJob[], policy: PrunePolicy, mono: number): number {
   const finished = jobs.filter(({ state }) => state === 'done' || state === 'cancelled');
   const tooOld = finished.filter((job) => isOlder(job, policy.keepFinishedMs, mono)).length;
   const tooMany = policy.keepFinished === 0 ? 0 : finished.length - policy.keepFinished;
   const dead = jobs.filter((job) => job.state === 'dead' && isOlder(job, policy.keepDeadMs, mono)).length;
-  return Math.min(PRUNED_BY_A_STEP, Math.max(tooOld, tooMany, 0) + dead);
+  return Math.min(PRUNED_PER_CALL, Math.max(tooOld, tooMany, 0) + dead);
 }
 
-/** None of the jobs that are gone was younger than one that was kept in the same place. */
+/** Asserts that no deleted job is younger than a kept job to which the same limit applies. */
 export function assertOldest(gone: readonly ModelJob[], kept: readonly ModelJob[]): void {
   for (const job of gone) {
     assert.ok(isFinal(job.state), `the pruned job ${job.id} was final, not ${job.state}`);
@@ -24,7 +24,7 @@ export function assertOldest(gone: readonly ModelJob[], kept: readonly ModelJob[
   }
 }
 
-/** "Older than": the walk never asks at the very age, nor where a restart has made the age uncertain. */
+/** The walk never uses a limit that equals a job's age, or one for which a restart has made the answer uncertain. */
 function isOlder(job: ModelJob, limitMs: number, mono: number): boolean {
   return limitMs !== 0 && mono - job.finished!.latest > limitMs;
 }

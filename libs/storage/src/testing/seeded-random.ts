@@ -1,6 +1,8 @@
 const { imul } = Math;
 
-/** A small generator (mulberry32) that gives the same numbers for the same seed everywhere, so that a failed walk can be walked again. */
+/**
+ * A small generator (mulberry32) that produces the same numbers for the same seed on every machine, so that a failure can be reproduced.
+ */
 export class SeededRandom {
   #state: number;
 
@@ -8,7 +10,7 @@ export class SeededRandom {
     this.#state = seed >>> 0;
   }
 
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let mixed = imul(this.#state ^ (this.#state >>> 15), 1 | this.#state);
@@ -16,7 +18,7 @@ export class SeededRandom {
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
   }
 
-  /** A whole number from `low` to `high`, both included. */
+  /** Returns an integer from `low` to `high`, inclusive. */
   between(low: number, high: number): number {
     return low + Math.floor(this.next() * (high - low + 1));
   }
@@ -30,7 +32,7 @@ export class SeededRandom {
     return items[this.between(0, items.length - 1)]!;
   }
 
-  /** One of the keys, as often as its weight says. */
+  /** Returns one of the keys, with a probability that is proportional to its weight. */
   weighted<K extends string>(weights: Readonly<Record<K, number>>): K {
     const entries = Object.entries<number>(weights) as [K, number][];
     let rest = this.next() * entries.reduce((sum, [, weight]) => sum + weight, 0);

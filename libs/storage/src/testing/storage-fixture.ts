@@ -1,34 +1,35 @@
 import type { StorageAdapter } from '../contract/index.js';
 
 /**
- * One storage of its own for one case, and the hands that a test needs on it. What an adapter's capabilities declare decides which of the
- * optional hands it must have: the kit fails a fixture that lacks one, it does not skip.
+ * An empty storage for one case, with the operations that the case needs to control it. The adapter's capabilities determine which of the
+ * optional methods are required. If a required method is missing, the case fails instead of being skipped.
  */
 export interface StorageFixture {
-  /** Not opened yet. */
+  /** The adapter under test, which has not been opened yet. */
   readonly adapter: StorageAdapter;
   /**
-   * Lets whole milliseconds pass for the storage's clock. An adapter with `shared: false` takes a {@link Clock}, so this is a
-   * `ManualClock` moved by hand and costs nothing, years included; a shared one lives by its server's clock, and this is a real wait.
+   * Advances the storage's clock by whole milliseconds. An adapter with `shared: false` takes a {@link Clock}, so advance its
+   * `ManualClock`. A shared adapter uses its server's clock, so wait for that long.
    */
   advance(ms: number): Promise<void>;
   /**
-   * For a storage that lives by a real clock: by how much the delays of the cases are longer than on a quick local server, where one call or one
-   * restart takes some 100 ms at most. Default 1.
+   * Multiplies the delays in the cases, for a storage with a real clock. The default, 1, suits a local server on which a call or a restart
+   * takes at most 100 ms.
    */
   readonly timeScale?: number;
-  /** Moves the wall clock alone. Needed where `shared` is false. */
+  /** Moves only the wall clock. It is required if `shared` is false. */
   jumpWall?(ms: number): Promise<void>;
-  /** Closes the newest adapter cleanly and opens another one on the same data. Needed where `persistent` is true. */
+  /** Closes the newest adapter cleanly and opens another one on the same data. It is required if `persistent` is true. */
   reopen?(): Promise<StorageAdapter>;
   /**
-   * Loses all that the declared durability does not promise to keep (a power cut for `fsync`, kill -9 for `os`), without closing, and opens
-   * another adapter on what is left. What the dead one does afterwards must not reach the data of the new one. Needed where `persistent` is true.
+   * Simulates a crash, and opens another adapter on the remaining data. The crash must lose everything that the declared durability does
+   * not promise to keep: a power cut for `fsync`, kill -9 for `os`. Later writes of the old adapter must not reach the new adapter's data.
+   * It is required if `persistent` is true.
    */
   crash?(): Promise<StorageAdapter>;
-  /** Opens one more client of the same data, as another process would. Needed where `shared` is true. */
+  /** Opens another client of the same data, as another process would. It is required if `shared` is true. */
   second?(): Promise<StorageAdapter>;
-  /** Closes every adapter it gave out and frees the data, whatever state they are in. */
+  /** Closes every adapter that the fixture created, whatever its state, and deletes the data. */
   dispose(): Promise<void>;
 }
 

@@ -1,17 +1,17 @@
 import assert from './assert.js';
 import { LIMITS, type ClaimRequest, type JobRecord, type ListQuery, type NewJob, type StorageAdapter } from '../contract/index.js';
 import type { Lease, SavedQuery, SavedValue, StorageCapabilities } from '../contract/index.js';
-import { turns, within } from './expectations.js';
+import { turns, watch, within } from './expectations.js';
 import { assertComposed, assertSound } from './invariants.js';
 import type { StorageFixture } from './storage-fixture.js';
 
-/** Longer than any case lives, so that no lease ends but where a case wants it. */
+/** This is longer than any case runs, so a lease expires only if the case asks for a shorter one. */
 const LEASE_MS = 600_000;
 const STEPS = 20;
 
-/** What a case works with: the storage under test, and short ways to say the usual things. Every job that passes through is checked. */
+/** Gives a case the storage under test and shorthands for common operations. It checks the invariants of every job that it returns. */
 export class Workbench {
-  /** The newest adapter: after `reopen` and `crash` it is another one. */
+  /** The current adapter. `reopen` and `crash` replace it. */
   adapter: StorageAdapter;
   readonly capabilities: StorageCapabilities;
   readonly #fixture: StorageFixture;
@@ -22,40 +22,38 @@ export class Workbench {
     this.capabilities = fixture.adapter.capabilities;
   }
 
-  // Time, death and company ---------------------------------------------------------------------------------------------------------
+  // Time, crashes and peers ---------------------------------------------------------------------------------------------------------
 
   advance(ms: number): Promise<void> {
     return this.#fixture.advance(ms);
   }
 
-  /** How long what takes `ms` on a quick storage takes on this one: for delays that must not end between two calls. */
+  /** Scales a duration for a slow storage. Use it for delays that must not expire between two calls. */
   ms(ms: number): number {
     return ms * (this.#fixture.timeScale ?? 1);
   }
 
   async jumpWall(ms: number): Promise<void> {
-    await this.#hand('jumpWall', 'shared: false').call(this.#fixture, ms);
+    await this.#required('jumpWall', 'shared: false').call(this.#fixture, ms);
   }
 
   async reopen(): Promise<void> {
-    this.adapter = await this.#hand('reopen', 'persistent: true').call(this.#fixture);
+    this.adapter = await this.#required('reopen', 'persistent: true').call(this.#fixture);
   }
 
   async crash(): Promise<void> {
-    this.adapter = await this.#hand('crash', 'persistent: true').call(this.#fixture);
+    this.adapter = await this.#required('crash', 'persistent: true').call(this.#fixture);
   }
 
   second(): Promise<StorageAdapter> {
-    return this.#hand('second', 'shared: true').call(this.#fixture);
+    return this.#required('second', 'shared: true').call(this.#fixture);
   }
 
-  /** Lets up to `ms` pass, in steps, until the call ends. The call may begin to wait only after some event-loop turns. */
+  /** Advances the time by up to `ms` until the call settles. It advances in steps, because the call may not start to wait immediately. */
   async during<T>(call: Promise<T>, ms: number, what: string): Promise<T> {
-    let ended = false;
-    const mark = (): void => void (ended = true);
-    call.then(mark, mark);
+    const hasSettled = watch(call);
     const step = Math.ceil(ms / STEPS);
-    for (let passed = 0; !ended && passed < ms + step; passed += step) {
+    for (let passed = 0; !hasSettled() && passed < ms + step; passed += step) {
       await turns(2);
       await this.advance(step);
     }
@@ -96,10 +94,10 @@ export class Workbench {
     return job;
   }
 
-  /** The job as it stands, checked. */
+  /** Returns a job that must exist. */
   async get(id: string): Promise<JobRecord> {
     const job = await this.adapter.get(id);
-    assert.ok(job !== null, `job ${id} is kept`);
+    assert.ok(job !== null, `job ${id} exists`);
     assertSound(job);
     return job;
   }
@@ -132,7 +130,7 @@ export class Workbench {
     return values;
   }
 
-  /** Every job the query selects, by pages of `limit`. */
+  /** Reads all pages of a list. */
   async all(query: ListQuery = {}): Promise<JobRecord[]> {
     const jobs: JobRecord[] = [];
     for (let cursor: string | null = ''; cursor !== null;) {
@@ -143,7 +141,7 @@ export class Workbench {
     return jobs;
   }
 
-  /** Whatever a case did: every job is sound, and the counts are those of a recount. */
+  /** Asserts the invariants of all stored jobs, and that `counts()` agrees with a recount. It runs after every case. */
   async checkInvariants(): Promise<void> {
     if (this.adapter.health().state !== 'open') return;
     const recount = { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
@@ -156,9 +154,9 @@ export class Workbench {
     assert.deepEqual(await this.adapter.counts(), recount, 'counts() equals a recount of list()');
   }
 
-  #hand<K extends 'jumpWall' | 'reopen' | 'crash' | 'second'>(name: K, because: string): NonNullable<StorageFixture[K]> {
-    const hand = this.#fixture[name];
-    assert.ok(hand !== undefined, `the fixture of an adapter that declares ${because} has ${name}()`);
-    return hand;
+  #required<K extends 'jumpWall' | 'reopen' | 'crash' | 'second'>(name: K, because: string): NonNullable<StorageFixture[K]> {
+    const method = this.#fixture[name];
+    assert.ok(method !== undefined, `the fixture of an adapter that declares ${because} has ${name}()`);
+    return method;
   }
 }

@@ -4,7 +4,7 @@ import { rejectsField } from '../expectations.js';
 import type { KitCase, KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
-/** A value of the wrong type, as plain JavaScript may pass it. */
+/** Casts a value of the wrong type, as plain JavaScript could pass it. */
 function wrong<T>(value: unknown): T {
   return value as T;
 }
@@ -15,7 +15,7 @@ const NOT_INTEGERS = [-1, 1.5, NaN, Infinity, wrong<number>('3')];
 const NOT_IDS = ['', '__proto__', '-a', 'a b', 'a/b', 'ä', 'x'.repeat(129), wrong<string>(undefined), wrong<string>(7)];
 const ERROR = { code: 'failed', message: 'no' } as const;
 
-/** A field and values that it refuses. */
+/** A field and its invalid values. */
 type BadFields<T> = readonly (readonly [field: string, bad: readonly T[]])[];
 
 function some<T>(field: string, bad: readonly unknown[], as: (value: never) => T): readonly [string, readonly T[]] {
@@ -50,7 +50,7 @@ const BAD_JOBS: BadFields<Partial<NewJob>> = [
 
 type Call = (adapter: StorageAdapter, bench: Workbench) => Promise<unknown>;
 
-/** Calls that are wrong in one field; all others get what they need. */
+/** Calls in which exactly one field is invalid. */
 const BAD_CALLS: BadFields<Call> = [
   some('jobs', [[], null, 'x'], (jobs) => (adapter) => adapter.enqueue(jobs)),
   some('jobs', [LIMITS.batch + 1], (size) => (adapter, bench) => adapter.enqueue(new Array(size).fill(bench.newJob()))),
@@ -123,14 +123,14 @@ async function refuseAll(bench: Workbench, field: string, calls: readonly Call[]
 }
 
 const jobCases: KitCase[] = BAD_JOBS.map(([field, bad]) => ({
-  title: `refuses a job with a bad ${field}, and the whole batch that it stands in`,
+  title: `rejects a job with an invalid ${field}, and the whole batch that contains it`,
   async run(bench) {
     for (const job of bad) {
       const batch = [bench.newJob({ id: 'good' }), bench.newJob(job)];
       await rejectsField(bench.adapter.enqueue(batch), `jobs[1].${field}`, `a batch with ${JSON.stringify(job)}`);
       await rejectsField(bench.adapter.enqueue(batch.slice(1)), field, `a job with ${JSON.stringify(job)}`);
     }
-    assert.deepEqual(await bench.all(), [], 'nothing was kept');
+    assert.deepEqual(await bench.all(), [], 'nothing was stored');
   },
 }));
 
@@ -139,7 +139,7 @@ export const badArguments: KitChapter = {
   cases: [
     ...jobCases,
     {
-      title: 'refuses a bad argument of every verb by the name of its field, and changes nothing',
+      title: 'rejects an invalid argument of every method by the name of its field, and changes nothing',
       async run(bench) {
         const id = await bench.add();
         await bench.take();
@@ -149,7 +149,7 @@ export const badArguments: KitChapter = {
       },
     },
     {
-      title: 'refuses a bad argument with the lease in hand, and the lease stays good',
+      title: 'keeps a lease valid after rejecting a call with an invalid argument',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -162,7 +162,7 @@ export const badArguments: KitChapter = {
       },
     },
     {
-      title: 'mends an error message instead of refusing it: cut, and well-formed',
+      title: 'truncates and repairs an error message instead of rejecting it',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 2 });
         await bench.adapter.nack(await bench.take(), { code: 'failed', message: 'm'.repeat(LIMITS.errorMessage + 1) }, { retryInMs: 0 });
@@ -172,7 +172,7 @@ export const badArguments: KitChapter = {
       },
     },
     {
-      title: 'takes names of Object.prototype for what they are: names',
+      title: 'treats the names of Object.prototype as ordinary names',
       async run(bench) {
         const names = ['constructor', 'toString', 'hasOwnProperty', 'valueOf'];
         await bench.adapter.enqueue(
@@ -188,7 +188,7 @@ export const badArguments: KitChapter = {
       },
     },
     {
-      title: 'gives payloads and results back as they came, whatever is in them',
+      title: 'returns payloads and results unchanged, whatever they contain',
       async run(bench) {
         const texts = [
           '',

@@ -11,7 +11,7 @@ export const backlog: KitChapter = {
   title: 'backlog',
   cases: [
     {
-      title: 'counts ready jobs by queue and type, and says when the first of them became due',
+      title: 'counts ready jobs by queue and type, and reports when the oldest became due',
       async run(bench) {
         assert.deepEqual(await backlogOf(bench), []);
         const [first] = await bench.addAll(12, (i) => ({ type: i % 3 === 0 ? 'video' : 'mail', priority: i % 2 }));
@@ -30,19 +30,19 @@ export const backlog: KitChapter = {
       },
     },
     {
-      title: 'counts a job that was delayed from when it was due',
+      title: 'measures the age of a delayed job from when it became due',
       async run(bench) {
         const id = await bench.add({ delayMs: 30 });
         const { createdAt } = await bench.get(id);
         await bench.advance(60);
-        await bench.claim({ queue: 'other' }); // due jobs of all queues become ready
+        await bench.claim({ queue: 'other' }); // A claim makes the due jobs of all queues ready.
         const [{ ready, oldestAt } = { ready: 0, oldestAt: 0 }] = await backlogOf(bench);
         assert.equal(ready, 1);
         assert.ok(oldestAt >= createdAt + 30, `due ${oldestAt - createdAt} ms after it was enqueued`);
       },
     },
     {
-      title: 'says of a long queue what it has seen of it',
+      title: 'reports whether it has counted all of a long queue',
       async run(bench) {
         for (let i = 0; i < 3; i++) await bench.addAll(500, () => ({ type: 'video' }));
         const [{ type, ready, hasMore } = { type: '', ready: 0, hasMore: false }] = await bench.adapter.backlog();

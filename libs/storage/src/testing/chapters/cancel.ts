@@ -5,18 +5,18 @@ import type { KitCase, KitChapter } from '../kit-case.js';
 
 const NO = { code: 'failed', message: 'no' } as const;
 
-/** All that can end the delivery of a job whose cancellation was requested, but an ack. */
+/** All ways to settle a job whose cancellation was requested, except an ack. */
 const ENDINGS: Readonly<Record<string, (adapter: StorageAdapter, lease: Lease) => Promise<void>>> = {
   'a nack': (adapter, lease) => adapter.nack(lease, NO, { retryInMs: 0 }),
-  'a nack for later': (adapter, lease) => adapter.nack(lease, NO, { retryInMs: 50_000 }),
-  'a nack for good': (adapter, lease) => adapter.nack(lease, NO, { dead: true }),
+  'a nack with a retry': (adapter, lease) => adapter.nack(lease, NO, { retryInMs: 50_000 }),
+  'a final nack': (adapter, lease) => adapter.nack(lease, NO, { dead: true }),
   'a release': (adapter, lease) => adapter.release(lease),
-  'a release for later': (adapter, lease) => adapter.release(lease, { inMs: 50_000 }),
+  'a delayed release': (adapter, lease) => adapter.release(lease, { inMs: 50_000 }),
   'a requeue': (adapter, lease) => adapter.requeue(lease, 'hung'),
 };
 
 const endings: KitCase[] = Object.entries(ENDINGS).map(([what, end]) => ({
-  title: `makes an active job cancelled when ${what} ends its delivery, and charges nothing for it`,
+  title: `cancels an active job when ${what} settles its delivery, without using an attempt`,
   async run(bench) {
     const id = await bench.add({ maxAttempts: 1, maxRequeues: 0 });
     const lease = await bench.take();
@@ -26,7 +26,7 @@ const endings: KitCase[] = Object.entries(ENDINGS).map(([what, end]) => ({
     assert.equal(job.state, 'cancelled');
     assert.deepEqual([job.starts, job.attempts, job.requeues, job.releases], [1, 0, 0, 0]);
     assert.ok(job.finishedAt !== null);
-    await end(bench.adapter, lease); // a repetition, as of any settle (R4)
+    await end(bench.adapter, lease); // Any settle can be repeated (R4).
     await rejects(bench.adapter.ack(lease), 'lease_lost');
     assert.deepEqual(await bench.get(id), job);
     await bench.advance(10);
@@ -65,20 +65,20 @@ export const cancel: KitChapter = {
       },
     },
     {
-      title: 'requests the cancellation of an active job: it stays active, and its worker is told by extend',
+      title: 'keeps an active job active, and reports the cancellation to its worker through extend',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
         const job = await bench.adapter.cancel(id);
         assert.deepEqual(job, { ...lease, cancelRequested: true });
         assert.deepEqual(await bench.adapter.extend([{ lease }], 1000), ['cancel_requested']);
-        assert.deepEqual(await bench.adapter.cancel(id), job, 'again is the same');
+        assert.deepEqual(await bench.adapter.cancel(id), job, 'a second cancel returns the same job');
         assert.deepEqual(await bench.get(id), job);
       },
     },
     ...endings,
     {
-      title: 'answers the ack of a job whose cancellation was requested with lease_lost, and the job is cancelled',
+      title: 'rejects the ack of a job whose cancellation was requested with lease_lost, and cancels the job',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -86,12 +86,12 @@ export const cancel: KitChapter = {
         await rejects(bench.adapter.ack(lease, 'result'), 'lease_lost');
         const job = await bench.get(id);
         assert.deepEqual([job.state, job.result, job.starts, job.attempts + job.requeues + job.releases], ['cancelled', null, 1, 0]);
-        await rejects(bench.adapter.ack(lease, 'result'), 'lease_lost', 'the same ack again is still refused');
-        await rejects(bench.adapter.release(lease), 'lease_lost', 'the delivery has ended');
+        await rejects(bench.adapter.ack(lease, 'result'), 'lease_lost', 'a repeated ack is rejected too');
+        await rejects(bench.adapter.release(lease), 'lease_lost', 'the delivery has finished');
       },
     },
     {
-      title: 'refuses a job that is over, and an unknown one',
+      title: 'rejects a finished or unknown job',
       async run(bench) {
         await bench.addAll(3);
         const [done, dead, cancelled] = await bench.claim({ limit: 3 });
@@ -104,11 +104,11 @@ export const cancel: KitChapter = {
           await rejects(bench.adapter.cancel(id), 'already_finished');
           assert.deepEqual(await bench.get(id), before);
         }
-        await rejects(bench.adapter.cancel('nobody'), 'not_found');
+        await rejects(bench.adapter.cancel('missing'), 'not_found');
       },
     },
     {
-      title: 'lets either the cancel or the ack of the same instant win, never both',
+      title: 'lets exactly one of a concurrent cancel and ack succeed',
       async run(bench) {
         for (const cancelFirst of [true, false]) {
           const id = await bench.add();
@@ -124,7 +124,7 @@ export const cancel: KitChapter = {
       },
     },
     {
-      title: 'lets a claim and a cancel of the same instant agree: not handed out, or told to its worker',
+      title: 'either withholds a job or notifies its worker when a claim and a cancel are concurrent',
       async run(bench) {
         for (let round = 0; round < 10; round++) {
           const id = await bench.add();
@@ -148,7 +148,7 @@ export const cancel: KitChapter = {
         const controller = new AbortController();
         const waiting = bench.claim({ waitMs: 60_000, signal: controller.signal });
         await bench.adapter.cancel(id);
-        await pending(waiting, 'a cancelled job is nothing to claim');
+        await pending(waiting, 'a cancelled job cannot be claimed');
         controller.abort();
         assert.deepEqual(await waiting, []);
       },

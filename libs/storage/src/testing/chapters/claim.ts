@@ -10,7 +10,7 @@ export const claim: KitChapter = {
   title: 'claim',
   cases: [
     {
-      title: 'hands out a job once: active, with a new epoch, one start, and all that was enqueued',
+      title: 'delivers a job once, as active, with a new epoch, one start and all its fields',
       async run(bench) {
         const id = await bench.add({ payload: 'p', priority: 7 });
         const before = await bench.get(id);
@@ -19,12 +19,12 @@ export const claim: KitChapter = {
         assert.ok(job!.epoch > before.epoch);
         assert.ok(job!.startedAt !== null && job!.startedAt >= job!.createdAt);
         assert.deepEqual(job, { ...before, state: 'active', epoch: job!.epoch, starts: 1, startedAt: job!.startedAt });
-        assert.deepEqual(await bench.get(id), job, 'get shows what claim gave');
+        assert.deepEqual(await bench.get(id), job, 'get returns the same record as claim');
         assert.deepEqual(await bench.claim({ limit: 10 }), []);
       },
     },
     {
-      title: 'gives at most as many jobs as were asked for, and the rest to the next',
+      title: 'returns at most the requested number of jobs, and leaves the rest for the next claim',
       async run(bench) {
         const ids = await bench.addAll(7);
         assert.deepEqual(
@@ -34,14 +34,14 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'resolves with nothing at once when nothing is ready and the claim does not wait',
+      title: 'returns no jobs immediately if none is ready and waitMs is not set',
       async run(bench) {
         assert.deepEqual(await bench.claim({ waitMs: 0 }), []);
         assert.deepEqual(await bench.claim(), []);
       },
     },
     {
-      title: 'takes from its own queue only',
+      title: 'takes jobs only from its own queue',
       async run(bench) {
         const elsewhere = await bench.add();
         const queues = Array.from({ length: 30 }, (_, i) => `queue-${i}`);
@@ -56,7 +56,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'goes first in, first out within a priority, over calls and batches',
+      title: 'is first in, first out within a priority, across calls and batches',
       async run(bench) {
         const ids = [await bench.add(), ...(await bench.addAll(20)), await bench.add({ id: '0-first-by-id' }), ...(await bench.addAll(20))];
         const claimed = [...(await order(bench, 1)), ...(await order(bench, 7)), ...(await order(bench, 100))];
@@ -76,7 +76,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'does not age a low priority: what comes later and is higher goes first',
+      title: 'never raises the priority of a waiting job',
       async run(bench) {
         const low = await bench.add({ priority: 4 });
         for (let i = 0; i < 5; i++) {
@@ -87,7 +87,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'puts a job that becomes ready again at the end of its class, whichever way it came back (R10)',
+      title: 'puts a job that becomes ready again at the end of its priority, whatever the reason (R10)',
       async run(bench) {
         const back: Record<string, (lease: { id: string; epoch: number }) => Promise<unknown>> = {
           released: (lease) => bench.adapter.release(lease),
@@ -109,7 +109,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'keeps a job that comes back in its own priority',
+      title: 'keeps the priority of a job that becomes ready again',
       async run(bench) {
         const high = await bench.add({ priority: 9 });
         const lows = await bench.addAll(2);
@@ -118,7 +118,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'gives each job to exactly one of 50 claims at the same instant',
+      title: 'gives each job to exactly one of 50 concurrent claims',
       async run(bench) {
         const ids = await bench.addAll(120);
         const claims = await Promise.all(Array.from({ length: 50 }, () => bench.claim({ limit: 3 })));
@@ -128,7 +128,7 @@ export const claim: KitChapter = {
       },
     },
     {
-      title: 'gives every job to exactly one of the claimers that work while jobs come in',
+      title: 'gives each job to exactly one worker while new jobs arrive',
       async run(bench) {
         const seen: string[] = [];
         const worker = async (): Promise<void> => {
@@ -140,14 +140,14 @@ export const claim: KitChapter = {
         const first = await bench.addAll(40);
         const workers = Array.from({ length: 8 }, worker);
         const later = (await Promise.all(Array.from({ length: 10 }, () => bench.addAll(4)))).flat();
-        await bench.during(Promise.all(workers), 100, 'the workers end');
+        await bench.during(Promise.all(workers), 100, 'the workers finish');
         await worker();
         assert.deepEqual(seen.sort(), [...first, ...later].sort());
         assert.equal((await bench.adapter.counts()).done, 80);
       },
     },
     {
-      title: 'does not hand out a cancelled job, wherever it stood',
+      title: 'does not deliver a cancelled job, whatever its position was',
       async run(bench) {
         const ids = await bench.addAll(200);
         for (const [i, id] of ids.entries()) if (i % 3 !== 1) await bench.adapter.cancel(id);

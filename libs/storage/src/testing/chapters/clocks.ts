@@ -9,7 +9,7 @@ export const clocks: KitChapter = {
   title: 'a wall clock that jumps (R9)',
   cases: [
     {
-      title: 'does not release delays when the wall clock jumps forward: they are durations',
+      title: 'does not shorten delays when the wall clock jumps forward',
       only: ['unshared'],
       async run(bench) {
         const ids = await bench.addAll(3, () => ({ delayMs: 1000, backoff: { baseMs: 0, capMs: 0 } }));
@@ -26,7 +26,7 @@ export const clocks: KitChapter = {
       },
     },
     {
-      title: 'does not hold delays back when the wall clock jumps back',
+      title: 'does not lengthen delays when the wall clock jumps back',
       only: ['unshared'],
       async run(bench) {
         const id = await bench.add({ delayMs: 1000 });
@@ -36,20 +36,20 @@ export const clocks: KitChapter = {
       },
     },
     {
-      title: 'lets the wall clock decide about jobs with an instant, and nothing else',
+      title: 'uses only the wall clock for a job with runAt',
       only: ['unshared'],
       async run(bench) {
         const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const id = await bench.add({ runAt: createdAt + DAY_MS });
         await bench.jumpWall(-1000);
         await bench.advance(DAY_MS);
-        assert.deepEqual(await bench.claim(), [], 'the wall clock is a second before the instant');
+        assert.deepEqual(await bench.claim(), [], 'the wall clock is one second before runAt');
         await bench.jumpWall(1000);
         assert.equal((await bench.take()).id, id);
       },
     },
     {
-      title: 'wakes a claim that waits for a duration in spite of a jump back',
+      title: 'wakes a claim that waits for a delayed job although the wall clock jumps back',
       only: ['unshared'],
       async run(bench) {
         const id = await bench.add({ delayMs: 100 });
@@ -61,7 +61,7 @@ export const clocks: KitChapter = {
       },
     },
     {
-      title: 'takes no job from its worker when the wall clock jumps: no requeue storm',
+      title: 'does not requeue active jobs when the wall clock jumps',
       only: ['unshared'],
       async run(bench) {
         await bench.addAll(20);
@@ -76,7 +76,7 @@ export const clocks: KitChapter = {
       },
     },
     {
-      title: 'measures the age of finished jobs by what it has seen, not by the wall clock (R16)',
+      title: 'measures the age of finished jobs by the monotonic clock (R16)',
       only: ['unshared'],
       async run(bench) {
         await bench.add();
@@ -89,21 +89,21 @@ export const clocks: KitChapter = {
       },
     },
     {
-      title: 'counts the rest of a delay by the wall clock when it opens again, down to nothing',
+      title: 'computes the remaining delay from the wall clock when it is reopened',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const id = await bench.add({ delayMs: 10_000 });
         await bench.advance(2000);
         await bench.reopen();
         await bench.advance(7999);
-        assert.deepEqual(await bench.claim(), [], 'it waits 10 s, the time before the reopening included');
+        assert.deepEqual(await bench.claim(), [], 'the delay of 10 s includes the time before the restart');
         await bench.jumpWall(DAY_MS);
         await bench.reopen();
-        assert.equal((await bench.take()).id, id, 'a day later by the wall clock it is long due');
+        assert.equal((await bench.take()).id, id, 'the job is due after the wall clock has advanced by a day');
       },
     },
     {
-      title: 'counts the rest of a delay never longer than the delay, whatever the wall clock says when it opens again',
+      title: 'never makes the remaining delay longer than the original delay when it is reopened',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const id = await bench.add({ delayMs: 10_000 });

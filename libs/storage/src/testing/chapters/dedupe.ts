@@ -8,7 +8,7 @@ export const dedupe: KitChapter = {
   title: 'repeated requests (R11)',
   cases: [
     {
-      title: 'answers an equal request with the same id by the job that is there, in the state it has by now',
+      title: 'returns the existing job in its current state for an equal request with the same id',
       async run(bench) {
         const job = bench.newJob({ id: 'one', fingerprint: 'f' });
         const outcomes = [await bench.adapter.enqueue([job]), await bench.adapter.enqueue([job])];
@@ -29,7 +29,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'answers an equal request with the same key by the first job, whatever else it says',
+      title: 'returns the existing job for a request with the same key and fingerprint, whatever its other fields are',
       async run(bench) {
         const id = await bench.add({ queue: 'first', dedupeKey: 'key', fingerprint: 'f', payload: 'first' });
         const [outcome] = await bench.adapter.enqueue([bench.newJob({ queue: 'second', dedupeKey: 'key', fingerprint: 'f' })]);
@@ -39,7 +39,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'refuses another request with the same id or the same key',
+      title: 'rejects a different request with the same id or the same key',
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key', fingerprint: 'f' });
         await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one', fingerprint: 'g' })]), 'conflict');
@@ -49,7 +49,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'takes no two requests without fingerprint for the same',
+      title: 'never treats two requests without a fingerprint as equal',
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key' });
         await rejects(bench.adapter.enqueue([bench.newJob({ id: 'one' })]), 'conflict');
@@ -57,7 +57,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'refuses a request whose id and key belong to two jobs',
+      title: 'rejects a request whose id and key belong to two different jobs',
       async run(bench) {
         await bench.add({ id: 'one', dedupeKey: 'key 1', fingerprint: 'f' });
         await bench.add({ id: 'two', dedupeKey: 'key 2', fingerprint: 'f' });
@@ -65,7 +65,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'makes one job of equal duplicates in a batch and answers its id twice',
+      title: 'creates one job for equal requests in a batch, and returns its id twice',
       async run(bench) {
         const byId = bench.newJob({ id: 'one', fingerprint: 'f' });
         const byKey = bench.newJob({ dedupeKey: 'key', fingerprint: 'g' });
@@ -79,7 +79,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'refuses a batch with unequal duplicates as a whole',
+      title: 'rejects a whole batch that contains different requests with the same id or key',
       async run(bench) {
         const duplicates = [
           [bench.newJob({ id: 'one', fingerprint: 'f' }), bench.newJob({ id: 'one', fingerprint: 'g' })],
@@ -92,7 +92,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'makes one job of 50 equal requests at the same instant',
+      title: 'creates one job for 50 concurrent equal requests',
       async run(bench) {
         const jobs = [bench.newJob({ id: 'one', fingerprint: 'f' }), bench.newJob({ dedupeKey: 'key', fingerprint: 'f' })];
         for (const job of jobs) {
@@ -104,7 +104,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'lets one of 50 different requests with one id win, and refuses the others',
+      title: 'accepts one of 50 different requests with the same id, and rejects the others',
       async run(bench) {
         const calls = Array.from({ length: 50 }, (_, i) =>
           bench.adapter.enqueue([bench.newJob({ id: 'one', payload: String(i), fingerprint: `f${i}` })]),
@@ -117,7 +117,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'lets ids and keys go with their job, not earlier',
+      title: 'frees an id or key only when its job is deleted',
       async run(bench) {
         const job = bench.newJob({ id: 'one', dedupeKey: 'key', fingerprint: 'f' });
         await bench.adapter.enqueue([job]);
@@ -130,12 +130,12 @@ export const dedupe: KitChapter = {
         assert.equal(
           (await bench.adapter.enqueue([{ ...job, id: 'two', fingerprint: 'g' }]))[0]!.id,
           'one',
-          'the key leads to the new job',
+          'the key belongs to the new job',
         );
       },
     },
     {
-      title: 'keeps a key that was given to a new job when another job is forgotten',
+      title: 'keeps the key of a new job when another job is deleted',
       async run(bench) {
         for (const print of ['f', 'g']) {
           await bench.add({ dedupeKey: 'key', fingerprint: print });
@@ -151,7 +151,7 @@ export const dedupe: KitChapter = {
       },
     },
     {
-      title: 'gives a job that takes the id of a forgotten one none of its leases',
+      title: 'does not let a job inherit the leases of a deleted job with the same id',
       async run(bench) {
         await bench.add({ id: 'one' });
         const first = await bench.take();
@@ -161,8 +161,8 @@ export const dedupe: KitChapter = {
         assert.equal(await bench.adapter.prune(PRUNE_ALL), 1);
         await bench.add({ id: 'one' });
         const second = await bench.take();
-        assert.ok(second.epoch > first.epoch, 'its epochs go on where those of the forgotten job ended');
-        await rejects(bench.adapter.ack(first), 'lease_lost', 'a late worker of the forgotten job is refused');
+        assert.ok(second.epoch > first.epoch, 'its epochs are above those of the deleted job');
+        await rejects(bench.adapter.ack(first), 'lease_lost', 'a late worker of the deleted job is rejected');
         await bench.adapter.ack(second);
       },
     },

@@ -13,7 +13,7 @@ export const delayed: KitChapter = {
   title: 'delayed jobs',
   cases: [
     {
-      title: 'hands out a delayed job when it is due, not before',
+      title: 'delivers a delayed job when it is due, and not before',
       async run(bench) {
         const id = await bench.add({ delayMs: bench.ms(300) });
         const job = await bench.get(id);
@@ -25,7 +25,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'hands it out at the very millisecond',
+      title: 'delivers it at the exact millisecond',
       only: ['unshared'],
       async run(bench) {
         const id = await bench.add({ delayMs: 300 });
@@ -36,7 +36,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'takes a delay of 0 and an instant in the past for now',
+      title: 'treats a delay of 0 and a runAt in the past as now',
       async run(bench) {
         const first = await bench.add({ delayMs: 0 });
         const { createdAt } = await bench.get(first);
@@ -46,7 +46,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'hands out a job with an instant when the wall clock has reached it',
+      title: 'delivers a job with runAt when the wall clock reaches that time',
       async run(bench) {
         const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const id = await bench.add({ runAt: createdAt + bench.ms(500) });
@@ -59,12 +59,12 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'makes due jobs ready with a claim, of any queue, and in due order',
+      title: 'makes the due jobs of all queues ready on a claim, in due order',
       async run(bench) {
         const delays = [50, 10, 40, 20, 30];
         const ids = await bench.addAll(5, (i) => ({ delayMs: delays[i]! }));
         await bench.advance(60);
-        assert.equal((await bench.get(ids[0]!)).state, 'delayed', 'there was no claim since they are due');
+        assert.equal((await bench.get(ids[0]!)).state, 'delayed', 'no claim has been made since they became due');
         assert.deepEqual(await claimedIds(bench, 1, 'another'), []);
         assert.equal((await bench.get(ids[0]!)).state, 'ready');
         assert.deepEqual(
@@ -74,7 +74,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'hands out jobs due at one instant in the order in which they came, whatever their ids are',
+      title: 'delivers jobs that are due at the same time in the order of their arrival, whatever their ids are',
       async run(bench) {
         const { createdAt } = await bench.get(await bench.add({ queue: 'probe' }));
         const ids = ['b', '9', '10', 'a', '11', 'B', '1'];
@@ -86,7 +86,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'lets due jobs join where their instant puts them or behind those that are ready already, each in its priority',
+      title: 'places a due job within its priority, either by its run time or after the ready jobs',
       async run(bench) {
         const [due, dueHigh] = await bench.addAll(2, (i) => ({ delayMs: 5, priority: i === 0 ? 5 : 9 }));
         await bench.advance(20);
@@ -97,7 +97,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'makes at most 100 jobs ready a claim, the earliest first, and loses none of 250',
+      title: 'makes at most 100 jobs ready per claim, earliest first, and loses none of 250',
       async run(bench) {
         const ids = await bench.addAll(250, (i) => ({ delayMs: 260 - i }));
         await bench.advance(300);
@@ -111,16 +111,16 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'does not run a job early whose delay no timer can hold',
+      title: 'does not run a job early if its delay exceeds the limit of a timer',
       async run(bench) {
         await bench.addAll(4, (i) => ({ delayMs: [2 ** 31 - 1, 2 ** 31, 2 ** 32, 1e12][i]! }));
         const waiting = bench.claim({ waitMs: 100 });
-        assert.deepEqual(await bench.during(waiting, 200, 'a claim whose time is over'), []);
+        assert.deepEqual(await bench.during(waiting, 200, 'a claim that times out'), []);
         assert.equal((await bench.adapter.counts()).delayed, 4);
       },
     },
     {
-      title: 'runs a job whose delay no timer can hold when it is due, also for a claim that waits all the time',
+      title: 'delivers a job whose delay exceeds the limit of a timer to a claim that waits all that time',
       only: ['unshared'],
       async run(bench) {
         const delays = [2 ** 31 - 1, 2 ** 31 + 1000, 2 ** 32];
@@ -137,7 +137,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'starts a delayed job once: it has no lease that could end before it is due',
+      title: 'starts a delayed job only once, because it has no lease that could expire while it waits',
       async run(bench) {
         const id = await bench.add({ delayMs: bench.ms(150) });
         await bench.claim({ leaseMs: 10 });
@@ -150,7 +150,7 @@ export const delayed: KitChapter = {
       },
     },
     {
-      title: 'does not hand out a delayed job that was cancelled',
+      title: 'does not deliver a delayed job that was cancelled',
       async run(bench) {
         const ids = await bench.addAll(30, (i) => ({ delayMs: 1 + (i % 7) }));
         for (const [i, id] of ids.entries()) if (i % 2 === 0) await bench.adapter.cancel(id);

@@ -7,7 +7,7 @@ import type { Workbench } from '../workbench.js';
 const NO = { code: 'failed', message: 'no' } as const;
 type Way = 'reopen' | 'crash';
 
-/** One job in each state but active, with everything a job can have; resolves with what they look like. */
+/** Creates one job with all possible fields in each state except active, and returns their records. */
 async function everyKind(bench: Workbench): Promise<JobRecord[]> {
   await bench.addAll(5, (i) => ({ payload: 'x'.repeat(i * 5000), dedupeKey: `key ${i} \u{1f511}`, priority: 9, maxAttempts: 3 }));
   const [done, dead, cancelled, retried, released] = await bench.claim({ limit: 5 });
@@ -23,19 +23,19 @@ async function everyKind(bench: Workbench): Promise<JobRecord[]> {
   return bench.all();
 }
 
-/** The same claim for a clean close and for a crash. */
+/** Creates two cases for one rule: one with a clean close and one with a crash. */
 function both(title: string, run: (bench: Workbench, die: () => Promise<void>) => Promise<void>, unshared = false): KitCase[] {
   return (['reopen', 'crash'] as const).map((way: Way) => ({
-    title: `${title}, over a ${way === 'crash' ? 'crash' : 'clean close'}`,
+    title: `${title}, across a ${way === 'crash' ? 'crash' : 'clean close'}`,
     only: unshared ? ['persistent', 'unshared'] : ['persistent'],
     run: (bench: Workbench) => run(bench, () => bench[way]()),
   }));
 }
 
 export const durability: KitChapter = {
-  title: 'closing, dying, opening again (R1, R14)',
+  title: 'closing, crashing and reopening (R1, R14)',
   cases: [
-    ...both('keeps every job as it was last shown', async (bench, die) => {
+    ...both('keeps every job as it was last read', async (bench, die) => {
       const before = await everyKind(bench);
       for (let i = 0; i < 3; i++) {
         await die();
@@ -43,7 +43,7 @@ export const durability: KitChapter = {
         await bench.checkInvariants();
       }
     }),
-    ...both('keeps the order of ready jobs: priority, then first in, then those that came back', async (bench, die) => {
+    ...both('keeps the order of ready jobs, including those that became ready again', async (bench, die) => {
       const ids = await bench.addAll(6, (i) => ({ id: `${['z', 'c', 'y', 'a', 'x', 'b'][i]}-job`, priority: i === 3 ? 9 : 5 }));
       const back = await bench.claim({ limit: 3 });
       for (const job of [...back].reverse()) await bench.adapter.release(job);
@@ -52,11 +52,11 @@ export const durability: KitChapter = {
       const order = (await bench.claim({ limit: 10 })).map(({ id }) => id);
       assert.deepEqual(order, [ids[3], ids[2], ids[4], ids[5], ids[1], ids[0]]);
     }),
-    ...both('keeps what delayed jobs have left to wait, and their due order', async (bench, die) => {
+    ...both('keeps the remaining delays and the due order of delayed jobs', async (bench, die) => {
       const ids = await bench.addAll(4, (i) => ({ delayMs: bench.ms([400, 200, 300, 100_000][i]!) }));
       await bench.advance(bench.ms(50));
       await die();
-      // A server may need longer to come back than they wait.
+      // A server can take longer to restart than these delays.
       const early = await bench.claim({ limit: 10 });
       assert.ok(early.every(({ startedAt, runAt }) => bench.capabilities.shared && startedAt! >= runAt));
       await bench.advance(bench.ms(400));
@@ -65,7 +65,7 @@ export const durability: KitChapter = {
         [ids[1], ids[2], ids[0]],
       );
     }),
-    ...both('knows equal and different requests again (R11)', async (bench, die) => {
+    ...both('still distinguishes equal from different requests (R11)', async (bench, die) => {
       const job = bench.newJob({ id: 'one', dedupeKey: 'key', fingerprint: 'f' });
       await bench.adapter.enqueue([job]);
       await die();
@@ -80,7 +80,7 @@ export const durability: KitChapter = {
       await rejects(bench.adapter.enqueue([{ ...job, fingerprint: 'g' }]), 'conflict');
       await rejects(bench.adapter.enqueue([bench.newJob({ dedupeKey: 'key', fingerprint: 'g' })]), 'conflict');
     }),
-    ...both('knows the last settle again (R4)', async (bench, die) => {
+    ...both('remembers the last settle (R4)', async (bench, die) => {
       await bench.addAll(4, () => ({ backoff: { baseMs: 0, capMs: 0 } }));
       const [acked, nacked, released, requeued] = await bench.claim({ limit: 4 });
       const calls: ((other?: boolean) => Promise<void>)[] = [
@@ -98,7 +98,7 @@ export const durability: KitChapter = {
       }
       assert.deepEqual(await bench.all(), before);
     }),
-    ...both('keeps a redrive: ready, counters at 0, a higher epoch with the next claim', async (bench, die) => {
+    ...both('keeps a redriven job ready, with its counters at 0 and a higher epoch for its next claim', async (bench, die) => {
       const id = await bench.add();
       const lease = await bench.take();
       await bench.adapter.nack(lease, NO, { dead: true });
@@ -108,7 +108,7 @@ export const durability: KitChapter = {
       assert.ok((await bench.take()).epoch > lease.epoch);
       await rejects(bench.adapter.nack(lease, NO, { dead: true }), 'lease_lost');
     }),
-    ...both('keeps forgotten jobs forgotten', async (bench, die) => {
+    ...both('does not restore deleted jobs', async (bench, die) => {
       const ids = await bench.addAll(20);
       for (const job of await bench.claim({ limit: 15 })) await bench.adapter.ack(job);
       assert.equal(await bench.adapter.prune({ keepFinishedMs: 0, keepFinished: 5, keepDeadMs: 0 }), 10);
@@ -123,10 +123,10 @@ export const durability: KitChapter = {
       assert.deepEqual(
         (await bench.all()).map(({ id }) => id),
         ids.slice(13),
-        'and the oldest of the rest go next',
+        'the oldest remaining jobs are pruned next',
       );
     }),
-    ...both('forgets by age what has become old since, and not what is young', async (bench, die) => {
+    ...both('prunes by age only the jobs that have become old enough', async (bench, die) => {
       const old = await bench.add();
       await bench.adapter.ack(await bench.take());
       await die();
@@ -138,7 +138,7 @@ export const durability: KitChapter = {
       assert.deepEqual([await bench.adapter.get(old), (await bench.get(young)).state], [null, 'done']);
     }),
     {
-      title: 'keeps the last progress of a running job, over a clean close',
+      title: 'keeps the last progress of a running job across a clean close',
       only: ['persistent'],
       async run(bench) {
         const id = await bench.add();
@@ -152,7 +152,7 @@ export const durability: KitChapter = {
       },
     },
     {
-      title: 'keeps what a reader was shown although the call did not wait for the disk, over a crash (R14)',
+      title: 'keeps any state that has been read across a crash, even if the write did not wait for the disk (R14)',
       only: ['persistent'],
       async run(bench) {
         const [released, requeued] = await bench.addAll(2);
@@ -165,7 +165,7 @@ export const durability: KitChapter = {
       },
     },
     {
-      title: 'can crash again and again without work in between: nothing moves',
+      title: 'changes nothing when it crashes repeatedly without work in between',
       only: ['persistent'],
       async run(bench) {
         const before = await everyKind(bench);

@@ -6,7 +6,7 @@ import type { Workbench } from '../workbench.js';
 
 const LIVES_LONG = { maxAttempts: 100, backoff: { baseMs: 0, capMs: 0 } };
 
-/** Fails the only job of its queue; resolves with its error. */
+/** Fails the only job in the queue, and returns its error. */
 async function fail(bench: Workbench, message: string, place?: string): Promise<RecordedError> {
   const lease = await bench.take();
   await bench.adapter.nack(lease, { code: 'failed', message, place }, { retryInMs: 0 });
@@ -21,13 +21,13 @@ export const earlierErrors: KitChapter = {
   title: 'the errors of the last five failures',
   cases: [
     {
-      title: 'are kept, the oldest first, each with its time and code, over a redrive too',
+      title: 'are kept oldest first, each with its time and code, also across a redrive',
       only: ['earlierErrors'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);
         assert.equal((await bench.get(id)).earlierErrors, undefined);
         const errors = [await fail(bench, 'no 0')];
-        assert.equal((await bench.get(id)).earlierErrors, undefined, 'the only one is the latest');
+        assert.equal((await bench.get(id)).earlierErrors, undefined, 'a single error is only reported as the latest');
         for (let i = 1; i < 7; i++) {
           errors.push(await fail(bench, `no ${i}: \u{1f4a5} ü`));
           assert.deepEqual((await bench.get(id)).earlierErrors, errors.slice(0, -1).slice(-LIMITS.earlierErrors));
@@ -38,7 +38,7 @@ export const earlierErrors: KitChapter = {
         const lease = await bench.take();
         await bench.adapter.release(lease);
         const before = await bench.get(id);
-        assert.deepEqual(before.earlierErrors, errors.slice(-LIMITS.earlierErrors), 'a release has none');
+        assert.deepEqual(before.earlierErrors, errors.slice(-LIMITS.earlierErrors), 'a release adds no error');
         await bench.adapter.nack(await bench.take(), { code: 'discarded', message: 'useless' }, { dead: true });
         const { earlierErrors: kept } = await bench.get(id);
         assert.deepEqual((await bench.adapter.redrive(id)).earlierErrors, kept);
@@ -46,7 +46,7 @@ export const earlierErrors: KitChapter = {
       },
     },
     {
-      title: 'each keep their own place, as one short line',
+      title: 'each keep their own location, as one short line',
       only: ['earlierErrors'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);
@@ -60,7 +60,7 @@ export const earlierErrors: KitChapter = {
       },
     },
     {
-      title: 'may lack the end of a long message, never the beginning',
+      title: 'can lose the end of a long message, but not its start',
       only: ['earlierErrors'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);
@@ -69,12 +69,12 @@ export const earlierErrors: KitChapter = {
         const kept = messages(await bench.get(id));
         assert.equal(kept.length, long.length);
         for (const [i, message] of kept.entries()) {
-          assert.ok(message.length >= 40 && long[i]!.startsWith(message), `${message} is the beginning of error ${i}`);
+          assert.ok(message.length >= 40 && long[i]!.startsWith(message), `${message} is the start of error ${i}`);
         }
       },
     },
     {
-      title: 'outlive a crash and a clean end',
+      title: 'survive a crash and a clean close',
       only: ['earlierErrors', 'persistent'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);
@@ -86,7 +86,7 @@ export const earlierErrors: KitChapter = {
       },
     },
     {
-      title: 'move with their job',
+      title: 'are imported with their job',
       only: ['earlierErrors', 'importer'],
       async run(bench) {
         const id = await bench.add(LIVES_LONG);

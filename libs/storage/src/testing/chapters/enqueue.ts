@@ -11,7 +11,7 @@ export const enqueue: KitChapter = {
   title: 'enqueue',
   cases: [
     {
-      title: 'keeps a bare job with the defaults of the contract',
+      title: 'stores a minimal job with the defaults of the contract',
       async run(bench) {
         const [outcome] = await bench.adapter.enqueue([{ queue: 'mail', type: 'send', payload: '{"to":1}' }]);
         assert.deepEqual(outcome, { id: outcome!.id, state: 'ready', queue: 'mail', type: 'send', created: true });
@@ -23,11 +23,11 @@ export const enqueue: KitChapter = {
           ...FRESH,
           ...UNSET,
         });
-        assert.equal(runAt, createdAt, 'it is due from the beginning');
+        assert.equal(runAt, createdAt, 'it is due when it is created');
       },
     },
     {
-      title: 'keeps every field of a job as it was given',
+      title: 'stores every field of a job unchanged',
       async run(bench) {
         const given = {
           ...{ id: 'mine:1', queue: 'q-1', type: 'a.b:c', payload: 'p', priority: 9, maxAttempts: 1000, maxRequeues: 0 },
@@ -48,7 +48,7 @@ export const enqueue: KitChapter = {
       },
     },
     {
-      title: 'makes ids that ascend in the order of enqueue (UUIDv7)',
+      title: 'generates UUIDv7 ids that increase in the order of enqueue',
       async run(bench) {
         const ids = [await bench.add(), ...(await bench.addAll(300)), await bench.add(), ...(await bench.addAll(10))];
         for (const id of ids) assert.match(id, UUID_V7);
@@ -56,7 +56,7 @@ export const enqueue: KitChapter = {
       },
     },
     {
-      title: 'answers in the order of the batch',
+      title: 'returns outcomes in the order of the batch',
       async run(bench) {
         const jobs = ['z', 'a', 'm', '0'].map((id, i) =>
           bench.newJob({ id, queue: `q${i}`, type: `t${i}`, ...(i === 2 && { delayMs: 50 }) }),
@@ -68,7 +68,7 @@ export const enqueue: KitChapter = {
       },
     },
     {
-      title: 'takes a batch of the largest size, and every job of it is there',
+      title: 'stores every job of a batch of the maximum size',
       async run(bench) {
         const ids = await bench.addAll(LIMITS.batch, (i) => ({ payload: String(i) }));
         assert.equal(new Set(ids).size, LIMITS.batch);
@@ -81,7 +81,7 @@ export const enqueue: KitChapter = {
       },
     },
     {
-      title: 'takes nothing of a batch that has one conflict, wherever it stands in it (R12)',
+      title: 'stores nothing from a batch with a conflict at any position (R12)',
       async run(bench) {
         await bench.add({ id: 'taken', fingerprint: 'one', delayMs: 1_000_000 });
         const other = bench.newJob({ id: 'taken', fingerprint: 'two' });
@@ -94,12 +94,12 @@ export const enqueue: KitChapter = {
           (await bench.all()).map(({ id }) => id),
           ['taken'],
         );
-        assert.deepEqual(await bench.claim({ limit: 10 }), [], 'nothing of it can be claimed');
+        assert.deepEqual(await bench.claim({ limit: 10 }), [], 'none of its jobs can be claimed');
         assert.equal(await bench.adapter.get('a'), null);
       },
     },
     {
-      title: 'leaves ids and keys of a refused batch free',
+      title: 'leaves the ids and keys of a rejected batch free',
       async run(bench) {
         await bench.add({ id: 'taken' });
         const good = bench.newJob({ id: 'good', dedupeKey: 'good key', fingerprint: 'f' });
@@ -110,7 +110,7 @@ export const enqueue: KitChapter = {
       },
     },
     {
-      title: 'shows and hands out a job as soon as its enqueue is answered',
+      title: 'lets a job be read and claimed as soon as its enqueue has resolved',
       async run(bench) {
         const calls = Array.from({ length: 20 }, async (_, i) => {
           const id = await bench.add({ queue: `q${i}` });

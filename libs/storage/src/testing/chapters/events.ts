@@ -3,7 +3,7 @@ import type { StorageAdapter } from '../../contract/index.js';
 import { turns, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
-/** The leases that a subscriber was told about, and a promise for when they are `count`. */
+/** Collects the leases that a subscriber is notified about, and provides a promise that resolves when there are `count` of them. */
 class Listener {
   readonly told: string[] = [];
   readonly stop: () => void;
@@ -30,7 +30,7 @@ export const events: KitChapter = {
   title: 'events',
   cases: [
     {
-      title: 'tells every subscriber which lease is to be given up',
+      title: 'notifies every subscriber of the lease whose job was cancelled',
       async run(bench) {
         const one = new Listener(bench.adapter);
         const other = new Listener(bench.adapter);
@@ -56,7 +56,7 @@ export const events: KitChapter = {
       },
     },
     {
-      title: 'tells nothing where no worker has to stop: jobs that wait, are over or are cancelled already',
+      title: 'emits no cancel_requested for a job that is waiting, finished or already cancelled',
       async run(bench) {
         const listener = new Listener(bench.adapter);
         const [ready, delayed, done] = await bench.addAll(3, (i) => (i === 1 ? { delayMs: 100_000 } : { priority: i === 2 ? 9 : 5 }));
@@ -74,7 +74,7 @@ export const events: KitChapter = {
       },
     },
     {
-      title: 'hints at each job that it ends, cancels or forgets, once a reader can see it',
+      title: 'emits ended for each job that it finishes, cancels or deletes, once the change can be read',
       async run(bench) {
         const ended = new Set<string>();
         bench.adapter.subscribe((event) => event.type === 'ended' && ended.add(event.id));
@@ -94,7 +94,7 @@ export const events: KitChapter = {
       },
     },
     {
-      title: 'goes on telling after it was closed and opened',
+      title: 'keeps its subscribers after it is closed and reopened',
       async run(bench) {
         const listener = new Listener(bench.adapter);
         await bench.adapter.close();

@@ -2,7 +2,7 @@ import assert from '../assert.js';
 import { LIMITS, type Lease } from '../../contract/index.js';
 import type { KitChapter } from '../kit-case.js';
 
-/** A storage may write the progress of a job only once a second. */
+/** A storage may write the progress of a job only once per second. */
 const NEXT_WRITE_MS = 1100;
 const LEASE_MS = 600_000;
 const NO = { code: 'failed', message: 'no' } as const;
@@ -11,14 +11,14 @@ export const extend: KitChapter = {
   title: 'extend, progress and log',
   cases: [
     {
-      title: 'answers every lease of the call, in its order: held, lost or cancel_requested',
+      title: 'returns held, lost or cancel_requested for every lease, in order',
       async run(bench) {
         await bench.addAll(4);
         const [held, cancelled, acked, requeued] = await bench.claim({ limit: 4 });
         await bench.adapter.cancel(cancelled!.id);
         await bench.adapter.ack(acked!);
         await bench.adapter.requeue(requeued!, 'hung');
-        const leases: Lease[] = [requeued!, held!, { id: 'nobody', epoch: 1 }, cancelled!, acked!, held!];
+        const leases: Lease[] = [requeued!, held!, { id: 'missing', epoch: 1 }, cancelled!, acked!, held!];
         const outcomes = await bench.adapter.extend(
           leases.map((lease) => ({ lease })),
           LEASE_MS,
@@ -28,7 +28,7 @@ export const extend: KitChapter = {
       },
     },
     {
-      title: 'changes nothing that can be seen but progress and log',
+      title: 'changes only the progress and the log of a job',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -40,7 +40,7 @@ export const extend: KitChapter = {
       },
     },
     {
-      title: 'keeps the last progress, and adds up the log',
+      title: 'replaces the progress and appends to the log',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -61,7 +61,7 @@ export const extend: KitChapter = {
       },
     },
     {
-      title: 'keeps the last lines of the log, each cut to its limit',
+      title: 'keeps the last lines of the log, and truncates long lines',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -75,7 +75,7 @@ export const extend: KitChapter = {
       },
     },
     {
-      title: 'bears a flood of progress, and keeps the last',
+      title: 'keeps the last of a flood of progress updates',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -94,13 +94,13 @@ export const extend: KitChapter = {
       },
     },
     {
-      title: 'begins a delivery without progress; the log goes on, and both stay when the job is over',
+      title: 'clears the progress but not the log for a new delivery, and keeps both when the job finishes',
       async run(bench) {
         const id = await bench.add();
         const first = await bench.take();
         await bench.adapter.extend([{ lease: first, progress: { percent: 90, note: null }, log: ['first'] }], LEASE_MS);
         await bench.adapter.nack(first, NO, { retryInMs: 0 });
-        assert.equal((await bench.get(id)).progress?.percent, 90, 'it shows how far the failed delivery came');
+        assert.equal((await bench.get(id)).progress?.percent, 90, 'the job shows the progress of the failed delivery');
         const second = await bench.take();
         assert.deepEqual([second.progress, second.log], [null, ['first']]);
         await bench.advance(NEXT_WRITE_MS);

@@ -9,7 +9,7 @@ export const forget: KitChapter = {
   title: 'forget (R16)',
   cases: [
     {
-      title: 'forgets the one job that is over, answers it as it was, and leaves the others',
+      title: 'deletes one finished job, returns it, and leaves the others',
       async run(bench) {
         for (const how of ENDS) {
           const [before, id, after] = [await finish(bench, how), await finish(bench, how), await finish(bench, how)];
@@ -24,7 +24,7 @@ export const forget: KitChapter = {
       },
     },
     {
-      title: 'refuses a job that is not over, and an unknown one',
+      title: 'rejects an unfinished or unknown job',
       async run(bench) {
         await bench.addAll(2, () => ({ priority: 9 }));
         const [active, stopping] = await bench.claim({ limit: 2 });
@@ -35,11 +35,11 @@ export const forget: KitChapter = {
           await rejects(bench.adapter.forget(id), 'not_finished', `forget of a job that is ${before.state}`);
           assert.deepEqual(await bench.get(id), before);
         }
-        await rejects(bench.adapter.forget('nobody'), 'not_found');
+        await rejects(bench.adapter.forget('missing'), 'not_found');
       },
     },
     {
-      title: 'frees the id and the dedupe key, and no late worker fits the job that takes them (R3)',
+      title: 'frees the id and the dedupe key, and rejects late workers on the job that reuses them (R3)',
       async run(bench) {
         const request = bench.newJob({ id: 'again', dedupeKey: 'key', fingerprint: 'first' });
         await bench.adapter.enqueue([request]);
@@ -55,7 +55,7 @@ export const forget: KitChapter = {
       },
     },
     {
-      title: 'takes no place from those that prune would forget next, however many are gone',
+      title: 'does not change which jobs prune deletes next, however many are gone',
       async run(bench) {
         const ids = await bench.addAll(200);
         for (const job of await bench.claim({ limit: 200 })) await bench.adapter.ack(job);
@@ -69,7 +69,7 @@ export const forget: KitChapter = {
       },
     },
     {
-      title: 'has forgotten for good: a crash does not bring the job back',
+      title: 'does not restore a deleted job after a crash',
       only: ['persistent'],
       async run(bench) {
         const [dead, kept] = [await finish(bench, 'dead'), await finish(bench, 'dead')];

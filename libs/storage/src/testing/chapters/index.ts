@@ -41,7 +41,7 @@ import { types } from './types.js';
 import { unique } from './unique.js';
 import { composedWalk, walk } from './walk.js';
 
-/** The kit, in the order in which an adapter is written. */
+/** The chapters of the kit, in the order in which an adapter is usually written. */
 export const chapters: readonly KitChapter[] = [
   lifecycle,
   badArguments,

@@ -13,18 +13,18 @@ const SETTLES: Readonly<Record<string, (adapter: StorageAdapter, lease: Lease) =
   requeue: (adapter, lease) => adapter.requeue(lease, 'lease_expired'),
 };
 
-/** Ways in which a lease ends; what the late worker then says is none of these very calls. */
+/** The ways to lose a lease. The late worker then makes only other calls, because repeating the same call succeeds (R4). */
 const ENDS: Readonly<Record<string, (bench: Workbench, lease: JobRecord) => Promise<unknown>>> = {
   'was acked': ({ adapter }, lease) => adapter.ack(lease, 'in time'),
   'was nacked': ({ adapter }, lease) => adapter.nack(lease, FAILED, { retryInMs: 0 }),
-  'was nacked for good': ({ adapter }, lease) => adapter.nack(lease, FAILED, { dead: true }),
+  'was nacked without a retry': ({ adapter }, lease) => adapter.nack(lease, FAILED, { dead: true }),
   'was released': ({ adapter }, lease) => adapter.release(lease),
-  'was released for later': ({ adapter }, lease) => adapter.release(lease, { inMs: 50_000 }),
+  'was released with a delay': ({ adapter }, lease) => adapter.release(lease, { inMs: 50_000 }),
   'was requeued': ({ adapter }, lease) => adapter.requeue(lease, 'hung'),
   'was requeued and claimed again': (bench, lease) => bench.adapter.requeue(lease, 'hung').then(() => bench.take()),
   'was released and claimed again': (bench, lease) => bench.adapter.release(lease).then(() => bench.take()),
   'was cancelled and then acked': ({ adapter }, lease) => adapter.cancel(lease.id).then(() => adapter.ack(lease).catch(() => undefined)),
-  'was nacked for good and redriven': ({ adapter }, lease) =>
+  'was nacked without a retry and redriven': ({ adapter }, lease) =>
     adapter.nack(lease, FAILED, { dead: true }).then(() => adapter.redrive(lease.id)),
   'was acked and pruned': async (bench, lease) => {
     await bench.adapter.ack(lease);
@@ -38,12 +38,12 @@ async function refuseAllSettles(bench: Workbench, lease: Lease, why: string): Pr
   for (const [verb, settle] of Object.entries(SETTLES))
     await rejects(settle(bench.adapter, lease), 'lease_lost', `${verb} is refused: ${why}`);
   const progress = { percent: 50, note: 'late' };
-  assert.deepEqual(await bench.adapter.extend([{ lease, progress, log: ['late'] }], 1000), ['lost'], `extend says lost: ${why}`);
-  assert.deepEqual(await bench.adapter.get(lease.id), before, `the refusals changed nothing: ${why}`);
+  assert.deepEqual(await bench.adapter.extend([{ lease, progress, log: ['late'] }], 1000), ['lost'], `extend returns lost: ${why}`);
+  assert.deepEqual(await bench.adapter.get(lease.id), before, `the rejected calls changed nothing: ${why}`);
 }
 
 const stale: KitCase[] = Object.entries(ENDS).map(([how, end]) => ({
-  title: `refuses every call of a worker whose lease ${how}`,
+  title: `rejects every call of a worker whose lease ${how}`,
   async run(bench) {
     await bench.add();
     const lease = await bench.take();
@@ -57,12 +57,12 @@ export const lease: KitChapter = {
   cases: [
     ...stale,
     {
-      title: 'refuses an epoch that was never given out, and a job that is unknown or not claimed',
+      title: 'rejects an epoch that was never issued, and a job that is unknown or not active',
       async run(bench) {
         const waiting = await bench.add();
         const held = await bench.take();
         const delayed = await bench.add({ delayMs: 100_000 });
-        for (const id of [waiting, delayed, 'nobody']) {
+        for (const id of [waiting, delayed, 'missing']) {
           for (const epoch of [0, held.epoch - 1, held.epoch + 1, Number.MAX_SAFE_INTEGER].filter((e) => e >= 0)) {
             await refuseAllSettles(bench, { id, epoch }, `${id} is not held with epoch ${epoch}`);
           }
@@ -71,7 +71,7 @@ export const lease: KitChapter = {
       },
     },
     {
-      title: 'refuses the epoch of another job',
+      title: 'rejects the epoch of another job',
       async run(bench) {
         await bench.addAll(2);
         const first = await bench.take();
@@ -83,7 +83,7 @@ export const lease: KitChapter = {
       },
     },
     {
-      title: 'raises the epoch with every claim and every requeue, over everything that can happen to a job',
+      title: 'increases the epoch with every claim and every requeue, whatever else happens to the job',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 3, backoff: { baseMs: 0, capMs: 0 } });
         const epochs: number[] = [];
@@ -125,7 +125,7 @@ export const lease: KitChapter = {
       },
     },
     {
-      title: 'lets one of ack and nack at the same instant win and tells the other',
+      title: 'accepts one of a concurrent ack and nack, and rejects the other',
       async run(bench) {
         for (const ackFirst of [true, false]) {
           const id = await bench.add();
@@ -137,12 +137,12 @@ export const lease: KitChapter = {
           const won = results.findIndex(({ status }) => status === 'fulfilled');
           assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
           await rejects(calls[1 - won]!, 'lease_lost');
-          assert.equal((await bench.get(id)).state, (won === 0) === ackFirst ? 'done' : 'dead', 'the job is what the winner made it');
+          assert.equal((await bench.get(id)).state, (won === 0) === ackFirst ? 'done' : 'dead', 'the job reflects the call that succeeded');
         }
       },
     },
     {
-      title: 'lets one of a crowd of different settles win',
+      title: 'accepts exactly one of many different concurrent settles',
       async run(bench) {
         for (let round = 0; round < 10; round++) {
           const id = await bench.add({ backoff: { baseMs: 0, capMs: 0 } });
@@ -151,19 +151,19 @@ export const lease: KitChapter = {
           const results = await Promise.allSettled(calls);
           assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
           const { attempts, requeues, releases, starts } = await bench.get(id);
-          assert.ok(starts === 1 && attempts + requeues + releases <= 1, 'one delivery has one end');
+          assert.ok(starts === 1 && attempts + requeues + releases <= 1, 'a delivery is settled once');
         }
       },
     },
     {
-      title: 'compares the epoch, not only the state: a late settle spares the next delivery',
+      title: 'compares the epoch as well as the state, so that a late settle does not affect the next delivery',
       async run(bench) {
         const id = await bench.add();
         const first = await bench.take();
         await bench.adapter.nack(first, FAILED, { retryInMs: 0 });
         const second = await bench.take();
         await rejects(bench.adapter.requeue(first, 'hung'), 'lease_lost');
-        assert.deepEqual(await bench.get(id), second, 'the second delivery goes on');
+        assert.deepEqual(await bench.get(id), second, 'the second delivery continues');
         await bench.adapter.ack(second);
       },
     },

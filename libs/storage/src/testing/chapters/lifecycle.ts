@@ -1,7 +1,7 @@
 import assert from '../assert.js';
 import { pending, rejects, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
-import { VERBS } from './verbs.js';
+import { METHOD_CALLS } from './method-calls.js';
 
 const DURABILITIES = ['memory', 'os', 'interval', 'fsync', 'replicated', 'unknown'];
 
@@ -9,7 +9,7 @@ export const lifecycle: KitChapter = {
   title: 'opening and closing',
   cases: [
     {
-      title: 'opens twice and closes twice as it does once',
+      title: 'ignores a second open and a second close',
       closed: true,
       async run({ adapter }) {
         await adapter.open();
@@ -21,7 +21,7 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'opens once when it is opened several times at once',
+      title: 'opens once if it is opened several times concurrently',
       closed: true,
       async run({ adapter }) {
         await Promise.all([adapter.open(), adapter.open(), adapter.open()]);
@@ -30,7 +30,7 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'closes before it was ever opened, and opens after that',
+      title: 'can be closed before it is opened, and opened afterwards',
       closed: true,
       async run({ adapter }) {
         await adapter.close();
@@ -39,7 +39,7 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'ends closed when it is closed while it opens',
+      title: 'is closed in the end if it is closed while it is opening',
       closed: true,
       async run({ adapter }) {
         const opening = adapter.open();
@@ -50,7 +50,7 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'ends open when it is opened while it closes',
+      title: 'is open in the end if it is opened while it is closing',
       async run({ adapter }) {
         const closing = adapter.close();
         await adapter.open();
@@ -59,35 +59,35 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'refuses every call before it is opened',
+      title: 'rejects every call before it is opened',
       closed: true,
       async run({ adapter }) {
-        for (const [name, call] of Object.entries(VERBS)) await rejects(call(adapter), 'not_open', `${name} is refused before open`);
+        for (const [name, call] of Object.entries(METHOD_CALLS)) await rejects(call(adapter), 'not_open', `${name} is rejected before open`);
       },
     },
     {
-      title: 'says "starting" to every call while it opens',
+      title: 'rejects every call with "starting" while it is opening',
       closed: true,
       async run({ adapter }) {
         const opening = adapter.open();
-        const calls = Object.entries(VERBS).map(([name, call]) => rejects(call(adapter), 'starting', `${name} is refused while it opens`));
+        const calls = Object.entries(METHOD_CALLS).map(([name, call]) => rejects(call(adapter), 'starting', `${name} is rejected while the storage is opening`));
         await Promise.all([opening, ...calls]);
       },
     },
     {
-      title: 'refuses every call after it is closed',
+      title: 'rejects every call after it is closed',
       async run({ adapter }) {
         await adapter.close();
-        for (const [name, call] of Object.entries(VERBS)) await rejects(call(adapter), 'not_open', `${name} is refused after close`);
+        for (const [name, call] of Object.entries(METHOD_CALLS)) await rejects(call(adapter), 'not_open', `${name} is rejected after close`);
       },
     },
     {
-      title: 'shows in its health where it is in its life',
+      title: 'reports its lifecycle state in its health',
       closed: true,
       async run({ adapter }) {
         const closed = adapter.health();
         assert.deepEqual([closed.state, closed.writable], ['closed', false]);
-        assert.ok(closed.reason, 'it says why it is not writable');
+        assert.ok(closed.reason, 'it reports why it is not writable');
         const opening = adapter.open();
         assert.deepEqual([adapter.health().state, adapter.health().writable], ['opening', false]);
         await opening;
@@ -98,20 +98,20 @@ export const lifecycle: KitChapter = {
       },
     },
     {
-      title: 'ends a claim that still waits when it is closed',
+      title: 'resolves a waiting claim when it is closed',
       async run(bench) {
         const waiting = bench.claim({ waitMs: 60_000 });
         await pending(waiting, 'the claim waits');
-        await within(bench.adapter.close(), 'close ends although a claim waits');
+        await within(bench.adapter.close(), 'close resolves although a claim is waiting');
         const jobs = await within(
           waiting.catch(() => []),
-          'the waiting claim ends with close',
+          'close resolves the waiting claim',
         );
         assert.deepEqual(jobs, []);
       },
     },
     {
-      title: 'declares its capabilities in words of the contract, and before it is opened',
+      title: 'declares valid capabilities before it is opened',
       closed: true,
       async run({ adapter }) {
         const { kind, durability, shared, persistent } = adapter.capabilities;
@@ -119,13 +119,13 @@ export const lifecycle: KitChapter = {
         assert.ok(DURABILITIES.includes(durability), `${durability} is a durability`);
         assert.equal(typeof shared, 'boolean');
         assert.equal(typeof persistent, 'boolean');
-        assert.ok(persistent || durability === 'memory', 'what survives nothing is of durability memory');
+        assert.ok(persistent || durability === 'memory', 'a storage that is not persistent has the durability memory');
         await adapter.open();
         assert.equal(adapter.capabilities.kind, kind);
       },
     },
     {
-      title: 'is itself again, jobs included, after it was closed and opened',
+      title: 'works and still has its jobs after it is closed and reopened',
       only: ['persistent'],
       async run(bench) {
         const id = await bench.add({ payload: 'kept' });

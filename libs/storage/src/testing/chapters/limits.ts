@@ -6,7 +6,7 @@ import type { Workbench } from '../workbench.js';
 const NO = { code: 'failed', message: 'no' } as const;
 const AT_ONCE = { baseMs: 0, capMs: 0 };
 
-/** Takes the job away `count` times and resolves with what it looks like after each time. */
+/** Requeues the job `count` times, and returns its record after each requeue. */
 async function requeueTimes(bench: Workbench, count: number, waitMs: number): Promise<JobRecord[]> {
   const seen: JobRecord[] = [];
   for (let i = 0; i < count; i++) {
@@ -22,7 +22,7 @@ export const limits: KitChapter = {
   title: 'attempts, requeues and backoff (R5, R6)',
   cases: [
     {
-      title: 'makes a job dead with its last attempt, although a retry was asked for',
+      title: 'makes a job dead after its last attempt, even if a retry was requested',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 3 });
         for (let attempts = 1; attempts <= 3; attempts++) {
@@ -36,7 +36,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'gives a job one attempt where one was asked for',
+      title: 'gives a job with maxAttempts 1 a single attempt',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: 1000 });
@@ -44,7 +44,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'gives up at the fifth attempt where nothing was asked for',
+      title: 'allows five attempts by default',
       async run(bench) {
         const id = await bench.add();
         for (let i = 0; i < 4; i++) await bench.adapter.nack(await bench.take(), NO, { retryInMs: 0 });
@@ -54,7 +54,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'makes a job dead at once where the nack says so, and charges the attempt',
+      title: 'makes a job dead immediately if the nack requests that, and counts the attempt',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 10 });
         await bench.adapter.nack(await bench.take(), { code: 'discarded', message: 'useless' }, { dead: true });
@@ -75,7 +75,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'makes a poison job dead when it was taken away more often than maxRequeues, with the reason',
+      title: 'makes a job dead, with the reason, when it is requeued more than maxRequeues times',
       async run(bench) {
         await bench.add({ maxRequeues: 4, backoff: AT_ONCE });
         const seen = await requeueTimes(bench, 5, 0);
@@ -90,7 +90,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'makes a job that must not be taken away dead the first time',
+      title: 'makes a job with maxRequeues 0 dead at its first requeue',
       async run(bench) {
         const id = await bench.add({ maxRequeues: 0 });
         await bench.adapter.requeue(await bench.take(), 'lease_expired');
@@ -99,7 +99,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'gives up at the eleventh requeue where nothing was asked for',
+      title: 'allows ten requeues by default',
       async run(bench) {
         await bench.add({ backoff: AT_ONCE });
         const states = (await requeueTimes(bench, 11, 0)).map(({ state }) => state);
@@ -107,7 +107,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'lets a job wait from its third requeue on: min(cap, base * 2^(n-1)) plus at most half of it',
+      title: 'delays a job from its third requeue by min(cap, base * 2^(n-1)) plus 0-50%',
       async run(bench) {
         await bench.add({ backoff: { baseMs: 4, capMs: 40 } });
         const seen = await requeueTimes(bench, 7, 100);
@@ -123,7 +123,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'does not hand out a job that waits for its backoff, and does after it',
+      title: 'delivers a job only after its backoff',
       async run(bench) {
         await bench.add({ backoff: { baseMs: bench.ms(100), capMs: bench.ms(500) } });
         await requeueTimes(bench, 3, 0).then((seen) => assert.equal(seen[2]!.state, 'delayed'));
@@ -134,7 +134,7 @@ export const limits: KitChapter = {
       },
     },
     {
-      title: 'spreads jobs that were taken away together, also at the cap',
+      title: 'adds jitter to jobs that were requeued together, also at the cap',
       async run(bench) {
         await bench.addAll(40, () => ({ backoff: { baseMs: 1000, capMs: 1000 } }));
         const waits = new Set<number>();
@@ -144,7 +144,7 @@ export const limits: KitChapter = {
           await Promise.all(jobs.map((job) => bench.adapter.requeue(job, 'hung')));
           if (n === 3) for (const { id } of jobs) waits.add(await bench.get(id).then(({ runAt, error }) => runAt - error!.at));
         }
-        assert.ok(waits.size > 5, `40 jobs come back at ${waits.size} different times`);
+        assert.ok(waits.size > 5, `40 jobs are due at ${waits.size} different times`);
       },
     },
   ],

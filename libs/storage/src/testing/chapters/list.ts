@@ -6,7 +6,7 @@ import type { Workbench } from '../workbench.js';
 
 const NO = { code: 'failed', message: 'no' } as const;
 
-/** Twelve jobs, two in each state, in two queues and of two types. */
+/** Creates twelve jobs, two in each state, spread over two queues and two types. */
 async function oneOfEach(bench: Workbench): Promise<void> {
   for (const queue of ['mail', 'video']) {
     const type = queue === 'mail' ? 'send' : 'cut';
@@ -25,7 +25,7 @@ export const list: KitChapter = {
   title: 'get, list and counts',
   cases: [
     {
-      title: 'pages through running and dead jobs by id, in whichever order they began and died',
+      title: 'pages through active and dead jobs by id, regardless of when they started or died',
       async run(bench) {
         const ids = ['c', 'a', 'e', 'b', 'd'];
         await bench.addAll(ids.length, (i) => ({ id: ids[i]! }));
@@ -40,14 +40,14 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'gets null for an unknown id',
+      title: 'returns null for an unknown id',
       async run(bench) {
         await bench.add({ id: 'abc' });
-        for (const id of ['ab', 'abcd', 'ABC', 'nobody']) assert.equal(await bench.adapter.get(id), null);
+        for (const id of ['ab', 'abcd', 'ABC', 'missing']) assert.equal(await bench.adapter.get(id), null);
       },
     },
     {
-      title: 'gives snapshots: what was given does not change when the job does',
+      title: 'returns snapshots that do not change when the job changes',
       async run(bench) {
         const id = await bench.add({ backoff: { baseMs: 7, capMs: 9 } });
         const before = await bench.get(id);
@@ -60,14 +60,14 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'lists nothing where there is nothing, in one page',
+      title: 'returns one empty page for an empty storage',
       async run(bench) {
         assert.deepEqual(await bench.adapter.list(), { jobs: [], nextCursor: null });
         assert.deepEqual(await bench.adapter.counts(), { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 });
       },
     },
     {
-      title: 'lists by id, ascending, whatever the order of enqueue, each job as get shows it',
+      title: 'lists the same records as get, by ascending id, regardless of the order of enqueue',
       async run(bench) {
         const ids = ['b', 'a.z', 'B', 'a-z', '9', 'a:z', 'b0', 'a', 'Z', '10'];
         await bench.addAll(ids.length, (i) => ({ id: ids[i]!, payload: `of ${ids[i]}` }));
@@ -81,7 +81,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'lists the same jobs in brief, at most without payload and result',
+      title: 'omits at most the payload and the result from a brief list',
       async run(bench) {
         await bench.addAll(4, (i) => ({ payload: 'long '.repeat(100 * i) }));
         const [done, dead] = await bench.claim({ limit: 2 });
@@ -97,7 +97,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'gives pages of at most limit, 100 where nothing is said, and every job once',
+      title: 'returns every job once, in pages of at most limit, which defaults to 100',
       async run(bench) {
         const ids = await bench.addAll(250);
         const first = await bench.adapter.list();
@@ -115,12 +115,12 @@ export const list: KitChapter = {
           assert.ok(page.jobs.length <= 30);
           if (page.nextCursor === null) break;
           cursor = page.nextCursor;
-          assert.notEqual(pages, 8, 'the pages end');
+          assert.notEqual(pages, 8, 'there is a last page');
         }
       },
     },
     {
-      title: 'shows every job of the beginning once while others come, change and go between the pages',
+      title: 'returns every original job once while other jobs are added, changed and deleted between pages',
       async run(bench) {
         const ids = await bench.addAll(60, (i) => ({ id: `m-${String(i).padStart(3, '0')}` }));
         const seen: string[] = [];
@@ -140,7 +140,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'goes on behind a cursor whose job is gone',
+      title: 'continues after a cursor whose job has been deleted',
       async run(bench) {
         await bench.addAll(6, (i) => ({ id: `job-${i}` }));
         const page = await bench.adapter.list({ limit: 3 });
@@ -174,7 +174,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'begins with the newest where that is asked for, in pages and with filters',
+      title: 'lists the newest jobs first on request, with pages and filters',
       only: ['newestFirst'],
       async run(bench) {
         assert.deepEqual(await bench.adapter.list({ order: 'newest' }), { jobs: [], nextCursor: null });
@@ -206,7 +206,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'begins with the jobs that ended last, whatever their ids are, and goes on behind one that has left',
+      title: 'lists the most recently finished jobs first, whatever their ids are, and continues after one that is gone',
       only: ['lastEndedFirst'],
       async run(bench) {
         const ids = ['c', 'a', 'e'.repeat(128), 'b', 'd'];
@@ -232,7 +232,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'lists each of the jobs that ended together once, in the order `ended`, which is for finished jobs alone',
+      title: 'lists jobs that finished together once each in the order `ended`, which requires a finished state',
       async run(bench) {
         const ids = await bench.addAll(7);
         await Promise.all((await bench.claim({ limit: 7 })).map((lease) => bench.adapter.ack(lease)));
@@ -241,7 +241,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'finds few jobs among many that are not asked for',
+      title: 'finds a few matching jobs among many others',
       async run(bench) {
         await bench.addAll(3000);
         const rare = await bench.addAll(3, () => ({ type: 'rare', queue: 'rare' }));
@@ -261,7 +261,7 @@ export const list: KitChapter = {
       },
     },
     {
-      title: 'counts every job under its state, through all of its life',
+      title: 'counts a job under its current state throughout its life',
       async run(bench) {
         const expected = { delayed: 0, ready: 0, active: 0, done: 0, dead: 0, cancelled: 0 };
         const is = async (change: Partial<typeof expected>): Promise<void> => {

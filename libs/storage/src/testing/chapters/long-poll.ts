@@ -6,14 +6,14 @@ import type { Workbench } from '../workbench.js';
 
 const LONG_MS = 60_000;
 
-/** Something that makes a job ready; resolves with its id. */
+/** An operation that makes a job ready and returns its id. */
 type Waker = (bench: Workbench, lease: JobRecord) => Promise<string>;
 
 const WAKERS: Readonly<Record<string, Waker>> = {
   'an enqueue': (bench) => bench.add(),
   'a release': (bench, lease) => bench.adapter.release(lease).then(() => lease.id),
   'a requeue': (bench, lease) => bench.adapter.requeue(lease, 'hung').then(() => lease.id),
-  'a retry at once': (bench, lease) => bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { retryInMs: 0 }).then(() => lease.id),
+  'an immediate retry': (bench, lease) => bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { retryInMs: 0 }).then(() => lease.id),
   'a redrive': async (bench, lease) => {
     await bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { dead: true });
     return (await bench.adapter.redrive(lease.id)).id;
@@ -37,11 +37,11 @@ const wakes: KitCase[] = Object.entries(WAKERS).map(([what, wake]) => ({
 }));
 
 export const longPoll: KitChapter = {
-  title: 'a claim that waits',
+  title: 'a waiting claim',
   cases: [
     ...wakes,
     {
-      title: 'is woken when a job becomes due, not before',
+      title: 'is woken when a job becomes due, and not before',
       async run(bench) {
         const id = await bench.add({ delayMs: bench.ms(200) });
         const waiting = bench.claim({ waitMs: LONG_MS });
@@ -55,7 +55,7 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'is woken by the earlier one when a job with a shorter delay comes while it waits',
+      title: 'is woken by a job with a shorter delay that arrives while it waits',
       async run(bench) {
         await bench.add({ delayMs: LONG_MS });
         const waiting = bench.claim({ waitMs: LONG_MS });
@@ -66,19 +66,19 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'ends with nothing after waitMs, not before',
+      title: 'returns no jobs after waitMs, and not before',
       async run(bench) {
         const waiting = bench.claim({ waitMs: bench.ms(200) });
         await bench.advance(bench.ms(100));
         await pending(waiting, 'waitMs has not passed');
-        assert.deepEqual(await bench.during(waiting, bench.ms(300), 'a claim whose time is over'), []);
+        assert.deepEqual(await bench.during(waiting, bench.ms(300), 'a claim that times out'), []);
       },
     },
     {
-      title: 'gives what is ready at once, without waiting for more',
+      title: 'returns the ready jobs immediately, without waiting for more',
       async run(bench) {
         const ids = await bench.addAll(2);
-        const jobs = await within(bench.claim({ limit: 5, waitMs: LONG_MS }), 'a claim that has something');
+        const jobs = await within(bench.claim({ limit: 5, waitMs: LONG_MS }), 'a claim with a ready job');
         assert.deepEqual(
           jobs.map(({ id }) => id),
           ids,
@@ -86,18 +86,18 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'ends with nothing at once when it is aborted, and before it begins too',
+      title: 'returns no jobs immediately if it is aborted during or before the call',
       async run(bench) {
         const controller = new AbortController();
         const waiting = bench.claim({ waitMs: LONG_MS, signal: controller.signal });
         await pending(waiting, 'the claim waits');
         controller.abort();
         assert.deepEqual(await within(waiting, 'an aborted claim'), []);
-        assert.deepEqual(await within(bench.claim({ waitMs: LONG_MS, signal: controller.signal }), 'a claim that was aborted before'), []);
+        assert.deepEqual(await within(bench.claim({ waitMs: LONG_MS, signal: controller.signal }), 'a claim that was already aborted'), []);
       },
     },
     {
-      title: 'loses no job that comes after the abort',
+      title: 'does not lose a job that arrives after the abort',
       async run(bench) {
         const controller = new AbortController();
         const waiting = bench.claim({ waitMs: LONG_MS, signal: controller.signal });
@@ -110,7 +110,7 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'loses no job that comes at the very instant of the abort: it is given, or given back at no charge',
+      title: 'either delivers a job that arrives together with the abort, or releases it without using an attempt',
       async run(bench) {
         for (const turnsBefore of [0, 1, 2, 3]) {
           const controller = new AbortController();
@@ -129,12 +129,12 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'leaves nothing behind: an aborted or ended claim takes no later job',
+      title: 'takes no later job after it was aborted or timed out',
       async run(bench) {
         const controller = new AbortController();
         const aborted = Array.from({ length: 5 }, () => bench.claim({ waitMs: LONG_MS, signal: controller.signal }));
         const ended = bench.claim({ waitMs: 10 });
-        await bench.during(ended, 50, 'a claim whose time is over');
+        await bench.during(ended, 50, 'a claim that times out');
         controller.abort();
         await Promise.all(aborted);
         const ids = await bench.addAll(10);
@@ -145,7 +145,7 @@ export const longPoll: KitChapter = {
       },
     },
     {
-      title: 'shares what comes among all that wait: one job, one claim; the others go on waiting',
+      title: 'gives each new job to one waiting claim, and the other claims keep waiting',
       async run(bench) {
         const controller = new AbortController();
         const claims = Array.from({ length: 4 }, () => bench.claim({ waitMs: LONG_MS, signal: controller.signal }));
@@ -163,16 +163,16 @@ export const longPoll: KitChapter = {
           }
         });
         await within(three, 'three jobs for three claims');
-        await pending(Promise.all(open), 'the fourth goes on waiting');
+        await pending(Promise.all(open), 'the fourth claim keeps waiting');
         assert.deepEqual(given.map(({ id }) => id).sort(), [...ids].sort());
-        const [waiting] = [...open]; // before it is given the last one
+        const [waiting] = [...open]; // This must be read before the claim receives the last job.
         const last = await bench.add();
         assert.equal((await within(waiting!, 'the fourth claim'))[0]?.id, last);
         controller.abort();
       },
     },
     {
-      title: 'is not ended by what happens in another queue',
+      title: 'is not woken by activity in another queue',
       async run(bench) {
         const controller = new AbortController();
         const waiting = bench.claim({ queue: 'mine', waitMs: LONG_MS, signal: controller.signal });
@@ -180,23 +180,23 @@ export const longPoll: KitChapter = {
         await bench.claim({ queue: 'other', limit: 5 });
         await bench.advance(20);
         await bench.claim({ queue: 'other', limit: 5 });
-        await pending(waiting, 'nothing came for it');
+        await pending(waiting, 'no job has arrived in its queue');
         const id = await bench.add({ queue: 'mine' });
-        assert.equal((await within(waiting, 'a claim that has something'))[0]?.id, id);
+        assert.equal((await within(waiting, 'a claim with a ready job'))[0]?.id, id);
       },
     },
     {
-      title: 'is not ended by a job that was cancelled before it could be taken',
+      title: 'is not woken by a job that was cancelled before it could be claimed',
       async run(bench) {
         await bench.adapter.cancel(await bench.add());
         const waiting = bench.claim({ waitMs: LONG_MS });
-        await pending(waiting, 'a cancelled job is nothing to claim');
+        await pending(waiting, 'a cancelled job cannot be claimed');
         const id = await bench.add();
-        assert.equal((await within(waiting, 'a claim that has something'))[0]?.id, id);
+        assert.equal((await within(waiting, 'a claim with a ready job'))[0]?.id, id);
       },
     },
     {
-      title: 'is woken for every due job, also of a hundred that are due at once in many queues',
+      title: 'is woken in each of a hundred queues whose jobs become due at the same time',
       async run(bench) {
         const queues = Array.from({ length: 100 }, (_, i) => `q${i}`);
         const claims = queues.map((queue) => bench.claim({ queue, waitMs: LONG_MS }));

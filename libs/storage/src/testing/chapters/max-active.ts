@@ -8,7 +8,7 @@ export const maxActive: KitChapter = {
   title: 'a claim with maxActive (R20)',
   cases: [
     {
-      title: 'counts all active jobs of its queue, whoever claimed them, and none of other queues',
+      title: 'counts the active jobs of every claim in its queue, and none of other queues',
       only: ['groups'],
       async run(bench) {
         await bench.addAll(12, (i) => ({ queue: i < 2 ? 'other' : 'default', type: i % 2 === 0 ? 'even' : 'odd' }));

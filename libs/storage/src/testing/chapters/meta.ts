@@ -13,7 +13,7 @@ export const meta: KitChapter = {
   title: 'meta',
   cases: [
     {
-      title: 'comes with its job in claims and lists, after a failure and a crash too',
+      title: 'is returned by claims and lists, also after a failure and a crash',
       only: ['meta'],
       async run(bench) {
         await bench.addAll(SAMPLES.length, (i) => ({ meta: SAMPLES[i] }));
@@ -27,7 +27,7 @@ export const meta: KitChapter = {
       },
     },
     {
-      title: 'is that of the first request, and goes with its job',
+      title: 'is taken from the first request, and is deleted with its job',
       only: ['meta'],
       async run(bench) {
         const request = { id: 'one', fingerprint: 'same', delayMs: 3_600_000 };
@@ -39,7 +39,7 @@ export const meta: KitChapter = {
       },
     },
     {
-      title: 'moves with its job',
+      title: 'is imported with its job',
       only: ['meta', 'importer'],
       async run(bench) {
         const job = await bench.get(await bench.add({ meta: SMALL }));
@@ -49,7 +49,7 @@ export const meta: KitChapter = {
       },
     },
     {
-      title: 'is refused by name beyond its limits, and by a storage that would lose it',
+      title: 'is rejected by name if it exceeds its limits, or if the storage does not support it',
       async run(bench) {
         const add = (value: unknown) => bench.add({ meta: value as JobMeta });
         for (const value of [null, ['a'], new Map(), { 'a b': '' }, entries(LIMITS.metaEntries + 1, '')])

@@ -5,12 +5,12 @@ import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
 const HOUR_MS = 3_600_000;
-/** Above any clock's, so that it can only come from the job or the floor. */
+/** No clock is this high, so such an epoch can only come from the imported job or the epoch floor. */
 const HIGH_EPOCH = 2 ** 52;
-/** Too long for any place that short texts have, with characters of two, three and four bytes. */
+/** This is too long for any compact encoding of short strings, and has characters of two, three and four bytes. */
 const LONG_TEXT = 'é€🙂 '.repeat(500);
 
-/** A job that waits and was never delivered, made an hour ago. */
+/** Returns a ready job that was created an hour ago and has never been delivered. */
 export async function movedJob(bench: Workbench, fields: Partial<MovedJob> & { readonly id: string }): Promise<MovedJob> {
   const createdAt = (await now(bench)) - HOUR_MS;
   return {
@@ -45,14 +45,14 @@ export async function movedJob(bench: Workbench, fields: Partial<MovedJob> & { r
   };
 }
 
-/** The wall clock of the storage: it creates a job, which stays in a queue of its own. */
+/** Reads the storage's wall clock by creating a job, which stays in a separate queue. */
 async function now(bench: Workbench): Promise<number> {
   const { createdAt } = await bench.get(await bench.add({ queue: 'clock' }));
   return createdAt;
 }
 
-/** Jobs in each state that can be moved, with as much history as it can have. */
-async function pastLives(bench: Workbench): Promise<MovedJob[]> {
+/** Returns jobs in every state that can be imported, with as much history as each state allows. */
+async function jobsWithHistory(bench: Workbench): Promise<MovedJob[]> {
   const at = await now(bench);
   const delivered = { epoch: 1_000_000, starts: 3, attempts: 1, requeues: 1, releases: 1, startedAt: at - 5000 };
   const told = { progress: { percent: 0, note: LONG_TEXT }, log: ['one', LONG_TEXT.slice(0, 500)] };
@@ -76,7 +76,7 @@ export async function importJobs(bench: Workbench, jobs: readonly MovedJob[], ep
   return adapter.importJobs(jobs, epochFloor);
 }
 
-/** The record that readers are to see of it. */
+/** Returns the record that `get` must return for a moved job. */
 function shown({ fingerprint: _1, delayMs: _2, finishedForMs: _3, ...record }: MovedJob): object {
   return record;
 }
@@ -90,13 +90,13 @@ async function claimed(bench: Workbench): Promise<string[]> {
 }
 
 export const moving: KitChapter = {
-  title: 'jobs that come from another storage',
+  title: 'jobs from another storage',
   cases: [
     {
-      title: 'are shown as they were, counted under their state, and listed by id',
+      title: 'keep their fields, are counted under their state, and are listed by id',
       only: ['importer'],
       async run(bench) {
-        const jobs = await pastLives(bench);
+        const jobs = await jobsWithHistory(bench);
         const before = await bench.adapter.counts();
         assert.deepEqual(
           await importJobs(bench, jobs),
@@ -111,10 +111,10 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are as they were after a crash too, and so is their order',
+      title: 'keep their fields and their order across a crash',
       only: ['importer', 'persistent'],
       async run(bench) {
-        const jobs = await pastLives(bench);
+        const jobs = await jobsWithHistory(bench);
         const row = await Promise.all(['b', 'a', 'd', 'c'].map((id) => movedJob(bench, { id })));
         await importJobs(bench, [...jobs, ...row]);
         await bench.crash();
@@ -123,7 +123,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are handed out by priority, in the given order, behind what was ready before',
+      title: 'are delivered by priority and then in the given order, after the jobs that were already ready',
       only: ['importer'],
       async run(bench) {
         const first = await bench.add();
@@ -134,7 +134,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'reach a claim that waits for a job',
+      title: 'wake a waiting claim',
       only: ['importer'],
       async run(bench) {
         const job = await movedJob(bench, { id: 'awaited' });
@@ -147,7 +147,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'stay as they are when they come again, whatever has become of them',
+      title: 'are left unchanged by a second import, whatever has happened to them since',
       only: ['importer'],
       async run(bench) {
         const jobs = await Promise.all(['one', 'two'].map((id) => movedJob(bench, { id, dedupeKey: id })));
@@ -161,7 +161,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are told from other jobs that have their id or their dedupe key, which stay what they are',
+      title: 'do not replace other jobs that have their id or their dedupe key',
       only: ['importer'],
       async run(bench) {
         await bench.add({ id: 'same' });
@@ -177,7 +177,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are still the answer to their request when it is repeated, and to no other',
+      title: 'still match a repeat of their request, and conflict with any other',
       only: ['importer'],
       async run(bench) {
         await importJobs(bench, [await movedJob(bench, { id: 'asked', dedupeKey: 'key', fingerprint: LONG_TEXT })]);
@@ -195,11 +195,11 @@ export const moving: KitChapter = {
         await importJobs(bench, [await movedJob(bench, { id: 'old', ...past })]);
         const { epoch } = await bench.take();
         assert.ok(epoch > HIGH_EPOCH);
-        await rejects(bench.adapter.ack({ id: 'old', epoch: HIGH_EPOCH }), 'lease_lost', 'its lease there is refused here');
+        await rejects(bench.adapter.ack({ id: 'old', epoch: HIGH_EPOCH }), 'lease_lost', 'a lease from the old storage is rejected');
       },
     },
     {
-      title: 'raise the floor for what comes later, for a job may take the id of one that was forgotten there',
+      title: 'raise the epoch floor, because a later job can reuse the id of one that the old storage deleted',
       only: ['importer'],
       async run(bench) {
         await importJobs(bench, [], HIGH_EPOCH);
@@ -215,7 +215,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are due when they were, in due order; the rest of a duration is never longer than the whole (R9)',
+      title: 'keep their due time and order, and their remaining delay never exceeds their original delay (R9)',
       only: ['importer'],
       async run(bench) {
         const at = await now(bench);
@@ -239,7 +239,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are as old as they were, and the oldest are forgotten first (R16)',
+      title: 'keep their age, so that the oldest are pruned first (R16)',
       only: ['importer'],
       async run(bench) {
         const at = await now(bench);
@@ -255,7 +255,7 @@ export const moving: KitChapter = {
       },
     },
     {
-      title: 'are not active, for a lease cannot be moved; then none of them comes in',
+      title: 'cannot be active, and one active job fails the whole call',
       only: ['importer'],
       async run(bench) {
         const jobs = [await movedJob(bench, { id: 'good' }), await movedJob(bench, { id: 'bad', state: 'active', starts: 1, epoch: 1 })];

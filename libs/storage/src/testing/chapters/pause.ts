@@ -7,7 +7,7 @@ export const pause: KitChapter = {
   title: 'pause, resume and queues',
   cases: [
     {
-      title: 'hands out nothing of a paused queue, and all of it in order after resume',
+      title: 'delivers no jobs of a paused queue, and all of them in order after resume',
       async run(bench) {
         const ids = await bench.addAll(3);
         const other = await bench.add({ queue: 'other' });
@@ -22,7 +22,7 @@ export const pause: KitChapter = {
       },
     },
     {
-      title: 'lets what runs go on, and takes what is enqueued, retried, due and redriven',
+      title: 'lets running jobs continue, and accepts jobs that are enqueued, retried, due or redriven',
       async run(bench) {
         await bench.addAll(3);
         const [done, failed, dead] = await bench.claim({ limit: 3 });
@@ -42,7 +42,7 @@ export const pause: KitChapter = {
       },
     },
     {
-      title: 'is the same when it is said twice, and of a queue without jobs',
+      title: 'can be repeated, and works on a queue without jobs',
       async run(bench) {
         for (let i = 0; i < 2; i++) await bench.adapter.pause('new');
         const id = await bench.add({ queue: 'new' });
@@ -53,18 +53,18 @@ export const pause: KitChapter = {
       },
     },
     {
-      title: 'lets a claim wait through the pause, and serves it at the end',
+      title: 'keeps a claim waiting during the pause, and serves it after resume',
       async run(bench) {
         await bench.adapter.pause('default');
         const waiting = bench.claim({ waitMs: 60_000 });
         const id = await bench.add();
         await bench.adapter.resume('default');
-        const [job] = await bench.during(waiting, 5000, 'the waiting claim ends');
+        const [job] = await bench.during(waiting, 5000, 'the waiting claim resolves');
         assert.equal(job?.id, id);
       },
     },
     {
-      title: 'counts ready and active jobs by queue, and names the paused',
+      title: 'counts ready and active jobs by queue, and reports paused queues',
       async run(bench) {
         assert.deepEqual(await bench.adapter.queues(), []);
         await bench.addAll(3, (i) => ({ queue: 'mail', priority: i }));
@@ -85,7 +85,7 @@ export const pause: KitChapter = {
       },
     },
     {
-      title: 'refuses one queue more than may be paused, and none that is paused already',
+      title: 'rejects a pause beyond the limit, unless the queue is already paused',
       async run(bench) {
         for (let i = 0; i < LIMITS.pausedQueues; i++) await bench.adapter.pause(`queue-${i}`);
         await rejectsField(bench.adapter.pause('more'), 'queue', 'a pause beyond the limit');
@@ -96,13 +96,13 @@ export const pause: KitChapter = {
       },
     },
     {
-      title: 'outlives a crash and a clean end, and so does its end',
+      title: 'keeps pauses and resumes across a crash and a clean close',
       only: ['persistent'],
       async run(bench) {
         const [mail, other] = [await bench.add({ queue: 'mail' }), await bench.add({ queue: 'other' })];
         for (const queue of ['mail', 'other']) await bench.adapter.pause(queue);
         await bench.adapter.resume('other');
-        // So much that a log has lost its beginning.
+        // This writes enough data that a write-ahead log deletes its first segment.
         for (let i = 0; i < 20; i++) {
           await bench.addAll(20, () => ({ queue: 'busy' }));
           for (const job of await bench.claim({ queue: 'busy', limit: 20 })) await bench.adapter.ack(job);

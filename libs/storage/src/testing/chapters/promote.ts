@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000;
 
 const cases: readonly KitCase[] = [
   {
-    title: 'makes a delayed job ready before its time, behind those that wait, and changes nothing else of it',
+    title: 'moves a delayed job to the end of the ready queue, and changes nothing else',
     async run(bench) {
       const later = await bench.add({ delayMs: HOUR_MS });
       const ready = await bench.add();
@@ -22,7 +22,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'ends the backoff of a failed job, whose attempts stay counted',
+    title: 'skips the backoff of a failed job, and keeps its count of attempts',
     async run(bench) {
       const id = await bench.add({ maxAttempts: 2 });
       await bench.adapter.nack(await bench.take(), NO, { retryInMs: HOUR_MS });
@@ -32,17 +32,17 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'wakes a claim that waits',
+    title: 'wakes a waiting claim',
     async run(bench) {
       const id = await bench.add({ delayMs: HOUR_MS });
       const claim = bench.claim({ waitMs: 20_000 });
       await bench.adapter.promote(id);
-      const [job] = await bench.during(claim, 10_000, 'a claim that waits gets the promoted job');
+      const [job] = await bench.during(claim, 10_000, 'a waiting claim gets the promoted job');
       assert.equal(job?.id, id);
     },
   },
   {
-    title: 'shows a job that is ready or active as it is, and refuses one that is over or not there',
+    title: 'returns a ready or active job unchanged, and rejects a finished or unknown job',
     async run(bench) {
       const id = await bench.add();
       assert.deepEqual(await bench.adapter.promote(id), await bench.get(id));
@@ -50,11 +50,11 @@ const cases: readonly KitCase[] = [
       assert.deepEqual(await bench.adapter.promote(id), lease);
       await bench.adapter.ack(lease);
       await rejects(bench.adapter.promote(id), 'already_finished');
-      await rejects(bench.adapter.promote('nobody'), 'not_found');
+      await rejects(bench.adapter.promote('missing'), 'not_found');
     },
   },
   {
-    title: 'is remembered over a restart',
+    title: 'survives a restart',
     only: ['persistent'],
     async run(bench) {
       const id = await bench.add({ delayMs: HOUR_MS });

@@ -5,7 +5,7 @@ import type { Workbench } from '../workbench.js';
 
 const NO_LIMIT: PrunePolicy = { keepFinishedMs: 0, keepFinished: 0, keepDeadMs: 0 };
 const NO = { code: 'failed', message: 'no' } as const;
-/** Real time for a shared storage: short, but longer than a few calls take. */
+/** A shared storage waits this long in real time, so it is short, but longer than a few calls take. */
 const AGE_MS = 300;
 
 export async function finish(bench: Workbench, how: 'done' | 'dead' | 'cancelled'): Promise<string> {
@@ -27,7 +27,7 @@ export const prune: KitChapter = {
   title: 'prune (R16)',
   cases: [
     {
-      title: 'forgets nothing where no limit is given',
+      title: 'deletes nothing if no limit is set',
       async run(bench) {
         for (const how of ['done', 'dead', 'cancelled'] as const) await finish(bench, how);
         await bench.advance(bench.ms(AGE_MS));
@@ -36,7 +36,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'forgets done and cancelled jobs that are older than the limit, and keeps the dead',
+      title: 'deletes done and cancelled jobs that are older than the limit, and keeps dead jobs',
       async run(bench) {
         const dead = await finish(bench, 'dead');
         const old = [await finish(bench, 'done'), await finish(bench, 'cancelled')];
@@ -49,7 +49,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'forgets the oldest of too many done and cancelled jobs, and keeps the dead',
+      title: 'deletes the oldest done and cancelled jobs beyond the limit, and keeps dead jobs',
       async run(bench) {
         const dead = await finish(bench, 'dead');
         const finished = [];
@@ -61,7 +61,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'goes by the time a job was finished, not by the time it came',
+      title: 'orders jobs by when they finished, not by when they were created',
       async run(bench) {
         const [first, second, third] = await bench.addAll(3);
         const [one, two, three] = await bench.claim({ limit: 3 });
@@ -75,7 +75,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'forgets dead jobs only by their own limit, and no other with it',
+      title: 'applies the limit for dead jobs to dead jobs only',
       async run(bench) {
         const dead = await finish(bench, 'dead');
         const done = await finish(bench, 'done');
@@ -87,7 +87,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'counts the age of a dead job from its last death',
+      title: 'measures the age of a dead job from its latest death',
       async run(bench) {
         const id = await finish(bench, 'dead');
         await bench.advance(2 * bench.ms(AGE_MS));
@@ -101,7 +101,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'lets a job that died again after a redrive hide no older one, and counts it once',
+      title: 'counts a job that died again after a redrive once, and still finds older jobs',
       async run(bench) {
         const again = await finish(bench, 'dead');
         const older = await finish(bench, 'dead');
@@ -116,7 +116,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'never forgets a job that is not over, however old',
+      title: 'never deletes an unfinished job, however old it is',
       async run(bench) {
         await bench.addAll(3, (i) => (i === 2 ? { delayMs: 100_000 } : {}));
         const active = await bench.take();
@@ -128,7 +128,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'forgets at most 1,000 jobs a step and says how many, until nothing is left to forget',
+      title: 'deletes at most 1,000 jobs per call, and returns their number',
       async run(bench) {
         await bench.addAll(2300);
         const jobs = await bench.claim({ limit: 2300 });
@@ -141,7 +141,7 @@ export const prune: KitChapter = {
       },
     },
     {
-      title: 'lets a forgotten job be forgotten: not listed, not cancelled, not acked, its id free',
+      title: 'leaves no trace of a deleted job: it cannot be listed, cancelled or acked, and its id is free',
       async run(bench) {
         const id = await finish(bench, 'done');
         await bench.advance(10);

@@ -8,7 +8,7 @@ export const queueStates: KitChapter = {
   title: 'the jobs of each queue by state',
   cases: [
     {
-      title: 'are counted, also of a queue that has only dead ones, until its last job is gone',
+      title: 'are counted until the last job of the queue is deleted, even if only dead jobs remain',
       async run(bench) {
         const dead = await bench.add({ queue: 'mail' });
         await bench.adapter.nack(await bench.take('mail'), { code: 'failed', message: 'no' }, { dead: true });
@@ -26,7 +26,7 @@ export const queueStates: KitChapter = {
       },
     },
     {
-      title: 'are exact, or said to be partial',
+      title: 'are either exact or marked as partial',
       async run(bench) {
         const { length } = await bench.addAll(LIMITS.list + 1, () => ({ delayMs: HOUR_MS }));
         const { queues, partial } = await bench.adapter.queueStates();

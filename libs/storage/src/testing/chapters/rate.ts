@@ -7,7 +7,7 @@ export const rate: KitChapter = {
   title: 'claim with a rate',
   cases: [
     {
-      title: 'hands out no more jobs than it allows, one that was given back counted anew',
+      title: 'delivers no more jobs than the rate allows, and counts a released job again',
       async run(bench) {
         await bench.addAll(5);
         const rate = { jobs: 3, perMs: LONG_MS };
@@ -19,7 +19,7 @@ export const rate: KitChapter = {
       },
     },
     {
-      title: 'holds up neither other queues nor claims without one',
+      title: 'does not limit other queues, or claims without a rate',
       async run(bench) {
         await bench.addAll(3);
         const other = await bench.add({ queue: 'other' });
@@ -30,22 +30,22 @@ export const rate: KitChapter = {
       },
     },
     {
-      title: 'serves a claim that waits as soon as there is room again, and not before',
+      title: 'serves a waiting claim as soon as the rate allows it, and not before',
       async run(bench) {
         await bench.addAll(6);
         const rate = { jobs: 2, perMs: 200 };
         const began: number[] = [];
         for (let round = 0; round < 3; round++) {
-          const jobs = await bench.during(bench.claim({ limit: 5, rate, waitMs: LONG_MS }), 400, 'a claim for which there is room again');
+          const jobs = await bench.during(bench.claim({ limit: 5, rate, waitMs: LONG_MS }), 400, 'a claim that the rate allows again');
           began.push(...jobs.map(({ startedAt }) => startedAt!));
         }
         assert.ok(began.length > 2);
         for (let i = 2; i < began.length; i++)
-          assert.ok(began[i]! - began[i - 2]! >= rate.perMs, `three jobs began at ${began.join(', ')}`);
+          assert.ok(began[i]! - began[i - 2]! >= rate.perMs, `three jobs started at ${began.join(', ')}`);
       },
     },
     {
-      title: 'lets each claim keep to its own, and holds up none that waits behind one without room',
+      title: 'applies each claim\'s own rate, and a limited claim does not block those behind it',
       async run(bench) {
         await bench.addAll(4);
         const narrow = { jobs: 1, perMs: LONG_MS };
@@ -65,7 +65,7 @@ export const rate: KitChapter = {
       },
     },
     {
-      title: 'is one for all processes',
+      title: 'applies to all processes together',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();

@@ -6,10 +6,10 @@ const SHORT_MS = 200;
 const LONG_MS = 600_000;
 
 export const reap: KitChapter = {
-  title: 'leases that end by time (R8)',
+  title: 'expiring leases (R8)',
   cases: [
     {
-      title: 'never reaps a lease of its own boot, however old: its end is the end of the process',
+      title: 'never reaps a lease of its own process, however old it is',
       only: ['unshared'],
       async run(bench) {
         await bench.add();
@@ -23,7 +23,7 @@ export const reap: KitChapter = {
       },
     },
     {
-      title: 'takes nothing from a worker whose lease has not ended',
+      title: 'does not requeue a job whose lease has not expired',
       async run(bench) {
         await bench.addAll(3);
         const jobs = await bench.claim({ limit: 3, leaseMs: LONG_MS });
@@ -33,7 +33,7 @@ export const reap: KitChapter = {
       },
     },
     {
-      title: 'requeues a job whose lease ended: a requeue like any other, with the reason lease_expired',
+      title: 'requeues a job whose lease has expired, with the reason lease_expired',
       only: ['shared'],
       async run(bench) {
         const id = await bench.add();
@@ -62,7 +62,7 @@ export const reap: KitChapter = {
       },
     },
     {
-      title: 'reaps at most as many as it is asked to, and every job once for many reapers',
+      title: 'reaps at most the requested number of jobs, and each job once if there are several reapers',
       only: ['shared'],
       async run(bench) {
         await bench.addAll(25);
@@ -80,7 +80,7 @@ export const reap: KitChapter = {
       },
     },
     {
-      title: 'makes a job dead or cancelled where a requeue would',
+      title: 'makes a job dead or cancelled if a requeue would',
       only: ['shared'],
       async run(bench) {
         const poison = await bench.add({ maxRequeues: 0 });

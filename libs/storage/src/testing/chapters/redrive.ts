@@ -15,7 +15,7 @@ export const redrive: KitChapter = {
   title: 'redrive',
   cases: [
     {
-      title: 'makes a dead job ready as if it had never run; its epoch and its last error stay (R10)',
+      title: 'makes a dead job ready with its counters at 0, and keeps its epoch and its last error (R10)',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 4, backoff: { baseMs: 0, capMs: 0 } });
         await bench.adapter.release(await bench.take());
@@ -46,7 +46,7 @@ export const redrive: KitChapter = {
       },
     },
     {
-      title: 'gives a poison job all its requeues again, the first two without a wait',
+      title: 'gives the job all its requeues again, the first two without a backoff',
       async run(bench) {
         const id = await bench.add({ maxRequeues: 2, backoff: { baseMs: 5000, capMs: 5000 } });
         for (let round = 0; round < 2; round++) {
@@ -59,7 +59,7 @@ export const redrive: KitChapter = {
       },
     },
     {
-      title: 'refuses a job that is not dead, and an unknown one',
+      title: 'rejects a job that is not dead or is unknown',
       async run(bench) {
         await bench.addAll(2, () => ({ priority: 9 }));
         const [done, active] = await bench.claim({ limit: 2 });
@@ -71,11 +71,11 @@ export const redrive: KitChapter = {
           await rejects(bench.adapter.redrive(id), 'not_dead', `redrive of a job that is ${before.state}`);
           assert.deepEqual(await bench.get(id), before);
         }
-        await rejects(bench.adapter.redrive('nobody'), 'not_found');
+        await rejects(bench.adapter.redrive('missing'), 'not_found');
       },
     },
     {
-      title: 'acts once for two redrives of the same instant',
+      title: 'redrives a job once for two concurrent calls',
       async run(bench) {
         const id = await bench.add();
         await die(bench, id);

@@ -6,7 +6,7 @@ import type { KitCase, KitChapter } from '../kit-case.js';
 const NO: JobError = { code: 'failed', message: 'no' };
 type Settle = (adapter: StorageAdapter, lease: Lease) => Promise<void>;
 
-/** Each settle, and calls that differ from it in one thing only. */
+/** Each kind of settle, with calls that differ from it in one argument. */
 const CALLS: Readonly<Record<string, { readonly call: Settle; readonly others: readonly Settle[] }>> = {
   'an ack': {
     call: (adapter, lease) => adapter.ack(lease, 'result'),
@@ -25,7 +25,7 @@ const CALLS: Readonly<Record<string, { readonly call: Settle; readonly others: r
       (adapter, lease) => adapter.nack(lease, NO, { dead: true }),
     ],
   },
-  'a nack for good': {
+  'a final nack': {
     call: (adapter, lease) => adapter.nack(lease, NO, { dead: true }),
     others: [(adapter, lease) => adapter.nack(lease, NO, { retryInMs: 0 })],
   },
@@ -33,7 +33,7 @@ const CALLS: Readonly<Record<string, { readonly call: Settle; readonly others: r
     call: (adapter, lease) => adapter.release(lease),
     others: [(adapter, lease) => adapter.release(lease, { inMs: 1 })],
   },
-  'a release for later': {
+  'a delayed release': {
     call: (adapter, lease) => adapter.release(lease, { inMs: 70_000 }),
     others: [(adapter, lease) => adapter.release(lease)],
   },
@@ -48,7 +48,7 @@ const verbs = Object.values(CALLS).map(({ call }) => call);
 function repeatCase(what: string): KitCase {
   const { call, others } = CALLS[what]!;
   return {
-    title: `takes ${what} that is repeated for success, and anything else said with that lease for lost`,
+    title: `accepts ${what} again, and rejects any other call with that lease`,
     async run(bench) {
       const id = await bench.add();
       const lease = await bench.take();
@@ -57,31 +57,31 @@ function repeatCase(what: string): KitCase {
       await call(bench.adapter, lease);
       for (const other of [...others, ...verbs.filter((verb) => verb !== call)]) await rejects(other(bench.adapter, lease), 'lease_lost');
       await call(bench.adapter, lease);
-      assert.deepEqual(await bench.get(id), after, 'no repetition changed anything');
+      assert.deepEqual(await bench.get(id), after, 'the repeats changed nothing');
     },
   };
 }
 
 export const repeat: KitChapter = {
-  title: 'a settle that is repeated (R4)',
+  title: 'a repeated settle (R4)',
   cases: [
     ...Object.keys(CALLS).map(repeatCase),
     {
-      title: 'takes the same settle twice at the same instant for success, and acts once',
+      title: 'accepts two identical concurrent settles, and applies one',
       async run(bench) {
         for (const call of verbs) {
           const id = await bench.add({ queue: 'twice', maxAttempts: 9 });
           const lease = await bench.take('twice');
           await Promise.all([call(bench.adapter, lease), call(bench.adapter, lease), call(bench.adapter, lease)]);
           const { starts, attempts, requeues, releases, state } = await bench.get(id);
-          assert.equal(attempts + requeues + releases, state === 'done' ? 0 : 1, 'the delivery ended once');
+          assert.equal(attempts + requeues + releases, state === 'done' ? 0 : 1, 'the delivery was settled once');
           assert.equal(starts, 1);
           if (state === 'ready') await bench.adapter.cancel(id);
         }
       },
     },
     {
-      title: 'still knows the last settle after the job became due: promotion is nothing that happened',
+      title: 'still remembers the last settle after the job has become due',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -124,7 +124,7 @@ export const repeat: KitChapter = {
       },
     },
     {
-      title: 'keeps the last settle when a cancel is refused, because nothing happened',
+      title: 'remembers the last settle after a rejected cancel',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -135,7 +135,7 @@ export const repeat: KitChapter = {
       },
     },
     {
-      title: 'takes no settle for the last one of an earlier delivery',
+      title: 'does not mistake a settle for the last one of an earlier delivery',
       async run(bench) {
         await bench.add();
         const first = await bench.take();

@@ -9,17 +9,17 @@ const AT_ONCE = { baseMs: 0, capMs: 0 };
 const ROUNDS = 12;
 const CLIENTS = 16;
 
-/** What the clients of a storage know for sure: written after an answer, never before. */
+/** What the storage has promised its clients. An entry is written only after the call has resolved. */
 interface Ledger {
   readonly enqueued: Set<string>;
   readonly acked: Map<string, string>;
 }
 
-/** Enqueues, claims and acks until the storage is gone; what fails then does not count. */
+/** Enqueues, claims and acks until the storage crashes. Calls that fail because of the crash are ignored. */
 async function client(bench: Workbench, ledger: Ledger, name: string): Promise<void> {
   const { adapter } = bench;
   for (let i = 0; ; i++) {
-    await turns(1); // A storage that answers in the same turn would leave no other.
+    await turns(1); // A storage that resolves its calls within the same turn would otherwise never yield to the crash.
     const jobs = [1, 2, 3].map((n) =>
       bench.newJob({ id: `${name}-${i}-${n}`, dedupeKey: `${name}-${i}` + n, backoff: AT_ONCE, maxRequeues: 1000 }),
     );
@@ -34,10 +34,10 @@ async function client(bench: Workbench, ledger: Ledger, name: string): Promise<v
 }
 
 export const restart: KitChapter = {
-  title: 'deliveries that a crash ends',
+  title: 'deliveries that are interrupted by a crash',
   cases: [
     {
-      title: 'makes the active jobs of the dead boot ready at once: a requeue like any other, with the reason lease_expired',
+      title: 'requeues the active jobs of the crashed process immediately, with the reason lease_expired',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const ids = await bench.addAll(3);
@@ -48,14 +48,14 @@ export const restart: KitChapter = {
           const job = await bench.get(id);
           assert.deepEqual([job.state, job.starts, job.requeues, job.attempts, job.error?.code], ['ready', 1, 1, 0, 'lease_expired']);
           assert.ok(job.epoch > jobs[i]!.epoch);
-          await rejects(bench.adapter.ack(jobs[i]!), 'lease_lost', 'a worker of the dead boot is refused');
+          await rejects(bench.adapter.ack(jobs[i]!), 'lease_lost', 'a worker of the crashed process is rejected');
           assert.deepEqual(await bench.adapter.extend([{ lease: jobs[i]! }], 1000), ['lost']);
         }
         assert.equal((await bench.claim({ limit: 10 })).length, 3);
       },
     },
     {
-      title: 'takes the jobs of a boot that was closed with work in hand for requeued too',
+      title: 'also requeues the jobs that were active at a clean close',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const id = await bench.add();
@@ -67,7 +67,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'puts jobs that a crash gave back behind those that were ready',
+      title: 'puts jobs that a crash requeued after those that were ready',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const [first, second] = await bench.addAll(2);
@@ -81,7 +81,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'lets a job that was there at three crashes wait, and makes one dead that was there too often (R6)',
+      title: 'delays a job that was active during three crashes, and makes it dead after too many (R6)',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const patient = await bench.add({ backoff: { baseMs: 1000, capMs: 10_000 } });
@@ -104,7 +104,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'makes a running job whose cancellation was requested cancelled, at no charge',
+      title: 'cancels an active job whose cancellation was requested, without counting a requeue',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const id = await bench.add({ maxRequeues: 0 });
@@ -117,7 +117,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'uses no epoch twice over many crashes, claims that a crash made undone included (R3)',
+      title: 'never reuses an epoch across many crashes, even that of a claim that a crash undid (R3)',
       only: ['persistent', 'unshared'],
       async run(bench) {
         const id = await bench.add({ maxRequeues: 1000, backoff: AT_ONCE });
@@ -135,7 +135,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'has a batch whole or not at all after a crash in the middle of its enqueue (R12)',
+      title: 'keeps all or none of a batch after a crash during its enqueue (R12)',
       only: ['persistent'],
       async run(bench) {
         const random = new SeededRandom(7);
@@ -161,7 +161,7 @@ export const restart: KitChapter = {
       },
     },
     {
-      title: 'keeps every promise that was given when it dies under load, and is sound after it',
+      title: 'keeps every acknowledged write, and all invariants, when it crashes under load',
       only: ['persistent'],
       async run(bench) {
         const random = new SeededRandom(11);
@@ -171,14 +171,14 @@ export const restart: KitChapter = {
           for (let turn = random.between(1, 40); turn > 0 || ledger.acked.size === 0; turn--) {
             await new Promise((resolve) => setImmediate(resolve));
           }
-          // What the dead adapter still answers is no promise: its clients keep the old ledger.
+          // Results from the crashed adapter are not promises, so its clients keep writing to the old ledger.
           ledger = { enqueued: new Set(ledger.enqueued), acked: new Map(ledger.acked) };
           await bench.crash();
           const jobs = new Map((await bench.all()).map((job) => [job.id, job]));
-          for (const id of ledger.enqueued) assert.ok(jobs.has(id), `round ${round}: the enqueue of ${id} was answered`);
+          for (const id of ledger.enqueued) assert.ok(jobs.has(id), `round ${round}: the enqueue of ${id} was acknowledged`);
           for (const [id, result] of ledger.acked) {
             const job = jobs.get(id);
-            assert.deepEqual([job?.state, job?.result], ['done', result], `round ${round}: the ack of ${id} was answered`);
+            assert.deepEqual([job?.state, job?.result], ['done', result], `round ${round}: the ack of ${id} was acknowledged`);
           }
           await bench.checkInvariants();
         }

@@ -18,7 +18,7 @@ export const schedules: KitChapter = {
   title: 'stored schedules',
   cases: [
     {
-      title: 'are created, replaced and deleted only by a caller that knows what is stored',
+      title: 'are created, replaced and deleted only if the expected value is stored',
       only: ['schedules'],
       async run(bench) {
         const odd = '"\t\n\0 é🙂'.padEnd(LIMITS.scheduleText, 'x');
@@ -49,7 +49,7 @@ export const schedules: KitChapter = {
       },
     },
     {
-      title: 'take one of several changes that are made at once',
+      title: 'accept one of several concurrent changes',
       only: ['schedules'],
       async run(bench) {
         const other = bench.capabilities.shared ? await bench.second() : bench.adapter;
@@ -65,7 +65,7 @@ export const schedules: KitChapter = {
       },
     },
     {
-      title: 'outlive a crash and a clean end, and so does their deletion',
+      title: 'stay created or deleted across a crash and a clean close',
       only: ['schedules', 'persistent'],
       async run(bench) {
         for (const name of ['kept', 'deleted']) await change(bench, name, null, 'first');
@@ -78,7 +78,7 @@ export const schedules: KitChapter = {
       },
     },
     {
-      title: 'are refused by name when they are malformed, and by a storage that keeps none',
+      title: 'are rejected by name if they are invalid, or if the storage does not support them',
       async run(bench) {
         await rejectsField(change(bench, 'a b', null, 'text'), 'name');
         await rejectsField(change(bench, 'one', null, ''), 'next.text');

@@ -9,10 +9,10 @@ function counters({ starts, attempts, requeues, releases }: JobRecord): number[]
 }
 
 export const settle: KitChapter = {
-  title: 'the end of a delivery',
+  title: 'settling a delivery',
   cases: [
     {
-      title: 'makes an acked job done, with its result and the time',
+      title: 'makes an acked job done, with its result and its finish time',
       async run(bench) {
         const id = await bench.add();
         const lease = await bench.take();
@@ -24,7 +24,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'keeps a result that is nothing apart from one that is empty',
+      title: 'distinguishes a missing result from an empty one',
       async run(bench) {
         const [nothing, empty] = await bench.addAll(2);
         const [first, second] = await bench.claim({ limit: 2 });
@@ -33,7 +33,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'charges an attempt for a nack and keeps its error, also when the job succeeds later',
+      title: 'counts an attempt for a nack, and keeps the error even if the job succeeds later',
       async run(bench) {
         const id = await bench.add();
         await bench.adapter.nack(await bench.take(), { code: 'timeout', message: 'too slow' }, { retryInMs: 0 });
@@ -49,7 +49,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'makes a nacked job wait in delayed for as long as the caller says',
+      title: 'delays a nacked job for the requested time',
       async run(bench) {
         const id = await bench.add();
         await bench.adapter.nack(await bench.take(), NO, { retryInMs: bench.ms(300) });
@@ -63,20 +63,20 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'gives a released job back at once, without an attempt',
+      title: 'makes a released job ready immediately, without using an attempt',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         for (let count = 1; count <= 3; count++) {
           await bench.adapter.release(await bench.take());
           const job = await bench.get(id);
           assert.equal(job.state, 'ready');
-          assert.equal(job.error, null, 'a release is no failure');
+          assert.equal(job.error, null, 'a release is not a failure');
           assert.deepEqual(counters(job), [count, 0, 0, count]);
         }
       },
     },
     {
-      title: 'gives a released job back later where it is asked to (snooze)',
+      title: 'delays a released job on request (snooze)',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         await bench.adapter.release(await bench.take(), { inMs: bench.ms(300) });
@@ -88,7 +88,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'takes a job away with a requeue: ready again, a higher epoch, the reason as its error, no attempt',
+      title: 'makes a requeued job ready with a higher epoch and the reason as its error, without using an attempt',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 1 });
         for (const [i, reason] of (['hung', 'lease_expired'] as const).entries()) {
@@ -104,7 +104,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'explains every second start, whatever the mixture (R2)',
+      title: 'accounts for every start, in any mixture of settles (R2)',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 9, backoff: { baseMs: 1, capMs: 2 } });
         const steps = 'nrqrnqnrqqnr'.split('');
@@ -123,7 +123,7 @@ export const settle: KitChapter = {
       },
     },
     {
-      title: 'ends many deliveries of one instant each in its own way',
+      title: 'applies many concurrent settles of different kinds',
       async run(bench) {
         const ids = await bench.addAll(60);
         const jobs = await bench.claim({ limit: 60 });

@@ -15,7 +15,7 @@ export const twoClients: KitChapter = {
   title: 'two clients of one storage',
   cases: [
     {
-      title: 'shows each the jobs of the other',
+      title: 'shows each client the jobs of the other',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -26,7 +26,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'gives no job to both, and all to one of them',
+      title: 'delivers every job to exactly one of them',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -37,7 +37,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'keeps the order between them',
+      title: 'keeps the order of jobs across both',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -48,7 +48,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'wakes a claim that waits at one when the other enqueues or releases',
+      title: 'wakes a claim on one client when the other enqueues or releases a job',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -64,7 +64,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'makes one job of equal requests that meet at two clients',
+      title: 'creates one job for equal requests from both clients',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -77,7 +77,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'tells the one that runs a job when the other cancels it',
+      title: 'notifies the client that runs a job when the other cancels it',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -85,12 +85,12 @@ export const twoClients: KitChapter = {
         const id = await bench.add();
         const lease = await bench.take();
         assert.equal((await other.cancel(id)).cancelRequested, true);
-        assert.equal(await within(event, 'the holder of the lease is told'), `${id}@${lease.epoch}`);
+        assert.equal(await within(event, 'the holder of the lease is notified'), `${id}@${lease.epoch}`);
         assert.deepEqual(await bench.adapter.extend([{ lease }], LONG_MS), ['cancel_requested']);
       },
     },
     {
-      title: 'lets either take away what the other does not extend, and refuses the late one',
+      title: 'lets either client reap the expired leases of the other, and rejects the late worker',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();
@@ -105,7 +105,7 @@ export const twoClients: KitChapter = {
       },
     },
     {
-      title: 'lets one go on when the other is closed',
+      title: 'keeps one client working when the other is closed',
       only: ['shared'],
       async run(bench) {
         const other = await bench.second();

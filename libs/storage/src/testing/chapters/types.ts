@@ -11,7 +11,7 @@ async function claimed(bench: Workbench, ...types: string[]): Promise<string[]> 
 
 const cases: readonly KitCase[] = [
   {
-    title: 'hands out jobs of the types that are named, in the usual order, and leaves the others as they are',
+    title: 'delivers jobs of the requested types in the usual order, and leaves the others unchanged',
     async run(bench) {
       const kinds = ['mail', 'video', 'report'] as const;
       const ids = await bench.addAll(30, (i) => ({ type: kinds[i % 3]!, priority: i < 15 ? 5 : 6 }));
@@ -23,11 +23,11 @@ const cases: readonly KitCase[] = [
       assert.deepEqual(await claimed(bench, 'mail', 'report', 'unknown'), of('mail', 'report'));
       assert.deepEqual(await claimed(bench, 'mail', 'report'), []);
       assert.deepEqual(await bench.get(untouched.id), untouched);
-      assert.deepEqual(idsOf(await bench.claim({ limit: 100 })), of('video'), 'a claim that names no types gets all');
+      assert.deepEqual(idsOf(await bench.claim({ limit: 100 })), of('video'), 'a claim without types gets all jobs');
     },
   },
   {
-    title: 'lets jobs that come back join the end of their own class, whatever waits before them',
+    title: 'puts jobs that become ready again at the end of their priority, whatever types are ahead of them',
     async run(bench) {
       const ids = await bench.addAll(6, (i) => ({ type: i % 2 === 0 ? 'video' : 'mail' }));
       const [first] = await bench.claim({ types: ['mail'] });
@@ -38,7 +38,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'counts what waits and what runs, whichever claim takes it and in whichever order',
+    title: 'counts ready and active jobs correctly, whichever claims take them and in whichever order',
     async run(bench) {
       await bench.addAll(10, (i) => ({ type: i < 6 ? 'video' : 'mail' }));
       const mails = await bench.claim({ limit: 3, types: ['mail'] });
@@ -52,7 +52,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'finds a job at once behind thousands of other types',
+    title: 'finds a job immediately behind thousands of jobs of other types',
     async run(bench) {
       for (let i = 0; i < 3; i++) await bench.addAll(1000, () => ({ type: 'video' }));
       const id = await bench.add({ type: 'mail' });
@@ -62,7 +62,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'wakes a claim that waits for a job of its types, and for no other',
+    title: 'wakes a waiting claim only for a job of its types',
     async run(bench) {
       const mail = bench.claim({ types: ['mail'], waitMs: 600_000 });
       const report = bench.claim({ types: ['report'], waitMs: 600_000 });
@@ -74,7 +74,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'keeps to pauses and rates as any other claim does',
+    title: 'respects pauses and rates like any other claim',
     async run(bench) {
       await bench.addAll(6, (i) => ({ type: i < 2 ? 'video' : 'mail' }));
       await bench.adapter.pause('default');
@@ -86,7 +86,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'leaves the others their place over a crash',
+    title: 'keeps the position of the other jobs across a crash',
     only: ['persistent', 'types'],
     async run(bench) {
       const ids = await bench.addAll(6, (i) => ({ type: i % 2 === 0 ? 'video' : 'mail' }));
@@ -97,7 +97,7 @@ const cases: readonly KitCase[] = [
     },
   },
   {
-    title: 'gives each job to one process, whatever each of them can run',
+    title: 'delivers each job to one process, whichever types the processes request',
     only: ['shared', 'types'],
     async run(bench) {
       const other = await bench.second();
@@ -120,6 +120,6 @@ const cases: readonly KitCase[] = [
 ];
 
 export const types: KitChapter = {
-  title: 'claim for some types',
+  title: 'a claim for specific types',
   cases: cases.map((kitCase) => ({ only: ['types'], ...kitCase })),
 };

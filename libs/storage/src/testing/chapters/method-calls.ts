@@ -1,9 +1,9 @@
 import type { StorageAdapter } from '../../contract/index.js';
 
-const LEASE = { id: 'nobody', epoch: 1 };
+const LEASE = { id: 'missing', epoch: 1 };
 
-/** Every verb of the contract, called in a way that is always well-formed. */
-export const VERBS: Readonly<Record<string, (adapter: StorageAdapter) => Promise<unknown>>> = {
+/** A valid call of every method of the contract. */
+export const METHOD_CALLS: Readonly<Record<string, (adapter: StorageAdapter) => Promise<unknown>>> = {
   enqueue: (adapter) => adapter.enqueue([{ queue: 'default', type: 'kit', payload: '{}' }]),
   claim: (adapter) => adapter.claim({ queue: 'default', limit: 1, owner: 'kit', leaseMs: 1000 }),
   extend: (adapter) => adapter.extend([{ lease: LEASE }], 1000),
@@ -12,7 +12,7 @@ export const VERBS: Readonly<Record<string, (adapter: StorageAdapter) => Promise
   release: (adapter) => adapter.release(LEASE),
   requeue: (adapter) => adapter.requeue(LEASE, 'hung'),
   reap: (adapter) => adapter.reap(1),
-  get: (adapter) => adapter.get('nobody'),
+  get: (adapter) => adapter.get('missing'),
   list: (adapter) => adapter.list(),
   counts: (adapter) => adapter.counts(),
   queues: (adapter) => adapter.queues(),
@@ -21,8 +21,8 @@ export const VERBS: Readonly<Record<string, (adapter: StorageAdapter) => Promise
   backlog: (adapter) => adapter.backlog(),
   pause: (adapter) => adapter.pause('default'),
   resume: (adapter) => adapter.resume('default'),
-  cancel: (adapter) => adapter.cancel('nobody'),
-  redrive: (adapter) => adapter.redrive('nobody'),
-  forget: (adapter) => adapter.forget('nobody'),
+  cancel: (adapter) => adapter.cancel('missing'),
+  redrive: (adapter) => adapter.redrive('missing'),
+  forget: (adapter) => adapter.forget('missing'),
   prune: (adapter) => adapter.prune({ keepFinishedMs: 0, keepFinished: 0, keepDeadMs: 0 }),
 };
