@@ -16,8 +16,8 @@ export function describeStorageAdapter(name: string, factory: StorageFixtureFact
       describe(chapter.title, () => {
         for (const kitCase of chapter.cases) {
           it(caseTitle(kitCase), async () => {
-await runCase(kitCase, factory);
-});
+            await runCase(kitCase, factory);
+          });
         }
       });
     }

@@ -36,7 +36,10 @@ export async function rejectsField(call: Promise<unknown>, field: string, what =
 export async function within<T>(call: Promise<T>, what: string, deadlineMs: number = DEADLINE_MS): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const deadline = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new assert.AssertionError({ message: `${what}: no result within ${deadlineMs} ms` })), deadlineMs).unref();
+    timer = setTimeout(
+      () => reject(new assert.AssertionError({ message: `${what}: no result within ${deadlineMs} ms` })),
+      deadlineMs,
+    ).unref();
   });
   try {
     return await Promise.race([call, deadline]);

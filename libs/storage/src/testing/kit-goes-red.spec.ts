@@ -81,7 +81,9 @@ async function firstRed(chapter: KitChapter, create: () => StorageFixture): Prom
 const named = (mutations: readonly Mutation[]) => mutations.map((mutation) => [mutation.name, mutation] as const);
 
 /** One walk of several; the memory adapter's own spec walks them all. */
-const SHORT = chapters.map((chapter) => ([walk, composedWalk].includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter));
+const SHORT = chapters.map((chapter) =>
+  [walk, composedWalk].includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter,
+);
 
 describe('The conformance kit', () => {
   it.each(SHORT.map((chapter) => [chapter.title, chapter] as const))(

@@ -101,9 +101,12 @@ describe('The conformance kit is green for a sound storage', () => {
         }),
         clock,
       );
-      return { adapter, die: () => {
-isDead = true;
-} };
+      return {
+        adapter,
+        die: () => {
+          isDead = true;
+        },
+      };
     };
     let now = boot();
     const crash = async () => {

@@ -44,8 +44,8 @@ export class ManualClock implements Clock {
     const timer: Timer = { due: this.#mono + Math.min(Math.max(0, Math.ceil(ms)), MAX_TIMER_MS), order: ++this.#order, callback };
     this.#timers.add(timer);
     return () => {
- this.#timers.delete(timer);
-};
+      this.#timers.delete(timer);
+    };
   }
 
   advance(ms: number): void {

@@ -62,7 +62,8 @@ export const lifecycle: KitChapter = {
       title: 'rejects every call before it is opened',
       closed: true,
       async run({ adapter }) {
-        for (const [name, call] of Object.entries(METHOD_CALLS)) await rejects(call(adapter), 'not_open', `${name} is rejected before open`);
+        for (const [name, call] of Object.entries(METHOD_CALLS))
+          await rejects(call(adapter), 'not_open', `${name} is rejected before open`);
       },
     },
     {
@@ -70,7 +71,9 @@ export const lifecycle: KitChapter = {
       closed: true,
       async run({ adapter }) {
         const opening = adapter.open();
-        const calls = Object.entries(METHOD_CALLS).map(([name, call]) => rejects(call(adapter), 'starting', `${name} is rejected while the storage is opening`));
+        const calls = Object.entries(METHOD_CALLS).map(([name, call]) =>
+          rejects(call(adapter), 'starting', `${name} is rejected while the storage is opening`),
+        );
         await Promise.all([opening, ...calls]);
       },
     },
@@ -78,7 +81,8 @@ export const lifecycle: KitChapter = {
       title: 'rejects every call after it is closed',
       async run({ adapter }) {
         await adapter.close();
-        for (const [name, call] of Object.entries(METHOD_CALLS)) await rejects(call(adapter), 'not_open', `${name} is rejected after close`);
+        for (const [name, call] of Object.entries(METHOD_CALLS))
+          await rejects(call(adapter), 'not_open', `${name} is rejected after close`);
       },
     },
     {

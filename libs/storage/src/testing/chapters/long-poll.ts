@@ -13,7 +13,8 @@ const WAKERS: Readonly<Record<string, Waker>> = {
   'an enqueue': (bench) => bench.add(),
   'a release': (bench, lease) => bench.adapter.release(lease).then(() => lease.id),
   'a requeue': (bench, lease) => bench.adapter.requeue(lease, 'hung').then(() => lease.id),
-  'an immediate retry': (bench, lease) => bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { retryInMs: 0 }).then(() => lease.id),
+  'an immediate retry': (bench, lease) =>
+    bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { retryInMs: 0 }).then(() => lease.id),
   'a redrive': async (bench, lease) => {
     await bench.adapter.nack(lease, { code: 'failed', message: 'no' }, { dead: true });
     return (await bench.adapter.redrive(lease.id)).id;

@@ -45,7 +45,7 @@ export const rate: KitChapter = {
       },
     },
     {
-      title: 'applies each claim\'s own rate, and a limited claim does not block those behind it',
+      title: "applies each claim's own rate, and a limited claim does not block those behind it",
       async run(bench) {
         await bench.addAll(4);
         const narrow = { jobs: 1, perMs: LONG_MS };
