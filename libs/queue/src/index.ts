@@ -1,4 +1,4 @@
-// What the types of this package show of the storage, so that an application may import it from here.
+// These storage types appear in this package's API. They are re-exported so that applications need only one import.
 export {
   StorageAdapter,
   type BackoffBounds,
@@ -45,7 +45,8 @@ export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
 export type { Log } from './maintenance/log.js';
 export { QueueModule } from './queue.module.js';
-export { QueueService, type ProcessStats, type QueueOptions, type QueueStats } from './queue.service.js';
+export type { QueueOptions } from './queue-options.js';
+export { QueueService, type ProcessStats, type QueueStats } from './queue.service.js';
 export type { JobSchedule, JobSchedules } from './schedule/job-schedule.js';
 export type { Schedule, ScheduleRun } from './schedule/schedule.js';
 export type { Schedules, SchedulesHost, StrictOption, VersionOption } from './schedule/schedules.js';

@@ -4,7 +4,8 @@ import { StorageAdapter, StorageModule } from '@orchd/storage';
 import { HandlerModule } from './handler/handler.module.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
 import { assertImportedOnce } from './import-once.js';
-import { QueueService, type QueueOptions } from './queue.service.js';
+import type { QueueOptions } from './queue-options.js';
+import { QueueService } from './queue.service.js';
 import { WorkerPool } from './worker-pool/worker-pool.js';
 
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<QueueOptions>({
@@ -14,8 +15,8 @@ const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModule
   .build();
 
 /**
- * Provides {@link QueueService}, and the {@link HandlerRegistry} for handlers that are not Nest providers, everywhere (global). Needs the
- * `StorageAdapter` that `StorageModule` provides. With `WorkerPoolModule` beside it the queue takes only what this process can do.
+ * A global module that provides {@link QueueService} and {@link HandlerRegistry}. Import it once, together with `StorageModule`. If the
+ * application also imports `WorkerPoolModule`, the queue accepts only jobs that this process or a remote handler can run.
  */
 @Module({
   imports: [HandlerModule],
@@ -35,10 +36,12 @@ export class QueueModule extends ConfigurableModuleClass {
     assertImportedOnce(modules, StorageModule, QueueModule);
   }
 
+  /** Registers the module. An invalid or unknown option makes the application fail to start with `invalid_argument`. */
   static override forRoot(options: QueueOptions = {}): DynamicModule {
     return { ...super.forRoot(options), global: true };
   }
 
+  /** Like {@link forRoot}, with options from a factory that can inject other providers. */
   static override forRootAsync(options: ConfigurableModuleAsyncOptions<QueueOptions>): DynamicModule {
     return { ...super.forRootAsync(options), global: true };
   }

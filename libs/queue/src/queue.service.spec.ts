@@ -1,7 +1,8 @@
 import type { JobRecord, NewJob } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { HandlerRegistry } from './handler/handler.registry.js';
-import { QueueService, type QueueOptions } from './queue.service.js';
+import type { QueueOptions } from './queue-options.js';
+import { QueueService } from './queue.service.js';
 import { PoolFixture } from './worker-pool/pool.fixture.js';
 
 describe('QueueService', () => {

@@ -12,6 +12,7 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { StorageAdapter } from '@orchd/storage';
+import { EarlyShutdownModule } from './early-shutdown.module.js';
 import { HandlerModule } from './handler/handler.module.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
 import { assertImportedOnce } from './import-once.js';
@@ -25,12 +26,13 @@ const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModule
   .build();
 
 /**
- * Runs workers in this process: provides the {@link WorkerPool}, everywhere (global), and leads it through the phases of the application.
- * It starts at bootstrap, stops claiming in `onModuleDestroy`, waits for running jobs in `beforeApplicationShutdown`, and is done when
- * `StorageModule` closes the storage in `onApplicationShutdown`. Needs the `StorageAdapter` that `StorageModule` provides.
+ * A global module that runs jobs in this process and provides the {@link WorkerPool}. Import it once, together with `StorageModule`.
+ *
+ * The workers start at bootstrap. On shutdown they stop claiming in `onModuleDestroy`, and running jobs get time to finish in
+ * `beforeApplicationShutdown`. `StorageModule` then closes the storage in `onApplicationShutdown`.
  */
 @Module({
-  imports: [HandlerModule],
+  imports: [HandlerModule, EarlyShutdownModule],
   providers: [
     {
       provide: WorkerPool,
@@ -55,10 +57,12 @@ export class WorkerPoolModule
     assertImportedOnce(modules, WorkerPoolModule);
   }
 
+  /** Registers the module. An invalid or unknown option makes the application fail to start with `invalid_argument`. */
   static override forRoot(options: WorkerPoolOptions = {}): DynamicModule {
     return { ...super.forRoot(options), global: true };
   }
 
+  /** Like {@link forRoot}, with options from a factory that can inject other providers. */
   static override forRootAsync(options: ConfigurableModuleAsyncOptions<WorkerPoolOptions>): DynamicModule {
     return { ...super.forRootAsync(options), global: true };
   }

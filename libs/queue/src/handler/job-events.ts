@@ -46,6 +46,11 @@ export class JobEvents {
     this.#subscriptions.push({ event, listener, type: options.type });
   }
 
+  /** @internal The job types that listeners have been restricted to. */
+  types(): Set<string> {
+    return new Set(this.#subscriptions.flatMap(({ type }) => type ?? []));
+  }
+
   /** @internal `change`: what has become of the job, which may have gone on since, or be forgotten. */
   emit(events: readonly JobEventName[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown?: unknown): void {
     if (this.#subscriptions.length === 0) return;

@@ -1,17 +1,21 @@
 import { Injectable, SetMetadata, applyDecorators, type InjectableOptions } from '@nestjs/common';
 import type { JobOf, JobTypes, ResultOf } from '../job/job-types.js';
-import type { HandlerOptions, JobContext } from './handler.js';
+import type { HandlerOptions, TransactionalContext } from './handler.js';
 
 export const JOB_HANDLER_METADATA = 'orchd:job-handler';
 
+/** The options of {@link JobHandler}. */
 export interface JobHandlerOptions extends HandlerOptions {
-  /** The file that exports `handle`, as `new URL('./resize.thread.js', import.meta.url)`: it runs in a thread or a process, not the class. */
+  /**
+   * The compiled file that exports `handle`, such as `new URL('./resize.thread.js', import.meta.url)`. That file runs in a thread or a
+   * process, instead of the class.
+   */
   readonly module?: URL;
 }
 
-/** A handler class may have options that are only known at start, as from Nest's ConfigService. */
+/** Implement this in a handler class whose options are known only at startup, for example from Nest's `ConfigService`. */
 export interface HandlerOptionsFactory {
-  /** Called once, before the workers start. What it returns goes before the options of the decorator, unless it is undefined. */
+  /** Called once, before the workers start. Returned options override those of the decorator, unless they are undefined. */
   createHandlerOptions(): JobHandlerOptions | Promise<JobHandlerOptions>;
 }
 
@@ -21,9 +25,10 @@ export interface JobHandlerMetadata {
 }
 
 /**
- * Makes a class the handler of the jobs of one type, and an injectable provider: listing it in a module's `providers` is enough.
- * With `module` among the options the class declares the handler and needs no `handle` of its own; with a method
- * `createHandlerOptions` (see {@link HandlerOptionsFactory}) it adds options at start. Two handlers of one type are an error at start.
+ * Makes a class the handler of a job type. The class also becomes injectable, so listing it in a module's `providers` is enough.
+ *
+ * With the `module` option, the class only declares the handler and needs no `handle` method. It can compute options at startup by
+ * implementing {@link HandlerOptionsFactory}. The application fails to start if a type has two handlers or an option is invalid.
  */
 export function JobHandler<const T extends string>(type: T, options: JobHandlerOptions = {}): HandlerDecorator<T> {
   return applyDecorators(
@@ -32,15 +37,15 @@ export function JobHandler<const T extends string>(type: T, options: JobHandlerO
   ) as HandlerDecorator<T>;
 }
 
-/** Keeps the scope that an `@Injectable` below it has set. */
+/** Preserves the scope that an `@Injectable` decorator below this one has set. */
 const injectable: ClassDecorator = (target) =>
   Injectable(Reflect.getOwnMetadata('scope:options', target) as InjectableOptions | undefined)(target);
 
-/** Of a type in `JobTypes` it takes only a class whose `handle` fits. */
+/** The decorator that {@link JobHandler} returns. For a type in {@link JobTypes}, it accepts only a class whose `handle` method matches. */
 export type HandlerDecorator<T extends string> = T extends keyof JobTypes
   ? (
       target: abstract new (
         ...args: never[]
-      ) => object & { handle?: (job: JobOf<T>, ctx: JobContext) => ResultOf<T> | PromiseLike<ResultOf<T>> },
+      ) => object & { handle?: (job: JobOf<T>, ctx: TransactionalContext) => ResultOf<T> | PromiseLike<ResultOf<T>> },
     ) => void
   : ClassDecorator;

@@ -3,49 +3,40 @@ import { fingerprintOf } from './fingerprint.js';
 import { readInstant, type Instant } from './instant.js';
 import { jsonText } from './json-text.js';
 
-/** What a caller asks for. Everything but `type` may be left out; the storage checks the ranges. */
+/** A job to enqueue. Only `type` is required. An invalid or unknown field is rejected with `invalid_argument`. */
 export interface JobRequest<P = unknown> {
-  /** Default: a new, time-ordered one. */
+  /** The job's id. Reusing an id has the same effect as reusing a `dedupeKey`. Defaults to a new UUIDv7. */
   readonly id?: string;
+  /** Selects the handler that runs the job. */
   readonly type: string;
-  /** Any JSON value; default null. */
+  /** Any JSON value. Values that JSON would change, such as a `Map` or `NaN`, are rejected. Defaults to null. */
   readonly payload?: P;
-  /** Default: the queue of the type's handler, where this process knows it, else `default`. */
+  /** Defaults to the handler's queue if this process knows the handler, and to `default` otherwise. */
   readonly queue?: string;
-  /** 0..9, 9 is claimed first; default 5. */
+  /** From 0 to 9. Jobs with a higher priority run first. Defaults to 5. */
   readonly priority?: number;
-  /** At most one of `delayMs` (a duration) and `runAt` (an instant: epoch ms, a `Date`, or ISO text with a zone; past = now). */
+  /** How long to wait before the job can run, in milliseconds. Cannot be combined with `runAt`. */
   readonly delayMs?: number;
+  /** The earliest time at which the job can run. A time in the past means now. Cannot be combined with `delayMs`. */
   readonly runAt?: Instant;
+  /** How many attempts may fail before the job is dead. Defaults to the handler's option, then to the module's (12). */
   readonly maxAttempts?: number;
+  /** How often the job may be requeued because its worker hung or died. Defaults to the module's option (10). */
   readonly maxRequeues?: number;
-  /** Longest total time of one delivery; 0 or left out = the handler's own limit. */
+  /** The time limit of one attempt, in milliseconds. If it is 0 or omitted, the limit of the handler or the worker pool applies. */
   readonly timeoutMs?: number;
+  /** The delay between attempts, which doubles from `baseMs` up to `capMs`. Defaults to the handler's option, then to 1 s and 1 h. */
   readonly backoff?: Partial<BackoffBounds>;
-  /** While a job with this key is kept, a second equal request answers that job; an unequal one is a `conflict`. */
+  /**
+   * An idempotency key. As long as a job with this key is stored, even a finished one, an identical request returns that job and a
+   * different request is rejected with `conflict`.
+   */
   readonly dedupeKey?: string;
-  /** At most 16 short texts for the handler and for operators: a request id, a tenant. A repeated request may have others. */
+  /** Up to 16 strings of 512 characters, such as a request id or a tenant. They are ignored when requests are compared. */
   readonly meta?: JobMeta;
 }
 
-/** Every one of them, or this does not compile. */
-const FIELDS: Readonly<Record<keyof JobRequest, true>> = {
-  id: true,
-  type: true,
-  payload: true,
-  queue: true,
-  priority: true,
-  delayMs: true,
-  runAt: true,
-  maxAttempts: true,
-  maxRequeues: true,
-  timeoutMs: true,
-  backoff: true,
-  dedupeKey: true,
-  meta: true,
-};
-
-/** What stands in for what a request leaves out. */
+/** The module's values for the options that a request may omit. */
 export interface JobDefaults {
   readonly queue: string;
   readonly maxAttempts: number;
@@ -53,49 +44,65 @@ export interface JobDefaults {
   readonly backoff: BackoffBounds;
 }
 
-/** @param sentAs the request as its sender wrote it: what makes a repeated id or key the same request (R11) */
-export function toNewJob(request: JobRequest, defaults: JobDefaults, sentAs: unknown): NewJob {
-  for (const name in request) if (!Object.hasOwn(FIELDS, name)) throw new InvalidArgumentError(name, 'is no field of a job');
-  if (request.type === undefined) throw new InvalidArgumentError('type', 'is missing');
-  const { payload, backoff, id, dedupeKey } = request;
-  const text = payloadText(payload);
+/** The handler's values, which take precedence over the module's. */
+type HandlerDefaults = Partial<Omit<JobDefaults, 'backoff'>> & Pick<JobRequest, 'backoff'>;
+
+/** Requires every field of a request, so an option does not compile until `resolve` lists it and `NewJob` can store it. */
+type ResolvedJob = { -readonly [Field in keyof JobRequest | 'fingerprint']: Field extends keyof NewJob ? NewJob[Field] : never };
+
+/** The one list of job options: each line gives an option its default and its stored form. The storage checks the ranges. */
+function resolve(request: JobRequest, handler: HandlerDefaults, defaults: JobDefaults): ResolvedJob {
   return {
-    id,
-    queue: request.queue ?? defaults.queue,
+    id: request.id,
     type: request.type,
-    payload: text,
+    payload: payloadText(request.payload),
+    queue: request.queue ?? handler.queue ?? defaults.queue,
     priority: request.priority,
     delayMs: request.delayMs,
-    runAt: request.runAt == null ? undefined : instantMs('runAt', request.runAt),
-    maxAttempts: request.maxAttempts ?? defaults.maxAttempts,
+    runAt: request.runAt == null ? undefined : timestampMs('runAt', request.runAt),
+    maxAttempts: request.maxAttempts ?? handler.maxAttempts ?? defaults.maxAttempts,
     maxRequeues: request.maxRequeues ?? defaults.maxRequeues,
     timeoutMs: request.timeoutMs,
-    backoff: backoff === undefined ? defaults.backoff : { ...defaults.backoff, ...defined(backoff) },
-    dedupeKey,
-    fingerprint: id === undefined && dedupeKey === undefined ? undefined : fingerprintOf(withoutMeta(sentAs, request)),
+    backoff: mergeBackoff(request.backoff, mergeBackoff(handler.backoff, defaults.backoff)),
+    dedupeKey: request.dedupeKey,
     meta: request.meta,
+    fingerprint: undefined,
   };
 }
 
-/** A request that is sent again has a new request id or trace, and means the same job. */
+const REQUEST_FIELDS = new Set(Object.keys(resolve({ type: '' }, {}, {} as JobDefaults)).filter((field) => field !== 'fingerprint'));
+
+/** @param sentAs the request as its sender wrote it. Its fingerprint decides whether a reused id or key is the same request (R11). */
+export function toNewJob(request: JobRequest, handler: HandlerDefaults, defaults: JobDefaults, sentAs: unknown): NewJob {
+  for (const name in request) if (!REQUEST_FIELDS.has(name)) throw new InvalidArgumentError(name, 'is not a job option');
+  if (request.type === undefined) throw new InvalidArgumentError('type', 'is missing');
+  const job = resolve(request, handler, defaults);
+  if (job.id !== undefined || job.dedupeKey !== undefined) job.fingerprint = fingerprintOf(withoutMeta(sentAs, request));
+  return job;
+}
+
+/** A repeated request may carry a new request id or trace in `meta`. Every other field is part of the fingerprint. */
 function withoutMeta(sentAs: unknown, { meta }: JobRequest): unknown {
   return meta !== undefined && typeof sentAs === 'object' && sentAs !== null && 'meta' in sentAs ? { ...sentAs, meta: undefined } : sentAs;
 }
 
-/** Throws `invalid_argument` with the path of what JSON would change without a word: `payload.items[3].at`. */
+/** Serializes a payload. Throws `invalid_argument` with a path such as `payload.items[3].at` for a value that JSON would change. */
 export function payloadText(payload: unknown): string {
-  const refuse = (path: string, found: string): never => {
-    throw new InvalidArgumentError(path, `must be a JSON value, not ${found}`);
-  };
-  return jsonText(payload, 'payload', refuse) ?? 'null';
+  return jsonText(payload, 'payload', rejectValue) ?? 'null';
 }
 
-function instantMs(field: string, value: Instant): number {
+function rejectValue(path: string, found: string): never {
+  throw new InvalidArgumentError(path, `must be a JSON value, not ${found}`);
+}
+
+function timestampMs(field: string, value: Instant): number {
   const read = readInstant(value);
   if ('problem' in read) throw new InvalidArgumentError(field, read.problem);
   return read.ms;
 }
 
-function defined(backoff: Partial<BackoffBounds>): Partial<BackoffBounds> {
-  return Object.fromEntries(Object.entries(backoff).filter(([, value]) => value !== undefined));
+function mergeBackoff(own: Partial<BackoffBounds> | undefined, fallback: BackoffBounds): BackoffBounds {
+  if (own == null) return fallback;
+  const { baseMs = fallback.baseMs, capMs = fallback.capMs } = own;
+  return { baseMs, capMs };
 }

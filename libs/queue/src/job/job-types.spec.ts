@@ -1,4 +1,12 @@
-import { JobHandler, QueueService, HandlerRegistry, type HandlerOptionsFactory, type JobOf, type JobRequest } from '@orchd/queue';
+import {
+  JobHandler,
+  QueueService,
+  HandlerRegistry,
+  type HandlerOptionsFactory,
+  type JobOf,
+  type JobRequest,
+  type TransactionalContext,
+} from '@orchd/queue';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 
 declare module '@orchd/queue' {
@@ -42,6 +50,12 @@ describe('An application that declares its job types', () => {
         return { messageId: payload.to };
       }
     }
+    @JobHandler('typed.mail')
+    class Transactional {
+      handle(_: JobOf<'typed.mail'>, ctx: TransactionalContext) {
+        return { messageId: String(ctx.epoch) };
+      }
+    }
     // @ts-expect-error: the payload has no address of that name
     @JobHandler('typed.mail')
     class WrongPayload {
@@ -65,7 +79,7 @@ describe('An application that declares its job types', () => {
     registry.register('typed.mail', ({ payload }) => ({ messageId: payload.to }));
     // @ts-expect-error: the result is no text
     registry.register('typed.cleanup', () => 'none');
-    expect([Good, WrongPayload, WrongResult, Elsewhere]).toHaveLength(4);
+    expect([Good, Transactional, WrongPayload, WrongResult, Elsewhere]).toHaveLength(5);
   });
 
   it('writes the rest as without them', async () => {

@@ -44,7 +44,7 @@ describe('JobWatch', () => {
 
   it('tells every waiting caller, at once, and looks no more than it must', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
-    const waiting = [watch.untilOver(id, 1000), watch.untilOver(id, 1000)];
+    const waiting = [watch.untilFinished(id, 1000), watch.untilFinished(id, 1000)];
     await turns();
     const [lease] = await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS });
     await storage.ack(lease!, '"result"');
@@ -53,7 +53,7 @@ describe('JobWatch', () => {
 
   it('goes on waiting over an attempt that fails', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
-    const waiting = watch.untilOver(id, 1000);
+    const waiting = watch.untilFinished(id, 1000);
     const take = async () => (await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS }))[0]!;
     await storage.nack(await take(), { code: 'failed', message: 'no' }, { retryInMs: 0 });
     await turns();
@@ -64,7 +64,11 @@ describe('JobWatch', () => {
   it('answers with the job as it is when the time is over, the signal fires, or it is closed', async () => {
     const { id, watch } = await watching(new MemoryStorageAdapter());
     const controller = new AbortController();
-    const [late, aborted, closed] = [watch.untilOver(id, 500), watch.untilOver(id, 9000, controller.signal), watch.untilOver(id, 9000)];
+    const [late, aborted, closed] = [
+      watch.untilFinished(id, 500),
+      watch.untilFinished(id, 9000, controller.signal),
+      watch.untilFinished(id, 9000),
+    ];
     await turns();
     clock.advance(500);
     expect((await late)!.state).toBe('ready');
@@ -72,16 +76,16 @@ describe('JobWatch', () => {
     expect((await aborted)!.state).toBe('ready');
     watch.close();
     expect((await closed)!.state).toBe('ready');
-    expect((await watch.untilOver(id, 9000))!.state).toBe('ready');
+    expect((await watch.untilFinished(id, 9000))!.state).toBe('ready');
   });
 
   it('answers null for a job that nobody knows, or that is forgotten meanwhile', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
-    expect(await watch.untilOver('nobody', 1000)).toBeNull();
+    expect(await watch.untilFinished('nobody', 1000)).toBeNull();
     await storage.cancel(id);
-    expect((await watch.untilOver(id, 1000))!.state).toBe('cancelled');
+    expect((await watch.untilFinished(id, 1000))!.state).toBe('cancelled');
     await storage.forget(id);
-    expect(await watch.untilOver(id, 1000)).toBeNull();
+    expect(await watch.untilFinished(id, 1000)).toBeNull();
   });
 
   it('goes on waiting when the storage is slow to answer', async () => {
@@ -91,7 +95,7 @@ describe('JobWatch', () => {
       storage.get = get;
       return Promise.reject(new OrchdError('storage_slow', 'a second without an answer'));
     };
-    const waiting = watch.untilOver(id, 1000);
+    const waiting = watch.untilFinished(id, 1000);
     await turns();
     await storage.cancel(id);
     expect((await waiting)!.state).toBe('cancelled');
@@ -101,7 +105,7 @@ describe('JobWatch', () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     let refuse!: (error: Error) => void;
     storage.get = () => new Promise((_, reject) => (refuse = reject));
-    const waiting = watch.untilOver(id, 60_000);
+    const waiting = watch.untilFinished(id, 60_000);
     watch.close();
     refuse(new OrchdError('storage_slow', 'a second without an answer'));
     await expect(waiting).rejects.toMatchObject({ code: 'storage_slow' });
@@ -109,7 +113,7 @@ describe('JobWatch', () => {
 
   it('looks for what other processes end: often at first, once a second in the end', async () => {
     const { storage, id, watch } = await watching(new SilentStorage());
-    const waiting = watch.untilOver(id, 3_600_000);
+    const waiting = watch.untilFinished(id, 3_600_000);
     await turns();
     for (let ms = 0; ms < 60_000; ms += 5) {
       clock.advance(5);

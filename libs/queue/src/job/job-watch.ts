@@ -23,18 +23,18 @@ export class JobWatch {
   }
 
   /** Resolves with the job when it is over, or as it is when the time is, or the signal fires, or this is closed; null when there is none. */
-  async untilOver(id: string, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
+  async untilFinished(id: string, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     const begunMs = this.clock.monoMs();
     // The clock's timers hold no process alive, and one without workers would end in the middle of the wait.
     const keepsAlive = setInterval(() => undefined, MAX_TIMER_MS);
     try {
-      return await this.#untilOver(id, waitMs, begunMs, signal);
+      return await this.#untilFinished(id, waitMs, begunMs, signal);
     } finally {
       clearInterval(keepsAlive);
     }
   }
 
-  async #untilOver(id: string, waitMs: number, begunMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
+  async #untilFinished(id: string, waitMs: number, begunMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     for (;;) {
       // Before the look, so that no end falls between the two.
       const hint = this.#hint(id, signal);

@@ -1,20 +1,40 @@
 import type { JobRecord } from '@orchd/storage';
 
-/** A job as handlers and callers of {@link QueueService} see it: a `JobRecord` with its texts parsed. */
+/** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
 export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result'> {
+  /** The value that was enqueued, after a round trip through JSON. */
   readonly payload: P;
+  /** The value that the handler returned, or null if it returned nothing or the job is not done. */
   readonly result: R | null;
 }
 
+/** One page of jobs. */
 export interface JobList {
-  /** By id, ascending. */
+  /** The jobs in the requested order, which is ascending by id by default. */
   readonly jobs: readonly Job[];
+  /** Pass this as `cursor` to get the next page. It is null on the last page. */
   readonly nextCursor: string | null;
 }
 
-/** Field by field, since an adapter's records may have getters, which a spread would lose. */
+/** Captured before a handler can replace it. */
+const parse = JSON.parse.bind(JSON);
+
+type OptionalField = { [Field in keyof JobRecord]-?: undefined extends JobRecord[Field] ? Field : never }[keyof JobRecord];
+
+/** A job has these fields only if its record does. The type makes the compiler report a new one that is missing here. */
+const OPTIONAL_FIELDS = Object.keys({
+  meta: true,
+  earlierErrors: true,
+  group: true,
+  unique: true,
+  parent: true,
+  waitsFor: true,
+  children: true,
+} satisfies Record<OptionalField, true>) as OptionalField[];
+
+/** Copies field by field, because an adapter's records may have getters, which a spread would lose. */
 export function jobWith<P>(record: JobRecord, payload: P, result = record.result === null ? null : parsed(record.result)): Job<P> {
-  return {
+  const job: Job<P> = {
     id: record.id,
     queue: record.queue,
     type: record.type,
@@ -40,24 +60,37 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     log: record.log,
     result,
     error: record.error,
-    ...(record.meta && { meta: record.meta }),
-    ...(record.earlierErrors && { earlierErrors: record.earlierErrors }),
   };
+  for (const field of OPTIONAL_FIELDS) {
+    const value = record[field];
+    if (value != null) (job as Record<OptionalField, unknown>)[field] = value;
+  }
+  return job;
 }
 
-/** For readers: a text that is not JSON, put there past this library, is shown as it is rather than hiding the job. */
+/** If other software has stored a payload or result that is not JSON, it is returned as a string, so that the job stays readable. */
 export function toJob<P = unknown, R = unknown>(record: JobRecord): Job<P, R> {
   return jobWith(record, parsed(record.payload) as P) as Job<P, R>;
 }
 
-/** Without payload and result, which may take long to parse. */
+/** Omits the payload and the result, which can be slow to parse. */
 export function toBriefJob(record: JobRecord): Job {
   return jobWith(record, null, null);
 }
 
+/** Parses a payload for its handler. Unlike readers, handlers must not get a string in place of the value they expect. */
+export function parsePayload(payload: string): unknown {
+  try {
+    return parse(payload);
+  } catch {
+    // The cause is omitted because it quotes the payload, and this error is logged.
+    throw new Error('the payload is not JSON');
+  }
+}
+
 function parsed(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parse(text);
   } catch {
     return text;
   }

@@ -1,47 +1,53 @@
 import { Module, type DynamicModule } from '@nestjs/common';
 import { StorageModule } from '@orchd/storage';
 import { ManualClock } from '@orchd/storage/testing';
+import { IgnoredOptions } from '../ignored-options.js';
 import { QueueModule } from '../queue.module.js';
-import { QueueService, type QueueOptions } from '../queue.service.js';
+import type { QueueOptions } from '../queue-options.js';
+import { QueueService } from '../queue.service.js';
 import { WorkerPoolModule } from '../worker-pool.module.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
 import { ClosingClock } from './closing-clock.js';
 import { OrchdTesting } from './orchd-testing.js';
 import { WatchedStorage } from './watched-storage.js';
 
+/** The options of {@link OrchdTestingModule}. */
 export interface OrchdTestingOptions {
-  /** What the application gives to `QueueModule`. */
+  /** The options that the application passes to `QueueModule`. */
   readonly queue?: QueueOptions;
-  /** What the application gives to `WorkerPoolModule`; clock and chance are the test's. */
+  /** The options that the application passes to `WorkerPoolModule`. Rate limits are ignored, and schedules are off by default. */
   readonly workers?: Omit<WorkerPoolOptions, 'clock' | 'random'>;
-  /** Where the clock stands, epoch ms. */
+  /** The initial time of the clock, in epoch milliseconds. */
   readonly startAt?: number;
 }
 
 /**
- * Finished jobs stay, however far a test moves the clock; a shutdown does not wait long for a handler that never ends; and schedules would give
- * `drain` no end of jobs.
+ * Finished jobs are kept however far a test moves the clock, and a shutdown does not wait long for a handler that never returns. Schedules
+ * are off, because the queue would never drain.
  */
 const DEFAULTS: WorkerPoolOptions = { keepFinishedMs: 0, keepFinished: 0, shutdownGraceMs: 1000, schedules: false };
-/** No jitter: a backoff is as long as its formula says. */
-const NO_CHANCE = () => 0;
+/** Without jitter, every backoff is exactly as long as its formula says. */
+const NO_JITTER = () => 0;
 
 /**
- * Stands in a test for `StorageModule`, `QueueModule` and `WorkerPoolModule`: jobs in memory, a clock that the test moves, no chance, and
- * {@link OrchdTesting} to bring jobs to their end. Global, as those are; the workers start when the application is initialized.
+ * A global module that replaces `StorageModule`, `QueueModule` and `WorkerPoolModule` in tests. It keeps jobs in memory, uses a manual
+ * clock and provides {@link OrchdTesting}. The workers start when the application is initialized.
  */
 @Module({})
 export class OrchdTestingModule {
-  static forRoot({ queue, workers, startAt }: OrchdTestingOptions = {}): DynamicModule {
+  /** Creates the module with an empty storage and a new clock. */
+  static forRoot(options: OrchdTestingOptions = {}): DynamicModule {
+    new IgnoredOptions('OrchdTestingModule').check('OrchdTestingModule', options, ['queue', 'workers', 'startAt']);
+    const { queue, workers, startAt } = options;
     const clock = new ManualClock(startAt);
-    const storage = new WatchedStorage({ clock, random: NO_CHANCE });
+    const storage = new WatchedStorage({ clock, random: NO_JITTER });
     return {
       module: OrchdTestingModule,
       global: true,
       imports: [
         StorageModule.forRoot({ adapter: storage, warnUnused: false }),
         QueueModule.forRoot(queue),
-        WorkerPoolModule.forRoot({ ...DEFAULTS, ...workers, queues: withoutRates(workers?.queues), clock, random: NO_CHANCE }),
+        WorkerPoolModule.forRoot({ ...DEFAULTS, ...workers, queues: withoutRates(workers?.queues), clock, random: NO_JITTER }),
       ],
       providers: [
         { provide: ClosingClock, useFactory: () => new ClosingClock(clock) },
@@ -56,7 +62,7 @@ export class OrchdTestingModule {
   }
 }
 
-/** The clock stands still while jobs are ready: none would ever have room. */
+/** The clock does not move while jobs are ready, so a rate limit would block them forever. */
 function withoutRates(queues: WorkerPoolOptions['queues']): WorkerPoolOptions['queues'] {
   return queues && Object.fromEntries(Object.entries(queues).map(([name, own]) => [name, typeof own === 'number' ? own : own.workers]));
 }

@@ -1,40 +1,58 @@
-import type { CheckedJob, EnqueueOutcome, JobError, JobRecord, Lease, NackDisposition, RequeueReason } from '@orchd/storage';
+import type {
+  CheckedJob,
+  EnqueueOutcome,
+  JobError,
+  JobRecord,
+  Lease,
+  NackDisposition,
+  RequeueReason,
+  StorageCapabilities,
+} from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 
-/** Jobs in memory, and word of everything that becomes of one. */
+/**
+ * An in-memory storage that reports every change to a job. It also accepts transactions, so that code written for PostgreSQL can be tested.
+ * It never uses them: the call takes effect immediately, as if the transaction had committed.
+ */
 export class WatchedStorage extends MemoryStorageAdapter {
+  declare readonly capabilities: StorageCapabilities;
   #waiting: (() => void)[] = [];
 
-  /** Resolves when, from now on, a job is enqueued, ends a delivery, or is cancelled. */
+  constructor(...args: ConstructorParameters<typeof MemoryStorageAdapter>) {
+    super(...args);
+    this.capabilities = { ...(this as MemoryStorageAdapter).capabilities, transactions: true };
+  }
+
+  /** Resolves the next time that a job is enqueued, settled or cancelled. */
   change(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
   protected override doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
-    return this.#told(super.doEnqueue(jobs));
+    return this.#notifyAfter(super.doEnqueue(jobs));
   }
 
   protected override doAck(lease: Lease, result: string | null): Promise<void> {
-    return this.#told(super.doAck(lease, result));
+    return this.#notifyAfter(super.doAck(lease, result));
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
-    return this.#told(super.doNack(lease, error, disposition));
+    return this.#notifyAfter(super.doNack(lease, error, disposition));
   }
 
   protected override doRelease(lease: Lease, inMs: number): Promise<void> {
-    return this.#told(super.doRelease(lease, inMs));
+    return this.#notifyAfter(super.doRelease(lease, inMs));
   }
 
   protected override doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
-    return this.#told(super.doRequeue(lease, reason, message));
+    return this.#notifyAfter(super.doRequeue(lease, reason, message));
   }
 
   protected override doCancel(id: string): Promise<JobRecord> {
-    return this.#told(super.doCancel(id));
+    return this.#notifyAfter(super.doCancel(id));
   }
 
-  async #told<T>(outcome: Promise<T>): Promise<T> {
+  async #notifyAfter<T>(outcome: Promise<T>): Promise<T> {
     try {
       return await outcome;
     } finally {

@@ -1,61 +1,38 @@
 import { DeliveryEnded, type DeliveryEndReason } from '../handler/handler.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../handler/handler-outcome.js';
 
-/** What a worker pool tells a running handler: that a shutdown has begun, and later on that its delivery is over. */
+/** `draining` fires `ctx.shutdown`, and every other value fires `ctx.signal`. */
 export type DeliverySignal = 'draining' | DeliveryEndReason;
 
-/** The reason of `ctx.shutdown`. A handler that throws it gives its job back, and no attempt is charged. */
+/** The reason of `ctx.shutdown`. Throwing it releases the job without using an attempt. */
 class ShutdownBegun extends Error {
   override readonly name = 'ShutdownBegun';
   readonly [HANDLER_OUTCOME]: HandlerOutcome = { verb: 'snooze', inMs: 0 };
 }
 
-/** An abort signal that is made when first looked at: it is costly, and most handlers never look. */
-class LazySignal {
-  #controller: AbortController | null = null;
-  #reason: Error | null = null;
-
-  get signal(): AbortSignal {
-    if (!this.#controller) {
-      this.#controller = new AbortController();
-      if (this.#reason) this.#controller.abort(this.#reason);
-    }
-    return this.#controller.signal;
-  }
-
-  get hasFired(): boolean {
-    return this.#reason !== null;
-  }
-
-  /** The first reason stays; false for any other. */
-  fire(reason: Error): boolean {
-    if (this.#reason) return false;
-    this.#reason = reason;
-    this.#controller?.abort(reason);
-    return true;
-  }
-}
-
-/** Both signals of a `JobContext`, wherever its handler runs. */
+/** The two abort signals of a `JobContext`. They are created on first use, because they are expensive and most handlers ignore them. */
 export class DeliverySignals {
-  readonly #ended = new LazySignal();
-  readonly #shutdown = new LazySignal();
+  #ended: AbortController | null = null;
+  #shutdown: AbortController | null = null;
 
   get signal(): AbortSignal {
-    return this.#ended.signal;
+    return (this.#ended ??= new AbortController()).signal;
   }
 
   get shutdown(): AbortSignal {
-    return this.#shutdown.signal;
+    return (this.#shutdown ??= new AbortController()).signal;
   }
 
   get isDraining(): boolean {
-    return this.#shutdown.hasFired;
+    return this.#shutdown?.signal.aborted ?? false;
   }
 
-  /** False for one that has fired before. */
+  /** Returns false if that signal has already fired, in which case it keeps its first reason. */
   fire(signal: DeliverySignal): boolean {
-    if (signal === 'draining') return this.#shutdown.fire(new ShutdownBegun('the worker pool shuts down'));
-    return this.#ended.fire(new DeliveryEnded(signal));
+    const isShutdown = signal === 'draining';
+    const controller = isShutdown ? (this.#shutdown ??= new AbortController()) : (this.#ended ??= new AbortController());
+    if (controller.signal.aborted) return false;
+    controller.abort(isShutdown ? new ShutdownBegun('the worker pool is shutting down') : new DeliveryEnded(signal));
+    return true;
   }
 }

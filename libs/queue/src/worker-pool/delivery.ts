@@ -1,72 +1,133 @@
 import { LIMITS, type Clock, type JobRecord } from '@orchd/storage';
-import type { Completion, DeliveryEndReason, TransactionalContext } from '../handler/handler.js';
+import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import { DeliverySignals, type DeliverySignal } from './delivery-signals.js';
+import type { ContextCalls, ContextPort } from './handler-context.js';
 import { ProgressBuffer } from './progress-buffer.js';
 
 /**
- * One delivery of a job to a worker: the lease, and what the pool's judges go by. Instants are monotonic ms. An ordinary job costs no timer: the
- * monitor and the lease keeper look at all deliveries from time to time.
+ * - `waiting`: the job has a worker, but its handler has not started because it needs a thread or process.
+ * - `running`: the handler has started.
+ * - `finished`: the handler has returned or thrown, or could not be started.
+ * - `abandoned`: the pool has taken the job away, and the handler may still be running.
+ * - `late`: the handler of an abandoned delivery has returned, thrown or been terminated.
  */
-export class Delivery {
-  /** For a handler that runs elsewhere: ms since its last sign of life, or since the job was sent there. */
-  silentMs: (() => number) | null = null;
+export type DeliveryState = 'waiting' | 'running' | 'finished' | 'abandoned' | 'late';
+
+export type Outcome =
+  | { readonly kind: 'returned'; readonly value: unknown }
+  | { readonly kind: 'threw'; readonly error: unknown }
+  | { readonly kind: 'abandoned'; readonly reason: DeliveryEndReason };
+
+export type ContextCallTable = {
+  readonly [Name in keyof ContextCalls]: (
+    delivery: Delivery,
+    argument: ContextCalls[Name]['argument'],
+  ) => Promise<ContextCalls[Name]['result']>;
+};
+
+/** What a delivery needs from the worker loop. */
+export interface DeliveryHost {
+  readonly calls: ContextCallTable;
+  abandon(delivery: Delivery, reason: DeliveryEndReason): void;
+}
+
+/**
+ * One delivery of a job to a worker. Timestamps are monotonic milliseconds. A job without a timeout needs no timer, because the monitor
+ * and the lease keeper scan all deliveries periodically.
+ */
+export class Delivery implements ContextPort {
   readonly signals = new DeliverySignals();
-  /** For a handler that runs elsewhere: called with each signal. */
-  onSignal: ((word: DeliverySignal) => void) | null = null;
-  /** Silence is counted from here when it is later than the last beat: the monitor was late itself (R8). */
+  /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
+  silentMs: (() => number) | null = null;
+  /** Set for a handler in a sandbox, to forward signals to it. */
+  onSignal: ((signal: DeliverySignal) => void) | null = null;
+  /** Silence counts from here if this is later than the last heartbeat. The monitor sets it when it was delayed itself (R8). */
   graceFromMs = -Infinity;
   cancelRequested = false;
-  /** Ends the job in a transaction of its handler's. */
-  complete: ((delivery: Delivery, completion: Completion) => Promise<void>) | null = null;
-  /** That was done: the storage knows whether the transaction was committed. */
+  /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
-  /** When the last progress went to the storage. */
   progressSentAtMs = -Infinity;
-  /** When the handler was entered; NaN before, and where nothing is to be reported of it any more. */
-  enteredAtMs = NaN;
-  #beatAtMs = Infinity;
-  #endAtMs = Infinity;
-  #cancelEnd: (() => void) | null = null;
+  #state: DeliveryState = 'waiting';
+  #startedAtMs: number | null = null;
+  #heartbeatAtMs = Infinity;
+  #deadlineMs = Infinity;
+  #cancelTimer: (() => void) | null = null;
   #progress: ProgressBuffer | null = null;
 
   constructor(
     readonly job: JobRecord,
     readonly handler: RegisteredHandler,
-    /** Longest silence, and longest time in the handler: 0 = none. */
+    /** The longest allowed silence, and the longest allowed run time (0 for no limit). */
     readonly limits: { readonly silenceMs: number; readonly timeMs: number },
-    /** The lease certainly lasts so long. */
+    /** The lease is known to last at least until then. */
     public leaseUntilMs: number,
     private readonly clock: Clock,
-    /** Called when its time is over. */
-    private readonly end: (reason: DeliveryEndReason) => void,
+    private readonly host: DeliveryHost,
   ) {}
 
-  /** To be called as the handler is entered: silence counts, and the time limit runs, from now on. */
-  enter(): void {
-    this.beat();
-    this.enteredAtMs = this.#beatAtMs;
-    if (this.limits.timeMs > 0) this.endIn(this.limits.timeMs, 'timeout');
+  get state(): DeliveryState {
+    return this.#state;
   }
 
-  get isEntered(): boolean {
-    return this.#beatAtMs < Infinity;
+  /** Whether the delivery occupies a worker. */
+  get isActive(): boolean {
+    return this.#state === 'waiting' || this.#state === 'running';
   }
 
-  beat(): void {
-    this.#beatAtMs = this.clock.monoMs();
+  /** Call this as the handler starts. Both time limits count from here. */
+  start(): void {
+    this.#state = 'running';
+    this.heartbeat();
+    this.#startedAtMs = this.#heartbeatAtMs;
+    if (this.limits.timeMs > 0) this.abandonIn(this.limits.timeMs, 'timeout');
   }
 
-  /** The last sign of life. Until the handler is entered it cannot be silent. */
-  get beatAtMs(): number {
-    return this.silentMs === null ? this.#beatAtMs : this.clock.monoMs() - this.silentMs();
+  finish(): void {
+    this.#state = this.#state === 'abandoned' ? 'late' : 'finished';
+    this.#cancelTimer?.();
+  }
+
+  abandon(reason: DeliveryEndReason): void {
+    this.#state = 'abandoned';
+    this.#cancelTimer?.();
+    this.send(reason);
+  }
+
+  /** The time since the handler started, or null if it has not started. */
+  ranMs(nowMs: number): number | null {
+    return this.#startedAtMs === null ? null : nowMs - this.#startedAtMs;
+  }
+
+  heartbeat(): void {
+    this.#heartbeatAtMs = this.clock.monoMs();
+  }
+
+  reportProgress(percent: number, note?: string): void {
+    this.heartbeat();
+    this.progress.progress(percent, note);
+  }
+
+  log(line: string): void {
+    this.heartbeat();
+    this.progress.log(line);
+  }
+
+  call<Name extends keyof ContextCalls>(name: Name, argument: ContextCalls[Name]['argument']): Promise<ContextCalls[Name]['result']> {
+    this.heartbeat();
+    return this.host.calls[name](this, argument);
+  }
+
+  /** The time of the last heartbeat. It is Infinity until the handler starts, because a waiting delivery cannot be silent. */
+  get heartbeatAtMs(): number {
+    return this.silentMs === null ? this.#heartbeatAtMs : this.clock.monoMs() - this.silentMs();
   }
 
   isSilent(nowMs: number): boolean {
-    return nowMs - Math.max(this.beatAtMs, this.graceFromMs) > this.limits.silenceMs;
+    return nowMs - Math.max(this.heartbeatAtMs, this.graceFromMs) > this.limits.silenceMs;
   }
 
-  /** What was reported of the job and the storage does not know yet. */
+  /** The progress and log lines that have not been sent to the storage yet. */
   get progress(): ProgressBuffer {
     return (this.#progress ??= new ProgressBuffer(LIMITS));
   }
@@ -80,73 +141,23 @@ export class Delivery {
   }
 
   get hasDeadline(): boolean {
-    return this.#endAtMs < Infinity;
+    return this.#deadlineMs < Infinity;
   }
 
-  /** Whichever end comes first counts. */
-  endIn(ms: number, reason: DeliveryEndReason): void {
+  /** Sets a deadline, unless there is an earlier one. */
+  abandonIn(ms: number, reason: DeliveryEndReason): void {
     const atMs = this.clock.monoMs() + ms;
-    if (atMs >= this.#endAtMs) return;
-    this.#endAtMs = atMs;
-    this.#awaitEnd(reason);
+    if (atMs >= this.#deadlineMs) return;
+    this.#deadlineMs = atMs;
+    this.#awaitDeadline(reason);
   }
 
-  /** Nothing is left to be ended. */
-  close(): void {
-    this.#cancelEnd?.();
-  }
-
-  #awaitEnd(reason: DeliveryEndReason): void {
-    this.#cancelEnd?.();
-    // A timer may be early: one cannot be set for more than 24 days.
-    this.#cancelEnd = this.clock.setTimer(this.#endAtMs - this.clock.monoMs(), () => {
-      if (this.clock.monoMs() < this.#endAtMs) this.#awaitEnd(reason);
-      else this.end(reason);
+  #awaitDeadline(reason: DeliveryEndReason): void {
+    this.#cancelTimer?.();
+    // The timer fires early if the deadline is more than 24 days away, which is the longest delay that Node supports.
+    this.#cancelTimer = this.clock.setTimer(this.#deadlineMs - this.clock.monoMs(), () => {
+      if (this.clock.monoMs() < this.#deadlineMs) this.#awaitDeadline(reason);
+      else this.host.abandon(this, reason);
     });
   }
-}
-
-/** What the handler sees of its delivery. */
-export class DeliveryContext implements TransactionalContext {
-  readonly #delivery: Delivery;
-
-  constructor(delivery: Delivery) {
-    this.#delivery = delivery;
-  }
-
-  get signal(): AbortSignal {
-    return this.#delivery.signals.signal;
-  }
-
-  get shutdown(): AbortSignal {
-    return this.#delivery.signals.shutdown;
-  }
-
-  get epoch(): number {
-    return this.#delivery.job.epoch;
-  }
-
-  get attempt(): number {
-    return this.#delivery.job.attempts + 1;
-  }
-
-  // Functions of their own, for a handler may take them out: `const { heartbeat } = ctx`.
-  readonly heartbeat = (): void => {
-    this.#delivery.beat();
-  };
-
-  readonly progress = (percent: number, note?: string): void => {
-    this.#delivery.beat();
-    this.#delivery.progress.progress(percent, note);
-  };
-
-  readonly log = (line: string): void => {
-    this.#delivery.beat();
-    this.#delivery.progress.log(line);
-  };
-
-  readonly complete = (completion: Completion): Promise<void> => {
-    this.#delivery.beat();
-    return this.#delivery.complete!(this.#delivery, completion);
-  };
 }

@@ -1,4 +1,4 @@
-import { placesOf, shortPlace } from './failure-text.js';
+import { stackFrames, shortLocation } from './failure-text.js';
 
 function thrownWith(stack: string, message = 'no'): Error {
   return Object.assign(new Error(message), { stack });
@@ -10,7 +10,7 @@ it('the places of a failure are those in the handler, not in Node or in this pac
     at SendMail.handle (/app/dist/send-mail.handler.js:12:5)
     at InlineRunner.run (file:///app/node_modules/@orchd/queue/dist/worker-pool/inline.runner.js:9:1)
     at process.processTicksAndRejections (node:internal/process/task_queues:105:5)`;
-  expect(placesOf(thrownWith(stack))).toEqual([
+  expect(stackFrames(thrownWith(stack))).toEqual([
     'at send (file:///app/dist/mail.js:3:9)',
     'at SendMail.handle (/app/dist/send-mail.handler.js:12:5)',
   ]);
@@ -18,7 +18,7 @@ it('the places of a failure are those in the handler, not in Node or in this pac
 
 it('a message that looks like a place is none', () => {
   const message = 'nobody\n    at home (x.js:1:1)';
-  expect(placesOf(thrownWith(`Error: ${message}\n    at ring (door.js:2:2)`, message))).toEqual(['at ring (door.js:2:2)']);
+  expect(stackFrames(thrownWith(`Error: ${message}\n    at ring (door.js:2:2)`, message))).toEqual(['at ring (door.js:2:2)']);
 });
 
 it.each([
@@ -29,5 +29,5 @@ it.each([
   [['at C:\\app\\node_modules\\smtp\\index.js:1:2'], 'index.js:1'],
   [[], undefined],
 ])('names one file and line of %j', (places, short) => {
-  expect(shortPlace(places)).toBe(short);
+  expect(shortLocation(places)).toBe(short);
 });

@@ -1,60 +1,60 @@
-/** Names that say nothing, or that the error code says already. */
+/** Error names that add nothing to the message or the error code. */
 const PLAIN_NAMES = ['', 'Error', 'DiscardJob'];
-/** So many causes are told behind an error. */
-const CAUSES = 3;
-/** Lines of a stack that are told of a job that is dead. */
-const FRAMES = 6;
+/** How many nested causes are appended to a message. */
+const MAX_CAUSES = 3;
+/** How many stack frames are logged. */
+const MAX_FRAMES = 6;
 const MAX_STACK = 4000;
-/** Of it, the message that stands in front of the places. */
+/** The part of `MAX_STACK` that the message may use. */
 const MAX_HEAD = 1000;
-/** The files of this package, in the workspace and as they are installed. */
-const OURS = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
-/** Held before a handler could replace it. */
+/** Matches this package's files, both in the workspace and when installed. */
+const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
+/** Captured before a handler can replace it. */
 const stringify = JSON.stringify.bind(JSON);
 
 /**
- * A readable reason for whatever a handler threw: null, a string, an object that refers to itself, an error whose getters throw,
- * with its causes: `fetch` says nothing but "fetch failed". Only names and messages cross into the storage. Never throws.
+ * Describes any thrown value, including null, a circular object or an error whose getters throw. Causes are appended, because errors such
+ * as "fetch failed" are useless without them. Only names and messages are used. Never throws.
  */
 export function failureText(thrown: unknown, maxLength: number): string {
   const text = attempt(() => describe(thrown)) ?? 'threw a value that cannot be read';
   return text.slice(0, maxLength).toWellFormed();
 }
 
-/** Null for what has none. However long the message is, the places are there. Never throws. */
+/** Returns the stack, or null if there is none. A long message is truncated so that the frames survive. Never throws. */
 export function stackOf(thrown: unknown): string | null {
   const parts = partsOfStack(thrown);
-  return parts && parts.head.slice(0, MAX_HEAD) + parts.places.slice(0, MAX_STACK - MAX_HEAD);
+  return parts && parts.head.slice(0, MAX_HEAD) + parts.frames.slice(0, MAX_STACK - MAX_HEAD);
 }
 
-/** Where it was thrown, the innermost place first, without those inside Node and this package: `at work (file:line:column)`. */
-export function placesOf(thrown: unknown): string[] {
-  const lines = partsOfStack(thrown)?.places.split('\n') ?? [];
-  const told = lines.filter((line) => /^ +at (?!.*\bnode:)/.test(line) && !OURS.test(line));
-  return told.slice(0, FRAMES).map((line) => line.trim());
+/** Returns frames such as `at work (file:line:column)`, innermost first, except those in Node and in this package. */
+export function stackFrames(thrown: unknown): string[] {
+  const lines = partsOfStack(thrown)?.frames.split('\n') ?? [];
+  const relevant = lines.filter((line) => /^ +at (?!.*\bnode:)/.test(line) && !OWN_FILES.test(line));
+  return relevant.slice(0, MAX_FRAMES).map((line) => line.trim());
 }
 
-/** File and line of the innermost of these places, in the application's own code if there is one: `mail.js:12`. */
-export function shortPlace(places: readonly string[]): string | undefined {
-  const inFiles = places.filter((place) => /:\d+:\d+\)?$/.test(place));
-  const place = inFiles.find((one) => !one.includes('node_modules')) ?? inFiles[0];
-  return place
+/** Returns the innermost frame as `mail.js:12`, preferring the application's own code over its dependencies. */
+export function shortLocation(frames: readonly string[]): string | undefined {
+  const inFiles = frames.filter((frame) => /:\d+:\d+\)?$/.test(frame));
+  const frame = inFiles.find((one) => !one.includes('node_modules')) ?? inFiles[0];
+  return frame
     ?.split(/[\\/( ]/)
     .at(-1)!
     .replace(/(\?[^:]*)?(:\d+):\d+\)?$/, '$2');
 }
 
-/** A stack begins with the name and the message, and the message may look like places itself. */
-function partsOfStack(thrown: unknown): { head: string; places: string } | null {
+/** Splits a stack after its message, because the message itself may contain lines that look like frames. */
+function partsOfStack(thrown: unknown): { head: string; frames: string } | null {
   if (!isObject(thrown)) return null;
   const [stack, message] = [field(thrown, 'stack'), field(thrown, 'message')];
   if (typeof stack !== 'string') return null;
   const at = typeof message === 'string' ? stack.indexOf(message) : -1;
   const end = at === -1 ? 0 : at + (message as string).length;
-  return { head: stack.slice(0, end), places: stack.slice(end) };
+  return { head: stack.slice(0, end), frames: stack.slice(end) };
 }
 
-function describe(thrown: unknown, causes = CAUSES): string {
+function describe(thrown: unknown, causes = MAX_CAUSES): string {
   const text = describeOne(thrown);
   const cause = isObject(thrown) && causes > 0 ? (field(thrown, 'cause') ?? firstOf(field(thrown, 'errors'))) : undefined;
   const reason = typeof cause === 'string' || isObject(cause) ? attempt(() => describe(cause, causes - 1)) : undefined;
@@ -75,7 +75,7 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** Of an `AggregateError`. */
+/** Returns the first error of an `AggregateError`. */
 function firstOf(errors: unknown): unknown {
   return isObject(errors) ? field(errors, '0') : undefined;
 }

@@ -225,7 +225,7 @@ describe('LeaseKeeper', () => {
       expect(ctx.signal.reason).toMatchObject({ reason: 'lease_lost' });
       expect(passed).toBeLessThan(9000);
       expect(passed).toBeGreaterThan(9000 / 2);
-      expect(fixture.logged.filter((line) => line.startsWith('leases cannot be prolonged'))).toHaveLength(fault === 'fail' ? 1 : 0);
+      expect(fixture.logged.filter((line) => line.startsWith('cannot renew leases'))).toHaveLength(fault === 'fail' ? 1 : 0);
     });
 
     it('does not charge a job for a handler that ends because its lease could not be prolonged, though the storage still has it', async () => {

@@ -2,69 +2,65 @@ import type { ExtendOutcome, ExtendRequest, StorageAdapter } from '@orchd/storag
 import { PeriodicService } from '../maintenance/periodic-service.js';
 import { inWords } from '../maintenance/log.js';
 import type { Delivery } from './delivery.js';
+import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
-import type { BusyWorker } from './workers.js';
-import type { Workers } from './workers.js';
-
-/** The progress of a job goes to the storage at most so often. */
-const PROGRESS_MS = 1000;
+import type { WorkerLoop } from './worker-loop.js';
 
 /**
- * Keeps the leases of all running jobs, with one call for the process: every third of a lease, and each second for jobs with new progress.
- * Learns here that a lease was lost or a cancel requested. On a storage that other processes share, a worker whose lease could not be
- * prolonged is stopped while it still holds: after that another process may have the job.
+ * Renews the leases of all running jobs in one call: after a third of the lease, or after a second if a job has new progress. The answer
+ * also reports lost leases and cancellations. On a shared storage, a delivery whose lease cannot be renewed is abandoned before the lease
+ * expires, because another process may claim the job after that.
  */
 export class LeaseKeeper extends PeriodicService {
   protected readonly name = 'lease keeper';
-  /** An extend that is not answered, as when the storage is gone, must not keep the next look away: it is not awaited. */
+  /** Ticks do not await this, because expiring leases must still be noticed while the storage does not answer. */
   #inFlight: Promise<boolean> | null = null;
-  #complained = false;
+  #hasWarned = false;
 
   constructor(
     private readonly settings: PoolSettings,
     private readonly storage: StorageAdapter,
-    private readonly workers: Workers,
+    private readonly loop: WorkerLoop,
   ) {
     super(settings);
   }
 
   protected intervalMs(): number {
-    return Math.min(PROGRESS_MS, this.settings.leaseMs / 3);
+    return Math.min(POLICY.progressMs, this.settings.leaseMs / 3);
   }
 
   protected tick(_signal: AbortSignal, lateMs: number): void {
     const nowMs = this.clock.monoMs();
-    // After a long sleep the storage is asked first: it may well have kept the leases (R8).
-    if (lateMs < this.intervalMs()) this.#stopOverdue(nowMs);
+    // After a long pause of this process, ask the storage first: the leases may still be valid (R8).
+    if (lateMs < this.intervalMs()) this.#abandonExpiring(nowMs);
     if (this.#inFlight) return;
     const dueMs = nowMs + (this.settings.leaseMs * 2) / 3 + this.intervalMs() / 2;
-    const due = this.workers.busy().filter(({ delivery }) => delivery.leaseUntilMs <= dueMs || hasNews(delivery, nowMs));
+    const due = this.loop.active().filter((delivery) => delivery.leaseUntilMs <= dueMs || isProgressDue(delivery, nowMs));
     if (due.length > 0) void this.#extend(due, nowMs);
   }
 
-  /** Resolves when the storage has answered for all leases of this process, or could not. */
+  /** Renews every lease of this process now. Resolves with false if the storage call failed. */
   async extendAll(): Promise<boolean> {
     await this.#inFlight;
-    const busy = this.workers.busy();
-    return busy.length === 0 || this.#extend(busy, this.clock.monoMs());
+    const active = this.loop.active();
+    return active.length === 0 || this.#extend(active, this.clock.monoMs());
   }
 
-  #extend(workers: readonly BusyWorker[], nowMs: number): Promise<boolean> {
-    // Kept beside the requests: a worker may have gone on to another job when the answer comes.
-    const deliveries = workers.map(({ delivery }) => delivery);
-    const requests = deliveries.map((delivery) => request(delivery, nowMs));
+  #extend(deliveries: readonly Delivery[], nowMs: number): Promise<boolean> {
+    const requests = deliveries.map((delivery) => extendRequest(delivery, nowMs));
     requests.forEach(({ progress }, i) => {
       if (progress) this.settings.events.emit(['progress'], this.storage, deliveries[i]!.job, { progress });
     });
     const work = this.storage
       .extend(requests, this.settings.leaseMs)
       .then((outcomes) => {
-        this.#complained = false;
-        workers.forEach((worker, i) => this.#apply(worker, deliveries[i]!, outcomes[i]!, nowMs));
+        this.#hasWarned = false;
+        deliveries.forEach((delivery, i) => this.#apply(delivery, outcomes[i]!, nowMs));
         return true;
       })
       .catch((error: unknown) => {
-        this.#complain(error);
+        if (!this.#hasWarned) this.log.warn(`cannot renew leases, trying again: ${inWords(error)}`);
+        this.#hasWarned = true;
         requests.forEach((request, i) => deliveries[i]!.progress.putBack(request));
         return false;
       })
@@ -73,36 +69,31 @@ export class LeaseKeeper extends PeriodicService {
     return work;
   }
 
-  #apply(worker: BusyWorker, delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void {
-    if (worker.delivery !== delivery) return;
-    // It was completed, and its handler still has something to do: there is nothing to keep.
-    if (outcome === 'lost' && delivery.isCompleted) return void (delivery.leaseUntilMs = Infinity);
-    if (outcome === 'lost') return this.workers.end(worker, 'lease_lost');
-    delivery.leaseUntilMs = sentAtMs + this.settings.leaseMs;
-    if (outcome === 'cancel_requested') this.workers.cancel(delivery.job);
+  #apply(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void {
+    if (!delivery.isActive) return;
+    if (outcome !== 'lost') delivery.leaseUntilMs = sentAtMs + this.settings.leaseMs;
+    // A handler may keep working after it has committed `ctx.complete`. It needs no lease for that.
+    else if (delivery.isCompleted) delivery.leaseUntilMs = Infinity;
+    else this.loop.abandon(delivery, 'lease_lost');
+    if (outcome === 'cancel_requested') this.loop.cancel(delivery.job);
   }
 
-  #stopOverdue(nowMs: number): void {
+  #abandonExpiring(nowMs: number): void {
     if (!this.storage.capabilities.shared) return;
-    // The next look must still be early enough.
+    // A lease that could expire before the next tick has to be given up now.
     const marginMs = this.intervalMs() * 1.1;
-    for (const worker of this.workers.busy()) {
-      if (worker.delivery.leaseUntilMs - marginMs <= nowMs) this.workers.end(worker, 'lease_lost');
+    for (const delivery of this.loop.active()) {
+      if (delivery.leaseUntilMs - marginMs <= nowMs) this.loop.abandon(delivery, 'lease_lost');
     }
   }
-
-  #complain(error: unknown): void {
-    if (!this.#complained) this.log.warn(`leases cannot be prolonged, trying again: ${inWords(error)}`);
-    this.#complained = true;
-  }
 }
 
-function hasNews({ hasProgress, progressSentAtMs }: Delivery, nowMs: number): boolean {
-  return hasProgress && nowMs - progressSentAtMs >= PROGRESS_MS;
+function isProgressDue({ hasProgress, progressSentAtMs }: Delivery, nowMs: number): boolean {
+  return hasProgress && nowMs - progressSentAtMs >= POLICY.progressMs;
 }
 
-function request(delivery: Delivery, nowMs: number): ExtendRequest {
-  if (!hasNews(delivery, nowMs)) return { lease: delivery.job };
+function extendRequest(delivery: Delivery, nowMs: number): ExtendRequest {
+  if (!isProgressDue(delivery, nowMs)) return { lease: delivery.job };
   delivery.progressSentAtMs = nowMs;
   return { lease: delivery.job, ...delivery.progress.take() };
 }

@@ -1,27 +1,24 @@
 import { PeriodicService } from '../maintenance/periodic-service.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Delivery } from './delivery.js';
+import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
-import type { Workers } from './workers.js';
+import type { WorkerLoop } from './worker-loop.js';
 
-/** Looks per heartbeat time-out, so that a silent worker is found at the latest 1.25 time-outs after its last beat (R7). */
-const LOOKS = 8;
-const LONGEST_INTERVAL_MS = 60_000;
-/** Then a run is worth a line in the log, once for each type, where nothing would ever end it. */
-const LONG_RUN_MS = 10 * 60_000;
+const { checksPerTimeout, maxIntervalMs, longRunMs } = POLICY.monitor;
 
 /**
- * Finds hung workers: by their silence, never by the age of their job. Silence is only counted while the monitor itself was awake. When it
- * was late (a blocked event loop, SIGSTOP), the workers could not beat either, and each is granted a full time-out before it is judged (R8).
+ * Finds hung handlers by their missing heartbeats, never by the age of the job. If the monitor itself was delayed, by a blocked event loop
+ * or SIGSTOP, handlers could not send heartbeats either, so that time does not count against them (R8).
  */
 export class Monitor extends PeriodicService {
   protected readonly name = 'monitor';
-  readonly #warnedOf = new Set<string>();
+  readonly #warnedTypes = new Set<string>();
 
   constructor(
     private readonly settings: PoolSettings,
     private readonly registry: HandlerRegistry,
-    private readonly workers: Workers,
+    private readonly loop: WorkerLoop,
   ) {
     super(settings);
   }
@@ -29,33 +26,32 @@ export class Monitor extends PeriodicService {
   protected intervalMs(): number {
     let shortestMs = this.settings.heartbeatTimeoutMs ?? Infinity;
     for (const { options } of this.registry.all()) shortestMs = Math.min(shortestMs, options.heartbeatTimeoutMs ?? shortestMs);
-    return Math.min(LONGEST_INTERVAL_MS, shortestMs / LOOKS);
+    return Math.min(maxIntervalMs, shortestMs / checksPerTimeout);
   }
 
   protected tick(_signal: AbortSignal, lateMs: number): void {
     const nowMs = this.clock.monoMs();
-    for (const worker of this.workers.busy()) {
-      const delivery = worker.delivery;
-      forgive(delivery, nowMs, lateMs);
-      if (this.settings.healthCheck && delivery.isSilent(nowMs)) this.workers.end(worker, 'hung');
-      else if (nowMs - delivery.enteredAtMs > LONG_RUN_MS) this.#warnOf(delivery);
+    for (const delivery of this.loop.active()) {
+      extendGrace(delivery, nowMs, lateMs);
+      if (this.settings.healthCheck && delivery.isSilent(nowMs)) this.loop.abandon(delivery, 'hung');
+      else if ((delivery.ranMs(nowMs) ?? 0) > longRunMs) this.#warnAboutLongRun(delivery);
     }
   }
 
-  #warnOf({ job: { id, type }, hasDeadline }: Delivery): void {
-    if (hasDeadline || this.#warnedOf.has(type)) return;
-    this.#warnedOf.add(type);
-    this.log.warn(`job ${id} has run for ${LONG_RUN_MS / 60_000} minutes, and may for ever: set timeoutMs of '${type}' if it should not`);
+  #warnAboutLongRun({ job: { id, type }, hasDeadline }: Delivery): void {
+    if (hasDeadline || this.#warnedTypes.has(type)) return;
+    this.#warnedTypes.add(type);
+    this.log.warn(`job ${id} has run for ${longRunMs / 60_000} minutes and has no time limit: set timeoutMs of '${type}' to give it one`);
   }
 }
 
 /**
- * The first lateness since the last beat, and any that lasted a whole time-out, gives a full period; further small ones give back what
- * they took. Otherwise an event loop that stutters all the time would never let a hung worker be found.
+ * The first delay since the last heartbeat restarts the timeout, and so does any delay as long as the timeout itself. Further short delays
+ * only add their own length. Otherwise a hung handler would never be found on an event loop that stutters all the time.
  */
-function forgive(delivery: Delivery, nowMs: number, lateMs: number): void {
-  const { beatAtMs, graceFromMs, limits } = delivery;
-  if (lateMs < limits.silenceMs / LOOKS) return;
-  const first = graceFromMs <= beatAtMs;
-  delivery.graceFromMs = first || lateMs >= limits.silenceMs ? nowMs : Math.min(nowMs, graceFromMs + lateMs);
+function extendGrace(delivery: Delivery, nowMs: number, lateMs: number): void {
+  const { heartbeatAtMs, graceFromMs, limits } = delivery;
+  if (lateMs < limits.silenceMs / checksPerTimeout) return;
+  const isFirst = graceFromMs <= heartbeatAtMs;
+  delivery.graceFromMs = isFirst || lateMs >= limits.silenceMs ? nowMs : Math.min(nowMs, graceFromMs + lateMs);
 }

@@ -202,9 +202,7 @@ describe('The outcome of a handler', () => {
       fixture.clock.advance(limitMs);
       const message = `took longer than ${limitMs} ms (timeoutMs of ${setter})`;
       expect((await fixture.inState(id, 'dead')).error).toMatchObject({ code: 'timeout', message });
-      expect(fixture.logged).toContainEqual(
-        expect.stringMatching(/^job .* is taken from worker default-[0-9]+: took longer than .*timeoutMs of/),
-      );
+      expect(fixture.logged).toContainEqual(expect.stringMatching(/^job .* was taken from its worker: took longer than .*timeoutMs of/));
     });
 
     it('is `timeout` when the time is over, also for a handler that beats; its signal fires first', async () => {

@@ -1,24 +1,24 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage';
-import { isCurable, storageRetryMs } from '../backoff/storage-retry.js';
+import { isTransient, storageRetryMs } from '../backoff/storage-retry.js';
 import { inWords } from '../maintenance/log.js';
 import type { PoolSettings } from './pool-options.js';
 import type { PoolCounters } from './pool-snapshot.js';
 
-/** The end of a delivery, as the storage is told it. */
+/** A storage call that records the outcome of a delivery. */
 export interface Settle {
   readonly job: JobRecord;
   readonly send: () => Promise<void>;
-  readonly settled?: () => void;
-  /** The storage will never take it as it is. */
-  readonly refused?: (problem: string) => void;
-  /** The delivery was cancelled: a success is answered `lease_lost`, and nothing about that is stale. */
+  readonly onStored?: () => void;
+  /** Called if the storage rejects the call as invalid, so that repeating it would not help. */
+  readonly onInvalid?: (problem: string) => void;
+  /** The storage answers a cancelled delivery with `lease_lost`, which must not be counted as a stale result. */
   readonly cancelled?: boolean;
 }
 
 /**
- * The ends of deliveries that the storage has not answered yet. One that it could not take is repeated, for it is the only thing that ends an active
- * job of a storage that is not shared; where leases expire by themselves it is given up with the lease. A lost lease is normal life: counted, and the
- * end of it.
+ * Tracks the settles that the storage has not confirmed yet, and retries them after transient errors. On a local storage it keeps trying,
+ * because nothing else would finish the active job. On a shared storage it gives up when the lease expires. A lost lease is normal and is
+ * only counted.
  */
 export class PendingSettles {
   #size = 0;
@@ -29,8 +29,8 @@ export class PendingSettles {
     private readonly storage: StorageAdapter,
     private readonly settings: PoolSettings,
     private readonly counters: PoolCounters,
-    /** Called whenever the last one was answered or given up. */
-    private readonly drained: () => void,
+    /** Called whenever the last pending settle has been confirmed or given up. */
+    private readonly onEmpty: () => void,
   ) {}
 
   get size(): number {
@@ -42,7 +42,7 @@ export class PendingSettles {
     this.#send(settle, 0, Infinity);
   }
 
-  /** Stops repeating. What was not answered by now is left to the lease, or to the next start. */
+  /** Stops retrying. Unconfirmed jobs run again when their lease expires, or after the next start. */
   close(): void {
     this.#isClosed = true;
     for (const cancel of this.#retries) cancel();
@@ -52,28 +52,28 @@ export class PendingSettles {
   #send(settle: Settle, failures: number, giveUpAtMs: number): void {
     settle.send().then(
       () => {
-        settle.settled?.();
+        settle.onStored?.();
         this.#done();
       },
       (error: unknown) => {
-        if (this.#isOver(settle, error)) this.#done();
+        if (this.#isFinal(settle, error)) this.#done();
         else this.#retry(settle, error, failures + 1, giveUpAtMs);
       },
     );
   }
 
-  #isOver({ job, cancelled = false, refused }: Settle, error: unknown): boolean {
+  #isFinal({ job, cancelled = false, onInvalid }: Settle, error: unknown): boolean {
     if (hasCode(error, 'lease_lost')) {
       if (cancelled) return true;
       this.counters.staleRejected++;
-      this.settings.log.debug(`the late result of job ${job.id}, epoch ${job.epoch}, was refused`);
+      this.settings.log.debug(`the late result of job ${job.id}, epoch ${job.epoch}, was rejected`);
       return true;
     }
-    if (hasCode(error, 'invalid_argument') && refused) {
-      refused(error.message);
+    if (hasCode(error, 'invalid_argument') && onInvalid) {
+      onInvalid(error.message);
       return true;
     }
-    // The pool has said how many jobs it gave up; what a handler returns later was given back before.
+    // The pool has already released and logged the jobs whose handlers return this late.
     return this.#isClosed && hasCode(error, 'not_open');
   }
 
@@ -81,11 +81,11 @@ export class PendingSettles {
     const { log, clock, random, leaseMs } = this.settings;
     const nowMs = clock.monoMs();
     if (failures === 1) {
-      log.warn(`the end of job ${settle.job.id} is not known to the storage: ${inWords(error)}`);
+      log.warn(`cannot store the outcome of job ${settle.job.id}: ${inWords(error)}`);
       if (this.storage.capabilities.shared) giveUpAtMs = nowMs + leaseMs;
     }
-    if (this.#isClosed || !isCurable(error) || nowMs >= giveUpAtMs) {
-      log.error(`the end of job ${settle.job.id} was given up after ${failures} tries: ${inWords(error)}`);
+    if (this.#isClosed || !isTransient(error) || nowMs >= giveUpAtMs) {
+      log.error(`gave up storing the outcome of job ${settle.job.id} after ${failures} tries: ${inWords(error)}`);
       return this.#done();
     }
     const cancel = clock.setTimer(storageRetryMs(failures, random), () => {
@@ -96,6 +96,6 @@ export class PendingSettles {
   }
 
   #done(): void {
-    if (--this.#size === 0) this.drained();
+    if (--this.#size === 0) this.onEmpty();
   }
 }

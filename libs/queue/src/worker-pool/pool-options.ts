@@ -15,82 +15,102 @@ import { JobEvents } from '../handler/job-events.js';
 import { integerOption } from '../integer-option.js';
 import { silentLog, type Log } from '../maintenance/log.js';
 
-/** How a delivery ended: `done`, the code of its error, `snoozed`, or `cancelled`. */
+export const DEFAULT_LEASE_MS = 30_000;
+
+/** How a delivery finished: `done`, `snoozed`, `cancelled`, or the code of its error. */
 export type DeliveryOutcome = 'done' | JobErrorCode | 'snoozed' | 'cancelled';
 
-/** One delivery whose handler was entered and that is over. What was given back at a shutdown, or lost its lease, is not reported. */
+/**
+ * Describes a finished delivery whose handler was started. Deliveries that lost their lease, or that failed or were abandoned during a
+ * shutdown, are not reported.
+ */
 export interface DeliveryReport {
-  /** Of the job. */
+  /** The job's id. */
   readonly id: string;
+  /** The job's type. */
   readonly type: string;
+  /** The job's queue. */
   readonly queue: string;
+  /** How the delivery finished. */
   readonly outcome: DeliveryOutcome;
-  /** From the moment the job could begin until it was claimed; null for one that was delivered before. */
+  /** The time from when the job became due until it was claimed, in milliseconds. It is null if the job had been delivered before. */
   readonly waitedMs: number | null;
-  /** From the entry of the handler on. */
+  /** How long the handler ran, in milliseconds. */
   readonly ranMs: number;
-  /** 1 for the first; with each failure one more. */
+  /** The number of the attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * What the handler has thrown, for a tracker of errors; undefined where it has not. Of one in a thread or process of its own an `Error` with
-   * its message and its stack.
+   * The value that the handler threw, if any, for use with an error tracker. For a handler in a thread or process, this is an `Error` with
+   * the original message and stack.
    */
   readonly thrown?: unknown;
 }
 
+/** The workers and the rate limit of one queue. */
 export interface QueueWorkers {
+  /** How many of the queue's jobs this process runs at a time, from 1 to 1,000. */
   readonly workers: number;
-  /** In no stretch of `perMs` are more than `jobs` handed out, to all processes together that have a rate for the queue. Default: no limit. */
+  /**
+   * Allows at most `jobs` deliveries in any period of `perMs`, across all processes that set a rate for the queue. Defaults to no limit.
+   */
   readonly rate?: ClaimRate | undefined;
 }
 
-/** All times in ms. */
+/** The options of `WorkerPoolModule` and {@link WorkerPool}. All durations are in milliseconds. */
 export interface WorkerPoolOptions {
-  /** Workers per queue, e.g. `{ default: 16, mail: { workers: 4, rate: { jobs: 10, perMs: 1000 } } }`. Stands instead of `workers`. */
+  /**
+   * The queues to serve and their workers, such as `{ default: 16, mail: { workers: 4, rate: { jobs: 10, perMs: 1000 } } }`. Cannot be
+   * combined with `workers`.
+   */
   readonly queues?: Readonly<Record<string, number | QueueWorkers>>;
-  /** Workers of the queue `default`; default 16. */
+  /** How many jobs of the queue `default` run at a time. Defaults to 16. */
   readonly workers?: number;
-  /** Most handler threads at work at a time, of all queues together; default as many as there are workers. */
+  /** How many handler threads work at a time, across all queues. Defaults to the number of workers. */
   readonly threads?: number;
-  /** Longest time of one delivery, unless its job or its handler says otherwise; default 0 = no limit. */
+  /** The time limit of one attempt, unless the job or its handler sets one. Defaults to 0, which means no limit. */
   readonly timeoutMs?: number;
   /**
-   * Longest silence of a handler, unless it says otherwise: it must call `ctx.heartbeat()` more often. Default: none need to. An inline handler is
-   * left alone; a thread or process is ended when its event loop has stood still for 30 minutes.
+   * Handlers must call `ctx.heartbeat()` more often than this, unless they set their own value. By default no heartbeats are required, and
+   * only a thread or process whose event loop is blocked for 30 minutes counts as hung.
    */
   readonly heartbeatTimeoutMs?: number;
-  /** Default true. When false, silent workers are left alone. */
+  /** Set this to false to let hung handlers keep their jobs. Defaults to true. */
   readonly healthCheck?: boolean;
-  /** How long the storage keeps a job for a process that gives no sign; default 30,000. */
+  /** How long an unresponsive process keeps its jobs on a shared storage. Defaults to 30,000. */
   readonly leaseMs?: number;
-  /** How long a shutdown waits for running jobs; default 25,000. */
+  /** How long a shutdown waits for running jobs. Defaults to 25,000. */
   readonly shutdownGraceMs?: number;
-  /** Done and cancelled jobs are forgotten after this time (default one day) and beyond this number (100,000). 0 = no limit. */
+  /** How long done and cancelled jobs are kept. Defaults to one day, and 0 means no limit. */
   readonly keepFinishedMs?: number;
+  /** How many done and cancelled jobs are kept. Defaults to 100,000, and 0 means no limit. */
   readonly keepFinished?: number;
-  /** Dead jobs are forgotten after this time; default 0 = never. */
+  /** How long dead jobs are kept. Defaults to 0, which means forever. */
   readonly keepDeadMs?: number;
-  /** Default true. When false, schedules, declared and stored, are left to other processes. */
+  /** Set this to false to leave declared and stored schedules to other processes. Defaults to true. */
   readonly schedules?: boolean;
-  /** Default true: at application bootstrap the storage is opened and the workers start. Else call `WorkerPool.start()`. */
+  /** Whether the module opens the storage and starts the workers at bootstrap. If false, call `WorkerPool.start()`. Defaults to true. */
   readonly autoStart?: boolean;
-  /** Names this process in leases and in the `place` of errors; default host, process id and a random part. */
+  /** Identifies this process in leases and in the `place` of errors. Defaults to the host name, the process id and a random suffix. */
   readonly owner?: string;
+  /** The source of time and timers, for tests. Defaults to the system clock. */
   readonly clock?: Clock;
-  /** Uniform in [0, 1). */
+  /** Returns a number in [0, 1) for jitter. Defaults to `Math.random`. */
   readonly random?: () => number;
+  /** Receives the pool's log messages. `WorkerPoolModule` defaults to Nest's logger, and a plain `WorkerPool` logs nothing. */
   readonly log?: Log;
-  /** Told of every delivery that is over, for metrics and trackers of errors. Called in between: it must be quick. */
+  /** Called synchronously after every delivery, for metrics and error tracking. It must be fast and must not throw. */
   readonly onDelivered?: (report: DeliveryReport) => void;
 }
 
 export interface PoolSettings {
   readonly events: JobEvents;
   readonly queues: ReadonlyMap<string, QueueWorkers>;
+  /** The total over all queues. */
+  readonly workers: number;
   readonly threads: number;
-  /** 0 = no limit. */
+  /** 0 means no limit. */
   readonly timeoutMs: number;
-  /** Null: handlers need not beat. */
+  /** Null if handlers do not have to send heartbeats. */
   readonly heartbeatTimeoutMs: number | null;
   readonly healthCheck: boolean;
   readonly leaseMs: number;
@@ -104,22 +124,22 @@ export interface PoolSettings {
   readonly onDelivered: ((report: DeliveryReport) => void)[];
 }
 
-/** Fills in defaults. Throws `invalid_argument` with the option's name. */
+/** Applies the defaults. Throws `invalid_argument` for an invalid or unknown option. */
 export function poolSettings(options: WorkerPoolOptions, events = new JobEvents()): PoolSettings {
   const { queues, workers, autoStart, threads, timeoutMs, heartbeatTimeoutMs, healthCheck, leaseMs, shutdownGraceMs, ...more } = options;
   const { keepFinishedMs, keepFinished, keepDeadMs, schedules, owner, clock, random, log, onDelivered, ...others } = more;
   refuseUnknownOptions('WorkerPoolModule', others);
   const served = workersOf({ queues, workers });
-  let slots = 0;
-  for (const queue of served.values()) slots += queue.workers;
+  const total = Array.from(served.values()).reduce((sum, queue) => sum + queue.workers, 0);
   return {
     events,
     queues: served,
-    threads: threads === undefined ? slots : integerOption('threads', threads, 1, LIMITS.claim),
+    workers: total,
+    threads: threads === undefined ? total : integerOption('threads', threads, 1, LIMITS.claim),
     timeoutMs: integerOption('timeoutMs', timeoutMs ?? 0, 0),
     heartbeatTimeoutMs: heartbeatTimeoutMs === undefined ? null : integerOption('heartbeatTimeoutMs', heartbeatTimeoutMs, 1),
     healthCheck: healthCheck ?? true,
-    leaseMs: integerOption('leaseMs', leaseMs ?? 30_000, 1),
+    leaseMs: integerOption('leaseMs', leaseMs ?? DEFAULT_LEASE_MS, 1),
     shutdownGraceMs: integerOption('shutdownGraceMs', shutdownGraceMs ?? 25_000, 0),
     keep: {
       keepFinishedMs: integerOption('keepFinishedMs', keepFinishedMs ?? 86_400_000, 0),
@@ -137,13 +157,13 @@ export function poolSettings(options: WorkerPoolOptions, events = new JobEvents(
 
 function workersOf({ queues, workers }: WorkerPoolOptions): ReadonlyMap<string, QueueWorkers> {
   if (queues === undefined) return new Map([['default', { workers: integerOption('workers', workers ?? 16, 1, LIMITS.claim) }]]);
-  if (workers !== undefined) throw new InvalidArgumentError('workers', 'must not stand beside queues');
+  if (workers !== undefined) throw new InvalidArgumentError('workers', 'cannot be combined with queues');
   const named = new Map<string, QueueWorkers>();
   for (const [name, own] of Object.entries(queues)) {
     if (!QUEUE_PATTERN.test(name)) throw new InvalidArgumentError('queues', `'${name}' must match ${QUEUE_PATTERN.source}`);
     named.set(name, queueWorkers(`queues.${name}`, own));
   }
-  if (named.size === 0) throw new InvalidArgumentError('queues', 'must name at least one queue');
+  if (named.size === 0) throw new InvalidArgumentError('queues', 'must list at least one queue');
   return named;
 }
 

@@ -1,38 +1,48 @@
 import type { Delivery } from './delivery.js';
 
-/** What happened in this process since it started. */
+/** The mutable counters behind a {@link PoolSnapshot}, which documents them. */
 export interface PoolCounters {
-  /** Failures that led to another attempt. */
   retried: number;
-  /** Deliveries taken away, by the monitor or the reaper of this process. */
   requeued: number;
-  /** Settles that came too late: the storage had given the job to another worker. */
   staleRejected: number;
-  /** Workers whose slot was given to a new one. */
   replaced: number;
-  /** Handlers left alone that have not come back yet. */
   zombies: number;
 }
 
+/** The state of this process's workers. */
 export interface WorkerFigures {
+  /** The total number of workers in all queues. */
   readonly configured: number;
-  /** Running, and not silent for longer than its heartbeat time-out. 0 before the start and while shutting down. */
+  /** Workers that have not exceeded their heartbeat timeout. This is 0 before the start and during a shutdown. */
   readonly healthy: number;
+  /** Workers that have a job. */
   readonly busy: number;
-  /** Workers whose slot was given to a new one, since start. */
+  /** How many workers have been replaced since the start, because their handler crashed or was abandoned. */
   readonly replaced: number;
-  /** Handlers left alone that have not come back. */
+  /** Abandoned handlers that have not returned yet. */
   readonly zombies: number;
-  /** How long the longest running handler has run; 0 when none does. */
+  /** The run time of the oldest running handler in milliseconds, or 0 if none is running. */
   readonly longestRunMs: number;
 }
 
+/** The state of a worker pool, and its counters since the process started. */
 export interface PoolSnapshot {
+  /** The current state of the workers. */
   readonly workers: WorkerFigures;
+  /** Failed attempts that were scheduled for a retry. */
   readonly retried: number;
+  /** Jobs that this process requeued because their worker hung or their lease expired. */
   readonly requeued: number;
+  /** Outcomes that were rejected because the job had already been taken from its worker. */
   readonly staleRejected: number;
 }
+
+export const NO_WORKERS: PoolSnapshot = {
+  workers: { configured: 0, healthy: 0, busy: 0, replaced: 0, zombies: 0, longestRunMs: 0 },
+  retried: 0,
+  requeued: 0,
+  staleRejected: 0,
+};
 
 /** @param isRunning false before the start and while shutting down */
 export function snapshotOf(
@@ -43,8 +53,7 @@ export function snapshotOf(
   nowMs: number,
 ): PoolSnapshot {
   const { retried, requeued, staleRejected, replaced, zombies } = counters;
-  // NaN while it is not entered.
-  const longestRunMs = Math.max(0, ...busy.map(({ enteredAtMs }) => nowMs - enteredAtMs || 0));
+  const longestRunMs = Math.max(0, ...busy.map((delivery) => delivery.ranMs(nowMs) ?? 0));
   const silent = busy.filter((delivery) => delivery.isSilent(nowMs)).length;
   const healthy = isRunning ? size - silent : 0;
   return {

@@ -1,67 +1,66 @@
 import { availableParallelism } from 'node:os';
 import type { Handler } from '../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
-import { jobWith } from '../job/job.js';
-import { DeliveryContext, type Delivery } from './delivery.js';
+import { jobWith, parsePayload } from '../job/job.js';
+import type { Delivery } from './delivery.js';
 import { inFreshContext } from './fresh-context.js';
+import { HandlerContext } from './handler-context.js';
 import { Child } from './sandbox/child.js';
 import { SandboxRunner } from './sandbox/sandbox.runner.js';
 import type { LoadFailures } from './sandbox/load-failures.js';
 import { Thread } from './sandbox/thread.js';
 import type { PoolSettings } from './pool-options.js';
 
-/** Runs handlers: in the main event loop, in threads, or in processes. The pool judges deliveries the same way whatever runs them. */
+/** Runs handlers inline, in threads or in processes, so that the rest of the pool can treat all three alike. */
 export class Runners {
   readonly #threads: SandboxRunner;
   readonly #processes: SandboxRunner;
 
   constructor(
-    { clock, log, heartbeatTimeoutMs, queues, threads }: PoolSettings,
+    { clock, log, heartbeatTimeoutMs, workers, threads }: PoolSettings,
     private readonly registry: HandlerRegistry,
     failures: LoadFailures,
-    /** There may be room for another job where there was none. */
-    roomAppeared: () => void,
+    /** Called when there may be room for another job. */
+    onRoom: () => void,
   ) {
     const shared = {
-      ...{ clock, log, heartbeatTimeoutMs, failures },
+      clock,
+      log,
+      heartbeatTimeoutMs,
+      failures,
       cores: { free: availableParallelism() },
       changed: () => {
         const isTurnOfProcesses = this.#processes.waitsSince < this.#threads.waitsSince;
         for (const runner of isTurnOfProcesses ? [this.#processes, this.#threads] : [this.#threads, this.#processes]) runner.serve();
-        roomAppeared();
+        onRoom();
       },
     };
-    let slots = 0;
-    for (const { workers } of queues.values()) slots += workers;
     this.#threads = new SandboxRunner({ ...shared, limit: threads, create: (...args) => new Thread(...args) });
-    this.#processes = new SandboxRunner({ ...shared, limit: slots, create: (...args) => new Child(...args) });
+    this.#processes = new SandboxRunner({ ...shared, limit: workers, create: (...args) => new Child(...args) });
   }
 
   /**
-   * Enters the handler, now or when there is room for it, and calls `delivery.enter()` as it does. The value or promise returned, or what is thrown, is
-   * the outcome of the delivery; {@link TERMINATED} is none.
+   * Starts the handler, now or as soon as there is room, and calls `delivery.start()` at that moment. Returns or throws what the handler
+   * does, or resolves with `TERMINATED` if its sandbox was terminated.
    */
   run(delivery: Delivery): unknown {
     const sandboxes = this.#sandboxesOf(delivery.handler);
     return sandboxes ? sandboxes.run(delivery) : runInline(delivery);
   }
 
-  /**
-   * The delivery is over before its handler is, and its signal has fired: the thread or process is ended. A promise cannot be, only left alone: it counts
-   * as a zombie until it settles.
-   */
+  /** Kills the sandbox of an abandoned delivery. An inline handler cannot be stopped, and counts as a zombie until it returns. */
   terminate(delivery: Delivery): void {
     this.#sandboxesOf(delivery.handler)?.terminate(delivery);
   }
 
-  /** How many jobs of the queue could be run at once; those that would only wait for a thread or a core are better left to another process. */
+  /** How many jobs of the queue could start now. Jobs that would only wait for a thread or a core are better left to another process. */
   room(queue: string): number {
-    let most = -1;
+    let most: number | null = null;
     for (const handler of this.registry.all()) {
       if ((handler.options.queue ?? 'default') !== queue) continue;
-      most = Math.max(most, this.roomFor(handler));
+      most = Math.max(most ?? 0, this.roomFor(handler));
     }
-    return most === -1 ? Infinity : most;
+    return most ?? Infinity;
   }
 
   roomFor(handler: RegisteredHandler): number {
@@ -72,7 +71,7 @@ export class Runners {
     return this.#threads.alive;
   }
 
-  /** Resolves when no thread and no process is left, but those that do not end although they were killed. */
+  /** Resolves when all sandboxes have exited, except those that are blocked in native code. */
   async close(): Promise<void> {
     await Promise.all([this.#threads.close(), this.#processes.close()]);
   }
@@ -85,16 +84,7 @@ export class Runners {
 
 function runInline(delivery: Delivery): unknown {
   const { job, handler } = delivery;
-  const view = jobWith(job, parsedPayload(job.payload));
-  delivery.enter();
-  return inFreshContext(() => (handler.target as Handler).handle(view, new DeliveryContext(delivery)));
-}
-
-function parsedPayload(payload: string): unknown {
-  try {
-    return JSON.parse(payload);
-  } catch {
-    // Without the cause: it shows a part of the payload, and this goes into the log.
-    throw new Error('the payload is not JSON');
-  }
+  const view = jobWith(job, parsePayload(job.payload));
+  delivery.start();
+  return inFreshContext(() => (handler.target as Handler).handle(view, new HandlerContext(job.epoch, job.attempts + 1, delivery)));
 }

@@ -33,7 +33,7 @@ describe('Settler', () => {
       fixture.storage.heal('ack');
       fixture.clock.advance(1000);
       expect(await fixture.inState(id, 'done')).toMatchObject({ result: '"kept"', starts: 1 });
-      expect(fixture.logged.filter((line) => line.includes('is not known'))).toHaveLength(1);
+      expect(fixture.logged.filter((line) => line.includes('cannot store the outcome'))).toHaveLength(1);
     },
   );
 
@@ -42,7 +42,7 @@ describe('Settler', () => {
     const id = await fixture.enqueue('job', { maxAttempts: 1 });
     fixture.storage.fail('release', new OrchdError('invalid_argument', 'inMs: must be an integer'));
     (await fixture.entry(1)).reject(new SnoozeJob(5));
-    const message = 'its end could not be kept: inMs: must be an integer';
+    const message = 'its outcome could not be stored: inMs: must be an integer';
     expect(await fixture.inState(id, 'dead')).toMatchObject({ attempts: 1, error: { code: 'failed', message } });
     expect(fixture.storage.calls.release).toBe(1);
   });
@@ -52,7 +52,7 @@ describe('Settler', () => {
     const id = await fixture.enqueue('job');
     jest.spyOn(fixture.storage, 'ack').mockRejectedValueOnce(new OrchdError('invalid_argument', 'result: must not exceed 9 characters'));
     (await fixture.entry(1)).resolve('much too long');
-    const lost = 'its result could not be kept: result: must not exceed 9 characters';
+    const lost = 'its result could not be stored: result: must not exceed 9 characters';
     expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, result: null, log: [lost] });
     expect(fixture.logged).toContain(`job ${id} (job) is done, but ${lost}`);
   });
@@ -62,7 +62,7 @@ describe('Settler', () => {
     await fixture.enqueue('job');
     for (const verb of ['release', 'nack'] as const) fixture.storage.fail(verb, new OrchdError('invalid_argument', 'no'));
     (await fixture.entry(1)).reject(new SnoozeJob(5));
-    await until(() => fixture.logged.some((line) => line.includes('given up')), 'the last word');
+    await until(() => fixture.logged.some((line) => line.includes('gave up')), 'the last word');
     expect(fixture.storage.calls).toMatchObject({ release: 1, nack: 1 });
   });
 
@@ -107,7 +107,7 @@ describe('Settler', () => {
     fixture.clock.advance(10_000);
     await turns();
     expect(fixture.storage.calls.ack).toBe(ack);
-    expect(fixture.logged.filter((line) => line.includes('given up'))).toHaveLength(1);
+    expect(fixture.logged.filter((line) => line.includes('gave up'))).toHaveLength(1);
   });
 
   it('does not repeat what no time will cure', async () => {
@@ -115,7 +115,7 @@ describe('Settler', () => {
     await fixture.enqueue('job');
     fixture.storage.fail('ack', new Error('a bug in an adapter'));
     (await fixture.entry(1)).resolve();
-    await until(() => fixture.logged.some((line) => line.includes('given up')), 'the log line');
+    await until(() => fixture.logged.some((line) => line.includes('gave up')), 'the log line');
     fixture.clock.advance(10_000);
     await turns();
     expect(fixture.storage.calls.ack).toBe(1);

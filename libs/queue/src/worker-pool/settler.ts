@@ -1,260 +1,205 @@
-import {
-  backoffDelayMs,
-  InvalidArgumentError,
-  LIMITS,
-  type BackoffBounds,
-  type JobError,
-  type JobRecord,
-  type StorageAdapter,
-} from '@orchd/storage';
-import type { Completion } from '../handler/handler.js';
+import { backoffDelayMs, InvalidArgumentError, LIMITS, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import type { Completion, DeliveryEndReason } from '../handler/handler.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
-import type { JobEventName } from '../handler/job-events.js';
-import type { Job } from '../job/job.js';
 import { ResultText, resultText } from '../job/result-text.js';
 import { inWords } from '../maintenance/log.js';
-import type { Delivery } from './delivery.js';
-import { failureText, placesOf, shortPlace } from './failure-text.js';
+import type { Delivery, Outcome } from './delivery.js';
+import { failureText, shortLocation, stackFrames } from './failure-text.js';
+import { explainAbandonment } from './limits.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
-import type { DeliveryOutcome, DeliveryReport, PoolSettings } from './pool-options.js';
+import { POLICY } from './policy.js';
+import type { PoolSettings } from './pool-options.js';
 import type { PoolCounters } from './pool-snapshot.js';
+import { isLastAttempt, Reporter } from './reporter.js';
 import { HandlerCrashed, HandlerUnavailable } from './runner.js';
 
-/** Hundreds of jobs may fail at once. */
-const WARN_EVERY_MS = 60_000;
-/** Of a storage that hands out types which it was not asked for: each job that is given back waits for longer than the last time. */
-const UNASKED: BackoffBounds = { baseMs: 1000, capMs: 60_000 };
-
-/**
- * Decides how a delivery ends, and tells the storage, the log and the job's listeners. The worker does not wait for the storage: it goes on with its
- * next job at once.
- */
+/** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
-  /** Of a failure that is followed by another attempt, by type. */
-  readonly #warnedAtMs = new Map<string, number>();
+  readonly #reporter: Reporter;
 
   constructor(
     private readonly storage: StorageAdapter,
     private readonly settings: PoolSettings,
     private readonly counters: PoolCounters,
     private readonly pending: PendingSettles,
-  ) {}
+    /** Whether claims return only the types that this process can run. */
+    private readonly claimsFilterTypes: () => boolean,
+  ) {
+    this.#reporter = new Reporter(storage, settings, counters);
+  }
 
-  /** For `ctx.complete`: ends the job in a transaction of its handler's. What became of that is looked up when the handler comes back. */
-  readonly complete = async (delivery: Delivery, { transaction, result }: Completion): Promise<void> => {
+  settle(delivery: Delivery, outcome: Outcome): void {
+    switch (outcome.kind) {
+      case 'returned':
+        if (!delivery.isCompleted) return this.#ack(delivery, outcome.value);
+        return this.#confirmCommit(delivery, new Error('the transaction passed to ctx.complete was not committed'));
+      case 'threw':
+        return delivery.isCompleted ? this.#confirmCommit(delivery, outcome.error) : this.#threw(delivery, outcome.error);
+      case 'abandoned':
+        return this.#abandoned(delivery, outcome.reason);
+    }
+  }
+
+  /** Implements `ctx.complete`: acks the job in the handler's transaction. `settle` later checks whether that was committed. */
+  async complete(delivery: Delivery, { transaction, result }: Completion): Promise<void> {
     if (transaction === undefined) throw new InvalidArgumentError('transaction', 'is missing: without one, return the result');
     const { job } = delivery;
     const { text, losses } = resultText(result, LIMITS.text);
-    const isTold = delivery.hasProgress || losses.length > 0;
-    this.#tellLosses(delivery, losses);
-    if (isTold) await this.storage.extend([{ lease: job }], this.settings.leaseMs); // that was told before arrives before
+    this.#reporter.resultLosses(delivery, losses);
+    if (delivery.hasProgress) {
+      this.#saveProgress(delivery);
+      // The transaction is about to lock the job. Waiting for a second extend ensures that the progress has arrived by then.
+      await this.storage.extend([{ lease: job }], this.settings.leaseMs);
+    }
     await this.storage.ack(job, text, { transaction });
     delivery.isCompleted = true;
-  };
+  }
 
-  /** The handler has returned. */
-  succeed(delivery: Delivery, value: unknown): void {
-    if (delivery.isCompleted) return this.#confirm(delivery, new Error('the transaction that completed it was not committed'));
+  /** Returns the job to its queue without using an attempt. */
+  release(job: JobRecord, inMs = 0): void {
+    this.#send({ job, send: () => this.storage.release(job, { inMs }) });
+  }
+
+  /** Releases a job whose handler is missing in this process or fails to load. */
+  releaseUnrunnable(job: JobRecord): void {
+    const { unrunnableBackoff } = POLICY.settle;
+    this.release(job, this.claimsFilterTypes() ? 0 : backoffDelayMs(unrunnableBackoff, job.releases + 1, this.settings.random));
+  }
+
+  #ack(delivery: Delivery, value: unknown): void {
     const { job, cancelRequested: cancelled } = delivery;
     const { text, losses } = value instanceof ResultText ? value : resultText(value, LIMITS.text);
-    const settled = (): void => this.#tell(job, ['done'], { state: 'done' });
-    const refused = (problem: string): void => {
-      this.#tellLosses(delivery, [`its result could not be kept: ${problem}`]);
-      this.pending.add({ job, cancelled, settled, send: () => this.storage.ack(job, null) });
+    const onStored = (): void => this.#reporter.done(job);
+    const onInvalid = (problem: string): void => {
+      this.#reporter.resultLosses(delivery, [`its result could not be stored: ${problem}`]);
+      this.#saveProgress(delivery);
+      this.pending.add({ job, cancelled, onStored, send: () => this.storage.ack(job, null) });
     };
-    this.#tellLosses(delivery, losses);
-    this.pending.add({ job, cancelled, settled, refused, send: () => this.storage.ack(job, text) });
-    this.#report(delivery, 'done');
+    this.#reporter.resultLosses(delivery, losses);
+    this.#saveProgress(delivery);
+    this.pending.add({ job, cancelled, onStored, onInvalid, send: () => this.storage.ack(job, text) });
+    this.#reporter.delivered(delivery, 'done');
   }
 
-  /** The handler has thrown, or could not be run. */
-  fail(delivery: Delivery, thrown: unknown): void {
-    if (delivery.isCompleted) return this.#confirm(delivery, thrown);
-    const { job } = delivery;
-    if (thrown instanceof HandlerUnavailable) return this.cannotRun(job);
-    if (thrown instanceof HandlerCrashed) return this.#retry(delivery, { code: 'crashed', message: thrown.message });
-    const outcome = outcomeOf(thrown);
+  #threw(delivery: Delivery, thrown: unknown): void {
+    if (thrown instanceof HandlerUnavailable) return this.releaseUnrunnable(delivery.job);
+    if (thrown instanceof HandlerCrashed) return this.#fail(delivery, { code: 'crashed', message: thrown.message });
+    const requested = outcomeOf(thrown);
+    if (requested?.verb === 'snooze') return this.#snooze(delivery, requested.inMs);
     const message = failureText(thrown, LIMITS.errorMessage);
-    if (outcome?.verb === 'snooze') this.#snooze(delivery, outcome.inMs);
-    else if (outcome?.verb === 'discard') this.#discard(delivery, message, thrown);
-    else this.#retry(delivery, { code: 'failed', message }, thrown);
+    if (requested?.verb === 'discard') this.#discard(delivery, message, thrown);
+    else this.#fail(delivery, { code: 'failed', message }, thrown);
   }
 
-  timeOut(delivery: Delivery, why: string): void {
-    this.#retry(delivery, { code: 'timeout', message: why });
-  }
-
-  /** The worker is silent: the job goes to another one. */
-  requeue(delivery: Delivery, why: string): void {
-    this.#saveProgress(delivery);
+  #abandoned(delivery: Delivery, reason: DeliveryEndReason): void {
     const { job } = delivery;
-    const settled = (): void => {
-      this.counters.requeued++;
-      // R6: one more than it may have.
-      if (job.requeues < job.maxRequeues) return;
-      const error = { code: 'hung', message: why, at: this.settings.clock.wallMs() } as const;
-      this.#tell(job, ['dead'], { state: 'dead', error });
-    };
-    this.#end({ job, settled, send: () => this.storage.requeue(job, 'hung', why) });
-    this.#report(delivery, 'hung');
+    if (reason === 'shutdown') return this.release(job);
+    if (reason === 'cancelled') {
+      this.release(job);
+      return this.#reporter.delivered(delivery, 'cancelled');
+    }
+    const message = explainAbandonment(delivery, reason, this.settings);
+    this.settings.log.warn(`job ${job.id} (${job.type}) was taken from its worker: ${message}`);
+    // After `lease_lost` another process may own the job, so nothing is sent to the storage.
+    if (reason === 'timeout') this.#fail(delivery, { code: 'timeout', message });
+    else if (reason === 'hung') this.#requeue(delivery, message);
   }
 
-  /** The handler was ended because its job is to be cancelled. */
-  cancel(delivery: Delivery): void {
-    this.release(delivery.job);
-    this.#report(delivery, 'cancelled');
-  }
-
-  /** Untouched, no attempt charged. */
-  release(job: JobRecord, inMs = 0): void {
-    this.#end({ job, send: () => this.storage.release(job, { inMs }) });
-  }
-
-  /** The job was handed out in vain: this process has no handler for it, or one that does not load. No attempt charged. */
-  cannotRun(job: JobRecord): void {
-    const { types = false } = this.storage.capabilities;
-    this.release(job, types ? 0 : backoffDelayMs(UNASKED, job.releases + 1, this.settings.random));
-  }
-
-  /** @param otherwise why this attempt has failed, if the transaction that completed the job was not committed */
-  #confirm(delivery: Delivery, otherwise: unknown): void {
+  /** Reads the job to learn whether the transaction of `ctx.complete` was committed. If it was not, the attempt fails with `thrown`. */
+  #confirmCommit(delivery: Delivery, thrown: unknown): void {
     const { job, cancelRequested: cancelled } = delivery;
-    let found: JobRecord | null;
-    const send = async (): Promise<void> => void (found = await this.storage.get(job.id));
-    const settled = (): void => {
-      delivery.isCompleted = false;
-      if (found !== null && found.epoch !== job.epoch) this.counters.staleRejected++;
-      else if (found?.state === 'active') this.fail(delivery, otherwise);
-      else if (found === null || found.state === 'done') {
-        this.#tell(job, ['done'], { state: 'done' });
-        this.#report(delivery, 'done');
-      } // In any other state it was rolled back, and a time-out or a cancellation has ended the delivery.
+    let stored: JobRecord | null;
+    const send = async (): Promise<void> => {
+      stored = await this.storage.get(job.id);
     };
-    this.pending.add({ job, cancelled, settled, send });
+    // In a state that is not listed here, the transaction was rolled back and a timeout or cancellation has settled the job.
+    const onStored = (): void => {
+      if (stored !== null && stored.epoch !== job.epoch) this.counters.staleRejected++;
+      else if (stored?.state === 'active') this.#threw(delivery, thrown);
+      else if (stored === null || stored.state === 'done') {
+        this.#reporter.done(job);
+        this.#reporter.delivered(delivery, 'done');
+      }
+    };
+    this.pending.add({ job, cancelled, onStored, send });
   }
 
-  #snooze(delivery: Delivery, inMs: number): void {
+  #requeue(delivery: Delivery, message: string): void {
+    const { job } = delivery;
     this.#saveProgress(delivery);
-    this.release(delivery.job, inMs);
-    this.#report(delivery, 'snoozed');
+    this.#send({ job, onStored: () => this.#reporter.requeued(job, message), send: () => this.storage.requeue(job, 'hung', message) });
+    this.#reporter.delivered(delivery, 'hung');
+  }
+
+  #snooze(delivery: Delivery, requestedMs: number): void {
+    const { job, signals } = delivery;
+    const { belowMs, afterReleases, cycleMs } = POLICY.snoozeLoop;
+    const isLooping = requestedMs < belowMs && job.releases >= afterReleases && !signals.isDraining;
+    const minimumMs = isLooping ? Math.ceil(cycleMs - (delivery.ranMs(this.settings.clock.monoMs()) ?? 0)) : 0;
+    if (minimumMs > requestedMs) this.#reporter.snoozeLoop(job, requestedMs);
+    this.#saveProgress(delivery);
+    this.release(job, Math.max(requestedMs, minimumMs));
+    this.#reporter.delivered(delivery, 'snoozed');
   }
 
   #discard(delivery: Delivery, message: string, thrown: unknown): void {
     const { job } = delivery;
-    const error: JobError = { code: 'discarded', message, place: this.#placeOf(thrown) };
-    const settled = (): void => {
-      this.settings.log.warn(`job ${job.id} (${job.type}) is dead: discarded: ${message}`);
-      this.#tellFailure(job, error, 'dead', thrown);
-    };
+    const error: JobError = { code: 'discarded', message, place: this.#locationOf(thrown) };
     this.#saveProgress(delivery);
-    this.#end({ job, settled, send: () => this.storage.nack(job, error, { dead: true }) });
-    this.#report(delivery, 'discarded', thrown);
+    this.#send({
+      job,
+      onStored: () => this.#reporter.failed(job, error, thrown),
+      send: () => this.storage.nack(job, error, { dead: true }),
+    });
+    this.#reporter.delivered(delivery, 'discarded', thrown);
   }
 
-  #retry(delivery: Delivery, error: JobError, thrown?: unknown): void {
+  #fail(delivery: Delivery, error: JobError, thrown?: unknown): void {
     const { job, cancelRequested } = delivery;
-    // Each error has one place; the last attempt leaves more of its stack in the job's log.
-    const places = hasAnother(job) ? [] : placesOf(thrown);
-    for (const place of places) delivery.progress.log(place);
+    if (delivery.signals.isDraining && !cancelRequested) {
+      // Applications close their connections during a shutdown, so this failure says nothing about the job.
+      this.#saveProgress(delivery);
+      this.release(job);
+      return this.#reporter.failedDuringShutdown(job, error);
+    }
+    // An error stores only one location, so the last attempt writes more of its stack to the job's log.
+    if (isLastAttempt(job)) for (const frame of stackFrames(thrown)) delivery.progress.log(frame);
     this.#saveProgress(delivery);
-    this.#end(this.#failure(job, { ...error, place: this.#placeOf(thrown) }, cancelRequested, places, thrown));
-    this.#report(delivery, error.code, thrown);
+    this.#send(this.#nack(job, { ...error, place: this.#locationOf(thrown) }, cancelRequested, thrown));
+    this.#reporter.delivered(delivery, error.code, thrown);
   }
 
-  #placeOf(thrown: unknown): string {
-    const line = shortPlace(placesOf(thrown));
-    return line === undefined ? this.settings.owner : `${line} on ${this.settings.owner}`;
-  }
-
-  /** What the storage will never take as it is becomes a failure, so that the job does not stay active. */
-  #end(settle: Settle): void {
-    const refused = (problem: string): void => {
-      const error: JobError = { code: 'failed', message: `its end could not be kept: ${problem}` };
-      this.pending.add(this.#failure(settle.job, error, settle.cancelled));
-    };
-    this.pending.add({ ...settle, refused });
-  }
-
-  /** An attempt has failed: another one follows, or the job is dead. */
-  #failure(job: JobRecord, error: JobError, cancelled = false, places: readonly string[] = [], thrown?: unknown): Settle {
-    // Attempt n has failed, so the delay is the one before n + 1 (R5).
+  #nack(job: JobRecord, error: JobError, cancelled = false, thrown?: unknown): Settle {
+    // Attempt n has failed, so this is the delay before attempt n + 1 (R5).
     const retryInMs = backoffDelayMs(job.backoff, job.attempts + 1, this.settings.random);
-    const settled = (): void => {
-      if (cancelled) return;
-      const { log } = this.settings;
-      const reason = `${error.code}: ${error.message}`;
-      if (hasAnother(job)) {
-        this.counters.retried++;
-        this.#tellRetry(job, reason, thrown);
-      } else log.warn([`job ${job.id} (${job.type}) is dead: ${reason}`, ...places].join('\n    '));
-      this.#tellFailure(job, error, hasAnother(job) ? 'retry' : 'dead', thrown);
+    const onStored = (): void => {
+      if (!cancelled) this.#reporter.failed(job, error, thrown);
     };
-    return { job, cancelled, settled, send: () => this.storage.nack(job, error, { retryInMs }) };
+    return { job, cancelled, onStored, send: () => this.storage.nack(job, error, { retryInMs }) };
   }
 
-  /** A warning for the first failure of a type and once a minute, with its place: a mistake in a new handler shows long before its job is dead. */
-  #tellRetry(job: JobRecord, reason: string, thrown: unknown): void {
-    const { log, clock } = this.settings;
-    const text = `job ${job.id} (${job.type}) failed, attempt ${job.attempts + 1} of ${job.maxAttempts}: ${reason}`;
-    const nowMs = clock.monoMs();
-    if (nowMs - (this.#warnedAtMs.get(job.type) ?? -Infinity) < WARN_EVERY_MS) return log.debug(text);
-    this.#warnedAtMs.set(job.type, nowMs);
-    log.warn([text, ...placesOf(thrown)].join('\n    '));
-  }
-
-  /** Once for each delivery: a handler that was given up may still come back. After the settle, which a listener that throws must not hold up. */
-  #report(delivery: Delivery, outcome: DeliveryOutcome, thrown?: unknown): void {
-    const { onDelivered, clock } = this.settings;
-    const { job, enteredAtMs, cancelRequested } = delivery;
-    if (onDelivered.length === 0 || Number.isNaN(enteredAtMs)) return;
-    delivery.enteredAtMs = NaN;
-    const report: DeliveryReport = {
-      id: job.id,
-      type: job.type,
-      queue: job.queue,
-      outcome: cancelRequested ? 'cancelled' : outcome,
-      // A redrive counts starts anew, but leaves the error.
-      waitedMs: job.starts === 1 && job.error === null ? Math.max(0, job.startedAt! - job.runAt) : null,
-      ranMs: clock.monoMs() - enteredAtMs,
-      attempt: job.attempts + 1,
-      thrown,
+  /** A settle that the storage rejects as invalid becomes a failed attempt, so that the job does not stay active. */
+  #send(settle: Settle): void {
+    const onInvalid = (problem: string): void => {
+      const error: JobError = { code: 'failed', message: `its outcome could not be stored: ${problem}` };
+      this.pending.add(this.#nack(settle.job, error, settle.cancelled));
     };
-    for (const listener of onDelivered) listener(report);
+    this.pending.add({ ...settle, onInvalid });
   }
 
-  /** In the same turn as the verb that ends the delivery, and before it, so that the last words are kept. */
+  /** Must be called just before the settle, in the same turn, because the lease is gone afterwards. */
   #saveProgress(delivery: Delivery): void {
     if (!delivery.hasProgress) return;
     const { job } = delivery;
-    const taken = delivery.progress.take();
-    this.storage.extend([{ lease: job, ...taken }], this.settings.leaseMs).catch((error: unknown) => {
+    const update = delivery.progress.take();
+    this.storage.extend([{ lease: job, ...update }], this.settings.leaseMs).catch((error: unknown) => {
       this.settings.log.debug(`the progress of job ${job.id} was lost: ${inWords(error)}`);
     });
-    if (taken.progress) this.#tell(job, ['progress'], { progress: taken.progress });
+    if (update.progress) this.settings.events.emit(['progress'], this.storage, job, { progress: update.progress });
   }
 
-  #tellFailure(job: JobRecord, error: JobError, next: 'retry' | 'dead', thrown: unknown): void {
-    const state = next === 'dead' ? 'dead' : 'delayed';
-    const change = { state, attempts: job.attempts + 1, error: { ...error, at: this.settings.clock.wallMs() } } as const;
-    this.#tell(job, ['failed', next], change, thrown);
+  #locationOf(thrown: unknown): string {
+    const line = shortLocation(stackFrames(thrown));
+    return line === undefined ? this.settings.owner : `${line} on ${this.settings.owner}`;
   }
-
-  #tell(job: JobRecord, events: readonly JobEventName[], change: Partial<Job>, thrown?: unknown): void {
-    this.settings.events.emit(events, this.storage, job, change, thrown);
-  }
-
-  /** What a handler returned and no storage can keep is named in the log and on its job. */
-  #tellLosses(delivery: Delivery, losses: readonly string[]): void {
-    const { id, type } = delivery.job;
-    for (const loss of losses) {
-      delivery.progress.log(loss);
-      this.settings.log.warn(`job ${id} (${type}) is done, but ${loss}`);
-    }
-    this.#saveProgress(delivery);
-  }
-}
-
-/** An attempt, should this one have failed. */
-function hasAnother({ attempts, maxAttempts }: JobRecord): boolean {
-  return attempts + 1 < maxAttempts;
 }

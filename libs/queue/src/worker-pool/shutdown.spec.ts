@@ -28,7 +28,7 @@ describe('Shutting down a worker pool', () => {
     expect(fixture.clock.pendingTimers).toBe(0);
   });
 
-  it('records what ends in time, success and failure, and gives the rest back at once, uncharged', async () => {
+  it('records successes, and releases failed and unfinished jobs without using an attempt', async () => {
     const ids = await start(12);
     const stopping = stop();
     fixture.clock.advance(GRACE / 2);
@@ -40,7 +40,7 @@ describe('Shutting down a worker pool', () => {
     await stopping;
     const records = await Promise.all(ids.map((id) => fixture.record(id)));
     for (const record of records.slice(0, 4)) expect(record).toMatchObject({ state: 'done' });
-    for (const record of records.slice(4, 8)) expect(record).toMatchObject({ state: 'delayed', attempts: 1 });
+    for (const record of records.slice(4, 8)) expect(record).toMatchObject({ state: 'ready', attempts: 0, releases: 1, error: null });
     for (const record of records.slice(8)) expect(record).toMatchObject({ state: 'ready', attempts: 0, requeues: 0, releases: 1 });
     for (const { ctx } of fixture.entries.slice(8)) expect(ctx.signal.reason).toMatchObject({ reason: 'shutdown' });
   });
@@ -188,7 +188,7 @@ describe('Shutting down a worker pool', () => {
     expect(stopped).toBe(false);
     fixture.clock.advance(1000);
     await stopping;
-    expect(fixture.logged.at(-1)).toMatch(fault === 'fail' ? /did not answer|given up/ : /did not answer/);
+    expect(fixture.logged.at(-1)).toMatch(fault === 'fail' ? /did not answer|gave up/ : /did not answer/);
   });
 
   it('sends the late result of a handler that outlives it, and survives the refusal', async () => {

@@ -1,47 +1,42 @@
 import { clearInterval, setInterval } from 'node:timers';
-import { InvalidArgumentError, MAX_TIMER_MS, systemClock, type Clock, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS, MAX_TIMER_MS, systemClock, type Clock, type StorageAdapter } from '@orchd/storage';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { Pruner } from '../maintenance/pruner.js';
 import type { PeriodicService } from '../maintenance/periodic-service.js';
 import { Reaper } from '../maintenance/reaper.js';
 import { ScheduleRunner } from '../schedule/schedule-runner.js';
 import { Scheduler, type ScheduledQueue } from '../schedule/scheduler.js';
-import { ClaimLoop } from './claim-loop.js';
 import { LoadFailures } from './sandbox/load-failures.js';
 import { LeaseKeeper } from './lease-keeper.js';
 import { Monitor } from './monitor.js';
+import { handlerWarnings, poolWarnings } from './option-warnings.js';
 import { PendingSettles } from './pending-settles.js';
+import { POLICY } from './policy.js';
 import { poolSettings, type DeliveryReport, type PoolSettings, type WorkerPoolOptions } from './pool-options.js';
 import { snapshotOf, type PoolCounters, type PoolSnapshot } from './pool-snapshot.js';
 import { Runners } from './runners.js';
 import { Settler } from './settler.js';
 import { UnservedJobsWatch, type UnservedJobs, type UnservedReason } from './unserved-jobs.js';
-import { Workers } from './workers.js';
-
-/** How long a shutdown waits for the storage to answer, once no handler is waited for. */
-const LAST_ANSWERS_MS = 1000;
+import { WorkerLoop } from './worker-loop.js';
 
 /**
- * The workers of this process: claims jobs for free workers, runs their handlers, ends the deliveries, and watches over all of it.
+ * The workers of this process. The pool claims jobs, runs their handlers, records the outcomes, renews leases and stops hung handlers.
+ * `WorkerPoolModule` creates, starts and stops it.
  *
- *     claim loop --> workers --> runners --> settler --> storage
- *                      ^ end(worker, reason)
- *                      +-- monitor (hung), lease keeper (lease lost), the delivery's own timer (time-out, cancel)
- *
- * Shutting down is in three steps, as in the phases of a Nest application: `drain`, `finish`, and then the storage is closed.
+ * Without Nest, call {@link start} after opening the storage and {@link stop} before closing it.
  */
 export class WorkerPool {
+  readonly #options: WorkerPoolOptions;
   readonly #settings: PoolSettings;
   readonly #counters: PoolCounters = { retried: 0, requeued: 0, staleRejected: 0, replaced: 0, zombies: 0 };
   readonly #settles: PendingSettles;
   readonly #failures: LoadFailures;
   readonly #runners: Runners;
-  readonly #workers: Workers;
-  readonly #loops = new Map<string, ClaimLoop>();
+  readonly #loop: WorkerLoop;
   readonly #monitor: Monitor;
   readonly #keeper: LeaseKeeper;
   readonly #unserved: UnservedJobsWatch;
-  /** Look after stored jobs, until a shutdown begins. */
+  /** Background tasks that work on stored jobs until a shutdown starts. */
   readonly #maintenance: PeriodicService[];
   #queue: ScheduledQueue | null = null;
   #scheduler: Scheduler | null = null;
@@ -51,99 +46,109 @@ export class WorkerPool {
   #keepAlive: NodeJS.Timeout | null = null;
   #finishing: Promise<void> | null = null;
   #hurried = false;
-  /** Looks whether what a shutdown waits for has come. */
-  #look: (() => void) | null = null;
+  /** Rechecks the condition that a shutdown is waiting for. */
+  #onChange: (() => void) | null = null;
 
-  /** Throws `invalid_argument` with the name of a bad option. */
+  /** Throws `invalid_argument` for an invalid or unknown option. */
   constructor(
     private readonly storage: StorageAdapter,
     private readonly registry: HandlerRegistry,
     options: WorkerPoolOptions = {},
   ) {
     const settings = (this.#settings = poolSettings(options, registry.events));
-    const look = (): void => this.#look?.();
-    const wake = (queue: string): void => this.#loops.get(queue)!.wake();
-    this.#settles = new PendingSettles(storage, settings, this.#counters, look);
-    const settler = new Settler(storage, settings, this.#counters, this.#settles);
+    this.#options = options;
+    const onChange = (): void => this.#onChange?.();
+    const claimsFilterTypes = (): boolean => Boolean(storage.capabilities.types) && Array.from(registry.all()).length <= LIMITS.claimTypes;
+    this.#settles = new PendingSettles(storage, settings, this.#counters, onChange);
+    const settler = new Settler(storage, settings, this.#counters, this.#settles, claimsFilterTypes);
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
-    this.#runners = new Runners(settings, registry, this.#failures, () => Array.from(this.#loops.keys()).forEach(wake));
-    this.#workers = new Workers(settings, registry, this.#runners, settler, this.#counters, wake, look);
-    for (const queue of settings.queues.keys()) this.#loops.set(queue, new ClaimLoop(storage, settings, queue, this.#workers, look));
-    this.#monitor = new Monitor(settings, registry, this.#workers);
-    this.#keeper = new LeaseKeeper(settings, storage, this.#workers);
+    this.#runners = new Runners(settings, registry, this.#failures, () => this.#loop.wake());
+    this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, onChange);
+    this.#monitor = new Monitor(settings, registry, this.#loop);
+    this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type));
     this.#maintenance = [this.#unserved, new Pruner(settings, storage, settings.keep)];
   }
 
-  /** From `drain` on; a pool is not started again. */
+  /** True once {@link drain} has been called. A drained pool cannot be started again. */
   get draining(): boolean {
     return this.#state === 'draining' || this.#state === 'stopped';
   }
 
-  /** The option `clock`, or that of the system. */
+  /** The clock from the options, or the system clock. */
   get clock(): Clock {
     return this.#settings.clock;
   }
 
-  /** Handlers or listeners of their jobs run, also while it drains. */
+  /** Whether any handler or event listener is running. */
   get isBusy(): boolean {
-    return this.#workers.busy().length > 0 || !this.registry.events.isIdle;
+    return this.#loop.active().length > 0 || !this.registry.events.isIdle;
   }
 
   /**
-   * After `finish`: there are threads that were killed and stand in native code. Node waits for these in `process.exit`, and only a signal
-   * ends the process before they return.
+   * Whether threads were still blocked in native code when the pool stopped. `process.exit` waits for such threads, so only a signal can
+   * terminate the process before they return.
    */
   get hasStuckThreads(): boolean {
     return this.#state === 'stopped' && this.#runners.threads > 0;
   }
 
+  /** Whether this pool has workers for the queue. */
   serves(queue: string): boolean {
-    return this.#loops.has(queue);
+    return this.#settings.queues.has(queue);
   }
 
+  /** Whether a handler is registered for the job type. */
   handles(type: string): boolean {
     return this.registry.get(type) !== undefined;
   }
 
-  /** Ready jobs that wait in vain for this process: for a queue that it does not serve, or a handler that it does not have or cannot load. */
+  /**
+   * Lists the ready jobs that this process cannot run, because it does not serve their queue or their handler is missing or fails to load.
+   */
   unserved(): Promise<readonly UnservedJobs[]> {
     return this.#unserved.jobs();
   }
 
-  /** Tells `listener` of every delivery that is over, as the option `onDelivered` does. */
+  /** Adds a listener that is called after every delivery, like the `onDelivered` option. */
   onDelivered(listener: (report: DeliveryReport) => void): void {
     this.#settings.onDelivered.push(listener);
   }
 
-  /** @internal Where the jobs go that handlers have schedules for. `QueueService` makes itself known here. */
+  /** @internal `QueueService` registers itself here, so that schedules can enqueue their jobs. */
   scheduleInto(queue: ScheduledQueue): void {
     this.#queue = queue;
   }
 
+  /** Returns the current state of the workers and the counters since the start. */
   snapshot(): PoolSnapshot {
-    const busy = this.#workers.busy().map(({ delivery }) => delivery);
-    return snapshotOf(this.#workers.size, busy, this.#counters, this.#state === 'running', this.#settings.clock.monoMs());
+    const { workers, clock } = this.#settings;
+    return snapshotOf(workers, this.#loop.active(), this.#counters, this.#state === 'running', clock.monoMs());
   }
 
-  /** Begins to claim; the storage should be open. Does nothing the second time, or after `drain`. Throws `invalid_argument`: see `schedules`. */
+  /**
+   * Starts claiming jobs from the storage, which should already be open. Does nothing if the pool has been started or drained. Throws
+   * `invalid_argument` if a handler has schedules and this process has no `QueueService`.
+   */
   start(): void {
     if (this.#state !== 'new') return;
     this.#startScheduler();
     this.#addScheduleRunner();
-    this.#tellOfIdleHandlers();
+    this.#warnAboutOptions();
     this.#state = 'running';
-    // The clock's timers hold no process alive, and a long poll may not either; a process with workers has work to do. Not a test that moves the
-    // clock itself: one that failed before it closed its application would never end.
+    // Neither the clock's timers nor a long poll keep the process alive, so this interval does. Tests with a manual clock are exempt,
+    // because a test that failed before closing its application would never exit.
     if (this.#settings.clock === systemClock) this.#keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
     const unsubscribes = [
       this.storage.subscribe((event) => {
-        if (event.type === 'cancel_requested') this.#workers.cancel(event.lease);
+        if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);
       }),
       this.registry.subscribe(() => this.#claim()),
     ];
     this.#unsubscribe = () => unsubscribes.forEach((unsubscribe) => unsubscribe());
-    const reaped = (jobs: number): void => void (this.#counters.requeued += jobs);
+    const reaped = (jobs: number): void => {
+      this.#counters.requeued += jobs;
+    };
     if (this.storage.capabilities.shared) {
       this.#maintenance.push(new Reaper(this.#settings, this.storage, () => this.#keeper.extendAll(), reaped));
     }
@@ -151,19 +156,28 @@ export class WorkerPool {
     this.#claim();
   }
 
-  /** Stops claiming. Running jobs go on, watched as before. */
-  drain(): void {
-    if (this.draining) return;
-    this.#state = 'draining';
-    for (const loop of this.#loops.values()) loop.stop();
-    void this.#scheduler?.stop();
-    void this.#scheduleRunner?.stop();
-    this.#workers.drain();
+  /** @internal The first step of a shutdown. Unlike after `drain`, the application's shutdown hooks can still enqueue jobs. */
+  stopClaiming(): void {
+    this.#loop.stop();
   }
 
   /**
-   * Resolves when every running job is over: by itself within the grace time, or given back, no attempt charged. Always resolves, at the
-   * latest about two seconds after the grace time, also when the storage does not answer; what it could not be told is left to the leases.
+   * Stops claiming and fires `ctx.shutdown`. Running jobs continue, and from now on a failure releases its job without using an attempt.
+   */
+  drain(): void {
+    if (this.draining) return;
+    this.#state = 'draining';
+    this.#loop.stop();
+    void this.#scheduler?.stop();
+    void this.#scheduleRunner?.stop();
+  }
+
+  /**
+   * Drains the pool and waits up to `shutdownGraceMs` for running jobs. Jobs that are still running then are released without using an
+   * attempt.
+   *
+   * Always resolves, at most about two seconds after the grace period, even if the storage does not answer. Jobs whose outcome could not be
+   * stored run again when their lease expires.
    */
   finish(): Promise<void> {
     this.drain();
@@ -171,15 +185,15 @@ export class WorkerPool {
     return this.#finishing;
   }
 
-  /** Drains and finishes. */
+  /** Alias of {@link finish}. */
   stop(): Promise<void> {
     return this.finish();
   }
 
-  /** Ends the grace time now, or makes a later `finish` go without. */
+  /** Skips the rest of the grace period, or all of it if {@link finish} is called later. */
   hurry(): void {
     this.#hurried = true;
-    this.#look?.();
+    this.#onChange?.();
   }
 
   #whyUnserved(queue: string, type: string): UnservedReason | null {
@@ -188,11 +202,11 @@ export class WorkerPool {
     return this.#failures.has(type) ? 'not_loading' : null;
   }
 
-  /** Claims jobs of the types that can be run now: those with a handler whose module does not fail to load at the moment. */
+  /** Claims every type that has a handler, except those whose module currently fails to load. */
   #claim(): void {
     if (this.#state !== 'running') return;
     const types = Array.from(this.registry.all(), ({ type }) => type).filter((type) => this.#failures.current(type) === null);
-    for (const loop of this.#loops.values()) loop.start(types);
+    this.#loop.start(types);
   }
 
   #startScheduler(): void {
@@ -220,31 +234,34 @@ export class WorkerPool {
     this.#maintenance.push(this.#scheduleRunner);
   }
 
-  /** Right where another process serves the queue, and else a mistake that shows only by jobs that never come. */
-  #tellOfIdleHandlers(): void {
-    for (const { type, options } of this.registry.all()) {
-      const queue = options.queue ?? (options.schedules && 'default');
-      if (queue === undefined || this.serves(queue)) continue;
-      this.#settings.log.warn(`'${type}' has the queue '${queue}', which no worker of this process serves: see the option queues`);
-    }
+  #warnAboutOptions(): void {
+    const settings = this.#settings;
+    let handlers = 0;
+    const check = (handler: RegisteredHandler): void => {
+      for (const warning of handlerWarnings(handler, ++handlers, settings)) settings.log.warn(warning);
+    };
+    for (const warning of poolWarnings(this.#options, settings, this.registry, this.storage.capabilities)) settings.log.warn(warning);
+    for (const handler of this.registry.all()) check(handler);
+    this.registry.subscribe(check);
   }
 
   async #finish(): Promise<void> {
     const { shutdownGraceMs, log } = this.#settings;
-    let maintained = false;
-    this.registry.events.onIdle = () => this.#look?.();
-    // Not awaited: a tick may be waiting for a storage that is gone.
+    let isMaintenanceStopped = false;
+    this.registry.events.onIdle = () => this.#onChange?.();
+    // This is not awaited, because a tick may be waiting for a storage that is down.
     void Promise.all(this.#maintenance.map((service) => service.stop())).then(() => {
-      maintained = true;
-      this.#look?.();
+      isMaintenanceStopped = true;
+      this.#onChange?.();
     });
-    // What still waits for its thread has not begun and will not.
-    for (const worker of this.#workers.busy()) if (!worker.delivery.isEntered) this.#workers.end(worker, 'shutdown');
-    await this.#until(() => this.#hurried || this.#quiet(), shutdownGraceMs);
-    const unfinished = this.#workers.busy();
-    if (unfinished.length > 0) log.warn(`${unfinished.length} jobs still run and are given back (shutdownGraceMs ${shutdownGraceMs})`);
-    for (const worker of unfinished) this.#workers.end(worker, 'shutdown');
-    await this.#until(() => this.#quiet() && this.#polls() === 0 && maintained, LAST_ANSWERS_MS);
+    // A job that is still waiting for a sandbox has done no work yet, so it is released right away.
+    for (const delivery of this.#loop.active()) if (delivery.state === 'waiting') this.#loop.abandon(delivery, 'shutdown');
+    await this.#until(() => this.#hurried || this.#isQuiet(), shutdownGraceMs);
+    const unfinished = this.#loop.active();
+    if (unfinished.length > 0)
+      log.warn(`${unfinished.length} jobs are still running and will be released (shutdownGraceMs ${shutdownGraceMs})`);
+    for (const delivery of unfinished) this.#loop.abandon(delivery, 'shutdown');
+    await this.#until(() => this.#isQuiet() && !this.#loop.hasOpenClaims && isMaintenanceStopped, POLICY.finalSettleMs);
     if (this.#settles.size > 0) log.error(`the storage did not answer for ${this.#settles.size} jobs`);
     await this.#close();
   }
@@ -257,28 +274,24 @@ export class WorkerPool {
     if (this.#keepAlive) clearInterval(this.#keepAlive);
   }
 
-  /** No handler or listener runs, and every end is known to the storage. */
-  #quiet(): boolean {
+  /** Whether no handler or listener is running and the storage has recorded every outcome. */
+  #isQuiet(): boolean {
     return this.#settles.size === 0 && !this.isBusy;
   }
 
-  #polls(): number {
-    let polls = 0;
-    for (const loop of this.#loops.values()) polls += loop.polls;
-    return polls;
-  }
-
-  /** Resolves when the condition holds at a look, or after `ms`. */
-  #until(holds: () => boolean, ms: number): Promise<void> {
+  /** Resolves when the condition is true, or after `ms`. */
+  #until(condition: () => boolean, ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const over = (): void => {
-        this.#look = null;
+      const done = (): void => {
+        this.#onChange = null;
         cancel();
         resolve();
       };
-      const cancel = this.#settings.clock.setTimer(ms, over);
-      this.#look = () => void (holds() && over());
-      this.#look();
+      const cancel = this.#settings.clock.setTimer(ms, done);
+      this.#onChange = () => {
+        if (condition()) done();
+      };
+      this.#onChange();
     });
   }
 }

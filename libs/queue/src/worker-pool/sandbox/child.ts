@@ -9,14 +9,14 @@ import { PIPE_FD, receiveLines, sendLine } from './child-side/json-lines.js';
 import type { SandboxSettings, ToSandbox } from './child-side/protocol.js';
 import { Sandbox, type SandboxListener } from './sandbox.js';
 
-/** How long the last messages of a process that has exited are waited for. */
-const LAST_WORDS_MS = 100;
-/** A debugger's port can be opened once. */
+/** How long to wait for the last messages of a process that has exited. */
+const PIPE_DRAIN_MS = 100;
+/** Only one process can listen on the debugger's port. */
 const NOT_INHERITED = '--inspect';
 
 /**
- * A child process, leader of a group of its own: whatever its handler starts is in that group, unless it makes one for itself, and is killed
- * with it or after it. It beats over a pipe, which is our own and not Node's channel: what a handler writes there must not end us.
+ * A child process that leads its own process group, so that everything its handler spawns is killed with it, unless that starts a new
+ * group. It uses a separate pipe instead of Node's IPC channel, because a handler could crash the parent by writing to that channel.
  */
 export class Child extends Sandbox {
   readonly #child: ChildProcess;
@@ -26,7 +26,7 @@ export class Child extends Sandbox {
   constructor(handler: RegisteredHandler, settings: SandboxSettings, listener: SandboxListener) {
     super(handler, listener);
     const flags = [...process.execArgv.filter((flag) => !flag.startsWith(NOT_INHERITED)), ...heapFlags(handler)];
-    const outputs = [1, 2].map(ownEndOf);
+    const outputs = [1, 2].map(reopen);
     try {
       this.#child = spawn(
         process.execPath,
@@ -39,19 +39,21 @@ export class Child extends Sandbox {
     } finally {
       for (const output of outputs) if (typeof output === 'number') closeSync(output);
     }
-    // None, when this process has no descriptor left; then an `error` follows.
+    // There is no pipe if this process has run out of file descriptors. An `error` event follows in that case.
     this.#pipe = ((this.#child.stdio as ChildProcess['stdio'] | undefined)?.[PIPE_FD] as Duplex | undefined) ?? new PassThrough().destroy();
     receiveLines(this.#pipe, (message) => this.received(message));
     this.#child.on('exit', (code, signal) => this.#exited(code, signal));
-    // Of a process that could not be started; any other is followed by its exit.
-    this.#child.on('error', (error) => this.#child.pid ?? this.ended(inWords(error)));
+    // Only a failed spawn needs handling here. After any other error there is an `exit` event.
+    this.#child.on('error', (error) => {
+      if (this.#child.pid === undefined) this.ended(inWords(error));
+    });
   }
 
   get beats(): number {
     return this.#beats;
   }
 
-  protected override beaten(): void {
+  protected override countBeat(): void {
     this.#beats++;
   }
 
@@ -67,8 +69,8 @@ export class Child extends Sandbox {
     this.#killGroup();
     const how = signal ? `the process was killed by ${signal}` : `the process ended with exit code ${code}`;
     if (this.#pipe.closed) return this.ended(how);
-    // A process that got the other end from it and left its group keeps neither this one alive nor a descriptor open.
-    const timer = setTimeout(() => this.#pipe.destroy(), LAST_WORDS_MS);
+    // A grandchild may have inherited the pipe and left the group. It must not keep this sandbox or the descriptor open.
+    const timer = setTimeout(() => this.#pipe.destroy(), PIPE_DRAIN_MS);
     this.#pipe.once('close', () => {
       clearTimeout(timer);
       this.ended(how);
@@ -85,10 +87,10 @@ export class Child extends Sandbox {
 }
 
 /**
- * The same pipe, opened once more: whether writing blocks belongs to an opening, and a child that inherits ours makes it block for us too, for as
- * long as there is no reader. What is no pipe, or has no reader any more, is inherited.
+ * Opens a pipe a second time. The blocking mode belongs to the open file, so a child that inherited ours would make our own writes block
+ * while the reader is slow. Anything that is not a pipe, or has no reader, is inherited.
  */
-function ownEndOf(fd: number): number | 'inherit' {
+function reopen(fd: number): number | 'inherit' {
   try {
     return fstatSync(fd).isFIFO() ? openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK) : 'inherit';
   } catch {

@@ -2,7 +2,7 @@ import type { JobRecord } from '@orchd/storage';
 import { ManualClock } from '@orchd/storage/testing';
 import { availableParallelism } from 'node:os';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
-import { Delivery } from '../delivery.js';
+import { Delivery, type DeliveryHost } from '../delivery.js';
 import { Sandbox } from './sandbox.js';
 import type { SandboxPoolSettings } from './sandbox-pool.js';
 import { SandboxRunner } from './sandbox.runner.js';
@@ -66,7 +66,7 @@ describe('Threads and processes that load their module', () => {
       { silenceMs: 200, timeMs: 0 },
       Infinity,
       clock,
-      () => undefined,
+      {} as DeliveryHost,
     );
     void runner.run(delivery).catch(() => undefined);
     return delivery;
@@ -82,7 +82,7 @@ describe('Threads and processes that load their module', () => {
       clock.advance(LOAD_MS);
       for (const puppet of loading()) puppet.load();
     }
-    expect(deliveries.filter(({ isEntered }) => !isEntered)).toEqual([]);
+    expect(deliveries.filter(({ state }) => state === 'waiting')).toEqual([]);
   });
 
   it('take no turn from others when they are slow the first time: they may wait for ever', () => {

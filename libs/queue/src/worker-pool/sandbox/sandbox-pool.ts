@@ -1,50 +1,37 @@
-import { availableParallelism } from 'node:os';
 import { LIMITS, type Clock } from '@orchd/storage';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { inWords, type Log } from '../../maintenance/log.js';
+import { POLICY } from '../policy.js';
 import type { SandboxSettings } from './child-side/protocol.js';
 import type { LoadFailures } from './load-failures.js';
 import type { Sandbox, SandboxListener } from './sandbox.js';
 
-/** `close` of a module may take so long. */
-const CLOSE_GRACE_MS = 1000;
-/** When the pool closes, all sandboxes should be gone by then. */
-const LAST_END_MS = CLOSE_GRACE_MS + 500;
-/** A killed sandbox ends at once, unless it stands in native code. So many times `limit` of these, and no more are started. */
-const MOST_STUCK = 4;
-/** A module that is not loaded by then never will be. A Nest application on a tenth of a core needs a while. */
-const LOAD_LIMIT_MS = 60_000;
-/** So many load at a time: the limit of each is for its own loading, not for its wait for a core. */
-const MOST_LOADING = availableParallelism();
-/** A module that takes longer may never be loaded, and takes no turn from others. */
-const SLOW_LOAD_MS = 5000;
-/** An event loop that beats by itself does it so often. */
-const LOOP_BEAT_MS = 30_000;
+const { closeGraceMs, exitWaitMs, maxStuckPerSlot, loadTimeoutMs, maxLoading, slowLoadMs, loopHeartbeatMs } = POLICY.sandbox;
 
 export interface SandboxPoolSettings {
-  /** Most that load or work at a time; as many again may be idle. */
+  /** How many sandboxes may load or work at a time. The same number may be idle. */
   readonly limit: number;
-  /** For handlers with `cpuBound`, wherever they run: threads and processes share them. */
+  /** The cores available to `cpuBound` handlers. Threads and processes share this object. */
   readonly cores: { free: number };
-  /** Of handlers that set none of their own; null: their event loops beat for them. */
+  /** Applies to handlers that set none. If it is null, their event loops send the heartbeats. */
   readonly heartbeatTimeoutMs: number | null;
   readonly clock: Clock;
   readonly log: Log;
   readonly failures: LoadFailures;
   readonly create: (handler: RegisteredHandler, settings: SandboxSettings, listener: SandboxListener) => Sandbox;
-  /** There may be room for another job, here or, since a core is free, in the other pool. */
+  /** Called when there may be room for another job, either here or, because a core is free, in the other pool. */
   readonly changed: () => void;
 }
 
-/** `slow`: loading for longer than others should wait; `ending`: killed, or closing. */
+/** A `slow` sandbox has been loading for so long that others stop waiting for it. An `ending` one has been killed or is closing. */
 type State = 'loading' | 'slow' | 'working' | 'idle' | 'ending';
-/** In these a sandbox has a place. */
+/** The states in which a sandbox occupies a slot. */
 const BUSY = ['loading', 'slow', 'working'] as const;
 
-/** The threads, or the processes, that run handlers. Each serves one handler, and lives on from job to job. */
+/** A pool of threads or of processes. Each sandbox serves one handler and is reused from job to job. */
 export class SandboxPool implements SandboxListener {
-  /** Those that came to their state first stand first. */
+  /** Ordered by the time of the last state change, oldest first. */
   readonly #states = new Map<Sandbox, State>();
   #isClosed = false;
   #emptied: (() => void) | null = null;
@@ -55,15 +42,15 @@ export class SandboxPool implements SandboxListener {
     return this.#states.size;
   }
 
-  /** How many jobs of this handler could begin now. */
+  /** How many jobs of this handler could start now. */
   roomFor({ options }: RegisteredHandler): number {
     const { limit, cores } = this.settings;
-    if (this.#isClosed || this.#all('ending').length > MOST_STUCK * limit) return 0;
-    const places = limit - this.#all(...BUSY).length;
-    return options.cpuBound ? Math.min(places, cores.free) : places;
+    if (this.#isClosed || this.#all('ending').length > maxStuckPerSlot * limit) return 0;
+    const slots = limit - this.#all(...BUSY).length;
+    return options.cpuBound ? Math.min(slots, cores.free) : slots;
   }
 
-  /** An idle sandbox of this handler, which is the caller's until it is given back by `rest` or killed. */
+  /** Reserves an idle sandbox of this handler. The caller must pass it to `rest` or `kill` afterwards. */
   take(handler: RegisteredHandler): Sandbox | undefined {
     const sandbox = this.#all('idle').find((idle) => idle.handler === handler);
     if (sandbox) this.#change(sandbox, 'working');
@@ -71,20 +58,20 @@ export class SandboxPool implements SandboxListener {
   }
 
   /**
-   * Starts another sandbox for a job that waits behind `ahead` others of its handler, unless one is on its way to it. A module that was never loaded is
-   * loaded by one first. Returns why the job should not wait here, if it should not.
+   * Starts a sandbox for a job that has `ahead` jobs of the same handler in front of it, unless enough are already loading. A module that
+   * has never loaded is tried in a single sandbox first. Returns an error if the job should be released instead of waiting.
    */
   load(handler: RegisteredHandler, ahead: number): Error | null {
     const { failures } = this.settings;
     const isProven = failures.isProven(handler.type);
-    if (!isProven && this.#all('slow').some((slow) => slow.handler === handler)) return new SnoozeJob(SLOW_LOAD_MS);
+    if (!isProven && this.#all('slow').some((slow) => slow.handler === handler)) return new SnoozeJob(slowLoadMs);
     const coming = this.#all('loading', 'slow').filter((sandbox) => sandbox.handler === handler).length;
-    const isWanted = coming <= (isProven ? ahead : 0);
-    if (isWanted && this.#all('loading').length < MOST_LOADING && failures.current(handler.type) === null) this.#start(handler);
+    const isNeeded = coming <= (isProven ? ahead : 0);
+    if (isNeeded && this.#all('loading').length < maxLoading && failures.current(handler.type) === null) this.#start(handler);
     return failures.current(handler.type);
   }
 
-  /** The sandbox has done its job. */
+  /** Makes the sandbox available for the next job. */
   rest(sandbox: Sandbox): void {
     if (!this.#is(sandbox, ...BUSY)) return;
     this.#change(sandbox, 'idle');
@@ -95,7 +82,7 @@ export class SandboxPool implements SandboxListener {
     if (longest && others.length >= this.settings.limit) this.#retire(longest);
   }
 
-  /** It gives up its place at once. */
+  /** Frees the sandbox's slot immediately, without waiting for it to exit. */
   kill(sandbox: Sandbox): void {
     if (!this.#states.has(sandbox)) return;
     this.#change(sandbox, 'ending');
@@ -103,14 +90,14 @@ export class SandboxPool implements SandboxListener {
     this.settings.changed();
   }
 
-  /** Resolves when all are gone, or should be by now. */
+  /** Resolves when all sandboxes have exited, or after a timeout. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const sandbox of this.#all(...BUSY)) this.kill(sandbox);
     for (const sandbox of this.#all('idle')) this.#retire(sandbox);
     if (this.alive === 0) return;
     await new Promise<void>((resolve) => {
-      const cancel = this.settings.clock.setTimer(LAST_END_MS, resolve);
+      const cancel = this.settings.clock.setTimer(exitWaitMs, resolve);
       this.#emptied = () => {
         cancel();
         resolve();
@@ -146,22 +133,22 @@ export class SandboxPool implements SandboxListener {
     const settings: SandboxSettings = {
       module: (handler.target as URL).href,
       limits: { text, errorMessage, logLines, logLine },
-      loopBeatMs: heartbeatTimeoutMs === null ? LOOP_BEAT_MS : null,
+      loopBeatMs: heartbeatTimeoutMs === null ? loopHeartbeatMs : null,
     };
     let sandbox: Sandbox;
     try {
       sandbox = create(handler, settings, this);
     } catch (error) {
-      // The system may have no thread or process left to give.
+      // The operating system may be out of threads or processes.
       return this.#failed(handler, inWords(error));
     }
     this.#change(sandbox, 'loading');
-    clock.setTimer(SLOW_LOAD_MS, () => {
+    clock.setTimer(slowLoadMs, () => {
       if (!this.#is(sandbox, 'loading', 'slow')) return;
       this.#change(sandbox, 'slow');
       this.settings.changed();
     });
-    clock.setTimer(LOAD_LIMIT_MS, () => this.broken(sandbox, `the module was not loaded within ${LOAD_LIMIT_MS} ms`, null));
+    clock.setTimer(loadTimeoutMs, () => this.broken(sandbox, `the module was not loaded within ${loadTimeoutMs} ms`, null));
   }
 
   #failed({ type, runIn }: RegisteredHandler, reason: string, stack: string | null = null): void {
@@ -169,11 +156,11 @@ export class SandboxPool implements SandboxListener {
     this.settings.failures.add(type, reason);
   }
 
-  /** The module's `close` is called, then it ends by itself, or is killed. */
+  /** Asks the sandbox to close, and kills it if that takes too long. */
   #retire(sandbox: Sandbox): void {
     this.#change(sandbox, 'ending');
     sandbox.close();
-    this.settings.clock.setTimer(CLOSE_GRACE_MS, () => this.kill(sandbox));
+    this.settings.clock.setTimer(closeGraceMs, () => this.kill(sandbox));
   }
 
   #all(...states: State[]): Sandbox[] {
@@ -184,11 +171,11 @@ export class SandboxPool implements SandboxListener {
     return states.includes(this.#states.get(sandbox)!);
   }
 
-  /** Null: it is gone. */
+  /** A null state removes the sandbox. */
   #change(sandbox: Sandbox, state: State | null): void {
-    const hadPlace = this.#is(sandbox, ...BUSY);
+    const hadSlot = this.#is(sandbox, ...BUSY);
     this.#states.delete(sandbox);
     if (state !== null) this.#states.set(sandbox, state);
-    if (sandbox.handler.options.cpuBound) this.settings.cores.free += Number(hadPlace) - Number(this.#is(sandbox, ...BUSY));
+    if (sandbox.handler.options.cpuBound) this.settings.cores.free += Number(hadSlot) - Number(this.#is(sandbox, ...BUSY));
   }
 }

@@ -1,29 +1,28 @@
+import { InvalidArgumentError, LIMITS, OrchdError } from '@orchd/storage';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { HANDLER_OUTCOME } from '../../handler/handler-outcome.js';
 import { jobWith } from '../../job/job.js';
 import { ResultText } from '../../job/result-text.js';
 import type { DeliverySignal } from '../delivery-signals.js';
 import type { Delivery } from '../delivery.js';
+import { POLICY } from '../policy.js';
 import { HandlerCrashed, TERMINATED } from '../runner.js';
-import type { HandlerReply } from './child-side/protocol.js';
+import type { CallAnswer, CallRequest } from './child-side/protocol.js';
+import { reviveError, serializeThrown } from './child-side/thrown-value.js';
 import { SandboxPool, type SandboxPoolSettings } from './sandbox-pool.js';
 import type { Sandbox } from './sandbox.js';
 
-/** A handler whose job was taken away gets so long to hear its signal. */
-const ABORT_GRACE_MS = 50;
-
-/** How a delivery that waits for a sandbox is answered. */
-interface Answer {
+/** Settles the promise of a delivery that is waiting for a sandbox. */
+interface Waiter {
   readonly resolve: (outcome: unknown) => void;
   readonly reject: (error: Error) => void;
 }
 
-/** Runs handlers in threads, or in processes. A job that finds no room waits; its lease is prolonged like any other. */
+/** Runs handlers in threads or in processes. A job waits if there is no room, and its lease is renewed in the meantime. */
 export class SandboxRunner {
   readonly #pool: SandboxPool;
-  readonly #waiting = new Map<Delivery, Answer>();
-  /** Without those whose job was taken away. */
+  readonly #waiting = new Map<Delivery, Waiter>();
+  /** Abandoned deliveries are removed from this map. */
   readonly #running = new Map<Delivery, Sandbox>();
 
   constructor(private readonly settings: SandboxPoolSettings) {
@@ -34,15 +33,15 @@ export class SandboxRunner {
     return this.#pool.alive;
   }
 
-  /** When the job that has waited longest for a sandbox was claimed; Infinity for none. */
+  /** When the longest-waiting job was claimed, or Infinity if no job is waiting. */
   get waitsSince(): number {
     const [first] = this.#waiting.keys();
     return first?.job.startedAt ?? Infinity;
   }
 
   /**
-   * How many more jobs of this handler could begin without waiting for the end of another. One, if it has none here: that one waits for its turn,
-   * or the backlog of another handler would take every place that becomes free.
+   * How many more jobs of this handler could start without waiting. A handler that has no job here is always allowed one, which then waits
+   * its turn. Otherwise another handler's backlog would take every slot that becomes free.
    */
   roomFor(handler: RegisteredHandler): number {
     const room = this.#pool.roomFor(handler) - this.#waiting.size;
@@ -58,7 +57,7 @@ export class SandboxRunner {
     });
   }
 
-  /** Gives waiting jobs what is idle, the oldest first, and starts what is missing. */
+  /** Assigns idle sandboxes to the waiting jobs, oldest first, and starts more sandboxes if needed. */
   serve(): void {
     const ahead = new Map<RegisteredHandler, number>();
     for (const [delivery, { resolve, reject }] of this.#waiting) {
@@ -72,8 +71,8 @@ export class SandboxRunner {
       }
       const position = ahead.get(handler) ?? 0;
       ahead.set(handler, position + 1);
-      const refusal = this.#pool.load(handler, position);
-      if (refusal && this.#waiting.delete(delivery)) reject(refusal);
+      const obstacle = this.#pool.load(handler, position);
+      if (obstacle && this.#waiting.delete(delivery)) reject(obstacle);
     }
   }
 
@@ -86,53 +85,57 @@ export class SandboxRunner {
     const sandbox = this.#running.get(delivery);
     if (!sandbox) return;
     this.#running.delete(delivery);
-    // A cancelled handler has had its time.
+    // A cancelled handler has already had its grace period.
     if (delivery.cancelRequested) this.#pool.kill(sandbox);
-    else this.settings.clock.setTimer(ABORT_GRACE_MS, () => this.#pool.kill(sandbox));
+    else this.settings.clock.setTimer(POLICY.sandbox.abortGraceMs, () => this.#pool.kill(sandbox));
   }
 
-  /** Resolves when all sandboxes are gone, or should be by now. */
+  /** Resolves when all sandboxes have exited, or after a timeout. */
   close(): Promise<void> {
     return this.#pool.close();
   }
 
-  /** Runs the handler. Up to the first `await` in the same turn, so that a delivery either waits or is entered. */
+  /** Starts the handler synchronously, so that a delivery is always either waiting or running. */
   async #work(delivery: Delivery, sandbox: Sandbox): Promise<unknown> {
     const { job, signals } = delivery;
     this.#running.set(delivery, sandbox);
     delivery.silentMs = () => sandbox.silentMs();
-    delivery.enter();
+    delivery.start();
     const run = { kind: 'run', job: jobWith(job, null), payload: job.payload, attempt: job.attempts + 1 } as const;
-    const ending = sandbox.run(run, (update) => delivery.progress.add(update));
+    const ending = sandbox.run(run, { progress: (update) => delivery.progress.add(update), call: (request) => answer(delivery, request) });
     if (signals.isDraining) sandbox.signal('draining');
     const outcome = await ending;
-    const wasTakenAway = !this.#running.delete(delivery);
+    const wasAbandoned = !this.#running.delete(delivery);
     if (outcome.kind === 'died') {
-      if (wasTakenAway) return TERMINATED;
-      // It died of what an earlier job had left running. Not the first job: a module that ends each new thread would be started for ever.
+      if (wasAbandoned) return TERMINATED;
+      // Code left running by an earlier job crashed the sandbox, so this job is not to blame. The first job is always charged, or a module
+      // that crashes every new sandbox would be restarted forever.
       if (!outcome.hasEntered && sandbox.jobs > 1) throw new SnoozeJob(0);
       throw new HandlerCrashed(outcome.how);
     }
-    if (wasTakenAway) this.#pool.kill(sandbox);
+    if (wasAbandoned) this.#pool.kill(sandbox);
     else this.#pool.rest(sandbox);
-    if (outcome.kind === 'threw') throw thrownInside(outcome);
+    if (outcome.kind === 'threw') throw reviveError(outcome);
     return new ResultText(outcome.result, outcome.losses);
   }
 
   #signal(delivery: Delivery, signal: DeliverySignal): void {
     this.#running.get(delivery)?.signal(signal);
     const waiting = this.#waiting.get(delivery);
-    // There is no handler to ask. Every other end is followed by `terminate`.
+    // A waiting job has no handler that could react to a cancellation. The other reasons are followed by `terminate`.
     if (!waiting || signal !== 'cancelled') return;
     this.#waiting.delete(delivery);
-    waiting.reject(new Error('cancelled before its handler was entered'));
+    waiting.reject(new Error('cancelled before its handler started'));
   }
 }
 
-/** An error again, as if it had been thrown here. */
-function thrownInside({ message, stack, outcome }: HandlerReply & { kind: 'threw' }): Error {
-  const error = new Error(message);
-  // Else it would be where this line stands.
-  error.stack = stack ?? message;
-  return outcome === null ? error : Object.assign(error, { [HANDLER_OUTCOME]: outcome });
+async function answer(delivery: Delivery, { id, name, argument }: CallRequest): Promise<CallAnswer> {
+  try {
+    return { kind: 'answer', id, result: await delivery.call(name, argument) };
+  } catch (error) {
+    const thrown = serializeThrown(error, LIMITS.errorMessage);
+    if (!(error instanceof OrchdError)) return { kind: 'answer', id, thrown };
+    const field = error instanceof InvalidArgumentError ? error.field : undefined;
+    return { kind: 'answer', id, thrown: { ...thrown, properties: { name: error.name, message: error.message, code: error.code, field } } };
+  }
 }

@@ -1,33 +1,40 @@
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import type { DeliverySignal } from '../delivery-signals.js';
 import type { ProgressUpdate } from '../progress-buffer.js';
-import type { Envelope, HandlerReply, ToSandbox } from './child-side/protocol.js';
+import type { CallAnswer, CallRequest, Envelope, HandlerReply, ToSandbox } from './child-side/protocol.js';
 
 export interface SandboxListener {
-  /** Its module is loaded. */
+  /** The sandbox has loaded its module. */
   loaded(sandbox: Sandbox): void;
-  /** Its module cannot be loaded. */
+  /** The sandbox has failed to load its module. */
   broken(sandbox: Sandbox, reason: string, stack: string | null): void;
-  /** Called once, also when the sandbox was killed. */
+  /** The sandbox has exited or been killed. This is called exactly once. */
   gone(sandbox: Sandbox, how: string): void;
 }
 
-/** The thread or process ended before its handler did. */
+/** The sandbox exited before its handler returned. */
 export interface Death {
   readonly kind: 'died';
   readonly how: string;
-  /** False: what an earlier job had left running ended it first. */
+  /** False if code that an earlier job left running crashed the sandbox before this handler started. */
   readonly hasEntered: boolean;
 }
 
-interface CurrentJob {
+/** Handles what a sandbox sends while its job is running. */
+export interface JobRequests {
   progress(update: ProgressUpdate): void;
+  /** Never rejects. */
+  call(request: CallRequest): Promise<CallAnswer>;
+}
+
+interface CurrentJob {
+  readonly requests: JobRequests;
   end(outcome: HandlerReply | Death): void;
 }
 
 /** A thread or a child process that runs one handler's jobs, one at a time. */
 export abstract class Sandbox {
-  /** Jobs begun. */
+  /** How many jobs it has started. */
   jobs = 0;
   #current: CurrentJob | null = null;
   #isGone = false;
@@ -40,12 +47,12 @@ export abstract class Sandbox {
     private readonly listener: SandboxListener,
   ) {}
 
-  /** Signs of life so far; the first one of a job comes as its handler is entered. */
+  /** The number of heartbeats so far. Each job sends one as its handler starts. */
   abstract get beats(): number;
 
   /**
-   * Since a sign of life was seen, in real time, whatever the clock of the pool does: a beat counts from the look that finds it. Before the first one
-   * since the job was sent.
+   * The time since the last heartbeat was noticed, or since the job was sent if there has been none. This is real time, whichever clock the
+   * pool uses.
    */
   silentMs(): number {
     const nowMs = performance.now();
@@ -55,46 +62,48 @@ export abstract class Sandbox {
   }
 
   /** Resolves with what the handler returned or threw, or with how the thread or process died. */
-  run(message: ToSandbox & { kind: 'run' }, progress: CurrentJob['progress']): Promise<HandlerReply | Death> {
+  run(message: ToSandbox & { kind: 'run' }, requests: JobRequests): Promise<HandlerReply | Death> {
     this.jobs++;
     this.#beatsBefore = this.#beatsSeen = this.beats;
     this.#seenAtMs = performance.now();
     this.post(message);
-    return new Promise((end) => (this.#current = { progress, end }));
+    return new Promise((end) => (this.#current = { requests, end }));
   }
 
-  /** A signal of the handler fires. */
+  /** Fires one of the handler's signals. */
   signal(signal: DeliverySignal): void {
     this.post({ kind: 'signal', signal });
   }
 
-  /** The module's `close` is called, then it ends by itself. */
+  /** Asks the sandbox to call its module's `close` function and exit. */
   close(): void {
     this.post({ kind: 'close' });
   }
 
-  /** Ends it, whatever it does. The listener is told when it has really ended. */
+  /** Terminates the sandbox. The listener is notified when it has actually exited. */
   abstract kill(): void;
   protected abstract post(message: ToSandbox): void;
 
-  /** A beat came as a message. */
-  protected beaten(): void {
-    // Threads beat in shared memory: from one of them the word means nothing.
+  /** Called for each heartbeat message. */
+  protected countBeat(): void {
+    // Threads record their heartbeats in shared memory, so they ignore these messages.
   }
 
-  /** What is not a message of ours is ignored: the handler's code can write to the same channel. */
+  /** Ignores anything that is not in an envelope, because handler code can write to the same channel. */
   protected received(envelope: unknown): void {
     const message = (envelope as Envelope | null | undefined)?.orchd;
     if (this.#isGone || !message) return;
     switch (message.kind) {
       case 'beat':
-        return this.beaten();
+        return this.countBeat();
       case 'loaded':
         return this.listener.loaded(this);
       case 'broken':
         return this.listener.broken(this, message.message, message.stack);
       case 'progress':
-        return this.#current?.progress(message);
+        return this.#current?.requests.progress(message);
+      case 'call':
+        return this.#answer(message);
       default:
         this.#end(message);
     }
@@ -105,6 +114,13 @@ export abstract class Sandbox {
     this.#isGone = true;
     this.listener.gone(this, how);
     this.#end({ kind: 'died', how, hasEntered: this.beats !== this.#beatsBefore });
+  }
+
+  #answer(request: CallRequest): void {
+    const current = this.#current;
+    void current?.requests.call(request).then((answer) => {
+      if (this.#current === current) this.post(answer);
+    });
   }
 
   #end(outcome: HandlerReply | Death): void {

@@ -56,7 +56,7 @@ describe('Without a heartbeat time-out', () => {
     expect(await fixture.record(id)).toMatchObject({ state: 'active' });
     for (let minutes = 0; minutes < 3; minutes++) fixture.clock.advance(MINUTE_MS);
     const { error } = await fixture.inState(id, 'dead');
-    expect(error).toMatchObject({ code: 'hung', message: 'the event loop of its thread stood still for 30 minutes' });
+    expect(error).toMatchObject({ code: 'hung', message: 'the event loop of its thread was blocked for 30 minutes' });
     fixture.clock.advance(100);
     await until(() => fixture.pool.snapshot().workers.zombies === 0, 'its end');
     await fixture.close();

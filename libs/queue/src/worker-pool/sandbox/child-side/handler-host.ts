@@ -1,22 +1,24 @@
 import type { Handler } from '../../../handler/handler.js';
-import { outcomeOf } from '../../../handler/handler-outcome.js';
+import { parsePayload } from '../../../job/job.js';
 import { failureText, stackOf } from '../../failure-text.js';
 import { inFreshContext } from '../../fresh-context.js';
 import { resultText } from '../../../job/result-text.js';
-import { SandboxContext } from './sandbox-context.js';
-import { parse, setInterval } from './primordials.js';
+import { HandlerContext } from '../../handler-context.js';
+import { SandboxPort } from './sandbox-port.js';
+import { serializeThrown } from './thrown-value.js';
+import { setInterval } from './primordials.js';
 import type { HandlerReply, ParentChannel, SandboxSettings, ToSandbox } from './protocol.js';
 
 type HandlerModule = Partial<{ handle: Handler['handle']; close: () => unknown; default: unknown }>;
 
-/** Held before any handler could replace it. */
+/** Captured before a handler can replace it. */
 const exit = process.exit.bind(process);
 
 /** Runs one handler's jobs, one at a time, inside a thread or a child process. */
 export class HandlerHost {
   #handle: Handler['handle'] = () => undefined;
   #close: () => unknown = () => undefined;
-  #current: SandboxContext | null = null;
+  #current: SandboxPort | null = null;
 
   constructor(
     private readonly settings: SandboxSettings,
@@ -47,33 +49,40 @@ export class HandlerHost {
   #receive(message: ToSandbox): void {
     switch (message.kind) {
       case 'run':
-        return void this.#run(message);
+        void this.#run(message);
+        break;
       case 'signal':
-        return void this.#current?.signals.fire(message.signal);
+        this.#current?.signals.fire(message.signal);
+        break;
+      case 'answer':
+        this.#current?.receive(message);
+        break;
       case 'close':
-        return void this.#end();
+        void this.#exit();
     }
   }
 
   async #run({ job, payload, attempt }: ToSandbox & { kind: 'run' }): Promise<void> {
     const { limits } = this.settings;
-    const ctx = (this.#current = new SandboxContext(job.epoch, attempt, this.parent, limits));
+    const port = new SandboxPort(this.parent, limits);
+    const ctx = new HandlerContext(job.epoch, attempt, port);
+    this.#current = port;
     let reply: HandlerReply;
     try {
-      const view = { ...job, payload: parsedPayload(payload) };
+      const view = { ...job, payload: parsePayload(payload) };
       this.parent.enter();
-      // Written here, where it costs no other job anything.
+      // The result is serialized here, so that it does not block the main thread.
       const { text, losses } = resultText(await inFreshContext(() => this.#handle(view, ctx)), limits.text);
       reply = { kind: 'returned', result: text, losses };
     } catch (thrown) {
-      reply = { kind: 'threw', message: failureText(thrown, limits.errorMessage), stack: stackOf(thrown), outcome: outcomeOf(thrown) };
+      reply = { kind: 'threw', ...serializeThrown(thrown, limits.errorMessage) };
     }
     this.#current = null;
-    ctx.finish();
+    port.finish();
     this.parent.send(reply);
   }
 
-  async #end(): Promise<void> {
+  async #exit(): Promise<void> {
     try {
       await this.#close();
     } finally {
@@ -88,16 +97,7 @@ function asHandler(exported: unknown): { handle: Handler['handle']; close?: () =
   return typeof candidate?.handle === 'function' ? (candidate as { handle: Handler['handle'] }) : null;
 }
 
-/** It cannot be called. Only of a class is the prototype read-only. */
+/** A class cannot be called as a handler. Unlike a function, it has a read-only `prototype`. */
 function isClass(exported: object): boolean {
   return Object.getOwnPropertyDescriptor(exported, 'prototype')?.writable === false;
-}
-
-function parsedPayload(payload: string): unknown {
-  try {
-    return parse(payload);
-  } catch {
-    // Without the cause: it shows a part of the payload, and this goes into the log.
-    throw new Error('the payload is not JSON');
-  }
 }

@@ -1,88 +1,98 @@
-import type { HandlerOutcome } from '../../../handler/handler-outcome.js';
 import type { Job } from '../../../job/job.js';
 import type { DeliverySignal } from '../../delivery-signals.js';
+import type { ContextCalls } from '../../handler-context.js';
 import type { ProgressLimits, ProgressUpdate } from '../../progress-buffer.js';
+import type { ThrownValue } from './thrown-value.js';
 
 /*
- * What the pool and a handler thread or process say to each other. One job at a time, so no message names its job:
+ * The messages between the pool and a sandbox. A sandbox runs one job at a time, so messages carry no job id.
  *
  *     pool                      thread | process
  *       | start (SandboxSettings)  |
  *       |------------------------->| imports the handler's module
  *       |<------- loaded | broken -|
  *       | run                      |
- *       |------------------------->| enters the handler
- *       |<--- progress, beat, ... -|
- *       | signal?                  |
- *       |------------------------->| a signal of the handler fires
+ *       |------------------------->| starts the handler
+ *       |<- progress, beat, call --|
+ *       | answer, signal           |
+ *       |------------------------->| resolves a call, or fires a signal
  *       |<----- returned | threw --|
  *       | close                    |
- *       |------------------------->| close() of the module, exit
+ *       |------------------------->| calls the module's close() and exits
  *
- * Messages arrive in order, and a `run` is sent only when the reply before it has arrived: a signal can never reach the job after its own.
+ * Messages arrive in order, and `run` is sent only after the previous job's reply. A signal therefore never reaches the wrong job.
  */
 
-/** What a thread or process is started with. */
 export interface SandboxSettings {
-  /** URL of the handler's module. */
+  /** The URL of the handler's module. */
   readonly module: string;
   readonly limits: TextLimits;
-  /** The event loop beats by itself, so often; null: only the handler does. */
+  /** How often the event loop sends a heartbeat, or null if only the handler sends them. */
   readonly loopBeatMs: number | null;
 }
 
-/** In characters. The storage's limits, so that what is too long does not cross at all. */
+/** The storage's limits in characters. The sandbox applies them, so that oversized strings are never sent. */
 export interface TextLimits extends ProgressLimits {
   readonly text: number;
   readonly errorMessage: number;
+}
+
+export interface CallRequest {
+  readonly kind: 'call';
+  readonly id: number;
+  readonly name: keyof ContextCalls;
+  readonly argument: ContextCalls[keyof ContextCalls]['argument'];
+}
+
+export interface CallAnswer {
+  readonly kind: 'answer';
+  readonly id: number;
+  readonly result?: unknown;
+  readonly thrown?: ThrownValue;
 }
 
 export type ToSandbox =
   | {
       readonly kind: 'run';
       readonly job: Job<null>;
-      /** The payload as it was stored, parsed where the handler runs. */
+      /** The stored JSON. The sandbox parses it. */
       readonly payload: string;
       readonly attempt: number;
     }
   | { readonly kind: 'signal'; readonly signal: DeliverySignal }
+  | CallAnswer
   | { readonly kind: 'close' };
 
-/** The handler has come back. */
 export type HandlerReply =
   | {
       readonly kind: 'returned';
-      /** JSON, or null for nothing. */
+      /** JSON, or null if the handler returned nothing. */
       readonly result: string | null;
       /** See `ResultText`. */
       readonly losses: readonly string[];
     }
-  | {
-      readonly kind: 'threw';
-      readonly message: string;
-      readonly stack: string | null;
-      readonly outcome: HandlerOutcome | null;
-    };
+  | ({ readonly kind: 'threw' } & ThrownValue);
 
 export type FromSandbox =
   | { readonly kind: 'loaded' }
   | { readonly kind: 'broken'; readonly message: string; readonly stack: string | null }
-  /** Of processes; threads beat in shared memory. */
+  /** Only processes send this. Threads record their heartbeats in shared memory. */
   | { readonly kind: 'beat' }
   | ({ readonly kind: 'progress' } & ProgressUpdate)
+  | CallRequest
   | HandlerReply;
 
-/** Around each message, since the handler's own code can write to the same channel: what has not this form is ignored. */
+/** Wraps every message to the pool. Handler code can write to the same channel, so anything without this wrapper is ignored. */
 export interface Envelope {
   readonly orchd: FromSandbox;
 }
 
-/** The way to the pool, as a thread or a process has it. */
+/** A sandbox's connection to the pool. */
 export interface ParentChannel {
   send(message: FromSandbox): void;
   listen(receive: (message: ToSandbox) => void): void;
-  /** The handler is entered: the first sign of life. */
+  /** Sends the first heartbeat of a job, as its handler starts. */
   enter(): void;
-  /** A sign of life, told without an event loop. Returns the signal that was sent that way, if there is one. */
+  /** Sends a heartbeat without using the event loop. Returns a signal if the pool has sent one in the same way. */
   beat(): DeliverySignal | null;
 }

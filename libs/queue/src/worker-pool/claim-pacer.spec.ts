@@ -1,6 +1,6 @@
 import { systemClock, type ClaimRequest, type JobRecord, type StorageCapabilities } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
-import { ClaimLoop } from './claim-loop.js';
+import { ClaimPacer } from './claim-pacer.js';
 import { turns } from './pool.fixture.js';
 import { poolSettings } from './pool-options.js';
 
@@ -23,40 +23,43 @@ class SlowStorage extends MemoryStorageAdapter {
 
 const job = { id: 'j', epoch: 1 } as JobRecord;
 
-describe('ClaimLoop', () => {
+describe('ClaimPacer', () => {
   let storage: SlowStorage;
   let free: number;
   let size: number;
-  let loop: ClaimLoop;
-  let begun: JobRecord[];
+  let pacer: ClaimPacer;
   let aheadMs: number;
 
   beforeEach(() => {
     storage = new SlowStorage();
     free = size = 8;
-    begun = [];
     aheadMs = 0;
     const clock = { ...systemClock, monoMs: () => aheadMs };
-    const workers = { idle: () => 0, hasRoomFor: () => true, room: () => free, begin: (job: JobRecord) => (begun.push(job), free--) };
-    const settings = poolSettings({ owner: 'me', leaseMs: 1234, clock });
+    const workers = { idle: () => 0, hasRoomFor: () => true, room: () => free };
+    const settings = poolSettings({ clock });
     const queues = { get: () => ({ workers: size }) } as never;
-    loop = new ClaimLoop(storage, { ...settings, queues }, 'default', workers, () => undefined);
-    loop.start(['job']);
+    pacer = new ClaimPacer(storage, { ...settings, queues }, 'default', workers, (plan) => {
+      void storage.claim({ ...plan, queue: 'default', owner: 'me', leaseMs: 1234 }).then((jobs) => {
+        free -= jobs.length;
+        pacer.answered(plan, jobs.length);
+      });
+    });
+    pacer.start(['job']);
   });
 
-  afterEach(() => loop.stop());
+  afterEach(() => pacer.stop());
 
   function freed(n: number): Promise<void> {
     free += n;
-    loop.wake();
+    pacer.wake();
     return turns();
   }
 
   const asked = (): number => storage.polls.reduce((sum, { request }) => sum + request.limit, 0);
 
-  it('asks for all free workers, in its own name', async () => {
+  it('asks for all free workers', async () => {
     await turns();
-    expect(storage.polls.map(({ request }) => request)).toMatchObject([{ queue: 'default', limit: 8, owner: 'me', leaseMs: 1234 }]);
+    expect(storage.polls.map(({ request }) => request)).toMatchObject([{ limit: 8, types: ['job'] }]);
   });
 
   it('asks a shared storage for the halves of many workers one by one while more jobs wait than it asks for', async () => {
@@ -80,7 +83,7 @@ describe('ClaimLoop', () => {
       storage.polls.length = 0;
       for (let i = 0; i < workers; i++) {
         free++;
-        loop.wake();
+        pacer.wake();
         aheadMs += 0.1;
       }
       return storage.polls.map(({ request }) => request.limit);
@@ -146,14 +149,13 @@ describe('ClaimLoop', () => {
     expect(asked()).toBe(free);
   });
 
-  it('ends its polls when it is stopped, and hands over what still comes', async () => {
+  it('ends its polls when it is stopped, and claims no more', async () => {
     await turns();
     const [poll] = storage.polls;
-    loop.stop();
+    pacer.stop();
     expect(poll!.request.signal?.aborted).toBe(true);
     poll!.answer([job]);
     await turns();
-    expect(begun).toEqual([job]);
     await freed(1);
     expect(storage.polls).toHaveLength(1);
   });

@@ -1,0 +1,30 @@
+import { inspect } from 'node:util';
+import { Logger } from '@nestjs/common';
+
+/** Warnings can contain caller input, so the set that suppresses repeats needs a bound. */
+const MAX_WARNINGS = 100;
+
+/** Warns once about each option that is ignored. Throwing instead would break applications that have always passed it. */
+export class IgnoredOptions {
+  readonly #logger: Logger;
+  readonly #warned = new Set<string>();
+
+  constructor(context: string) {
+    this.#logger = new Logger(context);
+  }
+
+  /** Warns about every property of `options` that is not in `known`, and about options that are not an object. */
+  check(subject: string, options: unknown, known: readonly string[]): void {
+    if (options === undefined || options === null) return;
+    if (typeof options !== 'object') return this.warn(`${subject}: a ${typeof options} has no effect, expected { ${known.join(', ')} }`);
+    for (const name in options) {
+      if (!known.includes(name)) this.warn(`${subject}: the option ${inspect(name)} has no effect, expected { ${known.join(', ')} }`);
+    }
+  }
+
+  warn(message: string): void {
+    if (this.#warned.has(message) || this.#warned.size >= MAX_WARNINGS) return;
+    this.#warned.add(message);
+    this.#logger.warn(message);
+  }
+}

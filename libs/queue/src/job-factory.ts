@@ -1,0 +1,57 @@
+import { InvalidArgumentError, type NewJob } from '@orchd/storage';
+import type { HandlerOptions } from './handler/handler.js';
+import type { HandlerRegistry } from './handler/handler.registry.js';
+import { declaredOptions } from './handler/handler-metadata.js';
+import type { IgnoredOptions } from './ignored-options.js';
+import { toNewJob, type JobDefaults, type JobRequest } from './job/job-request.js';
+import { jobDefaults, type QueueOptions } from './queue-options.js';
+import type { WorkerPool } from './worker-pool/worker-pool.js';
+
+const BACKOFF_OPTIONS = ['baseMs', 'capMs'];
+const NO_OPTIONS: HandlerOptions = {};
+
+/** Turns requests into jobs for the storage, using the defaults of the handler and the module. */
+export class JobFactory {
+  readonly #defaults: JobDefaults;
+  readonly #remoteOptions: ReadonlyMap<string, HandlerOptions>;
+
+  constructor(
+    private readonly registry: HandlerRegistry,
+    options: QueueOptions,
+    private readonly pool: WorkerPool | null,
+    private readonly ignored: IgnoredOptions,
+  ) {
+    this.#defaults = jobDefaults(options);
+    this.#remoteOptions = new Map(options.remoteHandlers?.map(declaredOptions));
+    const { baseMs, capMs } = this.#defaults.backoff;
+    if (options.retryBaseMs !== undefined && baseMs > capMs) {
+      ignored.warn(`retryBaseMs (${baseMs}) has no effect, because retryCapMs (${capMs}) is lower`);
+    }
+    for (const [type, handlerOptions] of this.handlers()) this.#checkBackoff(type, handlerOptions);
+    registry.subscribe((handler) => this.#checkBackoff(handler.type, handler.options));
+  }
+
+  /** The type and options of every handler that this process knows, remote ones first. */
+  handlers(): (readonly [type: string, options: HandlerOptions])[] {
+    return [...this.#remoteOptions, ...Array.from(this.registry.all(), ({ type, options }) => [type, options] as const)];
+  }
+
+  /** Throws `invalid_argument` for a bad request, and for a job that this process's workers could not run and no remote handler covers. */
+  create(request: JobRequest, sentAs: unknown): NewJob {
+    const options = this.registry.get(request.type)?.options ?? this.#remoteOptions.get(request.type) ?? NO_OPTIONS;
+    const job = toNewJob(request, options, this.#defaults, sentAs);
+    this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
+    if (!this.pool || this.#remoteOptions.has(job.type)) return job;
+    if (!this.pool.serves(job.queue)) throw new InvalidArgumentError('queue', `'${job.queue}' is not served by this process`);
+    if (!this.pool.handles(job.type)) throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process`);
+    return job;
+  }
+
+  #checkBackoff(type: string, { backoff }: HandlerOptions): void {
+    this.ignored.check(`backoff of '${type}'`, backoff, BACKOFF_OPTIONS);
+    const capMs = backoff?.capMs ?? this.#defaults.backoff.capMs;
+    if (backoff?.baseMs !== undefined && backoff.baseMs > capMs) {
+      this.ignored.warn(`backoff.baseMs of '${type}' (${backoff.baseMs}) has no effect, because the cap is ${capMs}: raise backoff.capMs`);
+    }
+  }
+}

@@ -1,0 +1,36 @@
+import type { Type } from '@nestjs/common';
+import { LIMITS, refuseUnknownOptions } from '@orchd/storage';
+import { integerOption } from './integer-option.js';
+import type { JobDefaults } from './job/job-request.js';
+
+/** The options of `QueueModule`. The defaults for jobs apply if neither the request nor the handler sets a value. */
+export interface QueueOptions {
+  /** How many attempts may fail before a job is dead. Defaults to 12, which outlasts a 30-minute outage with the default delays. */
+  readonly maxAttempts?: number;
+  /** How often a job may be requeued because its worker hung or died. Defaults to 10. */
+  readonly maxRequeues?: number;
+  /** The delay before the second attempt, in milliseconds. It doubles for each further attempt. Defaults to 1,000. */
+  readonly retryBaseMs?: number;
+  /** The delay between attempts stops growing at this many milliseconds. Defaults to one hour. */
+  readonly retryCapMs?: number;
+  /**
+   * `@JobHandler` classes that run in other processes. Their jobs can be enqueued here, and get the queue, attempts and backoff that the
+   * decorator declares. The classes are not instantiated.
+   */
+  readonly remoteHandlers?: readonly Type[];
+}
+
+/** Throws `invalid_argument` for an invalid or unknown option. */
+export function jobDefaults(options: QueueOptions): JobDefaults {
+  const { maxAttempts, maxRequeues, retryBaseMs, retryCapMs, remoteHandlers: _remoteHandlers, ...unknown } = options;
+  refuseUnknownOptions('QueueModule', unknown);
+  return {
+    queue: 'default',
+    maxAttempts: integerOption('maxAttempts', maxAttempts ?? 12, 1, LIMITS.attempts),
+    maxRequeues: integerOption('maxRequeues', maxRequeues ?? 10, 0, LIMITS.attempts),
+    backoff: {
+      baseMs: integerOption('retryBaseMs', retryBaseMs ?? 1000, 0),
+      capMs: integerOption('retryCapMs', retryCapMs ?? 3_600_000, 0),
+    },
+  };
+}

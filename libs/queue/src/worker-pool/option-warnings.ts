@@ -1,0 +1,57 @@
+import { inspect } from 'node:util';
+import { LIMITS, type StorageCapabilities } from '@orchd/storage';
+import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
+import { DEFAULT_LEASE_MS, type PoolSettings, type WorkerPoolOptions } from './pool-options.js';
+
+/*
+ * Warnings about options that are valid but have no effect. They are not errors, because such an application still works.
+ */
+
+export function* poolWarnings(
+  options: WorkerPoolOptions,
+  { workers, leaseMs }: PoolSettings,
+  registry: HandlerRegistry,
+  { shared, kind }: StorageCapabilities,
+): Iterable<string> {
+  const handlers = Array.from(registry.all());
+  for (const name of ['healthCheck', 'schedules', 'autoStart'] as const) {
+    const value: unknown = options[name];
+    // A value from an environment variable is a string, and 'false' is truthy.
+    if (typeof value === 'string' && value !== 'true') yield `${name}: ${inspect(value)} is a string: pass the boolean true or false`;
+  }
+  if (options.threads !== undefined) {
+    if (options.threads > workers) yield `threads: ${options.threads} has no effect, because there are only ${workers} workers`;
+    else if (handlers.length > 0 && handlers.every(({ runIn }) => runIn !== 'thread')) {
+      yield 'threads has no effect, because no handler runs in a thread: use workers to limit how many jobs run at a time';
+    }
+  }
+  if (options.heartbeatTimeoutMs !== undefined && options.healthCheck === false) {
+    yield 'heartbeatTimeoutMs has no effect on running jobs, because healthCheck is false';
+  }
+  if (leaseMs !== DEFAULT_LEASE_MS && !shared) {
+    yield `leaseMs has no effect, because leases do not expire on the ${kind} storage: use timeoutMs to limit how long a job runs`;
+  }
+  for (const type of registry.events.types()) {
+    if (!registry.get(type)) yield `the event listener for '${type}' has no effect, because this process has no handler for that type`;
+  }
+}
+
+/** @param position how many handlers have been registered up to and including this one */
+export function* handlerWarnings({ type, runIn, options }: RegisteredHandler, position: number, pool: PoolSettings): Iterable<string> {
+  if (runIn === 'inline') {
+    for (const name of ['cpuBound', 'resourceLimits', 'recycleAfter'] as const) {
+      if (options[name]) yield `${name} of '${type}' has no effect, because the handler runs inline: set module to run it in a thread`;
+    }
+  }
+  if (runIn === 'process' && options.resourceLimits?.stackSizeMb !== undefined) {
+    yield `resourceLimits.stackSizeMb of '${type}' has no effect, because it applies only to threads`;
+  }
+  // This is correct if another process serves the queue. Otherwise the only symptom would be jobs that never run.
+  const queue = options.queue ?? (options.schedules && 'default');
+  if (queue !== undefined && !pool.queues.has(queue)) {
+    yield `'${type}' has the queue '${queue}', which no worker of this process serves: see the option queues`;
+  }
+  if (position === LIMITS.claimTypes + 1) {
+    yield `this process has more than ${LIMITS.claimTypes} handlers, so it claims jobs of every type and postpones those that it cannot run`;
+  }
+}

@@ -1,0 +1,69 @@
+import { availableParallelism } from 'node:os';
+
+/** The fixed tuning of the worker pool. Values that users can change are in `pool-options.ts`. */
+export const POLICY = {
+  claim: {
+    /** How long one long poll waits for a job. */
+    waitMs: 10_000,
+    /**
+     * How many claims a queue may have open. A storage may delay its answer until its next write, so workers that become free in the
+     * meantime need a claim of their own. The limit keeps an empty queue from holding one poll per worker.
+     */
+    maxOpen: 8,
+    /** Below this many workers, splitting a claim in two costs more than it gains. Measured on Redis with `npm run bench -- rivals`. */
+    splitFromWorkers: 16,
+    /** How long a free worker waits for others to share its claim. Measured with `npm run bench -- in-process --only no-op`. */
+    gatherMs: 0.05,
+    /** How many claims may be sent before the end of an event loop turn, so that instant jobs cannot starve the event loop. */
+    maxEarly: 4,
+    /** How often free workers poll for other job types while the queue's own handlers have no thread or core left. */
+    otherTypesMs: 250,
+  },
+  cancel: {
+    /** How long the handler of a cancelled job has to return before it is abandoned. */
+    graceMs: 1000,
+    /** Terminating a sandbox takes time, so it starts this much before the grace period ends. */
+    terminationMs: 100,
+  },
+  settle: {
+    /** Hundreds of jobs can fail at once, so each kind of warning is logged at most this often per job type. */
+    warnEveryMs: 60_000,
+    /** The delay of a job that this process cannot run, if claims cannot filter by type and would deliver the job again at once. */
+    unrunnableBackoff: { baseMs: 1000, capMs: 60_000 },
+  },
+  /** A job that snoozes for less than `belowMs`, and has already been released `afterReleases` times, runs at most once per `cycleMs`. */
+  snoozeLoop: { belowMs: 10, afterReleases: 25, cycleMs: 100 },
+  /** The minimum interval between two progress updates of a job in the storage. */
+  progressMs: 1000,
+  monitor: {
+    /** Checks per heartbeat timeout. A silent handler is found at most 1.25 timeouts after its last heartbeat (R7). */
+    checksPerTimeout: 8,
+    maxIntervalMs: 60_000,
+    /** A job without a timeout that runs this long causes a warning, once per type. */
+    longRunMs: 10 * 60_000,
+    /** Without a `heartbeatTimeoutMs`, a sandbox counts as hung when its event loop has been blocked for this long. */
+    blockedLoopMs: 30 * 60_000,
+  },
+  sandbox: {
+    /** How long the handler of an abandoned job has to react to its signal before the sandbox is killed. */
+    abortGraceMs: 50,
+    /** How long a module's `close` function may take. */
+    closeGraceMs: 1000,
+    /** How long a closing pool waits for all sandboxes to exit. */
+    exitWaitMs: 1500,
+    /** A killed sandbox lives on while it is blocked in native code. No more are started above this many per allowed sandbox. */
+    maxStuckPerSlot: 4,
+    /** Loading a module fails after this long. A Nest application on a tenth of a core needs much of it. */
+    loadTimeoutMs: 60_000,
+    /** How many sandboxes load at a time, so that the load timeout does not measure the wait for a core. */
+    maxLoading: availableParallelism(),
+    /** A module that takes longer may never finish loading, so it stops counting toward `maxLoading`. */
+    slowLoadMs: 5000,
+    /** The delay before a module that failed to load is tried again. It doubles with each failure. */
+    loadBackoff: { baseMs: 250, capMs: 30_000 },
+    /** How often the event loop sends a heartbeat on behalf of a handler without a `heartbeatTimeoutMs`. */
+    loopHeartbeatMs: 30_000,
+  },
+  /** How long a shutdown waits for the storage after the last handler has finished or been abandoned. */
+  finalSettleMs: 1000,
+} as const;

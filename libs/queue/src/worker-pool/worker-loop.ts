@@ -1,0 +1,198 @@
+import { LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage';
+import type { DeliveryEndReason } from '../handler/handler.js';
+import type { HandlerRegistry } from '../handler/handler.registry.js';
+import { ClaimPacer, type Capacity, type ClaimPlan } from './claim-pacer.js';
+import { Delivery, type DeliveryHost, type Outcome } from './delivery.js';
+import { contextCalls } from './context-calls.js';
+import { silenceLimitMs, timeLimitMs } from './limits.js';
+import { POLICY } from './policy.js';
+import type { PoolSettings } from './pool-options.js';
+import type { PoolCounters } from './pool-snapshot.js';
+import { HandlerCrashed, TERMINATED } from './runner.js';
+import type { Runners } from './runners.js';
+import type { Settler } from './settler.js';
+
+/** The workers of one queue. A worker is only a slot for one job, so counting the idle ones is enough. */
+interface Lane {
+  idle: number;
+  readonly pacer: ClaimPacer;
+}
+
+/**
+ * The path of every job through this process:
+ *
+ *     #claim --> #run --> settler.settle
+ *        ^         |
+ *        +- pacer -+     A free worker wakes the pacer of its queue, which decides when to claim and how many jobs.
+ *
+ * `abandon` is the only other exit. It takes a job away from a handler that has not returned.
+ */
+export class WorkerLoop implements Capacity, DeliveryHost {
+  readonly calls: DeliveryHost['calls'];
+  readonly #lanes = new Map<string, Lane>();
+  readonly #active = new Set<Delivery>();
+  #isStopped = false;
+
+  constructor(
+    private readonly storage: StorageAdapter,
+    private readonly settings: PoolSettings,
+    private readonly registry: HandlerRegistry,
+    private readonly runners: Runners,
+    private readonly settler: Settler,
+    private readonly counters: PoolCounters,
+    /** Called after a claim has returned or a delivery has been abandoned, because a shutdown may be waiting for that. */
+    private readonly onChange: () => void,
+  ) {
+    this.calls = contextCalls(settler);
+    for (const [queue, { workers }] of settings.queues) {
+      const pacer = new ClaimPacer(storage, settings, queue, this, (plan) => void this.#claim(queue, pacer, plan));
+      this.#lanes.set(queue, { idle: workers, pacer });
+    }
+  }
+
+  /** Step 1: claims jobs and starts each of them on a free worker. */
+  async #claim(queue: string, pacer: ClaimPacer, plan: ClaimPlan): Promise<void> {
+    const { owner, leaseMs, clock, queues } = this.settings;
+    const { limit, waitMs, signal } = plan;
+    const { rate } = queues.get(queue)!;
+    const types = plan.types.length <= LIMITS.claimTypes ? plan.types : undefined;
+    let jobs: JobRecord[];
+    try {
+      jobs = await this.storage.claim({ queue, limit, owner, leaseMs, rate, types, waitMs, signal });
+    } catch (error) {
+      pacer.failed(plan, error);
+      return this.onChange();
+    }
+    const leaseUntilMs = clock.monoMs() + leaseMs;
+    for (const job of jobs) {
+      const delivery = this.#assign(job, leaseUntilMs);
+      if (delivery) void this.#run(delivery);
+    }
+    pacer.answered(plan, jobs.length);
+    this.onChange();
+  }
+
+  /** Steps 2 and 3: runs the handler and settles the job. The handler starts synchronously unless it has to wait for a sandbox. */
+  async #run(delivery: Delivery): Promise<void> {
+    let outcome: Outcome;
+    try {
+      outcome = { kind: 'returned', value: await this.runners.run(delivery) };
+    } catch (thrown) {
+      outcome = { kind: 'threw', error: inspectable(thrown) };
+    }
+    delivery.finish();
+    if (delivery.state === 'late') return this.#settleLate(delivery, outcome);
+    if (outcome.kind === 'threw' && outcome.error instanceof HandlerCrashed) this.counters.replaced++;
+    // Both the next claim and the settle are deferred to the end of this turn. The worker is freed first, so that a storage that flushes
+    // then already has the claim. Otherwise the claim would wait for another flush.
+    this.#free(delivery);
+    this.settler.settle(delivery, outcome);
+  }
+
+  /** Takes a job away from its handler and frees the worker at once. Does nothing if the delivery has already finished. */
+  abandon(delivery: Delivery, reason: DeliveryEndReason): void {
+    if (!delivery.isActive) return;
+    this.counters.zombies++;
+    if (reason !== 'shutdown') this.counters.replaced++;
+    delivery.abandon(reason);
+    this.runners.terminate(delivery);
+    this.#free(delivery);
+    this.settler.settle(delivery, { kind: 'abandoned', reason });
+    this.onChange();
+  }
+
+  /** Fires the handler's signal, and abandons the delivery if the handler has not returned a second later. Idempotent. */
+  cancel({ id, epoch }: Lease): void {
+    const { graceMs, terminationMs } = POLICY.cancel;
+    for (const delivery of this.active()) {
+      if (delivery.job.id !== id || delivery.job.epoch !== epoch || delivery.cancelRequested) continue;
+      delivery.cancelRequested = true;
+      delivery.abandonIn(delivery.handler.runIn === 'inline' ? graceMs : graceMs - terminationMs, 'cancelled');
+      delivery.send('cancelled');
+    }
+  }
+
+  /** Starts claiming jobs of these types. A later call replaces the list. */
+  start(types: readonly string[]): void {
+    if (this.#isStopped) return;
+    for (const { pacer } of this.#lanes.values()) pacer.start(types);
+  }
+
+  /** Stops claiming for good and fires `ctx.shutdown`. Running handlers continue. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const { pacer } of this.#lanes.values()) pacer.stop();
+    for (const delivery of this.active()) delivery.send('draining');
+  }
+
+  /** Lets every queue check whether it has room for more jobs. */
+  wake(): void {
+    for (const { pacer } of this.#lanes.values()) pacer.wake();
+  }
+
+  /** The deliveries that occupy a worker. */
+  active(): Delivery[] {
+    return Array.from(this.#active);
+  }
+
+  get hasOpenClaims(): boolean {
+    return Array.from(this.#lanes.values()).some(({ pacer }) => pacer.openClaims > 0);
+  }
+
+  idle(queue: string): number {
+    return this.#lanes.get(queue)!.idle;
+  }
+
+  room(queue: string): number {
+    return Math.min(this.idle(queue), this.runners.room(queue));
+  }
+
+  hasRoomFor(type: string): boolean {
+    return this.runners.roomFor(this.registry.get(type)!) > 0;
+  }
+
+  /** Gives the job a worker. Releases it and returns null if it has no handler, arrives during a shutdown or was not requested. */
+  #assign(job: JobRecord, leaseUntilMs: number): Delivery | null {
+    const { settings } = this;
+    const handler = this.registry.get(job.type);
+    const lane = this.#lanes.get(job.queue);
+    if (!handler) {
+      this.settler.releaseUnrunnable(job);
+      return null;
+    }
+    if (this.#isStopped || !lane || lane.idle === 0) {
+      this.settler.release(job);
+      return null;
+    }
+    const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
+    const delivery = new Delivery(job, handler, limits, leaseUntilMs, settings.clock, this);
+    lane.idle--;
+    this.#active.add(delivery);
+    return delivery;
+  }
+
+  #free(delivery: Delivery): void {
+    const lane = this.#lanes.get(delivery.job.queue)!;
+    this.#active.delete(delivery);
+    lane.idle++;
+    lane.pacer.wake();
+  }
+
+  /** A late success still counts if the job has not been delivered again. A late error is usually just the reaction to the signal. */
+  #settleLate(delivery: Delivery, outcome: Outcome): void {
+    this.counters.zombies--;
+    if (outcome.kind === 'returned') {
+      if (outcome.value !== TERMINATED) this.settler.settle(delivery, outcome);
+    } else if (!delivery.cancelRequested) this.counters.staleRejected++;
+  }
+}
+
+/** Even `instanceof` throws on a revoked proxy, such as a finished Immer draft. That error then replaces the thrown value. */
+function inspectable(thrown: unknown): unknown {
+  try {
+    if (thrown !== null && thrown !== undefined) Object.getPrototypeOf(thrown);
+    return thrown;
+  } catch (error) {
+    return error;
+  }
+}
