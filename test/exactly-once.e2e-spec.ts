@@ -9,9 +9,9 @@ import pg from 'pg';
 import { describePostgres, PostgresServer } from '../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { eventually, seeded, type SeededRandom } from './harness/index.js';
 
-/** A minute and more: `ORCHD_KILL9_ROUNDS=100`. */
+/** For a run of a minute or more, set `ORCHD_KILL9_ROUNDS=100`. */
 const KILLS = Number(process.env.ORCHD_KILL9_ROUNDS ?? 4);
-/** `return`: handlers return after their commit, as without `ctx.complete`. Then this test fails, sooner or later. */
+/** With `return`, handlers commit without `ctx.complete`, which sooner or later makes this test fail. */
 const END = process.env.ORCHD_TEST_END ?? 'complete';
 const WORKERS = 2;
 const BATCH = 20;
@@ -51,7 +51,7 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
     await gone;
   }
 
-  /** Enqueues jobs, each with a row of its own, until `isOver`; some of these transactions are rolled back. */
+  /** Enqueues jobs and records each one in the same transaction, until `isOver` returns true. Some transactions are rolled back. */
   async function wish(random: SeededRandom, isOver: () => boolean): Promise<void> {
     const transaction = new pg.Client({ connectionString: server.url() });
     await transaction.connect();
@@ -67,7 +67,7 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
   }
 
   it(
-    'have their effect exactly once, while workers are killed at random, and none without its commit',
+    'take effect exactly once while workers are killed at random, and never after a rollback',
     async () => {
       await Promise.all(Array.from({ length: WORKERS }, start));
       await seeded(async (random) => {
@@ -83,7 +83,7 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
           const { ready, delayed, active } = await storage.counts();
           return ready + delayed + active === 0;
         };
-        await eventually('all jobs to be over', isDone, PATIENCE_MS);
+        await eventually('all jobs to finish', isDone, PATIENCE_MS);
         const wrong = await server.do(`
           SELECT job, count(effect.job)::int AS effects FROM wish FULL JOIN effect USING (job) GROUP BY job
           HAVING count(effect.job) <> 1 OR count(wish.job) <> 1`);

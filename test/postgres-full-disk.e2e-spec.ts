@@ -12,14 +12,14 @@ const FREE_MIB = 10;
 const orchd = new ServiceFixture();
 
 describeWith([ROOT], 'PostgreSQL on a full disk', () => {
-  describePostgres('of its tables', () => {
+  describePostgres('that holds its tables', () => {
     const open: (() => unknown)[] = [];
 
     afterEach(async () => {
       for (const close of open.splice(0).reverse()) await close();
     });
 
-    it('refuses what needs room, loses nothing that it took, and goes on when there is room', async () => {
+    it('rejects writes that need space, loses no accepted job, and recovers when space is freed', async () => {
       const disk = new SmallDisk(orchd.folder(), 'tmpfs', DISK_MIB);
       open.push(() => disk.unmount());
       const server = await PostgresServer.start('fsync=off');

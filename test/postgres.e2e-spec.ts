@@ -29,7 +29,7 @@ describePostgres('services on one PostgreSQL', () => {
     return body.ids;
   }
 
-  it('share its jobs; what one of them ran when it was killed, the other runs', async () => {
+  it('share its jobs, and one takes over the running jobs of another that is killed', async () => {
     const secret = join(orchd.folder(), 'url');
     writeFileSync(secret, `${url()}\n`);
     const start = (): Promise<ServiceProcess> =>
@@ -46,9 +46,9 @@ describePostgres('services on one PostgreSQL', () => {
   });
 
   it.each([
-    ['a database that is not there', () => server.url('orchd', 'nowhere'), '"nowhere" does not exist'],
+    ['a missing database', () => server.url('orchd', 'nowhere'), '"nowhere" does not exist'],
     ['a user without rights', () => server.url('stranger', 'postgres'), 'CREATE SCHEMA orchd AUTHORIZATION "stranger"'],
-  ])('end with one line where they are given %s', async (_, place, message) => {
+  ])('exit with one line if they are given %s', async (_, place, message) => {
     await server.do(`DO $$ BEGIN CREATE ROLE stranger LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; END $$`);
     const service = orchd.launch({ storage: 'postgres', flags: ['--postgres-url', place()] });
     expect((await service.exited).code).toBe(74);
@@ -56,7 +56,7 @@ describePostgres('services on one PostgreSQL', () => {
     expect(lines).toEqual([expect.stringContaining(message)]);
   });
 
-  it('go on with the jobs of a log after `orchd migrate`, and show them to operators', async () => {
+  it('continue with the jobs of a WAL after `orchd migrate`, and show them to operators', async () => {
     await server.do('CREATE DATABASE moved');
     const [dataDir, place] = [orchd.folder(), server.url('postgres', 'moved')];
     const before = await orchd.start({ dataDir });
@@ -77,7 +77,7 @@ describePostgres('services on one PostgreSQL', () => {
     expect((await service.call('GET', `/jobs/${waiting[0]}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
   });
 
-  it('are let in by `orchd postgres migrate`, where their user may make no tables', async () => {
+  it('get access from `orchd postgres migrate` if their user may not create tables', async () => {
     await server.do('CREATE ROLE app LOGIN');
     await server.do('CREATE DATABASE shared');
     const run = async (...args: string[]): Promise<{ code: number | null; stdout: string; stderr: string }> => {
@@ -91,9 +91,14 @@ describePostgres('services on one PostgreSQL', () => {
       stdout: expect.stringMatching(/version \d+, created; app may use it\n$/),
     });
     expect(await run('migrate')).toMatchObject({ code: 0, stdout: expect.stringContaining('already up to date') });
-    const service = await orchd.start({ storage: 'postgres', flags: ['--postgres-url', server.url('app', 'shared')] });
+    expect(await run('migrate', '--postgres-schema', 'staging', '--grant', 'app')).toMatchObject({
+      stdout: expect.stringMatching(/^schema staging: /),
+    });
+    const flags = ['--postgres-url', server.url('app', 'shared'), '--postgres-schema', 'staging', '--postgres-connections', '2'];
+    const service = await orchd.start({ storage: 'postgres', flags });
     await submit(service, { work_ms: 0 });
     expect((await recount(service)).jobs.filter(({ state }) => state !== 'done')).toEqual([]);
+    expect(await server.do('SELECT FROM staging.job', 'postgres', 'shared')).toHaveLength(BATCH);
     expect(await run('migrate', '--postgres-url', 'mysql://me:s3cret@host')).toMatchObject({
       code: 78,
       stderr: expect.not.stringContaining('s3cret'),

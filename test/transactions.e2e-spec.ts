@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import knexOf from 'knex';
-import { CompiledQuery, Kysely, PostgresDialect } from 'kysely';
+import { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely';
 import { runInNewContext } from 'node:vm';
 import { postgres } from 'orchd/storage/postgres';
 import type { Transaction } from 'orchd/storage';
@@ -14,14 +14,14 @@ import { transactionRecipe } from './harness/transaction-recipe.js';
 const JOB = { queue: 'default', type: 'noop', payload: `{"text":"it's ? :a $1 \\u00e9"}` };
 const STOP = new Error('rolled back');
 
-/** What the page says about a library, as a function of what it names. */
-function recipe(name: string, given: object): Transaction {
-  return runInNewContext(`(${transactionRecipe(name)})`, given) as Transaction;
+/** Evaluates a library's recipe from the docs, with `scope` as its variables. */
+function recipe(name: string, scope: object): Transaction {
+  return runInNewContext(`(${transactionRecipe(name)})`, scope) as Transaction;
 }
 
 type Work = (transaction: Transaction) => Promise<void>;
 
-describePostgres('the recipes for a job in the transaction of', () => {
+describePostgres('the documented transaction recipes', () => {
   let server: PostgresServer;
   let pool: pg.Pool;
 
@@ -58,7 +58,10 @@ describePostgres('the recipes for a job in the transaction of', () => {
       await knex.transaction((trx) => work(recipe('Knex', { trx }))).finally(() => knex.destroy());
     },
     async Kysely(work) {
-      const db = new Kysely<object>({ dialect: new PostgresDialect({ pool: new pg.Pool({ connectionString: server.url() }) }) });
+      const db = new Kysely<object>({
+        dialect: new PostgresDialect({ pool: new pg.Pool({ connectionString: server.url() }) }),
+        plugins: [new ParseJSONResultsPlugin(), new CamelCasePlugin()],
+      });
       await db
         .transaction()
         .execute((trx) => work(recipe('Kysely', { trx, CompiledQuery })))
@@ -69,7 +72,7 @@ describePostgres('the recipes for a job in the transaction of', () => {
     },
   };
 
-  it.each(Object.keys(recipes))('%s work: with the commit, not with a rollback, and a conflict does no harm', async (name) => {
+  it.each(Object.keys(recipes))('store a job at the commit only, and survive a conflict (%s)', async (name) => {
     const storage = postgres({ url: server.url() });
     await storage.open();
     const key = { dedupeKey: name, fingerprint: name };
@@ -92,7 +95,18 @@ describePostgres('the recipes for a job in the transaction of', () => {
     await storage.close();
   });
 
-  it('have their limits: a key that another transaction has taken makes the storage busy, whatever wraps the error', async () => {
+  it.each(Object.keys(recipes))("report the server's error without the statement or the payload (%s)", async (name) => {
+    const storage = postgres({ url: server.url() });
+    await storage.open();
+    const failing = recipes[name]!(async (transaction) => {
+      await transaction.query('SET TRANSACTION READ ONLY', []);
+      await storage.enqueue([JOB], { transaction });
+    });
+    const message = /^PostgreSQL rejected a statement in your transaction: cannot execute \w+ in a read-only transaction$/;
+    await expect(failing.finally(() => storage.close())).rejects.toThrow(message);
+  });
+
+  it('report storage_busy for a key that another transaction holds', async () => {
     const storage = postgres({ url: server.url() });
     await storage.open();
     for (const name of Object.keys(recipes)) {

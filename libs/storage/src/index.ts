@@ -10,4 +10,3 @@ export {
   type StorageKind,
   type StorageSettings,
 } from './storage.settings.js';
-export { storageOfSetting } from './unused-settings.js';

@@ -16,11 +16,6 @@ const SCOPES: Readonly<Record<Option, { readonly storage: StorageKind | null; re
   force: { storage: 'wal', variable: null },
 };
 
-/** Returns the built-in storage that uses an option of {@link StorageSettings}, or null if the option is not specific to one storage. */
-export function storageOfSetting(option: string): StorageKind | null {
-  return Object.hasOwn(SCOPES, option) ? SCOPES[option as Option].storage : null;
-}
-
 /** Returns a warning for each option or variable that is set but has no effect. Warnings never include a value, which may be a secret. */
 export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.ProcessEnv = process.env): string[] {
   return (Object.keys(SCOPES) as Option[]).flatMap((option) => {

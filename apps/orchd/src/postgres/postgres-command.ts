@@ -1,3 +1,4 @@
+import { bareText, environmentText } from '@orchd/storage/settings';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { print, warn } from '../cli/output.js';
@@ -20,16 +21,27 @@ export function addPostgresCommands(program: Command): void {
     .command('migrate')
     .description('create the schema, or bring it up to date')
     .option('--postgres-url <url>', 'database, with a role that owns the schema or may create it (default: ORCHD_POSTGRES_URL)')
+    .option('--postgres-schema <name>', 'schema that holds the jobs (default: ORCHD_POSTGRES_SCHEMA, or orchd)')
     .option('--grant <role>', 'allow this role to use the jobs, but not to alter tables')
     .action(migrateSchema);
 }
 
-async function migrateSchema({ postgresUrl, grant }: { postgresUrl?: string; grant?: string }): Promise<void> {
+async function migrateSchema({
+  postgresUrl,
+  postgresSchema,
+  grant,
+}: {
+  postgresUrl?: string;
+  postgresSchema?: string;
+  grant?: string;
+}): Promise<void> {
   if (postgresUrl === '') throw new UsageError('--postgres-url must not be empty');
   if (grant === '') throw new UsageError('--grant must not be empty');
   shadowedVariables(process.env, 'ORCHD_POSTGRES_URL', '--postgres-url', postgresUrl).forEach(warn);
+  shadowedVariables(process.env, 'ORCHD_POSTGRES_SCHEMA', '--postgres-schema', postgresSchema).forEach(warn);
+  const schema = bareText(postgresSchema ?? environmentText(process.env, 'ORCHD_POSTGRES_SCHEMA') ?? 'orchd');
   const { migratePostgres } = await import('@orchd/storage/migration');
-  const { before, after } = await migratePostgres(postgresUrl === undefined ? {} : { postgresUrl }, grant);
+  const { before, after } = await migratePostgres({ postgresUrl, postgresSchema: schema }, grant);
   const change = before === null ? 'created' : before === after ? 'already up to date' : `upgraded from version ${before}`;
-  print(`schema orchd: version ${after}, ${change}${grant === undefined ? '' : `; ${grant} may use it`}\n`);
+  print(`schema ${schema}: version ${after}, ${change}${grant === undefined ? '' : `; ${grant} may use it`}\n`);
 }

@@ -1,15 +1,19 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../contract/index.js';
 import { enqueueOne, type EnqueueReply, type JobRows, type KnownJob } from './enqueue-calls.js';
-import { inSchema, type Row } from './postgres-connections.js';
-import { encodeJson } from './row-codec.js';
-import { isOutsideOfTransaction, transactionError } from './server-errors.js';
-import { ASSERT_BEGUN, ENQUEUE_NEW_WITHIN, ENQUEUE_WITHIN, FIND_KNOWN_WITHIN } from './sql/enqueue.js';
+import { newJobRow } from './row-codec.js';
+import { isOutsideTransaction, transactionError } from './server-errors.js';
+import { ASSERT_IN_TRANSACTION, ENQUEUE_NEW_WITHIN, ENQUEUE_WITHIN, FIND_KNOWN_WITHIN } from './sql/enqueue.js';
 import { ACK_WITHIN } from './sql/settle.js';
+import { inSchema, RESULT_PREFIX } from './sql/statement.js';
+import { encodeJson, encodeText } from './text-codec.js';
 
-/** The latest call in each transaction: calls take turns, so that their jobs keep their order. */
-const turns = new WeakMap<Transaction, Promise<unknown>>();
+/** The latest call in each transaction. Calls run one at a time, so that their jobs keep their order. */
+const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
 
-/** What is done in a transaction that the application has begun, and will end. Its own statements may come between these, so nothing is ever rolled back. */
+/**
+ * Enqueues and completes jobs in a transaction that the application owns. The application's statements may be interleaved with these, so this
+ * class never rolls anything back.
+ */
 export class ApplicationTransaction {
   readonly #transaction: Transaction;
   readonly #schema: string;
@@ -21,68 +25,53 @@ export class ApplicationTransaction {
 
   enqueue(jobs: readonly CheckedJob[]): Promise<EnqueueReply> {
     const rows: JobRows = {
-      make: async (fresh, areNew) => {
-        const made = await this.#run<KnownJob & { outcome?: string }>(areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN, fresh.map(rowOf));
-        const outcome = made[0]?.outcome;
-        if (outcome === 'busy') throw new OrchdError('storage_busy', 'another transaction has taken the same id or key, and is still open');
-        return outcome === 'taken' ? [] : made;
+      insert: async (fresh, areNew) => {
+        const sql = areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;
+        const inserted = await this.#select<KnownJob & { outcome?: string }>(sql, fresh.map(newJobRow));
+        const outcome = inserted[0]?.outcome;
+        if (outcome === 'busy') throw new OrchdError('storage_busy', 'another open transaction is using the same id or key');
+        return outcome === 'taken' ? [] : inserted;
       },
-      find: (all) => this.#run(FIND_KNOWN_WITHIN, all.map(rowOf)),
-      whyNotFound: 'a job with the same id or key is newer than what your transaction sees: repeat the transaction, or use READ COMMITTED',
+      find: (all) => this.#select(FIND_KNOWN_WITHIN, all.map(newJobRow)),
+      whyNotFound: "a job with the same id or key is newer than your transaction's snapshot: retry the transaction, or use READ COMMITTED",
     };
-    return this.#inTurn(() => enqueueOne(rows, jobs));
+    return this.#inOrder(() => enqueueOne(rows, jobs));
   }
 
-  /** Resolves with false, and has changed nothing, when the lease has ended or the job is to be cancelled. */
+  /** Resolves with false, and changes nothing, if the lease was lost or the job is being cancelled. */
   async ack({ id, epoch }: Lease, result: string | null): Promise<boolean> {
-    return (await this.#inTurn(() => this.#run(ACK_WITHIN, { id, epoch, result }))).length > 0;
+    return (await this.#inOrder(() => this.#select(ACK_WITHIN, { id, epoch, result: result && encodeText(result) }))).length > 0;
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const act = async (): Promise<T> => {
-      // Each time: pools hand out the same client again, with or without BEGIN.
-      await this.#run(ASSERT_BEGUN).catch((error: unknown) => {
-        throw isOutsideOfTransaction(error) ? notBegun() : error;
+  #inOrder<T>(work: () => Promise<T>): Promise<T> {
+    const run = async (): Promise<T> => {
+      // This is checked for every call, because a pool returns the same client object again, with or without a transaction.
+      await this.#query(ASSERT_IN_TRANSACTION, []).catch((error: unknown) => {
+        if (!isOutsideTransaction(error)) throw error;
+        throw new InvalidArgumentError('transaction', 'has not begun: pass the client on which you ran BEGIN, not a pool');
       });
       return work();
     };
-    const turn = (turns.get(this.#transaction) ?? Promise.resolve()).then(act, act);
-    turns.set(this.#transaction, turn);
-    return turn;
+    const call = (latestCalls.get(this.#transaction) ?? Promise.resolve()).then(run, run);
+    latestCalls.set(this.#transaction, call);
+    return call;
   }
 
-  /** @param value the one argument of the statement, in JSON */
-  async #run<R = Row>(text: string, value?: unknown): Promise<R[]> {
-    const values = value === undefined ? [] : [encodeJson(value)];
+  /** Runs a statement that ends in `asOpaqueResult`. Its column is read by position, because an ORM may have renamed it. */
+  async #select<R>(sql: string, argument: unknown): Promise<R[]> {
+    const result = (await this.#query(sql, [encodeJson(argument)])) as object[] | { rows?: object[] } | undefined;
+    const [row = {}] = (Array.isArray(result) ? result : result?.rows) ?? [];
+    const text = String(Object.values(row)[0]);
+    if (text.startsWith(RESULT_PREFIX)) return JSON.parse(text.slice(RESULT_PREFIX.length)) as R[];
+    throw new InvalidArgumentError('transaction', 'query() must resolve with the rows or with { rows }; roll this transaction back');
+  }
+
+  async #query(sql: string, values: unknown[]): Promise<unknown> {
+    const text = inSchema(sql, this.#schema);
     try {
-      const result = (await this.#transaction.query(inSchema(text, this.#schema), values)) as R[] | { rows?: R[] } | undefined;
-      return (Array.isArray(result) ? result : result?.rows) ?? [];
+      return await this.#transaction.query(text, values);
     } catch (error) {
-      throw transactionError(error);
+      throw transactionError(error, text);
     }
   }
-}
-
-function notBegun(): InvalidArgumentError {
-  return new InvalidArgumentError('transaction', 'has not begun: give the client on which you have sent BEGIN, not a pool');
-}
-
-function rowOf(job: CheckedJob): object {
-  return {
-    id: job.id,
-    queue: job.queue,
-    type: job.type,
-    payload: job.payload,
-    priority: job.priority,
-    dedupe_key: job.dedupeKey,
-    fingerprint: job.fingerprint,
-    meta: job.meta && JSON.stringify(job.meta),
-    max_attempts: job.maxAttempts,
-    max_requeues: job.maxRequeues,
-    timeout_ms: job.timeoutMs,
-    backoff_base: job.backoff.baseMs,
-    backoff_cap: job.backoff.capMs,
-    delay: job.delayMs,
-    instant: job.runAt,
-  };
 }

@@ -20,7 +20,7 @@ describePostgres('claims that find the same jobs due', () => {
     await server.stop();
   });
 
-  /** A due job whose row is locked, so that the claim that makes it ready stops there until `release`. */
+  /** Creates a due job with a locked row. The claim that promotes it blocks until `release` is called. */
   async function heldDueJob(queue: string) {
     const [job] = await adapter.enqueue([{ queue, type: 'noop', payload: '{}', delayMs: 1 }]);
     const client = new pg.Client({ connectionString: server.url() });
@@ -30,7 +30,7 @@ describePostgres('claims that find the same jobs due', () => {
     const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid FROM orchd.job WHERE id = $1 FOR UPDATE', [
       job!.id,
     ]);
-    await setTimeout(10); // until it is due
+    await setTimeout(10); // The job is due after 1 ms.
     return { id: job!.id, pid: rows[0]!.pid, release: () => client.query('ROLLBACK') };
   }
 
@@ -41,7 +41,7 @@ describePostgres('claims that find the same jobs due', () => {
 
   const claim = (queue: string) => adapter.claim({ queue, limit: 1, owner: 'spec', leaseMs: 60_000 });
 
-  it('leave no ready job locked, which the next claim would step over', async () => {
+  it('leave no ready job locked, which the next claim would skip', async () => {
     const first = await heldDueJob('mail');
     const claims = [claim('a')];
     await untilWaiting(1);

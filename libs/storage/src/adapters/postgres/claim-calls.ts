@@ -1,16 +1,17 @@
 import { LIMITS, type ClaimRate, type ClaimRequest, type JobRecord } from '../../contract/index.js';
 import type { ClaimReply } from '../../shared/pending-claims.js';
 import { CommandBatcher } from './command-batcher.js';
+import type { JobRow } from './job-fields.js';
 import type { PostgresConnections, Run } from './postgres-connections.js';
-import { decodeJob, type JobRow } from './row-codec.js';
+import { decodeJob } from './row-codec.js';
 import { CLAIM, LOCK_RATE, PROMOTE, RATE_ROOM, RATE_USED } from './sql/claim.js';
 
 type ClaimRow = JobRow & { readonly until_due: number | null; readonly contended: boolean };
 
-/** While other claims take the jobs that were seen: they need about so long. */
+/** Roughly how long competing claims need to commit. A claim that lost its jobs to them polls again after this time. */
 const CONTENDED_MS = 5;
 
-/** Asks for jobs. Claims of this process that want the same share a statement, and the first of them is served first. */
+/** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
   readonly #connections: PostgresConnections;
   readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply>>();
@@ -46,11 +47,11 @@ export class ClaimCalls {
     return requests.map((request) => ({ jobs: jobs.slice(at, (at += request.limit)), lookAgainInMs }));
   }
 
-  #claimAtRate(request: ClaimRequest, { jobs: most, perMs }: ClaimRate): Promise<ClaimReply> {
+  #claimAtRate(request: ClaimRequest, { jobs: maxJobs, perMs }: ClaimRate): Promise<ClaimReply> {
     const { queue } = request;
-    return this.#connections.transaction(async (run) => {
+    return this.#connections.transaction('worker', async (run) => {
       await run(LOCK_RATE, [queue]);
-      const [rate] = await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, most, perMs]);
+      const [rate] = await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, maxJobs, perMs]);
       if (rate!.room <= 0) return { jobs: [], lookAgainInMs: rate!.until_room };
       const reply = await claimJobs(run, { ...request, limit: Math.min(request.limit, rate!.room) });
       const startedAt = Math.max(...reply.jobs.map((job) => job.startedAt!));
@@ -69,7 +70,7 @@ async function claimJobs(run: Run, { queue, limit, leaseMs, owner, types }: Clai
     rows = await claim(true);
   }
   const { until_due, contended, id } = rows[0]!;
-  // Without a job there is one row, which has no id.
+  // If no job was claimed, the statement returns one row with a null id.
   const jobs: JobRecord[] = id === null ? [] : rows.map(decodeJob);
   return { jobs, lookAgainInMs: contended ? CONTENDED_MS : until_due };
 }

@@ -1,10 +1,10 @@
 export interface CommandBatcherOptions<Op, Reply> {
-  /** Sends the ops as one statement; a reply for each, in order. An error as a reply is the failure of that op alone. */
+  /** Sends the ops as one statement and returns their replies in order. A reply that is an `Error` fails only its own op. */
   readonly send: (ops: readonly Op[]) => Promise<readonly (Reply | Error)[]>;
-  /** What an op counts towards `limit`; one that is larger goes alone. */
+  /** How much an op counts towards `limit`. An op that exceeds the limit is sent alone. Default: 1. */
   readonly weigh?: (op: Op) => number;
   readonly limit: number;
-  /** Ops with the same key never share a statement: the later one goes with a later one. */
+  /** Ops with the same key are sent in separate statements, in order. */
   readonly keyOf?: (op: Op) => string;
 }
 
@@ -15,8 +15,8 @@ interface Waiting<Op, Reply> {
 }
 
 /**
- * Gathers calls: one statement is on its way, and the next one takes all that came meanwhile. So a commit costs the disk one flush for many
- * callers, and the busier the database is, the fewer statements it gets.
+ * Batches calls: while one statement is running, new calls are collected for the next one. Many callers share one commit and its disk flush,
+ * and a busy database receives fewer statements.
  */
 export class CommandBatcher<Op, Reply> {
   readonly #options: CommandBatcherOptions<Op, Reply>;
@@ -38,13 +38,13 @@ export class CommandBatcher<Op, Reply> {
     return this.#running === null;
   }
 
-  /** Resolves when every op was answered. */
+  /** Resolves when every op has its reply. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running;
   }
 
   async #run(): Promise<void> {
-    // What else comes in this turn of the event loop comes along.
+    // This lets other calls from the same turn of the event loop join the first batch.
     await new Promise((resolve) => setImmediate(resolve));
     while (this.#waiting.length > 0) await this.#send(this.#take());
     this.#running = null;
@@ -74,7 +74,7 @@ export class CommandBatcher<Op, Reply> {
       weight += weigh(waiting.op);
       if (batch.length > 0 && (weight > limit || (key !== undefined && keys.has(key)))) {
         later.push(waiting);
-        if (weight > limit) weight = Infinity; // the rest keeps its order behind this one
+        if (weight > limit) weight = Infinity; // Later ops must not overtake this one.
       } else {
         batch.push(waiting);
         if (key !== undefined) keys.add(key);

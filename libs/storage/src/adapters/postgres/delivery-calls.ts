@@ -1,24 +1,27 @@
 import { createHash } from 'node:crypto';
-import { LIMITS, type ExtendOutcome, type ExtendRequest, type JobError, type Lease } from '../../contract/index.js';
+import { LIMITS, OrchdError, type ExtendOutcome, type ExtendRequest, type JobError, type Lease } from '../../contract/index.js';
 import { CommandBatcher } from './command-batcher.js';
+import { encodeProgress } from './job-fields.js';
 import type { LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
-import { encodeProgress, encodeText } from './row-codec.js';
+import { messageOf } from './server-errors.js';
 import { ACK, EXTEND, HELD, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './sql/settle.js';
+import type { Statement } from './sql/statement.js';
+import { encodeText } from './text-codec.js';
 
 interface Ack {
   readonly lease: Lease;
   readonly result: string | null;
 }
 
-/** A delivery that ends in another way than with success. */
+/** Ends a delivery that did not succeed. */
 export interface Settle {
   readonly lease: Lease;
   readonly verb: 'nack' | 'release' | 'requeue';
   readonly dead?: boolean;
   readonly delayMs?: number;
   readonly error?: JobError;
-  /** What a repeated call has in common with the first one (R4). */
+  /** The arguments that must be equal for a call to count as a repeat (R4). */
   readonly sameCall: readonly unknown[];
 }
 
@@ -30,18 +33,25 @@ interface LeaseRow extends Lease {
   readonly cancel_requested: boolean;
 }
 
-/** Jobs in one statement: more would make the first ones wait. */
-const LIMIT = 1000;
+/** A larger statement would delay the first callers. */
+const JOBS_PER_STATEMENT = 1000;
 
-/** What is said with a lease. True stands for done, false for a lease that is lost. */
+/** The calls that need a lease. `ack` and `settle` resolve with false if the lease was lost. */
 export class DeliveryCalls {
   readonly #run: Run;
   readonly #locks: LockWaits;
-  readonly #acks = new CommandBatcher<Ack, boolean>({ send: (acks) => this.#ackAll(acks), limit: LIMIT, keyOf: idOf });
-  readonly #settles = new CommandBatcher<Settle, boolean>({ send: (settles) => this.#settleAll(settles), limit: LIMIT, keyOf: idOf });
-  readonly #extends = new CommandBatcher<Extend, ExtendOutcome>({ send: (extensions) => this.#extendAll(extensions), limit: LIMIT });
-  /** Notes on their way, by job: they arrive before the delivery ends. */
-  readonly #notes = new Map<string, Promise<unknown>>();
+  readonly #acks = new CommandBatcher<Ack, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
+  readonly #settles = new CommandBatcher<Settle, boolean>({
+    send: (settles) => this.#settleAll(settles),
+    limit: JOBS_PER_STATEMENT,
+    keyOf: idOf,
+  });
+  readonly #extends = new CommandBatcher<Extend, ExtendOutcome>({
+    send: (extensions) => this.#extendAll(extensions),
+    limit: JOBS_PER_STATEMENT,
+  });
+  /** Pending writes of progress and log lines, by job id. A delivery does not end until they are stored. */
+  readonly #pendingNotes = new Map<string, Promise<unknown>>();
 
   constructor(run: Run, locks: LockWaits) {
     this.#run = run;
@@ -49,25 +59,35 @@ export class DeliveryCalls {
   }
 
   async ack(lease: Lease, result: string | null): Promise<boolean> {
-    await this.#notes.get(lease.id);
+    await this.#pendingNotes.get(lease.id);
     return this.#acks.push({ lease, result });
   }
 
   async settle(settle: Settle): Promise<boolean> {
-    await this.#notes.get(settle.lease.id);
+    await this.#pendingNotes.get(settle.lease.id);
     return (await this.#settles.push(settle)) || this.#settleLater(settle);
   }
 
-  extend(request: ExtendRequest, leaseMs: number): Promise<ExtendOutcome> {
+  async extend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
+    const results = await Promise.allSettled(requests.map((request) => this.#extendOne(request, leaseMs)));
+    const outcomes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const failure = results.find((result) => result.status === 'rejected');
+    if (failure === undefined) return outcomes;
+    const cause: unknown = failure.reason;
+    if (outcomes.length === 0) throw cause;
+    throw new OrchdError('outcome_unknown', `only some of the leases were renewed: ${messageOf(cause)}`, { cause });
+  }
+
+  #extendOne(request: ExtendRequest, leaseMs: number): Promise<ExtendOutcome> {
     const outcome = this.#extends.push({ ...request, leaseMs });
     if (request.progress === undefined && request.log === undefined) return outcome;
     const { id } = request.lease;
     const arrived = outcome
       .catch(() => undefined)
       .then(() => {
-        if (this.#notes.get(id) === arrived) this.#notes.delete(id);
+        if (this.#pendingNotes.get(id) === arrived) this.#pendingNotes.delete(id);
       });
-    this.#notes.set(id, arrived);
+    this.#pendingNotes.set(id, arrived);
     return outcome;
   }
 
@@ -76,13 +96,22 @@ export class DeliveryCalls {
     await Promise.all([this.#acks.idle(), this.#settles.idle()]);
   }
 
-  async #ackAll(acks: readonly Ack[]): Promise<boolean[]> {
+  async #ackAll(acks: readonly Ack[]): Promise<(boolean | Error)[]> {
     const rows = await this.#run<{ id: string; state: string }>(ACK, ackColumns(acks));
     const states = new Map(rows.map(({ id, state }) => [id, state]));
     const others = acks.filter(({ lease }) => !states.has(lease.id));
-    const repeated = others.length === 0 ? [] : await this.#run<{ id: string }>(REPEATED_ACKS, ackColumns(others));
+    const { rows: repeated, error } = await this.#followUp<{ id: string }>(REPEATED_ACKS, ackColumns(others));
     for (const { id } of repeated) states.set(id, 'done');
-    return acks.map(({ lease }) => states.get(lease.id) === 'done');
+    return acks.map(({ lease }) => (states.has(lease.id) ? states.get(lease.id) === 'done' : (error ?? false)));
+  }
+
+  /** Looks up the jobs that a batch skipped. An error is returned instead of thrown, because the rest of the batch is already committed (R15). */
+  async #followUp<R>(statement: Statement, columns: readonly unknown[][]): Promise<{ rows: R[]; error?: Error }> {
+    try {
+      return { rows: columns[0]!.length === 0 ? [] : await this.#run<R>(statement, columns) };
+    } catch (error) {
+      return { rows: [], error: error as Error };
+    }
   }
 
   async #settleAll(settles: readonly Settle[]): Promise<boolean[]> {
@@ -91,18 +120,18 @@ export class DeliveryCalls {
     return settles.map(({ lease }) => done.has(lease.id));
   }
 
-  /** It was done before, or its handler has ended the job in a transaction that is still open. The others do not wait for that. */
+  /** Handles a skipped call outside its batch. Either it is a repeat, or the handler completed the job in a transaction that is still open. */
   async #settleLater(settle: Settle): Promise<boolean> {
     const { id, epoch } = settle.lease;
     if ((await this.#run(HELD, [[id], [epoch]])).length > 0) {
       const ended = await this.#locks.run((lockTimeout) => this.#run(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout]));
       if (ended.length > 0) return true;
     }
-    return (await this.#run(REPEATED_SETTLES, [[id], [markOf(settle)]])).length > 0;
+    return (await this.#run(REPEATED_SETTLES, [[id], [digestOf(settle)]])).length > 0;
   }
 
-  /** Several of one lease become one: an UPDATE changes a row once. */
-  async #extendAll(extensions: readonly Extend[]): Promise<ExtendOutcome[]> {
+  /** Requests for the same lease are merged, because an UPDATE changes each row only once. */
+  async #extendAll(extensions: readonly Extend[]): Promise<(ExtendOutcome | Error)[]> {
     const merged = new Map<string, Extend>();
     for (const extension of extensions) {
       const key = keyOf(extension.lease);
@@ -121,14 +150,15 @@ export class DeliveryCalls {
     ]);
     const held = new Map(rows.map((row) => [keyOf(row), row.cancel_requested]));
     const others = all.filter(({ lease }) => !held.has(keyOf(lease)));
-    if (others.length > 0) {
-      // Locked: the handler has ended the job, in a transaction that is still open.
-      const locked = await this.#run<LeaseRow & { lasts: boolean }>(HELD, [others.map(idOf), others.map(({ lease }) => lease.epoch)]);
-      for (const row of locked) if (row.lasts) held.set(keyOf(row), row.cancel_requested);
-    }
+    // A skipped job may be locked by its handler, which has completed it in a transaction that is still open.
+    const { rows: locked, error } = await this.#followUp<LeaseRow & { lasts: boolean }>(HELD, [
+      others.map(idOf),
+      others.map(({ lease }) => lease.epoch),
+    ]);
+    for (const row of locked) if (row.lasts) held.set(keyOf(row), row.cancel_requested);
     return extensions.map(({ lease }) => {
       const cancelRequested = held.get(keyOf(lease));
-      if (cancelRequested === undefined) return 'lost';
+      if (cancelRequested === undefined) return error ?? 'lost';
       return cancelRequested ? 'cancel_requested' : 'held';
     });
   }
@@ -156,11 +186,11 @@ function settleColumns(settles: readonly Settle[]): unknown[][] {
     settles.map(({ error }) => error?.code ?? null),
     settles.map(({ error }) => (error === undefined ? null : encodeText(error.message))),
     settles.map(({ error }) => error?.place ?? null),
-    settles.map(markOf),
+    settles.map(digestOf),
   ];
 }
 
-function markOf({ verb, lease, sameCall }: Settle): string {
+function digestOf({ verb, lease, sameCall }: Settle): string {
   return createHash('sha256')
     .update(JSON.stringify([verb, lease.epoch, ...sameCall]))
     .digest('base64')

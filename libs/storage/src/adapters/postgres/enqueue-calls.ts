@@ -1,18 +1,19 @@
 import { hasCode, OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from '../../contract/index.js';
 import type { Run } from './postgres-connections.js';
-import { encodeText } from './row-codec.js';
+import { newJobArrays } from './row-codec.js';
 import { isDuplicate } from './server-errors.js';
 import { ENQUEUE, FIND_KNOWN } from './sql/enqueue.js';
+import { encodeText } from './text-codec.js';
 
 export type EnqueueCall = readonly CheckedJob[];
 export type EnqueueReply = readonly EnqueueOutcome[];
 
-/** How jobs are stored and looked for: on connections of the storage, or in a transaction of the application's. */
+/** Inserts and finds jobs, either on the storage's connections or in the application's transaction. */
 export interface JobRows {
-  /** Makes all of the jobs or none, and then resolves with []: an id or a key is in use. */
-  make(jobs: readonly CheckedJob[], areNew: boolean): Promise<readonly Pick<KnownJob, 'id' | 'state'>[]>;
+  /** Inserts all of the jobs. If an id or a key is in use, it inserts none and resolves with []. */
+  insert(jobs: readonly CheckedJob[], areNew: boolean): Promise<readonly Pick<KnownJob, 'id' | 'state'>[]>;
   find(jobs: readonly CheckedJob[]): Promise<readonly KnownJob[]>;
-  /** The message for an id or a key that is in use again and again, by a job that `find` does not show. */
+  /** The error message for an id or a key that keeps conflicting with a job that `find` does not return. */
   readonly whyNotFound: string;
 }
 
@@ -25,10 +26,10 @@ export interface KnownJob {
   readonly fingerprint: string | null;
 }
 
-/** How often other processes may take or free an id in the middle. */
-const TRIES = 20;
+/** Other processes may take or free an id between the insert and the lookup. */
+const MAX_TRIES = 20;
 
-/** The jobs that have the ids and keys of some calls: those that are stored, and those that the calls bring. */
+/** Indexes jobs by id and key. It holds both stored jobs and those that the current calls are about to insert. */
 class KnownJobs {
   readonly #byId = new Map<string, KnownJob>();
   readonly #byKey = new Map<string, KnownJob>();
@@ -37,23 +38,23 @@ class KnownJobs {
     for (const job of jobs) this.#add(job);
   }
 
-  /** The job that the request means, made of it where there was none. Throws `conflict` (R11). */
-  answer(job: CheckedJob, fresh: CheckedJob[]): { readonly job: KnownJob; readonly created: boolean } {
+  /** Returns the job that a request refers to. If there is none, it adds the request to `fresh`. Throws `conflict` (R11). */
+  resolve(job: CheckedJob, fresh: CheckedJob[]): { readonly job: KnownJob; readonly created: boolean } {
     const dedupe_key = job.dedupeKey === null ? null : encodeText(job.dedupeKey);
     const fingerprint = job.fingerprint === null ? null : encodeText(job.fingerprint);
     const sameId = this.#byId.get(job.id);
     const sameKey = dedupe_key === null ? undefined : this.#byKey.get(dedupe_key);
     const known = sameId ?? sameKey;
     if (known === undefined) {
-      const made: KnownJob = { id: job.id, queue: job.queue, type: job.type, state: 'ready', dedupe_key, fingerprint };
-      this.#add(made);
+      const added: KnownJob = { id: job.id, queue: job.queue, type: job.type, state: 'ready', dedupe_key, fingerprint };
+      this.#add(added);
       fresh.push(job);
-      return { job: made, created: true };
+      return { job: added, created: true };
     }
-    const isOne = sameId === undefined || sameKey === undefined || sameId === sameKey;
-    if (isOne && fingerprint !== null && fingerprint === known.fingerprint) return { job: known, created: false };
+    const isSameJob = sameId === undefined || sameKey === undefined || sameId === sameKey;
+    if (isSameJob && fingerprint !== null && fingerprint === known.fingerprint) return { job: known, created: false };
     const what = sameId === undefined ? 'dedupe key' : `id ${job.id}`;
-    throw new OrchdError('conflict', `another request has made a job with the same ${what}`);
+    throw new OrchdError('conflict', `a different request has already created a job with the same ${what}`);
   }
 
   setState(id: string, state: JobState): void {
@@ -66,33 +67,33 @@ class KnownJobs {
   }
 }
 
-/** True where no stored job can have an id or a key of the call. */
+/** True if the call cannot conflict with a stored job. */
 export function isNew(call: EnqueueCall): boolean {
   return call.every(({ hasNewId, dedupeKey }) => hasNewId && dedupeKey === null);
 }
 
 /**
- * Stores the jobs of all calls in one statement, so all or none of them. A call whose ids or keys belong to another request gets its conflict,
- * and only a call of one job may stand among others then: of it nothing else can be left.
+ * Stores the jobs of all calls atomically, in one statement. A call whose id or key belongs to a different request gets a `conflict` error as
+ * its reply. If there are several calls, any call that can conflict must have a single job, so that a conflict leaves nothing of it behind.
  */
 export async function enqueueAll(rows: JobRows, calls: readonly EnqueueCall[]): Promise<(EnqueueReply | Error)[]> {
   const areNew = calls.every(isNew);
   let stored: readonly KnownJob[] = [];
-  for (let tries = 0; tries < TRIES; tries++) {
+  for (let tries = 0; tries < MAX_TRIES; tries++) {
     const known = new KnownJobs(stored);
     const fresh: CheckedJob[] = [];
     const answers = calls.map((call) => {
       try {
-        return call.map((job) => known.answer(job, fresh));
+        return call.map((job) => known.resolve(job, fresh));
       } catch (error) {
         if (hasCode(error, 'conflict')) return error;
         throw error;
       }
     });
-    const isRefused = calls.length === 1 && answers[0] instanceof Error;
-    const made = fresh.length === 0 || isRefused ? [] : await rows.make(fresh, areNew);
-    if (made.length > 0 || fresh.length === 0 || isRefused) {
-      for (const { id, state } of made) known.setState(id, state);
+    const isRejected = calls.length === 1 && answers[0] instanceof Error;
+    const inserted = fresh.length === 0 || isRejected ? [] : await rows.insert(fresh, areNew);
+    if (inserted.length > 0 || fresh.length === 0 || isRejected) {
+      for (const { id, state } of inserted) known.setState(id, state);
       return answers.map((answer) =>
         answer instanceof Error
           ? answer
@@ -112,35 +113,15 @@ export async function enqueueOne(rows: JobRows, call: EnqueueCall): Promise<Enqu
 
 export function rowsOn(run: Run, lockTimeout: string): JobRows {
   return {
-    whyNotFound: 'other processes take and free the same ids or keys all the time',
-    make: async (jobs, areNew) => {
+    whyNotFound: 'other processes keep creating and deleting jobs with the same ids or keys',
+    insert: async (jobs, areNew) => {
       try {
-        return await run(ENQUEUE, [...columnsOf(jobs), areNew, lockTimeout]);
+        return await run(ENQUEUE, [areNew, lockTimeout, ...newJobArrays(jobs)]);
       } catch (error) {
-        if (isDuplicate(error)) return []; // another process was faster by less than a statement
+        if (isDuplicate(error)) return []; // Another process inserted the id or key while this statement ran.
         throw error;
       }
     },
     find: (jobs) => run(FIND_KNOWN, [jobs.map(({ id }) => id), jobs.map(({ dedupeKey }) => dedupeKey && encodeText(dedupeKey))]),
   };
-}
-
-function columnsOf(jobs: readonly CheckedJob[]): unknown[][] {
-  return [
-    jobs.map(({ id }) => id),
-    jobs.map(({ queue }) => queue),
-    jobs.map(({ type }) => type),
-    jobs.map(({ payload }) => encodeText(payload)),
-    jobs.map(({ priority }) => priority),
-    jobs.map(({ dedupeKey }) => dedupeKey && encodeText(dedupeKey)),
-    jobs.map(({ fingerprint }) => fingerprint && encodeText(fingerprint)),
-    jobs.map(({ maxAttempts }) => maxAttempts),
-    jobs.map(({ maxRequeues }) => maxRequeues),
-    jobs.map(({ timeoutMs }) => timeoutMs),
-    jobs.map(({ backoff }) => backoff.baseMs),
-    jobs.map(({ backoff }) => backoff.capMs),
-    jobs.map(({ meta }) => (meta ? JSON.stringify(meta) : null)),
-    jobs.map(({ delayMs }) => delayMs),
-    jobs.map(({ runAt }) => runAt),
-  ];
 }

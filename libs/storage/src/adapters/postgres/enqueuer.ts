@@ -4,18 +4,18 @@ import { BRIEF_WAIT, type LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
 import { isLocked } from './server-errors.js';
 
-/** Jobs in one INSERT: enough to be cheap, few enough not to keep the first ones waiting. */
-const LIMIT = 1000;
-/** So many characters of a payload count as another job, which keeps a statement of large ones within what a string can hold. */
-const CHARACTERS_OF_A_JOB = 16_384;
-/** `lock_timeout` for jobs that no other transaction can have. */
+/** A larger INSERT would be only slightly cheaper per job, and would delay the first callers. */
+const JOBS_PER_STATEMENT = 1000;
+/** Large payloads count as several jobs, which keeps a statement below the maximum string length. */
+const CHARACTERS_PER_JOB = 16_384;
+/** The `lock_timeout` for jobs that cannot conflict with another transaction. */
 const NO_LIMIT = '0';
 
-/** Enqueues on the storage's own connections: calls share a statement where they can. */
+/** Enqueues jobs on the storage's own connections. Concurrent calls share a statement when possible. */
 export class Enqueuer {
-  /** New jobs, of any number of calls: nothing of them can be in use. */
+  /** Batches calls whose jobs have no id or key of their own, and so cannot conflict. */
   readonly #newJobs = this.#batcher(NO_LIMIT);
-  /** Calls of one job with an id or a key. */
+  /** Batches calls that have a single job with an id or a key. */
   readonly #namedJobs = this.#batcher(BRIEF_WAIT);
 
   constructor(
@@ -28,7 +28,7 @@ export class Enqueuer {
     try {
       if (call.length === 1) return await this.#namedJobs.push(call);
     } catch (error) {
-      // An open transaction holds a key of one of the calls. Each goes on alone, and the next batch does not wait for them.
+      // An open transaction holds a key of one call in the batch. Each call continues on its own, so that the next batch is not delayed.
       if (!isLocked(error)) throw error;
     }
     return this.locks.run((lockTimeout) => enqueueOne(rowsOn(this.run, lockTimeout), call));
@@ -41,8 +41,8 @@ export class Enqueuer {
   #batcher(lockTimeout: string): CommandBatcher<EnqueueCall, EnqueueReply> {
     return new CommandBatcher({
       send: (calls) => enqueueAll(rowsOn(this.run, lockTimeout), calls),
-      weigh: (jobs) => jobs.reduce((sum, { payload }) => sum + 1 + Math.floor(payload.length / CHARACTERS_OF_A_JOB), 0),
-      limit: LIMIT,
+      weigh: (jobs) => jobs.reduce((sum, { payload }) => sum + 1 + Math.floor(payload.length / CHARACTERS_PER_JOB), 0),
+      limit: JOBS_PER_STATEMENT,
     });
   }
 }

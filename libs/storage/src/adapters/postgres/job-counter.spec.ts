@@ -2,7 +2,7 @@ import { ManualClock } from '../../testing/index.js';
 import { JobCounter } from './job-counter.js';
 import type { Run } from './postgres-connections.js';
 
-it('a large table is counted once in ten seconds, a small one for each call', async () => {
+it('caches the counts of a large table for ten seconds, and counts a small one for each call', async () => {
   const clock = new ManualClock();
   let jobs = 1_000_000;
   const counter = new JobCounter((async () => [{ queue: 'default', type: 'noop', state: 'ready', jobs, oldestAt: 0 }]) as Run, clock);

@@ -1,18 +1,18 @@
 import { noJobs, sumBacklogs, sumQueueStates } from '../../contract/index.js';
 import type { Backlog, Clock, JobCounts, QueueCounts, QueueStates, StateCount } from '../../contract/index.js';
 import type { Run } from './postgres-connections.js';
-import { COUNT_ALL, COUNT_BUSY, PAUSED } from './sql/look.js';
+import { COUNT_ALL, COUNT_BUSY, PAUSED } from './sql/read.js';
 import type { Statement } from './sql/statement.js';
 
 type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'>;
 
-/** From so many jobs on, one count answers all calls for some seconds: `npm run bench -- dashboard`. */
+/** From this many jobs, counts are cached. `npm run bench -- dashboard` measures their cost. */
 const MANY_JOBS = 250_000;
-const REUSE_MS = 10_000;
+const CACHE_MS = 10_000;
 
-/** Counts jobs by reading their rows: a table of counters would make every transaction of the application wait for the same row. */
+/** Counts jobs by reading their rows. With a table of counters, all of the application's transactions would wait for the same row. */
 export class JobCounter {
-  /** Null until the table was counted. */
+  /** Null until the table has been counted once. */
   #isLarge: boolean | null = null;
   #last: { readonly groups: Promise<Group[]>; readonly atMs: number } | null = null;
 
@@ -47,15 +47,15 @@ export class JobCounter {
     return sumBacklogs(ready.map(({ queue, type, jobs, oldestAt }) => ({ queue, type, ready: jobs, oldestAt, hasMore: false })));
   }
 
-  /** At least the groups that the statement would find. */
+  /** Returns the groups that the statement selects. A cached result may contain additional ones. */
   async #groups(statement: Statement): Promise<Group[]> {
-    if (this.#isLarge === null) await this.#recent();
-    return this.#isLarge ? this.#recent() : this.#count(statement);
+    if (this.#isLarge === null) await this.#cached();
+    return this.#isLarge ? this.#cached() : this.#count(statement);
   }
 
-  #recent(): Promise<Group[]> {
+  #cached(): Promise<Group[]> {
     const atMs = this.clock.monoMs();
-    if (this.#last === null || atMs - this.#last.atMs >= REUSE_MS) {
+    if (this.#last === null || atMs - this.#last.atMs >= CACHE_MS) {
       this.#last = { groups: this.#count(COUNT_ALL), atMs };
       this.#last.groups.catch(() => (this.#last = null));
     }

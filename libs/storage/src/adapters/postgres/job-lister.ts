@@ -1,13 +1,13 @@
 import { endCursorText, readEndCursor, type JobPage, type ListQuery } from '../../contract/index.js';
+import type { JobRow } from './job-fields.js';
 import type { PostgresConnections } from './postgres-connections.js';
-import { decodeJob, type JobRow } from './row-codec.js';
-import { BY_INDEX, LIST, LIST_DOWN, LIST_ENDED } from './sql/look.js';
+import { decodeJob } from './row-codec.js';
+import { BY_INDEX, LIST, LIST_DOWN, LIST_ENDED } from './sql/read.js';
 
-const BEGINNING = { position: Number.MAX_SAFE_INTEGER, id: '' };
+const FIRST_PAGE = { position: Number.MAX_SAFE_INTEGER, id: '' };
 
-/** One page of jobs. */
 export async function listJobs(
-  lookups: PostgresConnections,
+  connections: PostgresConnections,
   { cursor, state, queue, type, order, limit = 100, brief = false }: ListQuery,
 ): Promise<JobPage> {
   const rest = [queue ?? null, type ?? null, limit, brief];
@@ -15,12 +15,15 @@ export async function listJobs(
     return { jobs: rows.map(decodeJob), nextCursor: rows.length < limit ? null : cursorAt(rows.at(-1)!) };
   };
   if (order !== 'ended') {
-    return page(await lookups.run<JobRow>(order === 'newest' ? LIST_DOWN : LIST, [cursor ?? null, state ?? null, ...rest]), ({ id }) => id);
+    return page(
+      await connections.run<JobRow>(order === 'newest' ? LIST_DOWN : LIST, [cursor ?? null, state ?? null, ...rest]),
+      ({ id }) => id as string,
+    );
   }
-  const from = cursor === undefined ? BEGINNING : readEndCursor(cursor);
-  const rows = await lookups.transaction(async (run) => {
+  const from = cursor === undefined ? FIRST_PAGE : readEndCursor(cursor);
+  const rows = await connections.transaction('scan', async (run) => {
     await run(BY_INDEX);
-    return run<JobRow & { turn: number }>(LIST_ENDED[state as keyof typeof LIST_ENDED], [from.position, from.id, ...rest]);
+    return run<JobRow & { id: string; turn: number }>(LIST_ENDED[state as keyof typeof LIST_ENDED], [from.position, from.id, ...rest]);
   });
   return page(rows, ({ turn, id }) => endCursorText({ position: turn, id }));
 }

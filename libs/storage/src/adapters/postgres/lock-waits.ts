@@ -1,15 +1,14 @@
 import type { Clock } from '../../contract/index.js';
 import { isLocked } from './server-errors.js';
 
-/** Ordinary statements hold a lock for less. */
+/** Ordinary statements release their locks sooner than this. */
 export const BRIEF_WAIT = '20ms';
-const LONGEST_WAIT_MS = 1000;
-/** Connections that wait at a time. */
-const MOST_WAITING = 2;
+const MAX_WAIT_MS = 1000;
+const MAX_WAITING_CONNECTIONS = 2;
 
 /**
- * For calls that may meet a row, an id or a key which an open transaction of the application holds. Each waits a second at most. However many
- * there are, few connections wait for them, so that the others stay free for claims and acks.
+ * Runs calls that may need a row, id or key that an open application transaction has locked. Each call waits for at most a second. Only a few
+ * wait on a connection at a time, so that the rest of the pool stays available.
  */
 export class LockWaits {
   #waiting = 0;
@@ -17,28 +16,28 @@ export class LockWaits {
 
   constructor(private readonly clock: Clock) {}
 
-  /** Rejects `storage_busy` when the time is over. `attempt` is given the `lock_timeout` of its statements, and may be called twice. */
+  /** Rejects with `storage_busy` if the lock is not released in time. `attempt` receives the `lock_timeout` to use, and may be called twice. */
   async run<T>(attempt: (lockTimeout: string) => Promise<T>): Promise<T> {
-    const untilMs = this.clock.monoMs() + LONGEST_WAIT_MS;
-    let refusal: unknown;
+    const untilMs = this.clock.monoMs() + MAX_WAIT_MS;
+    let lockError: unknown;
     try {
       return await attempt(BRIEF_WAIT);
     } catch (error) {
       if (!isLocked(error)) throw error;
-      refusal = error;
+      lockError = error;
     }
     await this.#enter();
     try {
-      const restMs = Math.floor(untilMs - this.clock.monoMs());
-      if (restMs <= 0) throw refusal;
-      return await attempt(`${restMs}ms`);
+      const remainingMs = Math.floor(untilMs - this.clock.monoMs());
+      if (remainingMs <= 0) throw lockError;
+      return await attempt(`${remainingMs}ms`);
     } finally {
       this.#leave();
     }
   }
 
   async #enter(): Promise<void> {
-    if (this.#waiting < MOST_WAITING) this.#waiting++;
+    if (this.#waiting < MAX_WAITING_CONNECTIONS) this.#waiting++;
     else await new Promise<void>((resolve) => this.#next.push(resolve));
   }
 

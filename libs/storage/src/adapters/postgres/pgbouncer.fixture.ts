@@ -8,7 +8,7 @@ import { freePort, postgresUser, type PostgresServer } from './postgres-server.f
 
 export const hasPgBouncer = spawnSync('pgbouncer', ['--version']).error === undefined;
 
-/** A pooler in front of a server of the test's own. */
+/** A temporary PgBouncer in front of a test server. */
 export class PgBouncer {
   private constructor(
     private readonly port: number,
@@ -43,7 +43,7 @@ server_login_retry = 1
         output += chunk.toString();
         if (output.includes('process up')) resolve();
       });
-      child.once('exit', (code) => reject(new Error(`pgbouncer ended with ${code}: ${output}`)));
+      child.once('exit', (code) => reject(new Error(`pgbouncer exited with ${code}: ${output}`)));
     });
     return new PgBouncer(port, dir, child);
   }

@@ -1,194 +1,151 @@
-import pg from 'pg';
+import type pg from 'pg';
 import { OrchdError } from '../../contract/index.js';
-import { connectionError, isConnectionLost, isWorthRepeating, sqlState, statementError, unanswered } from './server-errors.js';
-import type { Statement } from './sql/statement.js';
+import { closeClient, connectClient } from './client.js';
+import { ConnectionPool } from './connection-pool.js';
+import type { Database } from './postgres-options.js';
+import { connectionError, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
+import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './sql/session.js';
+import { inSchema, type Lane, type Statement } from './sql/statement.js';
 
-/** What a connection is made with, but for the URL. */
-export interface ConnectionOptions {
-  readonly url: string;
-  readonly schema: string;
+export interface ConnectionOptions extends Database {
   readonly connections: number;
-  /** For statements that go through many rows: the planner looks for a way each time. */
-  readonly plansEachTime?: boolean;
-  /** Behind a pooler in transaction mode: nothing may be set or prepared that outlasts a transaction. */
-  readonly sharesSessions?: boolean;
+  /** True behind a pooler in transaction mode, where no setting or prepared statement may outlive a transaction. */
+  readonly sharesSessions: boolean;
 }
 
 export type Row = Readonly<Record<string, unknown>>;
 export type Run = <R = Row>(statement: Statement, values?: readonly unknown[]) => Promise<R[]>;
 
-const CONNECT_TIMEOUT_MS = 3000;
-/** The server gives up first, so that there is an answer: nothing was done. */
-const STATEMENT_TIMEOUT_MS = 10_000;
-const ANSWER_TIMEOUT_MS = 12_000;
-const TRIES = 5;
-
-/**
- * For statements that find few rows by an index, in a table whose size changes faster than the planner learns of it. Other plans would only be
- * mistakes, and planning anew would cost more than most of the statements do.
- */
-const FIXED_PLANS = {
-  plan_cache_mode: 'force_generic_plan',
-  enable_seqscan: 'off',
-  enable_bitmapscan: 'off',
-  enable_hashjoin: 'off',
-  enable_mergejoin: 'off',
-};
-
-const SETTINGS = {
-  default_transaction_isolation: 'read committed',
-  statement_timeout: STATEMENT_TIMEOUT_MS,
-  jit: 'off',
-  idle_session_timeout: 0,
-  // A process that stands still must not hold up others.
-  idle_in_transaction_session_timeout: STATEMENT_TIMEOUT_MS,
-};
-
-/** Sets them for the session, or where that is shared for the transaction. Its row tells one server from the next. */
-function settingsFor({ plansEachTime, sharesSessions: isLocal = false }: ConnectionOptions): string {
-  const settings = Object.entries(plansEachTime ? SETTINGS : { ...FIXED_PLANS, ...SETTINGS });
-  return `
-SELECT pg_postmaster_start_time()::text AS server, ${settings.map(([name, value]) => `set_config('${name}', '${value}', ${isLocal})`).join(', ')},
-  CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', ${isLocal}) END`;
+interface Connection {
+  readonly client: pg.Client;
+  hasRaisedTick: boolean;
+  /** Whether the current call has sent anything that could commit. Until then, a lost connection means that nothing was done. */
+  mayHaveCommitted: boolean;
+  /** Whether the current call committed locally, but its wait for the synchronous standby was cancelled. */
+  skippedStandby: boolean;
+  close(): Promise<void>;
 }
 
-/**
- * Epochs go on from the clock, in microseconds: a replica that was promoted may not know the last ones that were given (R3). Others go on counting
- * between the look and the change, by fewer than ROOM: so it moves only when the clock is further ahead than that. All in one transaction, which ends
- * the lock.
- */
-const ROOM = 100_000;
-const RAISE_TICK = `
-SELECT pg_advisory_xact_lock(hashtextextended('orchd.tick', 0));
-SELECT setval('orchd.tick', micros) FROM orchd.tick, (SELECT (date_part('epoch', clock_timestamp()) * 1000000)::bigint AS micros) AS clock
-WHERE micros > last_value + ${ROOM}`;
+const MAX_TRIES = 5;
+const SESSION_SETTINGS = applySettings('session');
+const TRANSACTION_SETTINGS = applySettings('transaction');
 
-const INT8 = 20;
-const types = {
-  /** 64-bit integers as numbers: instants, epochs and counts are safe ones. */
-  getTypeParser: ((oid: number, format?: 'text') =>
-    oid === INT8
-      ? Number
-      : (pg.types.getTypeParser as (oid: number, format?: 'text') => unknown)(oid, format)) as typeof pg.types.getTypeParser,
-};
-
-export function clientConfig({ url }: Pick<ConnectionOptions, 'url'>): pg.ClientConfig {
-  return {
-    connectionString: url,
-    application_name: 'orchd',
-    connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-    query_timeout: ANSWER_TIMEOUT_MS,
-    keepAlive: true,
-    types,
-  };
-}
-
-/** In all statements `orchd.` stands for the schema in use. */
-export function inSchema(text: string, schema: string): string {
-  return text.replaceAll('orchd.', `${schema}.`);
-}
-
-/** A few connections, each for one statement or transaction at a time. Every error that it throws is an {@link OrchdError}. */
+/** Runs statements and transactions on pooled connections. Every error is an {@link OrchdError} whose code says what happened (R15). */
 export class PostgresConnections {
-  readonly #pool: pg.Pool;
   readonly #options: ConnectionOptions;
-  readonly #begun = new WeakSet<pg.PoolClient>();
-  readonly #prepared = new Map<Statement, pg.QueryConfig>();
-  readonly #settings: string;
-  /** Behind a pooler, the server on which epochs were raised last. */
+  readonly #pool: ConnectionPool<Connection>;
+  readonly #queries = new Map<Statement, pg.QueryConfig>();
+  /** Behind a pooler, the server on which the epochs were last raised. */
   #server: string | null = null;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    this.#settings = settingsFor(options);
-    this.#pool = new pg.Pool({ ...clientConfig(options), max: options.connections, allowExitOnIdle: true });
-    // An idle connection was lost; the pool has dropped it, and the next call makes another one.
-    this.#pool.on('error', () => undefined);
-    // One in use was lost: its call fails, and tells it.
-    this.#pool.on('connect', (client) => client.on('error', () => undefined));
+    this.#pool = new ConnectionPool({ size: options.connections, connect: (onLost) => this.#connect(onLost) });
   }
 
-  /** One statement, which is a transaction of its own. */
-  readonly run: Run = (statement, values = []) =>
-    this.#options.sharesSessions
-      ? this.transaction((run) => run(statement, values))
-      : this.#with((client) => this.#send(client, statement, values));
+  /** Runs one statement as a transaction of its own. */
+  readonly run: Run = (statement, values = []) => {
+    const { lane } = statement;
+    if (this.#options.sharesSessions || lane === 'scan') return this.transaction(lane, (run) => run(statement, values));
+    return this.#withConnection(lane, (connection) => {
+      connection.mayHaveCommitted = lane !== 'read';
+      return this.#send(connection.client, statement, values);
+    });
+  };
 
-  /** What `work` runs is committed when it resolves, and rolled back when it throws. */
-  transaction<T>(work: (run: Run) => Promise<T>): Promise<T> {
-    return this.#with(async (client) => {
+  /** Commits if `work` resolves, and rolls back if it rejects. After a deadlock, `work` is called again. */
+  transaction<T>(lane: Lane, work: (run: Run) => Promise<T>): Promise<T> {
+    return this.#withConnection(lane, async (connection) => {
+      const { client } = connection;
       try {
-        await this.#begin(client).catch((error: unknown) => {
-          throw isConnectionLost(error) ? connectionError(error) : error; // a pooler without its server: nothing was sent yet
-        });
+        await this.#begin(client, lane);
         const result = await work((statement, values = []) => this.#send(client, statement, values));
+        connection.mayHaveCommitted = lane !== 'read';
         await client.query('COMMIT');
         return result;
       } catch (error) {
-        await client.query('ROLLBACK').catch(() => undefined); // a lost connection has done so
+        // After any other error the connection is closed, which also rolls back.
+        if (isRejection(error)) await client.query('ROLLBACK').catch(() => connection.close());
         throw error;
       }
     });
   }
 
-  async close(): Promise<void> {
-    await this.#pool.end();
+  close(): Promise<void> {
+    return this.#pool.close();
   }
 
-  /** A connection to a pooler outlasts a failover, so each transaction looks which server it has got. */
-  async #begin(client: pg.PoolClient): Promise<void> {
-    if (!this.#options.sharesSessions) return void (await client.query('BEGIN'));
-    const results: unknown = await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${this.#settings}`);
+  async #begin(client: pg.Client, lane: Lane): Promise<void> {
+    const plans = lane === 'scan' ? FREE_PLANS : '';
+    if (!this.#options.sharesSessions) {
+      await client.query(`BEGIN; ${plans}`);
+      return;
+    }
+    // A connection to a pooler survives a failover, so each transaction checks which server it is on.
+    const results: unknown = await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${TRANSACTION_SETTINGS}; ${plans}`);
     const { server } = (results as pg.QueryResult<{ server: string }>[])[1]!.rows[0]!;
-    if (server === this.#server) return;
+    if (server === this.#server || !usesTick(lane)) return;
     await client.query(inSchema(RAISE_TICK, this.#options.schema));
     this.#server = server;
   }
 
-  async #with<T>(work: (client: pg.PoolClient) => Promise<T>): Promise<T> {
+  async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
-      const client = await this.#connect();
-      let lost: Error | undefined;
+      const connection = await this.#pool.acquire(lane);
+      connection.mayHaveCommitted = false;
+      connection.skippedStandby = false;
+      let isBroken = false;
       try {
-        return await work(client);
+        if (!connection.hasRaisedTick && usesTick(lane) && !this.#options.sharesSessions) await this.#raiseTick(connection);
+        const result = await work(connection);
+        if (!connection.skippedStandby) return result;
+        throw new OrchdError('outcome_unknown', 'PostgreSQL committed locally, but the wait for its synchronous standby was cancelled');
       } catch (error) {
-        if (isConnectionLost(error) || (sqlState(error) === '' && !(error instanceof OrchdError))) {
-          lost = error as Error;
-          throw unanswered(error);
-        }
-        if (tries === TRIES || !isWorthRepeating(error)) throw statementError(error);
+        isBroken = !isRejection(error);
+        if (isBroken) throw connection.mayHaveCommitted ? statementError(error) : connectionError(error);
+        // After a switchover, the old primary may keep running read-only while the address already leads to the new one.
+        if (isReadOnly(error)) this.#pool.renew();
+        const mayRetry = isReadOnly(error) ? tries === 1 : isWorthRetrying(error) && tries < MAX_TRIES;
+        if (!mayRetry) throw statementError(error);
       } finally {
-        client.release(lost);
+        this.#pool.release(connection, lane, { isBroken });
       }
     }
   }
 
-  async #connect(): Promise<pg.PoolClient> {
-    let client: pg.PoolClient;
+  async #connect(onLost: (connection: Connection) => void): Promise<Connection> {
+    const client = await connectClient(this.#options);
+    const connection = { client, hasRaisedTick: false, mayHaveCommitted: false, skippedStandby: false, close: () => closeClient(client) };
+    client.on('error', () => onLost(connection));
+    // The message may be translated, but the name of the C function is not.
+    client.on('notice', ({ routine }) => (connection.skippedStandby ||= routine === 'SyncRepWaitForLSN'));
     try {
-      client = await this.#pool.connect();
+      if (!this.#options.sharesSessions) await client.query(SESSION_SETTINGS);
     } catch (error) {
+      await connection.close();
       throw connectionError(error);
     }
-    if (this.#options.sharesSessions || this.#begun.has(client)) return client;
-    try {
-      await client.query(this.#settings);
-      await client.query(inSchema(RAISE_TICK, this.#options.schema));
-      this.#begun.add(client);
-      return client;
-    } catch (error) {
-      client.release(true);
-      throw connectionError(error);
-    }
+    (client as pg.Client & { unref(): void }).unref();
+    return connection;
   }
 
-  async #send<R>(client: pg.PoolClient, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    let prepared = this.#prepared.get(statement);
-    if (prepared === undefined) {
-      prepared = { name: this.#options.sharesSessions ? undefined : statement.name, text: inSchema(statement.text, this.#options.schema) };
-      this.#prepared.set(statement, prepared);
+  /** This waits for the connection's first write, so that reads keep working on a read-only server. */
+  async #raiseTick(connection: Connection): Promise<void> {
+    await connection.client.query(inSchema(RAISE_TICK_ALONE, this.#options.schema));
+    connection.hasRaisedTick = true;
+  }
+
+  async #send<R>(client: pg.Client, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    let query = this.#queries.get(statement);
+    if (query === undefined) {
+      query = { name: this.#options.sharesSessions ? undefined : statement.name, text: inSchema(statement.text, this.#options.schema) };
+      this.#queries.set(statement, query);
     }
-    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...prepared, values: [...values] });
+    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...query, values: [...values] });
     return [result].flat().at(-1)!.rows as R[];
   }
+}
+
+function usesTick(lane: Lane): boolean {
+  return lane === 'worker' || lane === 'write';
 }

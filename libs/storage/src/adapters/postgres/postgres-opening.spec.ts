@@ -1,8 +1,9 @@
 import pg from 'pg';
 import { InvalidArgumentError } from '../../contract/index.js';
 import { describePostgres, freePort, PostgresServer } from './postgres-server.fixture.js';
-import { checkServer, migrateSchema, type FactsRow } from './migrations.js';
+import { migrateSchema } from './migrations.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
+import { checkServer, type ServerFacts } from './server-facts.js';
 import { MIGRATIONS } from './sql/schema.js';
 
 const SECRET = 'pa55word';
@@ -15,16 +16,17 @@ describe('a PostgreSQL storage with bad options', () => {
     ['postgresUrl', { url: `postgres://me:${SECRET}#x@host/db` }],
     ['schema', { schema: 'my jobs' }],
     ['connections', { connections: 0 }],
+    ['password', { password: 1234 as unknown as string }],
     ['notify', { notify: 'no' as unknown as boolean }],
-  ])('is refused for its %s before it connects, and no message shows the password', (field, options) => {
+  ])('rejects its %s before it connects, and no message shows the password', (field, options) => {
     const make = (): unknown => new PostgresStorageAdapter(options);
     expect(make).toThrow(InvalidArgumentError);
     expect(make).toThrow(expect.objectContaining({ field, message: expect.not.stringContaining(SECRET) }));
   });
 });
 
-it('a server that is too old is refused, with the oldest version that will do', () => {
-  const facts: FactsRow = {
+it('rejects a server that is too old, and reports the oldest supported version', () => {
+  const facts: ServerFacts = {
     version: '13.21',
     number: 130_021,
     fsync: true,
@@ -52,7 +54,7 @@ describePostgres('opening a PostgreSQL', () => {
     await server.stop();
   });
 
-  async function refusal(url: string, schema = 'orchd'): Promise<string> {
+  async function openingError(url: string, schema = 'orchd'): Promise<string> {
     const adapter = new PostgresStorageAdapter({ url, schema });
     const error: unknown = await adapter.open().catch((reason: unknown) => reason);
     await adapter.close();
@@ -63,7 +65,7 @@ describePostgres('opening a PostgreSQL', () => {
     return message;
   }
 
-  it('makes the schema once for all processes that start at the same time', async () => {
+  it('creates the schema once for all processes that start at the same time', async () => {
     const adapters = Array.from({ length: 8 }, () => new PostgresStorageAdapter({ url: server.url(), schema: 'crowd' }));
     await Promise.all(adapters.map((adapter) => adapter.open()));
     await adapters[0]!.enqueue([{ id: 'one', queue: 'default', type: 'noop', payload: '' }]);
@@ -74,7 +76,7 @@ describePostgres('opening a PostgreSQL', () => {
   it.each([
     ['is serializable by default', 'strict', `ALTER DATABASE strict SET default_transaction_isolation = 'serializable'`],
     ['publishes all of its tables', 'published', 'CREATE PUBLICATION changes FOR ALL TABLES'],
-  ])('makes it in a database that %s', async (_, database, statement) => {
+  ])('creates the schema in a database that %s', async (_, database, statement) => {
     await server.do(`CREATE DATABASE ${database}`);
     const url = server.url().replace(/[^/]*$/, database);
     const client = new pg.Client(url);
@@ -91,7 +93,7 @@ describePostgres('opening a PostgreSQL', () => {
   });
 
   it('says what a user without rights needs, and leaves nothing behind', async () => {
-    expect(await refusal(server.url('narrow'))).toContain('CREATE SCHEMA orchd AUTHORIZATION "narrow"');
+    expect(await openingError(server.url('narrow'))).toContain('CREATE SCHEMA orchd AUTHORIZATION "narrow"');
     expect(await server.do(`SELECT nspname FROM pg_namespace WHERE nspname = 'orchd'`)).toEqual([]);
     await server.do('CREATE SCHEMA orchd AUTHORIZATION narrow');
     const adapter = new PostgresStorageAdapter({ url: server.url(`narrow:${SECRET}`) });
@@ -104,9 +106,13 @@ describePostgres('opening a PostgreSQL', () => {
     const place = { url: server.url(), schema: 'granted' };
     await server.do('CREATE ROLE "the app" LOGIN; CREATE ROLE reader LOGIN');
     expect(await migrateSchema(place)).toEqual({ before: null, after: MIGRATIONS.length });
-    expect(await refusal(server.url('the%20app'), 'granted')).toContain('orchd postgres migrate --grant the app');
+    expect(await openingError(server.url('the%20app'), 'granted')).toContain(
+      'orchd postgres migrate --postgres-schema granted --grant the app',
+    );
     await server.do('GRANT USAGE ON SCHEMA granted TO reader; GRANT SELECT ON ALL TABLES IN SCHEMA granted TO reader');
-    expect(await refusal(server.url('reader'), 'granted')).toContain('orchd postgres migrate --grant reader');
+    expect(await openingError(server.url('reader'), 'granted')).toContain(
+      'orchd postgres migrate --postgres-schema granted --grant reader',
+    );
     expect(await migrateSchema(place, 'the app')).toEqual({ before: MIGRATIONS.length, after: MIGRATIONS.length });
     const adapter = new PostgresStorageAdapter({ url: server.url('the%20app'), schema: 'granted' });
     await adapter.open();
@@ -122,43 +128,46 @@ describePostgres('opening a PostgreSQL', () => {
 
   it('grants all or nothing', async () => {
     const place = { url: server.url(), schema: 'half' };
-    await expect(migrateSchema(place, 'typo')).rejects.toThrow('PostgreSQL refuses: role "typo" does not exist');
+    await expect(migrateSchema(place, 'typo')).rejects.toThrow('PostgreSQL rejected the statement: role "typo" does not exist');
     expect(await migrateSchema(place, 'narrow')).toMatchObject({ before: null });
     await expect(migrateSchema({ ...place, url: server.url('narrow') }, 'postgres')).rejects.toThrow('only the owner');
   });
 
-  it('ends with one line where TLS cannot work, and says that it waits where no server is', async () => {
-    expect(await refusal(`${server.url()}?sslmode=verify-full`)).toContain('does not support SSL');
-    expect(await refusal(`${server.url()}?sslrootcert=missing.pem`)).toContain('missing.pem');
+  it('fails with one line if TLS cannot work, and reports that it is waiting if there is no server', async () => {
+    expect(await openingError(`${server.url()}?sslmode=verify-full`)).toContain('does not support SSL');
+    expect(await openingError(`${server.url()}?sslrootcert=missing.pem`)).toContain('missing.pem');
     const warnings: string[] = [];
-    const warn = (message: string) => void (warnings.push(message), adapter.close());
+    const warn = (message: string) => {
+      warnings.push(message);
+      void adapter.close();
+    };
     const adapter: PostgresStorageAdapter = new PostgresStorageAdapter({ url: `postgres://me@127.0.0.1:${await freePort()}/db`, warn });
     await expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     expect(warnings).toEqual(['waiting for PostgreSQL']);
   });
 
-  it('leaves an older schema alone where its user may not change it, and says who has to', async () => {
+  it('leaves an older schema alone if its user may not change it, and says who can', async () => {
     await server.do('CREATE SCHEMA old; GRANT USAGE ON SCHEMA old TO narrow');
-    const message = await refusal(server.url('narrow'), 'old');
+    const message = await openingError(server.url('narrow'), 'old');
     expect(message).toContain(`version 0, this orchd needs ${MIGRATIONS.length}, and the user narrow may not change it`);
     expect(message).toContain('orchd postgres migrate');
     expect(await server.do(`SELECT relname FROM pg_class WHERE relnamespace = 'old'::regnamespace`)).toEqual([]);
   });
 
-  it('refuses a database that is not there, or cannot hold every text', async () => {
-    expect(await refusal(server.url('postgres', 'nowhere'))).toContain('"nowhere" does not exist');
-    expect(await refusal(server.url(`nobody:${SECRET}`))).toContain('"nobody" does not exist');
-    expect(await refusal(server.url('postgres', 'latin'))).toContain('UTF8');
+  it('rejects a database that does not exist or is not UTF-8', async () => {
+    expect(await openingError(server.url('postgres', 'nowhere'))).toContain('"nowhere" does not exist');
+    expect(await openingError(server.url(`nobody:${SECRET}`))).toContain('"nobody" does not exist');
+    expect(await openingError(server.url('postgres', 'latin'))).toContain('UTF8');
   });
 
-  it('refuses a schema of a newer orchd, and one that is not its own, and changes neither', async () => {
+  it('rejects a newer schema and a foreign one, and changes neither', async () => {
     const adapter = new PostgresStorageAdapter({ url: server.url(), schema: 'newer' });
     await adapter.open();
     await adapter.close();
     await server.do('UPDATE newer.format SET version = 99');
-    expect(await refusal(server.url(), 'newer')).toContain('version 99');
+    expect(await openingError(server.url(), 'newer')).toContain('version 99');
     await server.do('CREATE SCHEMA foreign_one; CREATE TABLE foreign_one.job (mine int)');
-    expect(await refusal(server.url(), 'foreign_one')).toContain('belongs to something else');
+    expect(await openingError(server.url(), 'foreign_one')).toContain('belongs to something else');
     expect(await server.do(`SELECT count(*)::int AS tables FROM pg_class WHERE relnamespace = 'foreign_one'::regnamespace`)).toEqual([
       { tables: 1 },
     ]);

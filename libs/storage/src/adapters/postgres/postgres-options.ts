@@ -5,69 +5,88 @@ import { trueOrFalse } from '../../setting-text.js';
 export type PostgresPassword = string | (() => string | Promise<string>);
 
 export interface PostgresStorageOptions {
+  /**
+   * `postgres://[user[:password]@]host[:port]/database`, followed by any parameters that `pg` accepts, `connect_timeout` or `notify`.
+   * Default: `postgres://127.0.0.1:5432/postgres`.
+   */
+  readonly url?: string;
   /** Overrides the password in the URL. Pass a function for short-lived tokens. */
   readonly password?: PostgresPassword;
-  /** `postgres://[user[:password]@]host[:port]/database`, with the options that `pg` takes. Default `postgres://127.0.0.1:5432/postgres`. */
-  readonly url?: string;
-  /** The schema that holds the jobs, made at the first open. Processes with the same one share their jobs. Default `orchd`. */
+  /** The schema that holds the jobs. It is created on first use. Processes share jobs if they use the same schema. Default: `orchd`. */
   readonly schema?: string;
-  /** Most connections for calls; one more listens. Default 10. */
+  /** The size of the connection pool. One more connection listens for notifications. Default: 12. */
   readonly connections?: number;
   /**
-   * Whether this process is notified of new jobs while it waits for some; otherwise it looks ten times a second. `NOTIFY` lets the transactions
-   * of a database commit one after the other, so an application that enqueues in thousands of transactions a second may not want it. Default true,
-   * unless the URL has `?notify=false`.
+   * Whether idle workers of this process are notified of new jobs. If false, they poll ten times a second. `NOTIFY` serializes commits, so
+   * consider turning it off if you enqueue in thousands of transactions a second. Default: true, unless the URL has `?notify=false`.
    */
   readonly notify?: boolean;
-  /** Told when the server is lost and found. */
-  readonly warn?: (message: string, details: object) => void;
+  /** Called when the server is lost or recovers, and for settings that have no effect. */
+  readonly warn?: Warn;
+  /** Replaces the clock of the adapter's timers, for tests. Job timestamps always come from the server. */
   readonly clock?: Clock;
 }
 
-/** Versions of the schema. */
+export type Warn = (message: string, details: object) => void;
+
+/** The schema's version before and after a migration. */
 export interface SchemaMigration {
-  /** Null: there was no schema. */
+  /** Null if the schema did not exist. */
   readonly before: number | null;
   readonly after: number;
 }
 
-export const DEFAULT_URL = 'postgres://127.0.0.1:5432/postgres';
-export const DEFAULT_SCHEMA = 'orchd';
-const SCHEMA = /^[a-z_][a-z0-9_]{0,39}$/;
+/** Where the jobs are, and how to log in. */
+export interface Database {
+  readonly url: string;
+  readonly schema: string;
+  readonly password?: PostgresPassword;
+}
 
-/** Throws `invalid_argument` for what cannot be a URL of PostgreSQL. The message never shows it: there may be a password in it. */
+export interface CheckedOptions extends Database {
+  readonly connections: number;
+  readonly notify: boolean;
+}
+
+export const DEFAULT_SCHEMA = 'orchd';
+const DEFAULT_URL = 'postgres://127.0.0.1:5432/postgres';
+const DEFAULT_CONNECTIONS = 12;
+const SCHEMA = /^[a-z_][a-z0-9_]{0,39}$/;
+const URL_FORM = 'must have the form postgres://user:password@host:5432/database';
+
+/** Applies the defaults. Throws `invalid_argument` for a bad option. */
+export function checkOptions(options: PostgresStorageOptions): CheckedOptions {
+  const url = checkPostgresUrl(options.url ?? DEFAULT_URL);
+  const { password, schema = DEFAULT_SCHEMA, connections = DEFAULT_CONNECTIONS, notify = notifyParameter(url) } = options;
+  if (!Number.isSafeInteger(connections) || connections < 1) throw new InvalidArgumentError('connections', 'must be a positive integer');
+  if (typeof notify !== 'boolean') throw new InvalidArgumentError('notify', 'must be true or false');
+  if (!['undefined', 'string', 'function'].includes(typeof password))
+    throw new InvalidArgumentError('password', 'must be a string or a function that returns one');
+  return { url, schema: checkSchema(schema), password, connections, notify };
+}
+
+/** Throws `invalid_argument` unless this is a PostgreSQL URL. The message never includes the URL, which may contain a password. */
 export function checkPostgresUrl(url: string): string {
-  // Without a host it is a socket: `postgres://me@/jobs?host=/run/postgresql`.
+  if (!/^postgres(ql)?:[/][/]/i.test(url)) throw new InvalidArgumentError('postgresUrl', URL_FORM);
+  // The URL of a Unix socket has no host: `postgres://me@/jobs?host=/run/postgresql`.
   const withHost = url.replace('@/', '@localhost/');
-  if (!/^postgres(ql)?:[/][/]/i.test(url))
-    throw new InvalidArgumentError('postgresUrl', 'must be as postgres://user:password@host:5432/database');
-  // What the driver takes for a host would stand in its errors, and might be the rest of a password.
+  // With an unescaped password, the driver would take part of it for the host and print that in its errors.
   const parts = URL.canParse(withHost) ? new URL(withHost) : null;
   if (parts?.hash === '' && !(parts.host + parts.pathname + parts.search).includes('@')) return url;
-  throw new InvalidArgumentError(
-    'postgresUrl',
-    'must be as postgres://user:password@host:5432/database, with @ : / ? # % of a password as %40 and so on',
-  );
-}
-
-export function checkConnections(connections: number): number {
-  if (Number.isSafeInteger(connections) && connections >= 1) return connections;
-  throw new InvalidArgumentError('connections', 'must be a whole number, at least 1');
-}
-
-export function notifyIn(url: string): boolean {
-  const text = new URLSearchParams(url.split('?')[1]).get('notify') ?? 'true';
-  const notify = trueOrFalse(text);
-  if (typeof notify !== 'boolean') throw new InvalidArgumentError('postgresUrl', 'must have true or false behind notify=');
-  return notify;
-}
-
-export function checkNotify(notify: boolean): boolean {
-  if (typeof notify === 'boolean') return notify;
-  throw new InvalidArgumentError('notify', 'must be true or false');
+  throw new InvalidArgumentError('postgresUrl', `${URL_FORM}; percent-encode @ : / ? # % in the password, for example @ as %40`);
 }
 
 export function checkSchema(schema: string, field = 'schema'): string {
   if (SCHEMA.test(schema)) return schema;
   throw new InvalidArgumentError(field, 'must be 1 to 40 lowercase letters, digits or underscores, and must not start with a digit');
+}
+
+export function urlParameters(url: string): URLSearchParams {
+  return new URLSearchParams(/\?(.*)/s.exec(url)?.[1]);
+}
+
+function notifyParameter(url: string): boolean {
+  const notify = trueOrFalse(urlParameters(url).get('notify') ?? 'true');
+  if (notify === null) throw new InvalidArgumentError('postgresUrl', 'the parameter notify must be true or false');
+  return notify;
 }

@@ -1,20 +1,17 @@
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import pg from 'pg';
 import { hasCode, type JobRecord, type StorageAdapter } from '../../contract/index.js';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
+import { eventually, ServerProxy } from './server-proxy.fixture.js';
 
-const LOOK_MS = 10;
-
-async function eventually(look: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await look())) await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
-}
+/** The last statement of a listening connection is either LISTEN or its heartbeat. */
+const IS_LISTENER = `(query LIKE 'LISTEN%' OR query LIKE '%AS is_writable')`;
 
 function take(adapter: StorageAdapter, waitMs = 0): Promise<JobRecord[]> {
   return adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs });
 }
 
-/** What a connection that was just lost may answer, once. */
+/** The first call on a connection that was just lost may fail with one of these errors. */
 function isOutage(error: unknown): false {
   if (hasCode(error, 'outcome_unknown') || hasCode(error, 'storage_unavailable')) return false;
   throw error;
@@ -22,7 +19,7 @@ function isOutage(error: unknown): false {
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
 
-describePostgres('a PostgreSQL that goes away', () => {
+describePostgres('the adapter during a PostgreSQL outage', () => {
   let server: PostgresServer;
   let adapter: PostgresStorageAdapter;
   const warnings: string[] = [];
@@ -44,7 +41,7 @@ describePostgres('a PostgreSQL that goes away', () => {
     await server.stop();
   });
 
-  it('is waited for by a claim that waits already; all else is refused, and works again when it is back', async () => {
+  it('keeps a waiting claim waiting, rejects other calls, and recovers when the server is back', async () => {
     const waiting = take(adapter, 60_000);
     await eventually(async () => (await server.do(`SELECT FROM orchd.idle WHERE queue = 'default'`)).length > 0);
     await server.crash();
@@ -57,7 +54,7 @@ describePostgres('a PostgreSQL that goes away', () => {
     const [job] = await waiting;
     expect(job?.id).toBe(outcome!.id);
     await adapter.ack(job!);
-    expect(warnings).toEqual(['PostgreSQL takes no writes', 'PostgreSQL takes writes again']);
+    expect(warnings).toEqual(['PostgreSQL is not accepting writes', 'PostgreSQL is accepting writes again']);
   });
 
   it('is not writable while commits wait for a synchronous standby', async () => {
@@ -65,8 +62,6 @@ describePostgres('a PostgreSQL that goes away', () => {
       await server.do(`ALTER SYSTEM SET synchronous_standby_names = '${name}'`);
       await server.do('SELECT pg_reload_conf()');
     };
-    // One connection for the commit and one for the probe: a new one begins with a commit of its own.
-    await Promise.all([adapter.get('one'), adapter.get('two'), adapter.get('three')]);
     await standby('gone');
     const calls: Promise<unknown>[] = [];
     await eventually(async () => {
@@ -81,12 +76,12 @@ describePostgres('a PostgreSQL that goes away', () => {
     await eventually(() => adapter.health().writable);
   });
 
-  it('forgets that a process waited for jobs, an hour after it is gone', async () => {
+  it('deletes the registration of a waiting process an hour after it is gone', async () => {
     await server.do(`INSERT INTO orchd.idle VALUES ('old', 'gone', 1)`);
     await eventually(async () => (await server.do(`SELECT FROM orchd.idle WHERE process = 'gone'`)).length === 0);
   });
 
-  it('is waited for by an opening, which says why, until it is there', async () => {
+  it('makes open() wait for the server and report why', async () => {
     await server.crash();
     const late = new PostgresStorageAdapter({ url: server.url() });
     const opening = late.open();
@@ -97,7 +92,7 @@ describePostgres('a PostgreSQL that goes away', () => {
     await late.close();
   });
 
-  it('ends an opening that is closed', async () => {
+  it('lets close() interrupt a waiting open()', async () => {
     await server.crash();
     const never = new PostgresStorageAdapter({ url: server.url() });
     const opening = expect(never.open()).rejects.toMatchObject({ code: 'storage_unavailable' });
@@ -106,19 +101,19 @@ describePostgres('a PostgreSQL that goes away', () => {
     await server.begin();
   });
 
-  it('may end every connection: the next calls make new ones, and still hear of jobs and cancellations', async () => {
+  it('reconnects and receives cancellations again after every connection was terminated', async () => {
     await adapter.enqueue([JOB]);
     const [lease] = await take(adapter);
     await server.do(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'orchd'`);
     await eventually(() => adapter.counts().then(() => true, isOutage));
     const told = new Promise((resolve) => adapter.subscribe((event) => event.type === 'cancel_requested' && resolve(event.lease)));
-    await eventually(async () => (await server.do(`SELECT FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`)).length > 0);
+    await eventually(async () => (await server.do(`SELECT FROM pg_stat_activity WHERE ${IS_LISTENER}`)).length > 0);
     await adapter.cancel(lease!.id);
     expect(await told).toEqual({ id: lease!.id, epoch: lease!.epoch });
     await adapter.release(lease!);
   });
 
-  it('may end connections that are idle: nothing is refused, and jobs and cancellations are still heard of', async () => {
+  it('is not affected by idle_session_timeout', async () => {
     await server.do('ALTER SYSTEM SET idle_session_timeout = 200');
     await server.do('SELECT pg_reload_conf()');
     const patient = new PostgresStorageAdapter({ url: server.url(), warn: (message) => void warnings.push(message) });
@@ -130,16 +125,14 @@ describePostgres('a PostgreSQL that goes away', () => {
       expect((await patient.get(outcome!.id))!.state).toBe('ready');
       await patient.cancel(outcome!.id);
     }
-    expect(await server.do(`SELECT count(*)::int AS listening FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`)).toEqual([
-      { listening: 2 },
-    ]);
+    expect(await server.do(`SELECT count(*)::int AS listening FROM pg_stat_activity WHERE ${IS_LISTENER}`)).toEqual([{ listening: 2 }]);
     expect(warnings).toEqual([]);
     await patient.close();
     await server.do('ALTER SYSTEM RESET idle_session_timeout');
     await server.do('SELECT pg_reload_conf()');
   });
 
-  it('may end a transaction of the application that is idle: its jobs are gone with it, and that is said', async () => {
+  it('reports that an idle application transaction was terminated, and drops its jobs', async () => {
     const transaction = new pg.Client({ connectionString: server.url() });
     const ended = new Promise((resolve) => transaction.on('error', resolve));
     await transaction.connect();
@@ -152,31 +145,6 @@ describePostgres('a PostgreSQL that goes away', () => {
   });
 });
 
-/** An address that leads to one server, and later to another one. */
-class Address {
-  readonly #sockets = new Set<Socket>();
-  readonly #server = createServer((socket) => {
-    const further = connect(this.target, '127.0.0.1');
-    for (const end of [socket, further]) {
-      this.#sockets.add(end);
-      end.on('error', () => undefined).on('close', () => (socket.destroy(), further.destroy(), this.#sockets.delete(end)));
-    }
-    socket.pipe(further).pipe(socket);
-  });
-
-  constructor(public target: number) {}
-
-  async open(): Promise<string> {
-    await new Promise<void>((resolve) => this.#server.listen(0, '127.0.0.1', resolve));
-    return `postgres://postgres@127.0.0.1:${(this.#server.address() as AddressInfo).port}/postgres`;
-  }
-
-  async close(): Promise<void> {
-    for (const socket of this.#sockets) socket.destroy();
-    await new Promise((resolve) => this.#server.close(resolve));
-  }
-}
-
 describePostgres('a replica that is promoted', () => {
   const open: (() => Promise<void>)[] = [];
 
@@ -184,9 +152,9 @@ describePostgres('a replica that is promoted', () => {
     for (const close of open.splice(0).reverse()) await close();
   });
 
-  it('goes on with the jobs that it knows, and gives no epoch twice, though it has not heard of the last ones (R3)', async () => {
+  it('continues with the replicated jobs, and never reuses an epoch that it missed (R3)', async () => {
     const primary = await PostgresServer.start('fsync=off');
-    const address = new Address(primary.port);
+    const address = new ServerProxy(primary.port);
     const adapter = new PostgresStorageAdapter({ url: await address.open() });
     open.push(
       () => primary.stop(),
@@ -204,14 +172,14 @@ describePostgres('a replica that is promoted', () => {
     const opening = early.open();
     await eventually(() => early.health().reason?.includes('replica') ?? false);
 
-    // It hears no more of the primary.
+    // The replica stops following the primary.
     await replica.do(`ALTER SYSTEM SET primary_conninfo = ''`);
     await replica.do('SELECT pg_reload_conf()');
     await eventually(async () => (await primary.do('SELECT FROM pg_stat_replication')).length === 0);
     const [first] = await take(adapter);
     const [lost] = await adapter.enqueue([JOB]);
     await primary.stop();
-    address.target = replica.port;
+    address.port = replica.port;
     await replica.do('SELECT pg_promote()');
     await opening;
     await eventually(() => adapter.health().writable && adapter.get(known!.id).then((job) => job !== null, isOutage));

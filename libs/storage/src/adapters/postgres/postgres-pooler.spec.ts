@@ -37,9 +37,9 @@ describePostgres('behind PgBouncer', () => {
     return started.url;
   }
 
-  const itIsThere = hasPgBouncer || process.env.CI === 'true' ? it : it.skip;
+  const itWithPgBouncer = hasPgBouncer || process.env.CI === 'true' ? it : it.skip;
 
-  itIsThere('a pool in session mode is as good as the server', async () => {
+  itWithPgBouncer('session mode works like a direct connection', async () => {
     const adapter = new PostgresStorageAdapter({ url: await pooler('session') });
     await adapter.open();
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
@@ -50,7 +50,7 @@ describePostgres('behind PgBouncer', () => {
     await adapter.close();
   });
 
-  itIsThere('one in transaction mode is recognised, busy or not, and its other clients get nothing of what orchd sets', async () => {
+  itWithPgBouncer('transaction mode is detected, even when busy, and no setting leaks to other clients', async () => {
     const url = await pooler('transaction');
     const other = new pg.Client({ connectionString: url });
     await other.connect();
@@ -71,10 +71,10 @@ describePostgres('behind PgBouncer', () => {
   });
 
   const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules];
-  itIsThere.each(chapters)('one in transaction mode passes the chapter $title of the kit', async (chapter) => {
+  itWithPgBouncer.each(chapters)('transaction mode passes the chapter $title of the kit', async (chapter) => {
     const url = await pooler('transaction');
     for (const [i, kitCase] of chapter.cases.entries()) {
-      if (kitCase.only?.includes('persistent')) continue; // those are about the server
+      if (kitCase.only?.includes('persistent')) continue; // These cases restart the server.
       const options = { url, schema: `kit_${chapters.indexOf(chapter)}_${i}` };
       const [adapter, second] = [new PostgresStorageAdapter(options), new PostgresStorageAdapter(options)];
       const dispose = async () => void (await Promise.all([adapter.close(), second.close()]));
@@ -84,26 +84,23 @@ describePostgres('behind PgBouncer', () => {
     }
   });
 
-  itIsThere(
-    'behind one in transaction mode a waiting claim gets its job, and epochs rise though the server comes back without them',
-    async () => {
-      const adapter = new PostgresStorageAdapter({ url: await pooler('transaction'), schema: 'failover' });
-      await adapter.open();
-      const next = () => adapter.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
-      const waiting = next();
-      await adapter.enqueue([JOB, JOB]);
-      const [first] = await waiting;
-      await server.do(`SELECT setval('failover.tick', 1)`);
-      await server.crash();
-      await server.begin();
-      let later: JobRecord[] = [];
-      while (later.length === 0) later = await next().catch(() => setTimeout(100, []));
-      expect(later[0]!.epoch).toBeGreaterThan(first!.epoch);
-      await adapter.close();
-    },
-  );
+  itWithPgBouncer('in transaction mode, a waiting claim gets its job and epochs keep increasing after the server loses them', async () => {
+    const adapter = new PostgresStorageAdapter({ url: await pooler('transaction'), schema: 'failover' });
+    await adapter.open();
+    const next = () => adapter.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
+    const waiting = next();
+    await adapter.enqueue([JOB, JOB]);
+    const [first] = await waiting;
+    await server.do(`SELECT setval('failover.tick', 1)`);
+    await server.crash();
+    await server.begin();
+    let later: JobRecord[] = [];
+    while (later.length === 0) later = await next().catch(() => setTimeout(100, []));
+    expect(later[0]!.epoch).toBeGreaterThan(first!.epoch);
+    await adapter.close();
+  });
 
-  itIsThere('a commit whose answer the pooler has lost is unknown, not refused', async () => {
+  itWithPgBouncer('a commit whose response was lost has an unknown outcome', async () => {
     const adapter = new PostgresStorageAdapter({ url: await pooler('transaction'), schema: 'lost' });
     await adapter.open();
     await server.do(`
@@ -115,7 +112,7 @@ describePostgres('behind PgBouncer', () => {
     await refused.finally(() => Promise.all([server.begin(), adapter.close()]));
   });
 
-  itIsThere('an application may enqueue and complete jobs through one in transaction mode', async () => {
+  itWithPgBouncer('an application may enqueue and complete jobs in transaction mode', async () => {
     const adapter = new PostgresStorageAdapter({ url: server.url() });
     await adapter.open();
     const transaction = new pg.Client({ connectionString: await pooler('transaction') });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
 
-/** Debian keeps the programs out of the PATH, in a folder for each version. ORCHD_TEST_POSTGRES names another folder. */
+/** Debian installs the programs outside the PATH, in one directory per version. Set ORCHD_TEST_POSTGRES to use another directory. */
 const DEBIAN = '/usr/lib/postgresql';
 const READY = /database system is ready to accept (read-only )?connections/;
 
@@ -18,12 +18,12 @@ function findPrograms(): string | null {
   const debian = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort((a, b) => Number(b) - Number(a)) : [];
   const folders = [ORCHD_TEST_POSTGRES ?? '', ...PATH.split(':'), ...debian.map((version) => join(DEBIAN, version, 'bin'))];
   const found = folders.find((name) => name !== '' && existsSync(join(name, 'initdb')));
-  return found === undefined ? null : dirname(realpathSync(join(found, 'initdb'))); // the others may be linked nowhere else
+  return found === undefined ? null : dirname(realpathSync(join(found, 'initdb'))); // Only initdb may have a symlink.
 }
 
 export function describePostgres(title: string, body: () => void): void {
   if (folder !== null) return describe(title, body);
-  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no PostgreSQL server here)`, body); // a laptop may lack it, CI may not
+  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no PostgreSQL server here)`, body); // Only CI requires a server.
   describe(title, () => {
     it('finds PostgreSQL, which CI must have', () => {
       throw new Error('there is no initdb; apt-get install postgresql');
@@ -31,14 +31,14 @@ export function describePostgres(title: string, body: () => void): void {
   });
 }
 
-/** It refuses to run as root. */
+/** PostgreSQL does not run as root. */
 export function postgresUser(): { uid?: number; gid?: number } {
   if (process.getuid?.() !== 0) return {};
   const id = (flag: string): number => Number(execFileSync('id', [flag, 'postgres'], { encoding: 'utf8' }));
   return { uid: id('-u'), gid: id('-g') };
 }
 
-/** A PostgreSQL of the test's own: a free port of 127.0.0.1, a folder that goes with it. */
+/** A temporary PostgreSQL server on a free loopback port. `stop()` deletes its data. */
 export class PostgresServer {
   readonly #dir: string;
   readonly #settings: readonly string[];
@@ -53,7 +53,7 @@ export class PostgresServer {
     this.#settings = settings;
   }
 
-  /** @param settings as in postgresql.conf: 'fsync=off' */
+  /** @param settings Settings in the form of postgresql.conf, such as 'fsync=off'. */
   static async start(...settings: string[]): Promise<PostgresServer> {
     const dir = await ownFolder();
     const args = ['-D', join(dir, 'data'), '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'];
@@ -63,7 +63,7 @@ export class PostgresServer {
     return server;
   }
 
-  /** A second server that follows this one. `SELECT pg_promote()` makes it one of its own. */
+  /** Starts a streaming replica of this server. `SELECT pg_promote()` turns it into a primary. */
   async replica(): Promise<PostgresServer> {
     const dir = await ownFolder();
     const args = ['-h', '127.0.0.1', '-p', String(this.port), '-U', 'postgres', '-D', join(dir, 'data'), '-R', '-c', 'fast', '--no-sync'];
@@ -73,12 +73,12 @@ export class PostgresServer {
     return server;
   }
 
-  /** @param who user, or user:password */
+  /** @param who Either `user` or `user:password`. */
   url(who = 'postgres', database = 'postgres'): string {
     return `postgres://${who}@127.0.0.1:${this.port}/${database}`;
   }
 
-  /** Starts it again, on the same port and data. */
+  /** Starts the server again, with the same port and data. */
   async begin(): Promise<void> {
     const fixed = [`port=${this.port}`, 'listen_addresses=127.0.0.1', `unix_socket_directories=${this.#dir}`, 'max_connections=200'];
     const args = ['-D', join(this.#dir, 'data'), ...[...fixed, ...this.#settings].flatMap((setting) => ['-c', setting])];
@@ -90,11 +90,11 @@ export class PostgresServer {
         output = (output + chunk.toString()).slice(-2000);
         if (READY.test(output)) resolve();
       });
-      child.once('exit', (code) => reject(new Error(`postgres ended with ${code}: ${output}`)));
+      child.once('exit', (code) => reject(new Error(`postgres exited with ${code}: ${output}`)));
     });
   }
 
-  /** An operator's statement, or a saboteur's. */
+  /** Runs a statement on a new connection and returns its rows. */
   async do(text: string, who?: string, database?: string): Promise<pg.QueryResult['rows']> {
     const client = new pg.Client({ connectionString: this.url(who, database) });
     client.on('error', () => undefined);
@@ -106,7 +106,7 @@ export class PostgresServer {
     }
   }
 
-  /** Ends all its processes at once, without a checkpoint: the next start recovers from the log. */
+  /** Stops the server without a checkpoint, so that the next start recovers from its WAL. */
   async crash(): Promise<void> {
     await this.#end('SIGQUIT');
   }

@@ -5,7 +5,7 @@ import { PostgresStorageAdapter } from './postgres.adapter.js';
 
 const JOB: NewJob = { queue: 'default', type: 'noop', payload: '{}' };
 
-describePostgres('jobs in a transaction of the application', () => {
+describePostgres("jobs in the application's transaction", () => {
   let server: PostgresServer;
   let adapter: PostgresStorageAdapter;
   let pool: pg.Pool;
@@ -48,7 +48,7 @@ describePostgres('jobs in a transaction of the application', () => {
     ['without an id', JOB],
     ['with an id', { ...JOB, id: 'mine' }],
     ['with a key', { ...JOB, dedupeKey: 'mine' }],
-  ])('are there with the commit, and nobody sees them before (%s)', async (_, job) => {
+  ])('only become visible at the commit (%s)', async (_, job) => {
     const transaction = await begun();
     await transaction.query('INSERT INTO sale VALUES (1)');
     const [outcome] = await adapter.enqueue([job], { transaction });
@@ -70,7 +70,7 @@ describePostgres('jobs in a transaction of the application', () => {
     expect((await adapter.enqueue([job]))[0]!.created).toBe(true);
   });
 
-  it('keep every field, whatever stands in it', async () => {
+  it('keep every field, whatever it contains', async () => {
     const text = `'"\\ \u0000 \u0010 é🙂 $1 ? :name`;
     const job = {
       ...JOB,
@@ -94,7 +94,7 @@ describePostgres('jobs in a transaction of the application', () => {
     expect(a!.dedupeKey).toBe(text);
   });
 
-  it('answer a repeated request, and refuse another one with the same key; the transaction goes on', async () => {
+  it('recognize a repeated request and reject a different one with the same key, leaving the transaction usable', async () => {
     const job = { ...JOB, dedupeKey: 'key', fingerprint: 'print' };
     const [first] = await adapter.enqueue([job]);
     const transaction = await begun();
@@ -109,7 +109,7 @@ describePostgres('jobs in a transaction of the application', () => {
     expect(await server.do('SELECT id FROM sale')).toEqual([{ id: 1 }]);
   });
 
-  it('wait for a transaction that has taken their key, a second at most; then the storage is busy, and the transaction goes on', async () => {
+  it('wait a second for a transaction that holds their key, then fail with storage_busy, leaving the transaction usable', async () => {
     const job = { ...JOB, dedupeKey: 'key', fingerprint: 'print' };
     const [first, second] = [await begun(), await begun()];
     await second.query(`SET LOCAL lock_timeout = '3min'`);
@@ -133,14 +133,17 @@ describePostgres('jobs in a transaction of the application', () => {
     const calls = Array.from({ length: 20 }, () => [adapter.enqueue([{ ...JOB, dedupeKey: 'held' }]), adapter.cancel(job.id)]).flat();
     let isFirstRefused = false;
     const codes = [...calls, adapter.release(job)].map((call) =>
-      call.catch(({ code }: { code: string }) => ((isFirstRefused = true), code)),
+      call.catch(({ code }: { code: string }) => {
+        isFirstRefused = true;
+        return code;
+      }),
     );
     await Promise.all([adapter.enqueue([{ ...JOB, dedupeKey: 'free' }]), adapter.release(other)]);
     expect(isFirstRefused).toBe(false);
     expect(new Set(await Promise.all(codes))).toEqual(new Set(['storage_busy']));
   });
 
-  it('name the isolation level where it hides the job that has their key', async () => {
+  it('mention the isolation level if it hides the job that has their key', async () => {
     const transaction = await begun();
     await transaction.query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1');
     await adapter.enqueue([{ ...JOB, dedupeKey: 'key' }]);
@@ -150,7 +153,7 @@ describePostgres('jobs in a transaction of the application', () => {
     });
   });
 
-  it('may be made by calls at the same time, of which one is refused', async () => {
+  it('can be enqueued by concurrent calls, one of which is rejected', async () => {
     await adapter.enqueue([{ ...JOB, id: 'taken' }]);
     const transaction = await begun();
     const calls = ['a', 'taken', 'b', 'c'].map((id) => adapter.enqueue([{ ...JOB, id }], { transaction }));
@@ -180,7 +183,7 @@ describePostgres('jobs in a transaction of the application', () => {
     expect(await server.do('SELECT FROM sale')).toHaveLength(sales);
   });
 
-  it('are refused for a client whose transaction is over', async () => {
+  it('are rejected for a client whose transaction has finished', async () => {
     const transaction = await begun();
     await adapter.enqueue([JOB], { transaction });
     await transaction.query('ROLLBACK');
@@ -193,7 +196,7 @@ describePostgres('jobs in a transaction of the application', () => {
     return job!;
   }
 
-  it('end with its commit; until then nobody gets them, whatever their lease, and other jobs do not wait', async () => {
+  it('complete at the commit, and until then are not redelivered and block no other job', async () => {
     const [job, other] = [await taken(1), await taken()];
     const transaction = await begun();
     await adapter.ack(job, 'mine', { transaction });
@@ -222,7 +225,7 @@ describePostgres('jobs in a transaction of the application', () => {
   it.each([
     ['was given to another worker', async (job: JobRecord) => adapter.requeue(job, 'hung')],
     ['is to be cancelled', async (job: JobRecord) => adapter.cancel(job.id)],
-  ])('do not end in it when the job %s, and the transaction can say so', async (_, happen) => {
+  ])('do not complete if the job %s, and leave the transaction usable', async (_, happen) => {
     const job = await taken();
     await happen(job);
     const transaction = await begun();
@@ -240,7 +243,7 @@ describePostgres('jobs in a transaction of the application', () => {
     expect((await waiting).map(({ id }) => id)).toEqual([outcome!.id]);
   });
 
-  it('notify nobody for a worker that is to look by itself, and reach it all the same', async () => {
+  it('reach a polling worker without a notification', async () => {
     const quiet = new PostgresStorageAdapter({ url: `${server.url()}?notify=off` });
     await quiet.open();
     const waiting = quiet.claim({ queue: 'quiet', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
@@ -253,7 +256,7 @@ describePostgres('jobs in a transaction of the application', () => {
   it.each([
     ['a pool', () => pool, 'has not begun'],
     ['something else', () => ({ execute: 1 }), 'query(text, values)'],
-  ])('are refused for %s, and not made', async (_, give, problem) => {
+  ])('are rejected for %s, and not stored', async (_, give, problem) => {
     const transaction = give() as unknown as pg.PoolClient;
     for (const job of [JOB, { ...JOB, id: 'mine' }]) {
       const refused = adapter.enqueue([job], { transaction });

@@ -4,7 +4,7 @@ import { describeStorageAdapter, type StorageFixture } from '../../testing/index
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
 
-/** Real time passes, the server crashes and recovers, and other tests run beside. */
+/** The cases use real time, crash the server, and share the machine with other tests. */
 jest.setTimeout(60_000);
 
 describePostgres('PostgreSQL', () => {
@@ -12,7 +12,7 @@ describePostgres('PostgreSQL', () => {
   let cases = 0;
 
   beforeAll(async () => {
-    // The machine does not crash here, only the server: what it has written is there.
+    // Only the server crashes here, not the machine, so its writes survive without fsync.
     server = await PostgresServer.start('fsync=off');
   });
 
@@ -20,7 +20,7 @@ describePostgres('PostgreSQL', () => {
     await server.stop();
   });
 
-  /** A schema for every case. */
+  /** Each case gets its own schema. */
   async function create(): Promise<StorageFixture> {
     const schema = `kit_${++cases}`;
     const adapters: StorageAdapter[] = [];

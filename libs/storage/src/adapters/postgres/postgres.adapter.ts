@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock, tooManySchedules } from '../../contract/index.js';
+import { setTimeout } from 'node:timers/promises';
+import { hasCode, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
 import type {
   Backlog,
   CheckedJob,
@@ -15,7 +16,6 @@ import type {
   JobImporter,
   JobPage,
   JobRecord,
-  JobState,
   Lease,
   ListQuery,
   MovedJob,
@@ -41,78 +41,62 @@ import { JobCounter } from './job-counter.js';
 import { listJobs } from './job-lister.js';
 import { JobNotifier } from './job-notifier.js';
 import { LockWaits } from './lock-waits.js';
-import { prepareSchema } from './migrations.js';
-import { PostgresConnections, type ConnectionOptions } from './postgres-connections.js';
-import {
-  checkConnections,
-  checkNotify,
-  checkPostgresUrl,
-  checkSchema,
-  DEFAULT_URL,
-  notifyIn,
-  type PostgresStorageOptions,
-} from './postgres-options.js';
-import { decodeJob, decodeText, encodeText, type JobRow } from './row-codec.js';
-import { probe, ServerWatch } from './server-watch.js';
-import { isPassing } from './server-errors.js';
+import { prepareSchema, type PreparedServer } from './migrations.js';
+import { OperatorCalls } from './operator-calls.js';
+import { PostgresConnections } from './postgres-connections.js';
+import { checkOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
+import { isTransient } from './server-errors.js';
+import { ServerWatch } from './server-watch.js';
 import { WAIT } from './sql/claim.js';
-import { GET } from './sql/look.js';
-import { CANCEL, FORGET, PAUSE, PRUNE, PROMOTE_ONE, REDRIVE, RESUME } from './sql/operate.js';
-import { CHANGE_SCHEDULE, FIND_SCHEDULES } from './sql/schedules.js';
 import { REAP } from './sql/settle.js';
-import type { Statement } from './sql/statement.js';
+import { unusedParameterWarnings } from './url-parameters.js';
 
 const RETRY_OPEN_MS = 250;
-const LOOKUP_CONNECTIONS = 2;
 const REASONS: Readonly<Record<RequeueReason, string>> = {
-  hung: 'the worker showed no sign of life',
-  lease_expired: 'the lease ended: the worker, or its process, is gone',
+  hung: 'the worker stopped sending heartbeats',
+  lease_expired: 'the lease expired before the job finished: its process died or lost its connection',
 };
 
 /**
- * Jobs in a table of PostgreSQL, shared by any number of processes. The rules are in sql/: each transition is one statement, which is a
- * transaction of its own. `docs/postgres.md` says what it promises.
+ * Stores jobs in a PostgreSQL table that any number of processes can share. Each state transition is one statement in `sql/`. The guarantees
+ * are described in `docs/postgres.md`.
  *
- * open() waits for a server that is not there, until close(); it rejects `storage_unavailable` for one that is unfit or refuses the user.
+ * `open()` waits for an unreachable server until `close()` is called. It rejects with `storage_unavailable` if the server is unsupported or
+ * rejects the login.
  */
 export class PostgresStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
-  readonly #options: ConnectionOptions;
+  readonly #options: CheckedOptions;
+  readonly #warn: Warn;
   readonly #process = randomBytes(8).toString('hex');
   readonly #watch: ServerWatch;
   readonly #notifier: JobNotifier;
-  readonly #notify: boolean;
-  readonly #warn: PostgresStorageOptions['warn'];
-  /** The leases that this process holds, for the events about them: epochs by job. */
+  /** The epoch of each job that this process holds, by id. Cancellations are only emitted for these leases. */
   readonly #leases = new Map<string, number>();
-  #pending!: PendingClaims;
   #connections!: PostgresConnections;
-  /** For lists, counts and pruning. */
-  #lookups!: PostgresConnections;
+  #pending!: PendingClaims;
   #counter!: JobCounter;
-  #locks!: LockWaits;
   #enqueuer!: Enqueuer;
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
+  #operator!: OperatorCalls;
   #durability: Durability = 'unknown';
 
+  /** Throws `invalid_argument` for a bad option. It does not connect until `open()` is called. */
   constructor(options: PostgresStorageOptions = {}) {
     super();
     this.#clock = options.clock ?? systemClock;
-    this.#options = {
-      url: checkPostgresUrl(options.url ?? DEFAULT_URL),
-      schema: checkSchema(options.schema ?? 'orchd'),
-      connections: checkConnections(options.connections ?? 10),
-    };
-    this.#watch = new ServerWatch(this.#clock, options.warn ?? (() => undefined));
-    this.#notify = checkNotify(options.notify ?? notifyIn(this.#options.url));
-    this.#warn = options.warn;
+    this.#options = checkOptions(options);
+    this.#warn = options.warn ?? (() => undefined);
+    this.#watch = new ServerWatch(this.#clock, this.#warn);
     this.#notifier = new JobNotifier({
-      ...this.#options,
+      database: this.#options,
       clock: this.#clock,
-      jobsCame: (queue) => this.#pending.wake(queue),
-      listensAgain: () => this.#pending.wakeAll(),
-      cancelRequested: (lease) => this.#leases.get(lease.id) === lease.epoch && this.emit({ type: 'cancel_requested', lease }),
+      onJobs: (queue) => this.#pending.wake(queue),
+      onReconnect: () => this.#pending.wakeAll(),
+      onCancelRequested: (lease) => {
+        if (this.#leases.get(lease.id) === lease.epoch) this.emit({ type: 'cancel_requested', lease });
+      },
     });
   }
 
@@ -138,43 +122,42 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doOpen(): Promise<void> {
-    const facts = await this.#prepare();
-    this.#durability = !facts.fsync ? 'os' : facts.replicated ? 'replicated' : 'fsync';
-    const { sharesSessions } = facts;
-    if (sharesSessions && this.#notify) this.#warn?.('a pooler in transaction mode passes on no notifications: workers poll for jobs', {});
+    const { url, notify } = this.#options;
+    for (const message of unusedParameterWarnings(url)) this.#warn(message, {});
+    const { durability, sharesSessions } = await this.#waitForServer();
+    if (sharesSessions && notify) this.#warn('a pooler in transaction mode does not forward notifications, so workers poll for jobs', {});
+    this.#durability = durability;
+    this.#connections = new PostgresConnections({ ...this.#options, sharesSessions });
+    const { run } = this.#connections;
+    const locks = new LockWaits(this.#clock);
     this.#pending = new PendingClaims({
       clock: this.#clock,
-      ask: (request) => this.#ask(request),
-      giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0))), // where that fails, their leases end
-      announce: this.#notify && !sharesSessions ? (queue, forMs) => this.#connections.run(WAIT, [queue, this.#process, forMs]) : null,
+      ask: (request) => this.#claimNow(request),
+      giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0))), // If a release fails, the lease expires instead.
+      announce: notify && !sharesSessions ? (queue, forMs) => run(WAIT, [queue, this.#process, forMs]) : null,
     });
-    this.#connections = new PostgresConnections({ ...this.#options, sharesSessions });
-    this.#lookups = new PostgresConnections({ ...this.#options, sharesSessions, connections: LOOKUP_CONNECTIONS, plansEachTime: true });
-    this.#counter = new JobCounter(this.#lookups.run, this.#clock);
+    this.#counter = new JobCounter(run, this.#clock);
     this.#claims = new ClaimCalls(this.#connections);
-    this.#locks = new LockWaits(this.#clock);
-    this.#enqueuer = new Enqueuer(this.#connections.run, this.#locks);
-    this.#deliveries = new DeliveryCalls(this.#connections.run, this.#locks);
-    try {
-      if (!sharesSessions) await this.#notifier.start();
-    } catch (error) {
-      await this.#closeConnections();
-      throw error;
-    }
-    this.#watch.start(() => probe(this.#connections.run, this.#process));
+    this.#enqueuer = new Enqueuer(run, locks);
+    this.#deliveries = new DeliveryCalls(run, locks);
+    this.#operator = new OperatorCalls(run, locks);
+    // The pool connects first. If the server has only one connection left, calls need it more than the listener does.
+    await this.#watch.start(run, this.#process);
+    if (!sharesSessions) await this.#notifier.start();
     this.#pending.open();
   }
 
-  async #prepare(): ReturnType<typeof prepareSchema> {
+  async #waitForServer(): Promise<PreparedServer> {
     for (;;) {
       try {
         return await prepareSchema(this.#options);
       } catch (error) {
-        if (!isPassing(error) || this.isClosing) throw error;
+        if (!isTransient(error) || this.isClosing) throw error;
         this.#watch.failed(error, { isOpening: true });
       }
-      await new Promise<void>((resolve) => void this.#clock.setTimer(RETRY_OPEN_MS, resolve));
-      if (this.isClosing) throw new OrchdError('storage_unavailable', 'closed before PostgreSQL was there');
+      // Unlike the clock's timers, this one keeps the process alive while it waits.
+      await setTimeout(RETRY_OPEN_MS);
+      if (this.isClosing) throw new OrchdError('storage_unavailable', 'the storage was closed while it was waiting for PostgreSQL');
     }
   }
 
@@ -182,12 +165,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#watch.stop();
     this.#pending.close();
     await Promise.all([this.#enqueuer.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
-    await this.#closeConnections();
+    await this.#connections.close();
     this.#leases.clear();
-  }
-
-  async #closeConnections(): Promise<void> {
-    await Promise.all([this.#connections.close(), this.#lookups.close()]);
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
@@ -208,26 +187,27 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#pending.claim(request);
   }
 
-  async #ask(request: ClaimRequest): Promise<ClaimReply> {
+  async #claimNow(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await this.#claims.claim(request);
     for (const { id, epoch } of reply.jobs) this.#leases.set(id, epoch);
     return reply;
   }
 
   protected override async doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
-    const outcomes = await Promise.all(requests.map((request) => this.#deliveries.extend(request, leaseMs)));
-    outcomes.forEach((outcome, i) => outcome === 'lost' && this.#leaseEnded(requests[i]!.lease));
+    const outcomes = await this.#deliveries.extend(requests, leaseMs);
+    for (const [i, { lease }] of requests.entries()) if (outcomes[i] === 'lost') this.#leaseEnded(lease);
     return outcomes;
   }
 
   protected override async doAck(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
     if (transaction !== undefined) {
       const isHeld = await new ApplicationTransaction(transaction, this.#options.schema).ack(lease, result);
-      this.#leaseEnded(lease); // or nearly so: a cancellation is refused from now on, or comes with the next extend
+      // The row lock now blocks cancellations. After a rollback, the next renewal reports them instead.
+      this.#leaseEnded(lease);
       if (isHeld) return;
       throw leaseLost(lease);
     }
-    return this.#end(lease, this.#deliveries.ack(lease, result));
+    return this.#endDelivery(lease, this.#deliveries.ack(lease, result));
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
@@ -244,10 +224,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   #settle(settle: Settle): Promise<void> {
-    return this.#end(settle.lease, this.#deliveries.settle(settle));
+    return this.#endDelivery(settle.lease, this.#deliveries.settle(settle));
   }
 
-  async #end(lease: Lease, settled: Promise<boolean>): Promise<void> {
+  async #endDelivery(lease: Lease, settled: Promise<boolean>): Promise<void> {
     const isDone = await settled;
     this.#leaseEnded(lease);
     this.emit({ type: 'ended', id: lease.id });
@@ -264,13 +244,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return jobs.length;
   }
 
-  protected override async doGet(id: string): Promise<JobRecord | null> {
-    const [row] = await this.#connections.run<JobRow>(GET, [id]);
-    return row === undefined ? null : decodeJob(row);
+  protected override doGet(id: string): Promise<JobRecord | null> {
+    return this.#operator.get(id);
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#lookups, query);
+    return listJobs(this.#connections, query);
   }
 
   protected override doCounts(): Promise<JobCounts> {
@@ -289,68 +268,48 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#counter.backlog();
   }
 
-  protected override async doPause(queue: string, paused: boolean): Promise<void> {
-    if (!paused) return void (await this.#connections.run(RESUME, [queue]));
-    const [answer] = await this.#connections.run<{ paused: boolean }>(PAUSE, [queue]);
-    if (answer!.paused) return;
-    throw new InvalidArgumentError('queue', `cannot be paused: ${LIMITS.pausedQueues} queues are paused already, which is the limit`);
+  protected override doPause(queue: string, paused: boolean): Promise<void> {
+    return paused ? this.#operator.pause(queue) : this.#operator.resume(queue);
   }
 
   protected override async doCancel(id: string): Promise<JobRecord> {
-    const refusal = (state: JobState) => new OrchdError('already_finished', `job ${id} is already ${state}`);
-    const job = await this.#locks.run((lockTimeout) => this.#operate(CANCEL, id, refusal, lockTimeout));
+    const job = await this.#operator.cancel(id);
     this.emit({ type: 'ended', id });
     return job;
   }
 
-  protected override async doPromote(id: string): Promise<JobRecord> {
-    const [row] = await this.#connections.run<JobRow>(PROMOTE_ONE, [id]);
-    const job = row === undefined ? await this.doGet(id) : decodeJob(row);
-    if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
-    if (job.finishedAt !== null) throw new OrchdError('already_finished', `job ${id} is already ${job.state}`);
-    return job;
+  protected override doPromote(id: string): Promise<JobRecord> {
+    return this.#operator.promote(id);
   }
 
   protected override doRedrive(id: string): Promise<JobRecord> {
-    return this.#operate(REDRIVE, id, (state) => new OrchdError('not_dead', `job ${id} is ${state}, not dead`));
+    return this.#operator.redrive(id);
   }
 
   protected override async doForget(id: string): Promise<JobRecord> {
-    const job = await this.#operate(FORGET, id, (state) => new OrchdError('not_finished', `job ${id} is ${state}`));
+    const job = await this.#operator.forget(id);
     this.emit({ type: 'ended', id });
     return job;
   }
 
-  /** A statement that changes one job and shows it, or does nothing where its state forbids that. */
-  async #operate(statement: Statement, id: string, refusal: (state: JobState) => OrchdError, ...values: string[]): Promise<JobRecord> {
-    const [row] = await this.#connections.run<JobRow>(statement, [id, ...values]);
-    if (row !== undefined) return decodeJob(row);
-    const job = await this.doGet(id);
-    throw job === null ? new OrchdError('not_found', `there is no job ${id}`) : refusal(job.state);
+  protected override doPrune(policy: PrunePolicy): Promise<number> {
+    return this.#operator.prune(policy);
   }
 
-  protected override async doPrune({ keepFinishedMs, keepFinished, keepDeadMs }: PrunePolicy): Promise<number> {
-    return (await this.#lookups.run(PRUNE, [keepFinishedMs, keepFinished, keepDeadMs])).length;
+  protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
+    return this.#operator.schedules(query);
   }
 
-  protected override async doSchedules({ name, dueBy }: ScheduleQuery): Promise<ScheduleRecord[]> {
-    const rows = await this.#lookups.run<ScheduleRecord>(FIND_SCHEDULES, [name ?? null, dueBy ?? null]);
-    return rows.map((row) => ({ ...row, text: decodeText(row.text) }));
-  }
-
-  protected override async doChangeSchedule({ name, expected, next }: ScheduleChange): Promise<boolean> {
-    const values = [name, expected && encodeText(expected), next && encodeText(next.text), next?.dueAt ?? null];
-    const [answer] = await this.#connections.run<{ changed: boolean; too_many: boolean }>(CHANGE_SCHEDULE, values);
-    if (answer!.too_many) throw tooManySchedules();
-    return answer!.changed;
+  protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
+    return this.#operator.changeSchedule(change);
   }
 }
 
 function leaseLost({ id, epoch }: Lease): OrchdError {
-  return new OrchdError('lease_lost', `the lease of job ${id} with epoch ${epoch} has ended`);
+  return new OrchdError('lease_lost', `the lease on job ${id} with epoch ${epoch} was lost`);
 }
 
-/** The adapter in one word, for `StorageModule.forRoot({ adapter: postgres({ url }) })`. Not opened. */
+/** Creates an unopened adapter, for `StorageModule.forRoot({ adapter: postgres({ url }) })`. Throws `invalid_argument` for a bad option. */
 export function postgres(options: PostgresStorageOptions = {}): PostgresStorageAdapter {
   return new PostgresStorageAdapter(options);
 }

@@ -1,100 +1,48 @@
-import type { JobErrorCode, JobMeta, JobProgress, JobRecord, JobState, RecordedError } from '../../contract/index.js';
+import type { CheckedJob, JobRecord, MovedJob } from '../../contract/index.js';
+import { HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS } from './job-fields.js';
+import type { Column, Field, JobRow } from './job-fields.js';
 
-/** A row of JOB_COLUMNS. */
-export interface JobRow {
-  readonly id: string;
-  readonly epoch: number;
-  readonly queue: string;
-  readonly type: string;
-  readonly payload: string;
-  readonly state: JobState;
-  readonly priority: number;
-  readonly dedupe_key: string | null;
-  readonly starts: number;
-  readonly attempts: number;
-  readonly max_attempts: number;
-  readonly requeues: number;
-  readonly max_requeues: number;
-  readonly releases: number;
-  readonly timeout_ms: number;
-  readonly backoff_base: number;
-  readonly backoff_cap: number;
-  readonly cancel_requested: boolean;
-  readonly created_at: number;
-  readonly run_at: number;
-  readonly started_at: number | null;
-  readonly finished_at: number | null;
-  readonly progress: string | null;
-  readonly log: readonly string[];
-  readonly result: string | null;
-  readonly error_code: JobErrorCode | null;
-  readonly error_message: string | null;
-  readonly error_at: number | null;
-  readonly error_place: string | null;
-  readonly meta: string | null;
-  readonly earlier_errors: readonly string[];
+/** Lists the columns of some fields. Their encoders take a whole job. */
+function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): Column<Job>[] {
+  return (Object.keys(fields) as (keyof Job)[]).flatMap((key) =>
+    fields[key]!.columns.map((column) => ({ ...column, encode: (job: Job) => column.encode(job[key]) })),
+  );
 }
+
+const RECORD_FIELDS = Object.entries({ ...OPTION_FIELDS, ...STATE_FIELDS }).filter(([key]) => !(key in HIDDEN_OPTIONS));
+const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...OPTION_FIELDS, ...STATE_FIELDS, ...MOVED_FIELDS });
+
+/** The select list that {@link decodeJob} reads. */
+export const JOB_COLUMNS = RECORD_FIELDS.flatMap(([, { columns }]) => columns.map(({ name }) => `job.${name}`)).join(', ');
+
+/** The columns that an enqueue copies into the table. */
+export const OPTION_COLUMNS = columnsOf<CheckedJob>(OPTION_FIELDS);
+
+/** Everything that an enqueue sends for a job. */
+export const NEW_JOB_COLUMNS = [...OPTION_COLUMNS, ...columnsOf<CheckedJob>(TIMING_FIELDS)];
+
+/** The table's defaults, for a row that is built outside the table. */
+export const INITIAL_VALUES: JobRow = Object.fromEntries(columnsOf<JobRecord>(STATE_FIELDS).map(({ name, initial }) => [name, initial]));
 
 export function decodeJob(row: JobRow): JobRecord {
-  return {
-    id: row.id,
-    epoch: row.epoch,
-    queue: row.queue,
-    type: row.type,
-    payload: decodeText(row.payload),
-    state: row.state,
-    priority: row.priority,
-    dedupeKey: row.dedupe_key === null ? null : decodeText(row.dedupe_key),
-    starts: row.starts,
-    attempts: row.attempts,
-    maxAttempts: row.max_attempts,
-    requeues: row.requeues,
-    maxRequeues: row.max_requeues,
-    releases: row.releases,
-    timeoutMs: row.timeout_ms,
-    backoff: { baseMs: row.backoff_base, capMs: row.backoff_cap },
-    cancelRequested: row.cancel_requested,
-    createdAt: row.created_at,
-    runAt: row.run_at,
-    startedAt: row.started_at,
-    finishedAt: row.finished_at,
-    progress: row.progress === null ? null : (JSON.parse(decodeText(row.progress)) as JobProgress),
-    log: row.log.map(decodeText),
-    result: row.result === null ? null : decodeText(row.result),
-    error: row.error_code === null ? null : recordedError(row.error_at!, row.error_code, row.error_place, row.error_message ?? ''),
-    ...(row.meta !== null && { meta: JSON.parse(row.meta) as JobMeta }),
-    ...(row.earlier_errors.length > 0 && { earlierErrors: row.earlier_errors.map(decodeError) }),
-  };
+  const job: Record<string, unknown> = {};
+  for (const [key, { decode }] of RECORD_FIELDS) {
+    const value = decode(row);
+    if (value !== undefined) job[key] = value;
+  }
+  // V8 stores an object that was filled key by key as a slow dictionary. The copy has a fixed shape again.
+  return { ...job } as unknown as JobRecord;
 }
 
-export function encodeError({ at, code, place = '', message }: RecordedError): string {
-  return [at, code, place, message].join('\t');
+/** Returns one array for each of {@link NEW_JOB_COLUMNS}. */
+export function newJobArrays(jobs: readonly CheckedJob[]): unknown[][] {
+  return NEW_JOB_COLUMNS.map(({ encode }) => jobs.map(encode));
 }
 
-function decodeError(text: string): RecordedError {
-  const [at, code, place, ...message] = text.split('\t') as [string, JobErrorCode, string, ...string[]];
-  return recordedError(Number(at), code, place, message.join('\t'));
+export function newJobRow(job: CheckedJob): JobRow {
+  return Object.fromEntries(NEW_JOB_COLUMNS.map(({ name, encode }) => [name, encode(job)]));
 }
 
-function recordedError(at: number, code: JobErrorCode, place: string | null, message: string): RecordedError {
-  return { code, message: decodeText(message), at, ...(place && { place }) };
-}
-
-export function encodeProgress({ percent, note }: JobProgress): string {
-  return JSON.stringify({ percent, note: note ?? null });
-}
-
-/** PostgreSQL keeps no U+0000 in a text: it is written as U+0010 0, and U+0010 itself, which hardly any text has either, as U+0010 1. */
-export function encodeText(text: string): string {
-  if (!text.includes('\0') && !text.includes('\x10')) return text;
-  return text.replaceAll('\x10', '\x101').replaceAll('\0', '\x100');
-}
-
-/** For a statement that takes its rows out of JSON, which may not have halves of characters either. */
-export function encodeJson(value: unknown): string {
-  return JSON.stringify(value, (_, part: unknown) => (typeof part === 'string' ? encodeText(part.toWellFormed()) : part));
-}
-
-export function decodeText(text: string): string {
-  return text.includes('\x10') ? text.replaceAll('\x100', '\0').replaceAll('\x101', '\x10') : text;
+export function movedJobRow(job: MovedJob): JobRow {
+  return Object.fromEntries(MOVED_JOB_COLUMNS.map(({ name, encode }) => [name, encode(job)]));
 }

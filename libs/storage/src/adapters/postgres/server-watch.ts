@@ -1,72 +1,67 @@
 import { hasCode, OrchdError, type Clock, type StorageHealth, type StorageState } from '../../contract/index.js';
 import type { Run } from './postgres-connections.js';
+import type { Warn } from './postgres-options.js';
+import { messageOf } from './server-errors.js';
 import { PROBE } from './sql/claim.js';
 
 const PROBE_MS = 1000;
 
-interface Trouble {
+interface Problem {
   readonly reason: string;
   readonly isFull: boolean;
 }
 
-/** Rejects where the server takes no writes. */
-export async function probe(run: Run, process: string): Promise<void> {
-  const [answer] = await run<{ stalled: boolean }>(PROBE, [process]);
-  if (answer!.stalled) throw new OrchdError('storage_unavailable', 'commits wait for a synchronous standby');
-}
-
-/** Knows whether the server takes writes: from a small one each second, and from what it refuses meanwhile. */
+/** Tracks whether the server accepts writes, using a small write each second and the errors of other calls. */
 export class ServerWatch {
   readonly #clock: Clock;
-  readonly #warn: (message: string, details: object) => void;
-  #trouble: Trouble | null = null;
-  #cancel = (): void => undefined;
+  readonly #warn: Warn;
+  #problem: Problem | null = null;
+  #cancelTimer = (): void => undefined;
   #isRunning = false;
 
-  constructor(clock: Clock, warn: (message: string, details: object) => void) {
+  constructor(clock: Clock, warn: Warn) {
     this.#clock = clock;
     this.#warn = warn;
   }
 
-  start(probe: () => Promise<unknown>): void {
+  /** Resolves after the first probe, whether or not it succeeded. */
+  start(run: Run, process: string): Promise<void> {
     this.#isRunning = true;
-    this.#trouble = null;
-    const look = (): void => {
-      const next = (): void => {
-        if (this.#isRunning) this.#cancel = this.#clock.setTimer(PROBE_MS, look);
-      };
-      probe()
-        .then(() => this.#works())
-        .catch((error: unknown) => this.failed(error))
-        .finally(next);
-    };
-    this.#cancel = this.#clock.setTimer(PROBE_MS, look);
+    this.#problem = null;
+    return this.#probe(run, process);
   }
 
   stop(): void {
     this.#isRunning = false;
-    this.#cancel();
+    this.#cancelTimer();
   }
 
   failed(error: unknown, { isOpening = false } = {}): void {
-    const reason = error instanceof Error ? error.message : String(error);
-    if (this.#trouble === null && this.#isRunning) this.#warn('PostgreSQL takes no writes', { reason });
-    else if (this.#trouble === null && isOpening) this.#warn('waiting for PostgreSQL', { reason });
-    this.#trouble = { reason, isFull: hasCode(error, 'storage_full') };
+    const reason = messageOf(error);
+    if (this.#problem === null && this.#isRunning) this.#warn('PostgreSQL is not accepting writes', { reason });
+    else if (this.#problem === null && isOpening) this.#warn('waiting for PostgreSQL', { reason });
+    this.#problem = { reason, isFull: hasCode(error, 'storage_full') };
   }
 
   health(lifecycle: StorageState): StorageHealth {
     const rest = { replay: null, figures: {} };
-    const trouble = this.#trouble;
+    const problem = this.#problem;
     if (lifecycle === 'open') {
-      return { state: trouble?.isFull ? 'full' : 'open', writable: trouble === null, reason: trouble?.reason ?? null, ...rest };
+      return { state: problem?.isFull ? 'full' : 'open', writable: problem === null, reason: problem?.reason ?? null, ...rest };
     }
-    const reason = (lifecycle === 'opening' ? trouble?.reason : undefined) ?? `the storage is ${lifecycle}`;
+    const reason = (lifecycle === 'opening' ? problem?.reason : undefined) ?? `the storage is ${lifecycle}`;
     return { state: lifecycle, writable: false, reason, ...rest };
   }
 
-  #works(): void {
-    if (this.#trouble !== null) this.#warn('PostgreSQL takes writes again', {});
-    this.#trouble = null;
+  async #probe(run: Run, process: string): Promise<void> {
+    try {
+      const [row] = await run<{ stalled: boolean }>(PROBE, [process]);
+      if (row!.stalled) throw new OrchdError('storage_unavailable', 'commits are waiting for a synchronous standby');
+      if (this.#problem !== null) this.#warn('PostgreSQL is accepting writes again', {});
+      this.#problem = null;
+    } catch (error) {
+      this.failed(error);
+    }
+    if (this.#isRunning) this.#cancelTimer = this.#clock.setTimer(PROBE_MS, () => void this.#probe(run, process));
   }
 }

@@ -1,28 +1,33 @@
 import { LIMITS } from '../../../contract/index.js';
+import { JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { JOB_COLUMNS, type Statement } from './statement.js';
+import { matches, type Statement } from './statement.js';
 
 /**
- * Hands out ready jobs: $1 queue, $2 limit, $3 lease in ms, $4 holder, $5 types or null, $6 whether due jobs have been promoted for this claim.
- * Always has a row: `until_due` is the time until the next delayed job. When it has passed, nothing is handed out before PROMOTE has run.
- * `contended` says that there are jobs, and that other claims are just taking them.
+ * Delivers ready jobs. $1 is the queue, $2 the limit, $3 the lease in ms, $4 the holder, $5 the types or null, and $6 whether due jobs were
+ * already promoted for this claim.
+ *
+ * It always returns at least one row. `until_due` is the time until the next delayed job is due. If that time has passed, no job is delivered
+ * until {@link PROMOTE} has run. `contended` means that ready jobs were visible, even if other claims took them first.
  */
 export const CLAIM: Statement = {
   name: 'orchd_claim',
+  lane: 'worker',
   text: `
 WITH RECURSIVE due AS MATERIALIZED (
-  SELECT (SELECT min(run_at) FROM orchd.job WHERE state = 'delayed') - ${NOW} AS until_due
+  SELECT (SELECT run_at FROM orchd.job WHERE state = 'delayed' ORDER BY run_at LIMIT 1) - ${NOW} AS until_due
 ),
 allowed AS MATERIALIZED (
   SELECT until_due FROM due WHERE ($6 OR coalesce(until_due, 1) > 0) AND NOT EXISTS (SELECT FROM orchd.paused WHERE queue = $1)
 ),
--- The types that have ready jobs: one step in the index for each, however many jobs there are.
+-- Finds the types that have ready jobs, with one index lookup each. On a small table, min() would be planned as a full scan.
 waiting (type) AS (
-  SELECT (SELECT min(type) FROM orchd.job WHERE state = 'ready' AND queue = $1) FROM allowed
+  SELECT (SELECT type FROM orchd.job WHERE state = 'ready' AND queue = $1 ORDER BY type LIMIT 1) FROM allowed
   UNION ALL
-  SELECT (SELECT min(type) FROM orchd.job WHERE state = 'ready' AND queue = $1 AND type > waiting.type) FROM waiting WHERE type IS NOT NULL
+  SELECT (SELECT type FROM orchd.job WHERE state = 'ready' AND queue = $1 AND type > waiting.type ORDER BY type LIMIT 1)
+  FROM waiting WHERE type IS NOT NULL
 ),
--- How many jobs of each type are among the first.
+-- Counts how many of the next $2 jobs belong to each type.
 share AS MATERIALIZED (
   SELECT type, count(*) AS jobs FROM (
     SELECT first.type FROM waiting, LATERAL (
@@ -33,7 +38,7 @@ share AS MATERIALIZED (
     ORDER BY priority DESC, turn LIMIT $2
   ) AS firsts GROUP BY type
 ),
--- Steps over jobs that another claim has locked.
+-- Skips jobs that another claim has locked.
 picked AS MATERIALIZED (
   SELECT next.id FROM share, LATERAL (
     SELECT id FROM orchd.job WHERE state = 'ready' AND queue = $1 AND job.type = share.type
@@ -43,40 +48,43 @@ picked AS MATERIALIZED (
 job AS (
   UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = starts + 1, started_at = ${NOW}, lease_until = ${NOW} + $3::bigint,
     holder = $4, progress = NULL, settle = NULL
-  FROM picked WHERE job.id = picked.id RETURNING job.*
+  FROM picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
 )
 SELECT due.until_due, EXISTS (SELECT FROM share) AS contended, ${JOB_COLUMNS}
 FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`,
 };
 
 /**
- * Due jobs join the ready ones in the order of their instants (R10). Claims take turns at this, before they look: one that waited at the rows
- * would keep those locked that the other has made ready, and CLAIM would step over them.
+ * Makes due jobs ready, in the order of their due times (R10). The advisory lock serializes this step. Without it, a claim that waited for the
+ * row locks would keep holding rows that another claim had just made ready, and {@link CLAIM} would skip them.
  */
 export const PROMOTE: Statement = {
+  lane: 'worker',
   text: `
 SELECT pg_advisory_xact_lock(hashtextextended('orchd.promote', 0));
 WITH due AS MATERIALIZED (
   SELECT id FROM orchd.job WHERE state = 'delayed' AND run_at <= (SELECT ${NOW}) ORDER BY run_at, turn LIMIT ${LIMITS.promote} FOR UPDATE
 ),
 promoted AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM due)
-UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE job.id = promoted.id`,
+UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')}`,
 };
 
-/** This process waits for jobs of $1 and is to be told of new ones for the next $3 ms. */
+/** Registers process $2 to be notified of new jobs in queue $1 for the next $3 ms. */
 export const WAIT: Statement = {
   name: 'orchd_wait',
+  lane: 'worker',
   text: `
 INSERT INTO orchd.idle (queue, process, until) VALUES ($1, $2, ${NOW} + $3::bigint)
 ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`,
 };
 
 /**
- * A small write by process $1, which also deletes what processes that are gone have left. Being unlogged it needs no standby, so `stalled` says
- * whether other commits have waited for one for seconds.
+ * A small write by process $1, which also deletes the rows of processes that are gone. The table is unlogged, so this write never waits for a
+ * standby. `stalled` reports whether other commits have been waiting for one for several seconds.
  */
 export const PROBE: Statement = {
   name: 'orchd_probe',
+  lane: 'worker',
   text: `
 WITH written AS (
   INSERT INTO orchd.idle (queue, process, until) VALUES ('', $1, ${NOW}) ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until
@@ -92,15 +100,17 @@ SELECT EXISTS (
 ) AS stalled`,
 };
 
-/** Claims with a rate take turns, queue by queue, until their transactions end. */
+/** Serializes the rate-limited claims of one queue. The lock is held until the transaction ends. */
 export const LOCK_RATE: Statement = {
   name: 'orchd_lock_rate',
+  lane: 'worker',
   text: `SELECT pg_advisory_xact_lock(hashtextextended('orchd.rate ' || $1, 0))`,
 };
 
-/** How many jobs of queue $1 may start now when $2 may in $3 ms, and when there is room again. */
+/** For queue $1 with a limit of $2 jobs per $3 ms, returns how many jobs may start now and the time until the next one may. */
 export const RATE_ROOM: Statement = {
   name: 'orchd_rate_room',
+  lane: 'worker',
   text: `
 WITH clock AS MATERIALIZED (SELECT ${NOW} AS now),
 old AS (
@@ -117,5 +127,6 @@ FROM recent`,
 
 export const RATE_USED: Statement = {
   name: 'orchd_rate_used',
+  lane: 'worker',
   text: `INSERT INTO orchd.handed_out (queue, at, jobs, per_ms) VALUES ($1, $2, $3, $4)`,
 };

@@ -1,84 +1,87 @@
+import { INITIAL_VALUES, NEW_JOB_COLUMNS, OPTION_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { tellWaiting, type Statement } from './statement.js';
+import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
 
-const COLUMNS = `id, queue, type, payload, priority, dedupe_key, fingerprint, max_attempts, max_requeues, timeout_ms, backoff_base, backoff_cap, meta`;
+const OPTIONS = OPTION_COLUMNS.map(({ name }) => name).join(', ');
+const INPUTS = NEW_JOB_COLUMNS.map(({ name }) => name);
+const KNOWN_JOB = 'id, state, queue, type, dedupe_key, fingerprint';
 
-/** Selects a job for each of the `rows`, which have their `place`; `clock` selects one row with `now`. */
+/** Selects a new job for each of `rows`, which has the columns `NEW_JOB_COLUMNS`. `clock` selects one row with the column `now`. */
 function newRows(clock: string, rows: string): string {
   return `
-  SELECT ${COLUMNS}, now AS created_at, due AS run_at, CASE WHEN due > now THEN 'delayed' ELSE 'ready' END AS state, nextval('orchd.tick') AS turn
-  FROM (${clock} OFFSET 0) AS clock, ${rows} WITH ORDINALITY AS new (${COLUMNS}, delay, instant, place),
-    LATERAL (SELECT greatest(coalesce(instant, now + delay), now) AS due) AS time`;
+  SELECT ${OPTIONS}, now AS created_at, due AS run_at, CASE WHEN due > now THEN 'delayed' ELSE 'ready' END AS state, nextval('orchd.tick') AS turn
+  FROM (${clock} OFFSET 0) AS clock, ${rows} WITH ORDINALITY AS new (${INPUTS.join(', ')}, ordinal),
+    LATERAL (SELECT greatest(coalesce(due_at, now + delay), now) AS due) AS time`;
 }
 
-function makeJobs(clock: string, rows: string, rest: string): string {
+function insertJobs(clock: string, rows: string, where = ''): string {
   return `
-made AS (
-  INSERT INTO orchd.job (${COLUMNS}, created_at, run_at, state, turn) ${newRows(clock, rows)}
-  ${rest}
+inserted AS (
+  INSERT INTO orchd.job (${OPTIONS}, created_at, run_at, state, turn) ${newRows(clock, rows)}
+  ${where}
+  ORDER BY ordinal
   RETURNING id, state, queue
 ),
-${tellWaiting('made')}`;
+${notifyWaiting('inserted')}`;
 }
 
+const arrayOf = (column: string): string => `$${INPUTS.indexOf(column) + 3}`;
+
 /**
- * Makes all of the jobs or none (R12): none when one of their ids or keys is in use. One array for each column; $16 says that no job brings an
- * id or a key, so that there is nothing to look for; $17 is how long it may wait for another transaction that is making the same one.
+ * Inserts all of the jobs, or none if one of their ids or keys is in use (R12). $1 is true if no job has its own id or key, which skips that
+ * check. $2 is how long to wait for another transaction that is inserting the same id or key. One array for each column follows.
  */
 export const ENQUEUE: Statement = {
   name: 'orchd_enqueue',
+  lane: 'write',
   text: `
-WITH ${makeJobs(
-    `SELECT ${NOW} AS now, set_config('lock_timeout', $17, true)`,
-    `unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::smallint[], $6::text[], $7::text[], $8::smallint[], $9::smallint[], $10::bigint[],
-      $11::bigint[], $12::bigint[], $13::text[], $14::bigint[], $15::bigint[])`,
-    `WHERE $16 OR (
-    NOT EXISTS (SELECT FROM orchd.job WHERE id = ANY ($1)) AND NOT EXISTS (SELECT FROM orchd.job WHERE dedupe_key = ANY ($6)))
-  ORDER BY place`,
+WITH ${insertJobs(
+    `SELECT ${NOW} AS now, set_config('lock_timeout', $2, true)`,
+    `unnest(${NEW_JOB_COLUMNS.map(({ name, type }) => `${arrayOf(name)}::${type}[]`).join(', ')})`,
+    `WHERE $1 OR (
+    NOT EXISTS (SELECT FROM orchd.job WHERE id = ANY (${arrayOf('id')})) AND
+    NOT EXISTS (SELECT FROM orchd.job WHERE dedupe_key = ANY (${arrayOf('dedupe_key')})))`,
   )}
-SELECT id, state, (SELECT count(*) FROM told) FROM made`,
+SELECT id, state, ${NOTIFIED} FROM inserted`,
 };
 
-/** The jobs that have one of these ids or keys. */
+function knownJobs(ids: string, keys: string): string {
+  return `SELECT ${KNOWN_JOB} FROM orchd.job WHERE id = ANY (${ids}) UNION SELECT ${KNOWN_JOB} FROM orchd.job WHERE dedupe_key = ANY (${keys})`;
+}
+
+/** Finds the jobs that have one of the ids in $1 or one of the keys in $2. */
 export const FIND_KNOWN: Statement = {
   name: 'orchd_find_known',
-  text: `
-SELECT id, state, queue, type, dedupe_key, fingerprint FROM orchd.job WHERE id = ANY ($1::text[])
-UNION
-SELECT id, state, queue, type, dedupe_key, fingerprint FROM orchd.job WHERE dedupe_key = ANY ($2::text[])`,
+  lane: 'write',
+  text: `SELECT known.*, ${AWAIT_STANDBY} FROM (${knownJobs('$1::text[]', '$2::text[]')}) AS known`,
 };
 
 /*
- * For a transaction of the application's. Whatever its driver makes of other values, a text arrives as it is: each of these has one, in JSON.
+ * The remaining statements run in the application's transaction. Drivers and ORMs convert values in different ways but leave strings alone,
+ * so each statement takes one JSON string and returns one string.
  */
 
-const ROWS_IN_JSON = `ROWS FROM (json_to_recordset($1::text::json) AS (id text, queue text, type text, payload text, priority smallint, dedupe_key text,
-  fingerprint text, max_attempts smallint, max_requeues smallint, timeout_ms bigint, backoff_base bigint, backoff_cap bigint, meta text,
-  delay bigint, instant bigint))`;
+const JSON_ROWS = `ROWS FROM (json_to_recordset($1::text::json) AS (${NEW_JOB_COLUMNS.map(({ name, type }) => `${name} ${type}`).join(', ')}))`;
 
-/** Jobs that bring neither id nor key. */
+/** Inserts jobs that have no id or key of their own. */
 export const ENQUEUE_NEW_WITHIN = `
-WITH ${makeJobs(`SELECT ${NOW} AS now`, ROWS_IN_JSON, 'ORDER BY place')}
-SELECT id, state, (SELECT count(*) FROM told)::int AS told FROM made`;
+WITH ${insertJobs(`SELECT ${NOW} AS now`, JSON_ROWS)}
+${asOpaqueResult(`SELECT id, state, ${NOTIFIED} FROM inserted`)}`;
 
-/** What a job has before its first claim; a row that is handed to a function gets no defaults of its table. */
-const UNTOUCHED = { epoch: 0, starts: 0, attempts: 0, requeues: 0, releases: 0, cancel_requested: false, earlier_errors: [], log: [] };
-
-/** Any jobs, all or none. Each row has the `outcome` of `try_insert`, see schema.ts. */
+/** Inserts any jobs, all or none. Every row has the `outcome` of `try_insert` (see schema.ts), whose argument gets no table defaults. */
 export const ENQUEUE_WITHIN = `
-WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, ROWS_IN_JSON)} ORDER BY place),
+WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, JSON_ROWS)} ORDER BY ordinal),
 tried AS MATERIALIZED (
-  SELECT orchd.try_insert(array_agg(jsonb_populate_record(NULL::orchd.job, to_jsonb(wanted) || '${JSON.stringify(UNTOUCHED)}'))) AS outcome FROM wanted
+  SELECT orchd.try_insert(array_agg(jsonb_populate_record(NULL::orchd.job, to_jsonb(wanted) || '${JSON.stringify(INITIAL_VALUES)}'))) AS outcome
+  FROM wanted
 ),
-${tellWaiting(`wanted, tried WHERE outcome = 'made'`)}
-SELECT id, state, outcome, (SELECT count(*) FROM told)::int AS told FROM wanted, tried`;
+${notifyWaiting(`wanted, tried WHERE outcome = 'made'`)}
+${asOpaqueResult(`SELECT id, state, outcome, ${NOTIFIED} FROM wanted, tried`)}`;
 
-/** Fails outside of a transaction, and takes no lock that the next statement would not. */
-export const ASSERT_BEGUN = 'LOCK TABLE orchd.job IN ACCESS SHARE MODE';
+/** Fails outside a transaction. The next statement would take the same lock anyway. */
+export const ASSERT_IN_TRANSACTION = 'LOCK TABLE orchd.job IN ACCESS SHARE MODE';
 
-/** As FIND_KNOWN, of the jobs in $1. */
+/** Like {@link FIND_KNOWN}, for the ids and keys of the jobs in $1. */
 export const FIND_KNOWN_WITHIN = `
-WITH given AS MATERIALIZED (SELECT * FROM json_to_recordset($1::text::json) AS given (id text, dedupe_key text))
-SELECT id, state, queue, type, dedupe_key, fingerprint FROM orchd.job WHERE id = ANY (ARRAY(SELECT id FROM given))
-UNION
-SELECT id, state, queue, type, dedupe_key, fingerprint FROM orchd.job WHERE dedupe_key = ANY (ARRAY(SELECT dedupe_key FROM given))`;
+WITH wanted AS MATERIALIZED (SELECT * FROM json_to_recordset($1::text::json) AS wanted (id text, dedupe_key text))
+${asOpaqueResult(knownJobs('ARRAY(SELECT id FROM wanted)', 'ARRAY(SELECT dedupe_key FROM wanted)'))}`;

@@ -1,13 +1,15 @@
 import { LIMITS } from '../../../contract/index.js';
+import { JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { JOB_COLUMNS, tellWaiting, type Statement } from './statement.js';
+import { AWAIT_STANDBY, hasState, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
 
-/** No row: the job is over, or there is none. The process that holds the lease is told, once. $2 is how long it waits for a locked row. */
+/** Returns no row if the job has finished or does not exist. The lease holder is notified once. $2 is how long to wait for a locked row. */
 export const CANCEL: Statement = {
   name: 'orchd_cancel',
+  lane: 'write',
   text: `
 WITH before AS MATERIALIZED (
-  SELECT id, epoch, state, cancel_requested FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS patience, orchd.job
+  SELECT id, epoch, state, cancel_requested FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, orchd.job
   WHERE id = $1 AND state IN ('delayed', 'ready', 'active') FOR UPDATE OF job
 ),
 job AS (
@@ -17,43 +19,53 @@ job AS (
     finished_at = CASE job.state WHEN 'active' THEN NULL ELSE ${NOW} END,
     turn = nextval('orchd.tick'),
     settle = NULL
-  FROM before WHERE job.id = before.id RETURNING job.*
+  FROM before WHERE job.id = $1 AND job.id = before.id RETURNING job.*
 ),
-told AS (SELECT pg_notify('orchd.jobs', 'cancel ' || id || ' ' || epoch) FROM before WHERE state = 'active' AND NOT cancel_requested)
-SELECT ${JOB_COLUMNS}, (SELECT count(*) FROM told) FROM job`,
+notified AS (SELECT pg_notify('orchd.jobs', 'cancel ' || id || ' ' || epoch) FROM before WHERE state = 'active' AND NOT cancel_requested)
+SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
 };
 
-/** No row: the job is not delayed. */
+/** Returns no row unless the job is delayed. */
 export const PROMOTE_ONE: Statement = {
   name: 'orchd_promote_one',
+  lane: 'write',
   text: `
-WITH job AS (UPDATE orchd.job SET state = 'ready', turn = nextval('orchd.tick') WHERE id = $1 AND state = 'delayed' RETURNING *),
-${tellWaiting('job')}
-SELECT ${JOB_COLUMNS}, (SELECT count(*) FROM told) FROM job`,
+WITH job AS (UPDATE orchd.job SET state = 'ready', turn = nextval('orchd.tick') WHERE id = $1 AND ${hasState('delayed')} RETURNING *),
+${notifyWaiting('job')}
+SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
 };
 
-/** No row: the job is not dead. */
+/** Reads a job in order to report that a change was already made. */
+export const GET_REPLICATED: Statement = {
+  name: 'orchd_get_replicated',
+  lane: 'write',
+  text: `SELECT ${JOB_COLUMNS}, ${AWAIT_STANDBY} FROM orchd.job WHERE id = $1`,
+};
+
+/** Returns no row unless the job is dead. */
 export const REDRIVE: Statement = {
   name: 'orchd_redrive',
+  lane: 'write',
   text: `
 WITH job AS (
   UPDATE orchd.job SET state = 'ready', turn = nextval('orchd.tick'), run_at = ${NOW}, finished_at = NULL, finished_since = NULL, settle = NULL,
     starts = 0, attempts = 0, requeues = 0, releases = 0
-  WHERE id = $1 AND state = 'dead' RETURNING *
+  WHERE id = $1 AND ${hasState('dead')} RETURNING *
 ),
-${tellWaiting('job')}
-SELECT ${JOB_COLUMNS}, (SELECT count(*) FROM told) FROM job`,
+${notifyWaiting('job')}
+SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
 };
 
-/** No row: the job is not over. */
+/** Returns no row unless the job has finished. */
 export const FORGET: Statement = {
   name: 'orchd_forget',
+  lane: 'write',
   text: `DELETE FROM orchd.job WHERE id = $1 AND state IN ('done', 'dead', 'cancelled') RETURNING ${JOB_COLUMNS}`,
 };
 
-/** $1 keepFinishedMs, $2 keepFinished, $3 keepDeadMs; 0 is no limit (R16). */
+/** $1 is keepFinishedMs, $2 keepFinished and $3 keepDeadMs. For each, 0 means no limit (R16). */
 export const PRUNE: Statement = {
-  name: 'orchd_prune',
+  lane: 'scan',
   text: `
 WITH clock AS MATERIALIZED (SELECT ${NOW} AS now),
 finished AS (
@@ -71,21 +83,23 @@ old AS MATERIALIZED (
 DELETE FROM orchd.job USING old WHERE job.id = old.id AND job.state IN ('done', 'dead', 'cancelled') RETURNING job.id`,
 };
 
-/** Says whether the queue is paused now: not when too many are. */
+/** `paused` is false if the limit on paused queues has been reached. */
 export const PAUSE: Statement = {
   name: 'orchd_pause',
+  lane: 'write',
   text: `
-WITH made AS (
+WITH inserted AS (
   INSERT INTO orchd.paused (queue) SELECT $1 WHERE (SELECT count(*) FROM orchd.paused) < ${LIMITS.pausedQueues}
   ON CONFLICT DO NOTHING RETURNING queue
 )
-SELECT EXISTS (SELECT FROM made) OR EXISTS (SELECT FROM orchd.paused WHERE queue = $1) AS paused`,
+SELECT EXISTS (SELECT FROM inserted) OR EXISTS (SELECT FROM orchd.paused WHERE queue = $1) AS paused, ${AWAIT_STANDBY}`,
 };
 
 export const RESUME: Statement = {
   name: 'orchd_resume',
+  lane: 'write',
   text: `
 WITH resumed AS (DELETE FROM orchd.paused WHERE queue = $1 RETURNING queue),
-${tellWaiting('resumed')}
-SELECT count(*) FROM told`,
+${notifyWaiting('resumed')}
+SELECT ${NOTIFIED}, ${AWAIT_STANDBY}`,
 };

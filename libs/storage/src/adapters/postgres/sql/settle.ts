@@ -1,27 +1,28 @@
 import { LIMITS } from '../../../contract/index.js';
 import { NOW } from './clock.js';
-import { tellWaiting, type Statement } from './statement.js';
+import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
 
-/** Of an earlier error the beginning will do. */
-const EARLIER_MESSAGE = 300;
+/** How many characters of an earlier error's message are kept. */
+const EARLIER_MESSAGE_LENGTH = 300;
 
-/** An array for each argument. What does not come back was not held with this epoch; a state other than `done` says that the job was cancelled. */
+/** Takes one array per argument. A job is missing from the result if it is not held with this epoch. Its state is `done` or `cancelled`. */
 export const ACK: Statement = {
   name: 'orchd_ack',
+  lane: 'worker',
   text: `
 UPDATE orchd.job SET
   state = CASE WHEN cancel_requested THEN 'cancelled' ELSE 'done' END,
   result = CASE WHEN cancel_requested THEN NULL ELSE call.result END,
   finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
 FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
--- Not \`state = 'active'\`: that would be looked for in an index that is full of jobs which have just ended.
-WHERE job.id = call.id AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
+-- Testing the state instead of lease_until would use the index of active jobs, which is full of jobs that have just finished.
+WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
 RETURNING job.id, job.state`,
 };
 
 /**
- * In a transaction of the application's, of one job in JSON. No row: the lease has ended, or the job is to be cancelled. The row is locked until the
- * transaction ends, and renewals, settles and the reaper step over it.
+ * Completes the job in $1 (JSON) in the application's transaction. It returns no row if the lease was lost or the job is being cancelled. The
+ * job stays locked until the transaction ends, and renewals, settlements and the reaper skip it meanwhile.
  */
 export const ACK_WITHIN = `
 WITH call AS MATERIALIZED (SELECT * FROM json_to_record($1::text::json) AS call (id text, epoch bigint, result text)),
@@ -30,24 +31,28 @@ done AS (
   FROM call WHERE job.id = call.id AND job.epoch = call.epoch AND job.lease_until IS NOT NULL AND NOT job.cancel_requested
   RETURNING job.id
 )
-SELECT id FROM done`;
+${asOpaqueResult('SELECT id FROM done')}`;
 
-/** Which of these acks have been done before (R4). */
+/** Returns the acks that were already applied (R4). */
 export const REPEATED_ACKS: Statement = {
   name: 'orchd_repeated_acks',
+  lane: 'worker',
   text: `
-SELECT job.id FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
-JOIN orchd.job ON job.id = call.id AND job.epoch = call.epoch AND job.state = 'done' AND job.result IS NOT DISTINCT FROM call.result`,
+SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
+JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND ${hasState('done')} AND job.result IS NOT DISTINCT FROM call.result`,
 };
 
-/** Ends deliveries in another way than with success, but for locked ones where `wait` says so. \`calls\` selects: id, epoch, verb, dead, delay, code, message, failed_in, settle, place. */
-function endDeliveries(calls: string, wait: 'SKIP LOCKED' | '' = ''): string {
+/**
+ * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle and place, which is the
+ * order in which the calls are applied.
+ */
+function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = ''): string {
   return `
 WITH calls AS MATERIALIZED (${calls}),
 held AS MATERIALIZED (
   SELECT calls.*, job.cancel_requested, job.attempts, job.max_attempts, job.requeues, job.max_requeues, job.backoff_base, job.backoff_cap
-  FROM calls JOIN orchd.job ON job.id = calls.id AND job.epoch = calls.epoch AND job.lease_until IS NOT NULL
-  ORDER BY place FOR UPDATE OF job ${wait}
+  FROM calls JOIN orchd.job ON ${matches('job.id', 'calls.id')} AND job.epoch = calls.epoch AND job.lease_until IS NOT NULL
+  ORDER BY place FOR UPDATE OF job ${onLocked}
 ),
 decided AS MATERIALIZED (
   SELECT held.*, wait, ${NOW} AS now, nextval('orchd.tick') AS turn,
@@ -60,7 +65,7 @@ decided AS MATERIALIZED (
   FROM held, LATERAL (
     SELECT CASE
       WHEN verb <> 'requeue' THEN delay
-      WHEN requeues < 2 THEN 0 -- the first two times it is not to blame (R6)
+      WHEN requeues < 2 THEN 0 -- The first two requeues are probably not the job's fault (R6).
       ELSE round(least(backoff_cap, backoff_base * 2 ^ least(requeues, 64)) * (1 + random() / 2))::bigint
     END AS wait
   ) AS backoff
@@ -77,49 +82,57 @@ ended AS (
     finished_at = CASE WHEN next IN ('dead', 'cancelled') THEN now END,
     earlier_errors = CASE WHEN code IS NULL OR error_code IS NULL THEN earlier_errors ELSE (
       SELECT errors[greatest(cardinality(errors) - ${LIMITS.earlierErrors - 1}, 1):]
-      FROM (SELECT earlier_errors || concat_ws(chr(9), error_at, error_code, coalesce(error_place, ''), left(error_message, ${EARLIER_MESSAGE})) AS errors) AS appended
+      FROM (SELECT earlier_errors || concat_ws(chr(9), error_at, error_code, coalesce(error_place, ''), left(error_message, ${EARLIER_MESSAGE_LENGTH})) AS errors) AS appended
     ) END,
     error_code = coalesce(code, error_code),
     error_message = CASE WHEN code IS NULL THEN error_message ELSE message END,
     error_place = CASE WHEN code IS NULL THEN error_place ELSE failed_in END,
     error_at = CASE WHEN code IS NULL THEN error_at ELSE now END
-  FROM decided WHERE job.id = decided.id
+  FROM decided WHERE ${matches('job.id', 'decided.id')}
   RETURNING job.id, job.state, job.queue
 ),
-${tellWaiting(`ended WHERE state IN ('ready', 'delayed')`)}
-SELECT id, (SELECT count(*) FROM told) FROM ended`;
+${notifyWaiting(`ended WHERE state IN ('ready', 'delayed')`)}
+SELECT id, ${NOTIFIED} FROM ended`;
 }
 
 const SETTLES = `
   SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[])
     WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, place)`;
 
-/** Nacks, releases and requeues, an array for each argument. What does not come back is locked, or was not held with this epoch. */
-export const SETTLE: Statement = { name: 'orchd_settle', text: endDeliveries(SETTLES, 'SKIP LOCKED') };
+/** Applies nacks, releases and requeues, with one array per argument. It skips jobs that are locked or are not held with this epoch. */
+export const SETTLE: Statement = {
+  name: 'orchd_settle',
+  lane: 'worker',
+  text: endDeliveries(SETTLES, 'SKIP LOCKED'),
+};
 
-/** The same for one job that is locked: it waits for the transaction that may have ended it, for as long as $10 says. */
+/** Like {@link SETTLE}, but waits up to $10 for the transaction that has locked the job and may have completed it. */
 export const SETTLE_LOCKED: Statement = {
   name: 'orchd_settle_locked',
-  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $10, true) OFFSET 0) AS patience`),
+  lane: 'worker',
+  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $10, true) OFFSET 0) AS timeout`),
 };
 
-/** Which of these leases have not ended, as far as others can see; `lasts` is false where their time is over. */
+/** Returns the leases that are still held according to committed data. `lasts` is false for those that have expired. */
 export const HELD: Statement = {
   name: 'orchd_held',
+  lane: 'worker',
   text: `
 SELECT job.id, job.epoch, job.cancel_requested, job.lease_until > ${NOW} AS lasts FROM unnest($1::text[], $2::bigint[]) AS call (id, epoch)
-JOIN orchd.job ON job.id = call.id AND job.epoch = call.epoch AND job.lease_until IS NOT NULL`,
+JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL`,
 };
 
-/** Which of these settles were the last thing that happened to their jobs (R4). */
+/** Returns the settlements that were already applied and are still the latest change to their job (R4). */
 export const REPEATED_SETTLES: Statement = {
   name: 'orchd_repeated_settles',
-  text: `SELECT job.id FROM unnest($1::text[], $2::text[]) AS call (id, settle) JOIN orchd.job ON job.id = call.id AND job.settle = call.settle`,
+  lane: 'worker',
+  text: `SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::text[]) AS call (id, settle) JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.settle = call.settle`,
 };
 
-/** Requeues at most $1 jobs whose lease has ended. Several processes may do so at once. */
+/** Requeues up to $1 jobs whose lease has expired. Several processes can run it at once. */
 export const REAP: Statement = {
   name: 'orchd_reap',
+  lane: 'worker',
   text: endDeliveries(`
   SELECT id, epoch, 'requeue' AS verb, false AS dead, 0 AS delay, 'lease_expired' AS code, $2::text AS message,
     NULL AS failed_in, NULL AS settle, lease_until AS place
@@ -127,11 +140,12 @@ export const REAP: Statement = {
 };
 
 /**
- * Prolongs leases and adds notes; changes no column that is in an index. The lines of a log come as JSON. What does not come back is locked, or was
- * not held with this epoch.
+ * Renews leases, and stores progress and log lines (as JSON). It changes no indexed column, which allows HOT updates. A job is missing from the
+ * result if it is locked or is not held with this epoch.
  */
 export const EXTEND: Statement = {
   name: 'orchd_extend',
+  lane: 'worker',
   text: `
 UPDATE orchd.job SET
   lease_until = ${NOW} + call.lease,
@@ -142,8 +156,8 @@ UPDATE orchd.job SET
   ) END
 FROM (
   SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::bigint[], $4::text[], $5::text[]) AS call (id, epoch, lease, progress, log)
-  JOIN orchd.job AS held ON held.id = call.id AND held.epoch = call.epoch AND held.lease_until IS NOT NULL FOR NO KEY UPDATE OF held SKIP LOCKED
+  JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL FOR NO KEY UPDATE OF held SKIP LOCKED
 ) AS call
-WHERE job.id = call.id
+WHERE ${matches('job.id', 'call.id')}
 RETURNING job.id, job.epoch, job.cancel_requested`,
 };

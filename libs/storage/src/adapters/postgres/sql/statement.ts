@@ -1,19 +1,62 @@
+export const LANES = ['worker', 'write', 'read', 'scan'] as const;
+
+/**
+ * The queue in which a statement waits for a connection.
+ *
+ * - `worker`: claims, lease renewals, settlements and the health probe.
+ * - `write`: enqueues and operator actions.
+ * - `read`: lookups of single jobs.
+ * - `scan`: lists, counts and pruning, which read many rows and are planned each time.
+ */
+export type Lane = (typeof LANES)[number];
+
 export interface Statement {
-  /** It is prepared once on each connection, under this name. Without name and values, the text may be several statements: one transaction. */
+  /** A named statement is prepared once per connection. Without a name and values, the text may hold several statements. */
   readonly name?: string;
+  readonly lane: Lane;
   readonly text: string;
 }
 
-/** What a job's record is read from, see row-codec.ts. */
-export const JOB_COLUMNS = `job.id, job.epoch, job.queue, job.type, job.payload, job.state, job.priority, job.dedupe_key, job.starts, job.attempts,
-  job.max_attempts, job.requeues, job.max_requeues, job.releases, job.timeout_ms, job.backoff_base, job.backoff_cap, job.cancel_requested,
-  job.created_at, job.run_at, job.started_at, job.finished_at, job.progress, job.log, job.result, job.error_code, job.error_message, job.error_at,
-  job.error_place, job.earlier_errors, job.meta`;
+/** Statements are written for the schema `orchd`. This adapts them to the configured one. */
+export function inSchema(text: string, schema: string): string {
+  return text.replaceAll('orchd.', `${schema}.`);
+}
 
-/** Wakes the processes that wait for jobs of these queues. It does so only where it is read: `(SELECT count(*) FROM told)`. */
-export function tellWaiting(queues: string): string {
-  return `told AS (
-  SELECT pg_notify('orchd.jobs', 'queue ' || queue) FROM (SELECT DISTINCT queue FROM ${queues}) AS news
-  WHERE EXISTS (SELECT FROM orchd.idle WHERE idle.queue = news.queue AND until > (SELECT date_part('epoch', clock_timestamp()) * 1000))
+/**
+ * A join condition that forces one index lookup of `column` for each `value`. With a plain `=`, a plan that is made while the table is nearly
+ * empty reads the whole index, and keeps doing so after the table has grown.
+ */
+export function matches(column: string, value: string): string {
+  return `${column} = ANY (ARRAY[${value}])`;
+}
+
+/** Tests the state of a job that is looked up by id. The concatenation keeps the planner from reading that state's partial index instead. */
+export function hasState(state: string): string {
+  return `job.state || '' = '${state}'`;
+}
+
+/**
+ * An output column for statements that report an earlier write as successful. That write may be visible although its commit never reached the
+ * synchronous standby. Locking a row writes to the WAL, so this statement's commit waits until the standby has everything before it.
+ */
+export const AWAIT_STANDBY = `(
+  SELECT count(*) FROM (SELECT FROM orchd.format WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE) AS locked
+) AS awaited`;
+
+/** A CTE that wakes the processes waiting for jobs in `queues`. It only runs if the statement selects {@link NOTIFIED}. */
+export function notifyWaiting(queues: string): string {
+  return `notified AS (
+  SELECT pg_notify('orchd.jobs', 'queue ' || queue) FROM (SELECT DISTINCT queue FROM ${queues}) AS changed
+  WHERE EXISTS (SELECT FROM orchd.idle WHERE idle.queue = changed.queue AND until > (SELECT date_part('epoch', clock_timestamp()) * 1000))
 )`;
+}
+
+export const NOTIFIED = '(SELECT count(*) FROM notified) AS notified';
+
+/** Starts the one value that a statement returns in the application's transaction. It keeps ORM plugins from parsing the value as JSON. */
+export const RESULT_PREFIX = 'orchd:';
+
+/** Returns all rows of `select` in a single string, which an ORM's name mapping and type parsers leave unchanged. */
+export function asOpaqueResult(select: string): string {
+  return `SELECT '${RESULT_PREFIX}' || coalesce(json_agg(selected), '[]')::text AS result FROM (${select}) AS selected`;
 }

@@ -1,0 +1,74 @@
+import pg from 'pg';
+import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
+import { PostgresStorageAdapter } from './postgres.adapter.js';
+import * as claim from './sql/claim.js';
+import * as enqueue from './sql/enqueue.js';
+import * as importing from './sql/import.js';
+import * as operate from './sql/operate.js';
+import * as read from './sql/read.js';
+import { applySettings } from './sql/session.js';
+import * as settle from './sql/settle.js';
+import { inSchema, type Statement } from './sql/statement.js';
+
+interface PlanNode {
+  readonly 'Node Type': string;
+  readonly 'Relation Name'?: string;
+  readonly 'Index Name'?: string;
+  readonly 'Index Cond'?: string;
+  readonly Plans?: readonly PlanNode[];
+}
+
+const PREPARED = [claim, enqueue, importing, operate, read, settle]
+  .flatMap((module) => Object.values(module) as Partial<Statement>[])
+  .filter((statement): statement is Required<Statement> => statement.name !== undefined);
+
+/** Lists the parts of a plan whose cost grows with the size of the job table. */
+function unboundedScans(node: PlanNode, parent?: PlanNode): string[] {
+  const { 'Node Type': type, 'Relation Name': table, 'Index Name': index = '', 'Index Cond': condition, Plans = [] } = node;
+  const isLookup = ['job_pkey', 'job_key', 'job_dead_id'].includes(index) && condition !== undefined;
+  const isHead = ['job_ready', 'job_delayed'].includes(index) && ['Limit', 'LockRows'].includes(parent?.['Node Type'] ?? '');
+  const isUnbounded = table === 'job' && type.endsWith('Scan') && !isLookup && !isHead;
+  return [...(isUnbounded ? [`${type} ${index}`] : []), ...Plans.flatMap((child) => unboundedScans(child, node))];
+}
+
+describePostgres('prepared statements, which keep their plans while the table grows,', () => {
+  let server: PostgresServer;
+
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off', 'autovacuum=off');
+  });
+
+  afterAll(async () => {
+    await server.stop();
+  });
+
+  it.each([0, 1, 20, 2000])('only use index lookups if they were planned with %d jobs', async (jobs) => {
+    const schema = `jobs_${jobs}`;
+    const adapter = new PostgresStorageAdapter({ url: server.url(), schema });
+    await adapter.open();
+    if (jobs > 0) await adapter.enqueue(Array.from({ length: jobs }, () => ({ queue: 'default', type: 'noop', payload: '' })));
+    await Promise.all(
+      (await adapter.claim({ queue: 'default', limit: 20, owner: 'spec', leaseMs: 60_000 })).map((job) => adapter.ack(job)),
+    );
+    await adapter.close();
+    await server.do(`VACUUM ANALYZE ${schema}.job`);
+    const client = new pg.Client(server.url());
+    await client.connect();
+    const scans: string[] = [];
+    try {
+      await client.query(applySettings('session'));
+      for (const { name, text } of PREPARED) {
+        await client.query(`PREPARE ${name} AS ${inSchema(text, schema)}`);
+        const nulls = [...new Set(text.match(/\$\d+/g))].map(() => 'NULL').join();
+        const { rows } = await client.query<{ 'QUERY PLAN': [{ Plan: PlanNode }] }>(
+          `EXPLAIN (FORMAT JSON) EXECUTE ${name}${nulls && `(${nulls})`}`,
+        );
+        scans.push(...unboundedScans(rows[0]!['QUERY PLAN'][0].Plan).map((scan) => `${name}: ${scan}`));
+      }
+    } finally {
+      await client.end();
+    }
+    // The reaper has to check every active job.
+    expect(scans).toEqual(['orchd_reap: Index Scan job_active']);
+  });
+});
