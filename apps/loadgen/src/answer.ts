@@ -4,13 +4,13 @@ export interface Answer {
   readonly body: string;
 }
 
-/** The stable code of an error answer, empty when there is none. */
+/** Returns the code of an error response, or an empty string if it has none. */
 export function errorCode(body: string): string {
   const code = readObject(body)?.code;
   return typeof code === 'string' ? code : '';
 }
 
-/** The object that a JSON text holds; nothing when it holds something else or is no JSON. */
+/** Parses a JSON object. Returns undefined for other values and for invalid JSON. */
 export function readObject(text: string): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(text);
@@ -20,7 +20,7 @@ export function readObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-/** An answer that no repetition can better: the run ends with it. */
+/** An error response that a retry would not change. It stops the run. */
 export interface Refusal {
   readonly status: number;
   readonly code: string;

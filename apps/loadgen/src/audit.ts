@@ -9,20 +9,20 @@ export interface Audit {
   readonly done: number;
   readonly dead: number;
   readonly cancelled: number;
-  /** Acked, and the service does not know the id, or gave it to two submits. */
+  /** Acknowledged jobs whose id is unknown to the service, or was given to two submits. */
   readonly lost: readonly LedgerEntry[];
-  /** Shown as final before, and unfinished now. */
+  /** Jobs that were reported as finished and are now unfinished. */
   readonly undone: readonly LedgerEntry[];
-  /** Not final, and never shown as final. */
+  /** Jobs that were never reported as finished. */
   readonly unfinished: readonly LedgerEntry[];
-  /** No answer could be had. */
+  /** Jobs that could not be read. */
   readonly unchecked: readonly LedgerEntry[];
-  /** Failures that led to another attempt. */
+  /** The number of failed attempts that were retried. */
   readonly retried: number;
   readonly requeued: number;
-  /** The first read that was answered with neither the job nor 404. */
+  /** The first response that was neither a job nor a 404. */
   readonly refusal: Refusal | undefined;
-  /** The service was not there for some time during the audit. */
+  /** Whether the service was unreachable at some point during the audit. */
   readonly broken: boolean;
 }
 
@@ -30,20 +30,20 @@ export interface AuditPlan {
   readonly options: Options;
   readonly ledger: Ledger;
   readonly environment: Environment;
-  /** Until then the audit waits for a service that does not answer. */
+  /** The audit waits for an unresponsive service until this time. */
   readonly deadlineAt: number;
-  /** Aborted: the user wants the result now. */
+  /** Aborts when the user interrupts the run. */
   readonly interrupt: AbortSignal;
 }
 
 const READ_TIMEOUT_MS = 10_000;
-/** Past the deadline the audit goes on as long as answers come, and ends after this much silence. */
-const PATIENCE_MS = 5_000;
-/** After an interrupt it ends in any case. */
-const INTERRUPT_PATIENCE_MS = 2_000;
-const PATIENCE_CHECK_MS = 100;
+/** After the deadline, the audit continues until no response has arrived for this long. */
+const IDLE_LIMIT_MS = 5_000;
+/** After an interrupt, the audit stops within this time even if responses still arrive. */
+const INTERRUPT_GRACE_MS = 2_000;
+const DEADLINE_CHECK_MS = 100;
 
-/** Reads every acked job by its id, `clients` at a time, from the target that acked it first of all. */
+/** Reads every acknowledged job by its id, `clients` at a time. Each read starts at the target that acknowledged the job. */
 export async function auditAll(plan: AuditPlan): Promise<Audit> {
   return new Auditor(plan).run();
 }
@@ -71,11 +71,11 @@ class Auditor implements AttemptObserver {
     const acked = ledger.entries.filter((entry) => entry.standing === 'acked');
     const queue = acked.values();
     const clients = Math.min(options.clients, acked.length);
-    const patience = setInterval(() => this.checkPatience(), PATIENCE_CHECK_MS);
+    const timer = setInterval(() => this.checkDeadline(), DEADLINE_CHECK_MS);
     try {
       await Promise.all(Array.from({ length: clients }, () => this.client(queue)));
     } finally {
-      clearInterval(patience);
+      clearInterval(timer);
     }
     return {
       ...this.finals,
@@ -91,7 +91,7 @@ class Auditor implements AttemptObserver {
   }
 
   sending(): void {
-    // A read changes nothing at the service: nothing to note before it.
+    // A read changes nothing, so there is nothing to record before it.
   }
 
   failed(): void {
@@ -103,13 +103,13 @@ class Auditor implements AttemptObserver {
     for (let next = queue.next(); !next.done; next = queue.next()) {
       const entry = next.value;
       const delivery = await client.deliver(readRequest(entry), entry.target, this);
-      if (delivery) this.judge(entry, delivery);
+      if (delivery) this.classify(entry, delivery);
       else this.unchecked.push(entry);
     }
     client.close();
   }
 
-  private judge(entry: LedgerEntry, { answer, target }: Delivery): void {
+  private classify(entry: LedgerEntry, { answer, target }: Delivery): void {
     const { ledger, environment } = this.plan;
     this.answeredAt = environment.now();
     const job = answer.status === 200 ? readObject(answer.body) : undefined;
@@ -134,12 +134,12 @@ class Auditor implements AttemptObserver {
     this.retried += state === 'dead' && !diedOfRequeues(job) ? Math.max(0, attempts - 1) : attempts;
   }
 
-  private checkPatience(): void {
+  private checkDeadline(): void {
     const { environment, deadlineAt, interrupt } = this.plan;
     const now = environment.now();
     if (interrupt.aborted) this.interruptedAt ??= now;
-    const patientUntil = Math.max(deadlineAt, this.answeredAt) + PATIENCE_MS;
-    const limit = this.interruptedAt === undefined ? patientUntil : this.interruptedAt + INTERRUPT_PATIENCE_MS;
+    const idleLimitAt = Math.max(deadlineAt, this.answeredAt) + IDLE_LIMIT_MS;
+    const limit = this.interruptedAt === undefined ? idleLimitAt : this.interruptedAt + INTERRUPT_GRACE_MS;
     if (now >= limit) this.giveUp.abort();
   }
 }
@@ -154,8 +154,8 @@ function count(value: unknown): number {
 }
 
 /**
- * A job dies either of its last failure, which then led to no other attempt, or of one requeue more than it is allowed;
- * then each of its failures had led to another attempt.
+ * A job is dead either because its last attempt failed, or because it exceeded `max_requeues`. In the first case the last failure was not
+ * retried. In the second case every failure was.
  */
 function diedOfRequeues(job: Record<string, unknown>): boolean {
   return typeof job.max_requeues === 'number' && count(job.requeues) > job.max_requeues;

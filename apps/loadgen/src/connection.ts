@@ -4,21 +4,21 @@ import type { Target } from './options.js';
 
 export interface Request {
   readonly method: 'GET' | 'POST';
-  /** Below the target's prefix, for example `/jobs`. */
+  /** The path after the target's prefix, for example `/jobs`. */
   readonly path: string;
   readonly headers: string[] | null;
   readonly body: Buffer | null;
-  /** Longest wait for the head of the answer and between two pieces of its body. */
+  /** The longest wait for the response headers, and between two chunks of the body. */
   readonly timeoutMs: number;
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
 
 /**
- * One keep-alive connection to one target, one request at a time; it reconnects by itself at the next request.
+ * A keep-alive connection to one target that sends one request at a time. If it is lost, the next request reconnects.
  *
- * It speaks to undici's `dispatch` instead of `request`: no stream per answer. The load generator shares its processors
- * with the server that it measures.
+ * It uses undici's `dispatch` instead of `request` to avoid a stream per response, because loadgen shares the CPU with the server that it
+ * measures.
  */
 export class Connection {
   private readonly client: Client;
@@ -30,8 +30,8 @@ export class Connection {
   }
 
   /**
-   * Resolves with a whole answer of any final status. Rejects when none came: not connected, connection lost, too slow,
-   * or destroyed. Whether the request was done is then unknown.
+   * Resolves with the complete response, whatever its status. Rejects if the connection fails, times out or is destroyed. In that case the
+   * server may or may not have processed the request.
    */
   send(request: Request): Promise<Answer> {
     return new Promise((resolve, reject) => {
@@ -49,9 +49,9 @@ export class Connection {
     });
   }
 
-  /** Ends the connection now; a request in flight rejects. */
+  /** Closes the connection immediately. A request in flight is rejected. */
   destroy(): void {
-    // Nothing is left to be told: the request in flight, if any, has heard of it through its own rejection.
+    // The error can be ignored, because a request in flight reports it through its own rejection.
     this.client.destroy().catch(() => undefined);
   }
 }

@@ -3,19 +3,19 @@ import { Connection, type Request } from './connection.js';
 import type { Target } from './options.js';
 import { pause, sharedController, type Environment } from './environment.js';
 
-/** What the targets say at the moment one of them has answered, or has failed to. */
+/** The combined state of all targets after one of them has responded or failed. */
 export interface View {
   readonly at: number;
-  /** Jobs not yet final, the largest count of any target that is there; nothing when none has given one. */
+  /** The highest count of unfinished jobs among the reachable targets, or undefined if none has reported one. */
   readonly outstanding: number | undefined;
-  /** Targets that are gone or have not given a count yet. */
+  /** The number of targets that are unreachable or have not reported a count yet. */
   readonly silent: number;
-  /** The queue is empty, as far as the targets can say. */
+  /** Whether every reachable target reports an empty queue. */
   readonly empty: boolean;
 }
 
 export interface WatchPlan {
-  /** From the begin of one poll of a target to the begin of its next. */
+  /** The interval between the starts of two polls of the same target. */
   readonly everyMs: number;
   readonly signal: AbortSignal;
   readonly until: (view: View) => boolean;
@@ -23,22 +23,22 @@ export interface WatchPlan {
 }
 
 const STATS_TIMEOUT_MS = 5_000;
-/** A target that has given no count for this long is gone; the others then speak for the shared queue. */
-const GONE_MS = 1_000;
+/** A target that reports no count for this long is considered unreachable. The counts of the others then apply to the shared queue. */
+const UNREACHABLE_MS = 1_000;
 
 const STATS: Request = { method: 'GET', path: '/stats', headers: null, body: null, timeoutMs: STATS_TIMEOUT_MS };
 
 interface Watched {
   readonly connection: Connection;
-  /** The last count, if it was asked for by the watch that goes on. */
+  /** The last count, if the current watch requested it. */
   count: number | undefined;
-  /** When it last gave a count. */
-  heardAt: number;
+  /** When the target last reported a count. */
+  respondedAt: number;
 }
 
 /**
- * Polls /stats of every target for the number of jobs that are left. Each target is polled by itself, so that one that
- * hangs does not hold up the others, and never has more than one request under way.
+ * Polls /stats on every target for the number of unfinished jobs. Targets are polled independently, so one that hangs does not delay the
+ * others. Each target has at most one request in flight.
  */
 export class DrainWatch {
   private readonly watched: readonly Watched[];
@@ -51,14 +51,14 @@ export class DrainWatch {
     this.watched = targets.map((target) => ({
       connection: new Connection(target),
       count: undefined,
-      heardAt: environment.now(),
+      respondedAt: environment.now(),
     }));
     stop.addEventListener('abort', () => this.close(), { once: true });
   }
 
   /**
-   * Resolves with the first view that `until` accepts, or with nothing once the signal aborts. Every count it judges was
-   * asked for after the call: an earlier one would prove nothing about what was acked since. One watch at a time.
+   * Resolves with the first view that `until` accepts, or with undefined when the signal aborts. Counts requested before this call are
+   * ignored, because they may not include the jobs acknowledged since. Only one watch may run at a time.
    */
   watch(plan: WatchPlan): Promise<View | undefined> {
     if (plan.signal.aborted) return Promise.resolve(undefined);
@@ -76,29 +76,29 @@ export class DrainWatch {
     });
   }
 
-  /** Ends the requests under way as well. */
+  /** Closes the connections, and aborts the requests in flight. */
   close(): void {
     for (const { connection } of this.watched) connection.destroy();
   }
 
   private async poll(target: Watched, plan: WatchPlan, ended: AbortSignal, finish: (view: View) => void): Promise<void> {
     while (!ended.aborted) {
-      const begunAt = this.environment.now();
+      const startedAt = this.environment.now();
       const count = await readOutstanding(target.connection);
-      // An answer that comes after the end belongs to no watch.
+      // A response that arrives after the watch has stopped must not affect the next watch.
       if (ended.aborted) return;
       target.count = count;
-      if (count !== undefined) target.heardAt = this.environment.now();
+      if (count !== undefined) target.respondedAt = this.environment.now();
       const view = this.view();
       plan.onView(view);
       if (plan.until(view)) return finish(view);
-      await pause(Math.max(1, plan.everyMs - (this.environment.now() - begunAt)), ended);
+      await pause(Math.max(1, plan.everyMs - (this.environment.now() - startedAt)), ended);
     }
   }
 
   private view(): View {
     const at = this.environment.now();
-    const present = this.watched.filter(({ heardAt }) => at - heardAt < GONE_MS);
+    const present = this.watched.filter(({ respondedAt }) => at - respondedAt < UNREACHABLE_MS);
     const counts = present.map(({ count }) => count);
     const known = counts.filter((count) => count !== undefined);
     return {
@@ -110,7 +110,7 @@ export class DrainWatch {
   }
 }
 
-/** ready + delayed + active; nothing when the target cannot say. */
+/** Returns the number of ready, delayed and active jobs, or undefined if the target does not report them. */
 async function readOutstanding(connection: Connection): Promise<number | undefined> {
   try {
     const answer = await connection.send(STATS);

@@ -13,27 +13,27 @@ export interface FakeJob {
 export interface Submit {
   readonly key: string;
   readonly body: string;
-  /** Counts the submits of this queue, repetitions included, from 1. */
+  /** The number of this submit, starting at 1 and including retries. */
   readonly call: number;
 }
 
-/** What a server does instead of its work. */
+/** What a server does instead of handling a request normally. */
 export type Fault =
   | { readonly status: number; readonly body?: unknown; readonly headers?: Record<string, string> }
-  /** The connection ends in the middle of an answer; a submit has been stored. */
+  /** The connection closes in the middle of the response. A submit is stored first. */
   | 'cut'
-  /** The connection ends without an answer; nothing has been stored. */
+  /** The connection is reset without a response, and nothing is stored. */
   | 'reset'
-  /** No answer, for as long as the client waits. */
+  /** The server never responds. */
   | 'silence';
 
 type Hook<Call> = (call: Call) => Fault | undefined | Promise<Fault | undefined>;
 
-/** The queue behind one or more fake servers. What is written here is what its jobs become. */
+/** The queue behind one or more fake servers. Tests set the state of its jobs directly. */
 export class FakeQueue {
   readonly jobs = new Map<string, FakeJob>();
   readonly submits: Submit[] = [];
-  /** Decides on the n-th new job, counted from 0. */
+  /** Returns the fields of the n-th new job, starting at 0. */
   outcome: (n: number) => Partial<FakeJob> = () => ({});
   private readonly byKey = new Map<string, FakeJob>();
 
@@ -52,7 +52,7 @@ export class FakeQueue {
   }
 }
 
-/** One scripted server over real sockets, on a port that it keeps when it is started again. */
+/** A scripted server on real sockets. It keeps its port across restarts. */
 export class FakeServer {
   onSubmit: Hook<Submit> = () => undefined;
   onRead: Hook<{ id: string; call: number }> = () => undefined;
@@ -81,7 +81,7 @@ export class FakeServer {
     return this;
   }
 
-  /** As kill -9 does it: every connection ends at once, answers under way are lost. */
+  /** Simulates kill -9: every connection is reset, and responses in flight are lost. */
   async kill(): Promise<void> {
     const { server } = this;
     this.server = undefined;

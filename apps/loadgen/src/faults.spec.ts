@@ -1,7 +1,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runLoadgen, withServers } from './run.fixture.js';
+import { runLoadgen, runUntilTimeout, withServers } from './run.fixture.js';
 
 describe('a failed submit', () => {
   it('is repeated after a 503 with the same key and the same body', () =>
@@ -79,7 +79,7 @@ describe('a failed submit', () => {
 
       expect(code).toBe(1);
       expect(queue.submits.length).toBeLessThan(50);
-      expect(stderr).toContain('not acked');
+      expect(stderr).toContain('not acknowledged');
     }));
 
   it('counts as refused when the ack has no id', () =>
@@ -102,7 +102,7 @@ describe('the audit', () => {
 
       expect(code).toBe(1);
       expect(result).toMatchObject({ done: 19, completion_pct: 95 });
-      expect(stderr).toContain('1 acked, then lost: job-7');
+      expect(stderr).toContain('1 acknowledged, then lost: job-7');
     }));
 
   it('exits 1 when an acked job is gone at the time-out too', () =>
@@ -110,10 +110,10 @@ describe('the audit', () => {
       queue.outcome = () => ({ state: 'active' });
       server.onStats = () => void queue.jobs.delete('job-0');
 
-      const { code, stderr } = await runLoadgen(['--url', server.url, '--jobs', '2', '--timeout-s', '0.2']);
+      const { code, stderr } = await runUntilTimeout(server, 2);
 
       expect(code).toBe(1);
-      expect(stderr).toContain('1 acked, then lost: job-0');
+      expect(stderr).toContain('1 acknowledged, then lost: job-0');
     }));
 
   it('exits 1 when two submits were given the same id', () =>
@@ -144,10 +144,10 @@ describe('the audit', () => {
         return undefined;
       };
 
-      const { code, stderr } = await runLoadgen(['--url', server.url, '--jobs', '1', '--timeout-s', '0.3']);
+      const { code, stderr } = await runUntilTimeout(server, 1);
 
       expect(code).toBe(1);
-      expect(stderr).toContain('1 shown as final, then unfinished: job-0');
+      expect(stderr).toContain('1 reported as finished, then as unfinished: job-0');
     }));
 
   it('asks again when a restart lies between the empty queue and an unfinished job', () =>
@@ -179,7 +179,7 @@ describe('the audit', () => {
       const { code, stderr } = await runLoadgen(['--url', server.url, '--jobs', '1']);
 
       expect(code).toBe(1);
-      expect(stderr).toContain('a read was answered with 401 unauthorized');
+      expect(stderr).toContain('a read was rejected with 401 unauthorized');
     }));
 });
 

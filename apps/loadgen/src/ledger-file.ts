@@ -7,15 +7,17 @@ export interface LedgerFile {
 }
 
 /**
- * Opens a file that gets one JSON line per ledger event: `{"at", "event", "n", "key", "target", ...}`, `at` in epoch ms.
+ * Opens a file that receives one JSON line per ledger event, with the time in `at` as epoch milliseconds. Throws if it cannot be opened.
  *
- * The write is synchronous on purpose: a line is with the operating system before its request leaves, so the file knows
- * of every request also when the load generator itself is killed. Throws when the file cannot be opened.
+ * Writes are synchronous, so a line reaches the operating system before its request is sent. The file therefore lists every request even if
+ * loadgen is killed.
  */
 export function openLedgerFile(path: string, wallClock: () => number): LedgerFile {
   const file = openSync(path, 'a');
   return {
-    append: (event: LedgerEvent) => void writeSync(file, `${JSON.stringify({ at: wallClock(), ...event })}\n`),
+    append: (event: LedgerEvent) => {
+      writeSync(file, `${JSON.stringify({ at: wallClock(), ...event })}\n`);
+    },
     close: () => closeSync(file),
   };
 }

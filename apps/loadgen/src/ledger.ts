@@ -1,23 +1,23 @@
 import type { Fate } from './retrying-client.js';
 
 /**
- * What is known about one submit. `sent` is in flight. `unknown` may or may not be stored, and stays so until it is
- * acked, whatever a later repetition is told; `refused` is certainly not stored.
+ * What is known about a submit. `sent` is in flight, and `refused` is certainly not stored. `unknown` may or may not be stored, and stays
+ * unknown until it is acknowledged, even if a retry is rejected.
  */
 export type Standing = 'unsent' | 'sent' | 'acked' | 'refused' | 'unknown';
 
 export interface LedgerEntry {
   readonly n: number;
-  /** The idempotency key: the same for every repetition, and of no other submit. */
+  /** The idempotency key, which is unique to this submit and reused by its retries. */
   readonly key: string;
   standing: Standing;
-  /** A repetition was needed after an attempt that may have been done. */
+  /** Whether a failed attempt may have stored the job. */
   doubtful: boolean;
-  /** Set by the ack. */
+  /** The job id from the acknowledgement. */
   id: string | undefined;
-  /** Index of the target that acked. */
+  /** The index of the target that acknowledged the job. */
   target: number;
-  /** The service has shown this job as done, dead or cancelled; it must never show it otherwise again. */
+  /** Whether the service has reported the job as done, dead or cancelled. After that, the job must stay finished. */
   final: boolean;
 }
 
@@ -39,12 +39,12 @@ export function isFinal(state: string): state is FinalState {
 }
 
 /**
- * Every submit and its fate. Invariant: an entry is written before its request leaves and after each answer, so that at
- * any instant the ledger knows of at least everything that the service may have stored.
+ * Records every submit and its outcome. An entry is updated before its request is sent and after each response, so the ledger always covers
+ * everything that the service may have stored.
  */
 export class Ledger {
   readonly entries: readonly LedgerEntry[];
-  /** Acks that gave a submit the id of another one: one of the two jobs does not exist. */
+  /** Submits that were acknowledged with another submit's id, which means that one of the two jobs does not exist. */
   readonly sharedIds: LedgerEntry[] = [];
   private readonly byId = new Map<string, LedgerEntry>();
 
@@ -64,7 +64,7 @@ export class Ledger {
     }));
   }
 
-  /** Submits that were acked. */
+  /** The number of acknowledged submits. */
   get acked(): number {
     return this.byId.size + this.sharedIds.length;
   }
@@ -90,7 +90,7 @@ export class Ledger {
     this.sink?.({ event: 'acked', n: entry.n, key: entry.key, target, ...ack });
   }
 
-  /** What the audit found: the job's state, or `missing`. */
+  /** Records what the audit found: the job's state, or `missing`. */
   audited(entry: LedgerEntry, target: number, found: { state: string; attempts?: number; requeues?: number }): void {
     if (isFinal(found.state)) entry.final = true;
     this.sink?.({ event: 'audited', n: entry.n, key: entry.key, target, id: entry.id, ...found });

@@ -4,18 +4,18 @@ import { run } from './run.js';
 import { realEnvironment } from './environment.js';
 
 const interrupt = new AbortController();
-// Once each: a second signal ends the process at once, as signals do.
+// Each signal is handled once, so a second one terminates the process immediately.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interrupt.abort());
 
-process.stderr.on('error', () => undefined); // there is no reader
+process.stderr.on('error', () => undefined); // A closed stderr must not stop the run.
 process.stdout.on('error', (error: Error) => {
-  process.stderr.write(`loadgen: the result cannot be written: ${error.message}\n`);
+  process.stderr.write(`loadgen: cannot write the result: ${error.message}\n`);
   process.exit(EXIT.internal);
 });
 
 try {
   const { stdout, stderr } = process;
-  // A service takes several while its clients change over.
+  // The variable lists several tokens while they are being rotated.
   const apiToken = process.env.ORCHD_API_TOKEN?.split(',')[0]?.trimEnd();
   process.exitCode = await run(process.argv.slice(2), {
     stdout,

@@ -23,7 +23,7 @@ describe('parseOptions', () => {
         ledgerFile: undefined,
       },
     });
-    expect(problems()).toEqual(['--url is needed at least once']);
+    expect(problems()).toEqual(['--url is required']);
   });
 
   it('keeps every address in order, with the path a proxy puts before the service', () => {
@@ -68,14 +68,14 @@ describe('parseOptions', () => {
   it.each([
     [['--jobs'], '--jobs needs a value'],
     [['--label', '--jobs', '5'], '--label needs a value'],
-    [['--nope', '5'], '--nope is not a flag'],
-    [['-x'], '-x is not a flag'],
+    [['--nope', '5'], 'unknown flag --nope'],
+    [['-x'], 'unknown flag -x'],
     [['5'], 'unexpected argument "5"'],
     [['--jobs='], '--jobs must be an integer from 1 to 10000000, not ""'],
     [['--jobs', '0x10'], '--jobs must be an integer from 1 to 10000000, not "0x10"'],
     [['--work-ms', 'Infinity'], '--work-ms must be a number from 0 to 86400000, not "Infinity"'],
-    [['--ledger='], '--ledger needs the name of a file'],
-    [['--url', 'http://user@h'], '--url must be an http or https address without user, query and fragment, not "http://user@h"'],
+    [['--ledger='], '--ledger needs a file name'],
+    [['--url', 'http://user@h'], '--url must be an http or https URL without credentials, query or fragment, not "http://user@h"'],
   ])('refuses %j with one problem', (argv, problem) => {
     expect(problems(...URL_FLAG, ...argv)).toEqual([problem]);
   });

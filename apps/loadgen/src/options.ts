@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
 
-/** One face of the service. Several targets are faces of one shared queue. */
+/** One address of the service. All targets share one queue. */
 export interface Target {
   readonly origin: string;
-  /** What stands before `/jobs` and `/stats`: empty, or a path without a slash at its end. */
+  /** The path before `/jobs` and `/stats`, without a trailing slash. It may be empty. */
   readonly prefix: string;
-  /** What it wants to be shown. */
+  /** The API token, if the service requires one. */
   readonly token?: string | undefined;
 }
 
@@ -52,63 +52,67 @@ const DECIMAL = /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i;
 
 export const USAGE = `usage: loadgen --url URL [--url URL ...] [flags]
 
-  --url URL          address of an orchd; repeat it for several faces of one shared queue
-  --token TOKEN      what the service was started with as --api-token (ORCHD_API_TOKEN)
-  --jobs N           jobs to submit (2000)
-  --work-ms MS       length of the simulated work (20)
-  --fail-prob P      probability that an attempt fails, 0..1 (0)
-  --hang-prob P      probability that an attempt hangs, 0..1 (0)
-  --clients N        submits in flight, one connection each (32)
-  --label TEXT       copied into the result line (loadgen)
-  --timeout-s S      give up after this many seconds (60)
+  --url URL          address of orchd; repeat for processes that share one queue
+  --token TOKEN      the service's API token (default: ORCHD_API_TOKEN)
+  --jobs N           number of jobs to submit (default: 2000)
+  --work-ms MS       duration of each simulated job (default: 20)
+  --fail-prob P      probability that an attempt fails, 0-1 (default: 0)
+  --hang-prob P      probability that an attempt hangs, 0-1 (default: 0)
+  --clients N        concurrent submits, one connection each (default: 32)
+  --label TEXT       label in the result line (default: loadgen)
+  --timeout-s S      give up after this many seconds (default: 60)
   --ledger FILE      append every event of every job as JSON lines
 
-exit: 0 every id final, 1 an id lost or undone or a submit refused, 2 time-out or
-interrupt with nothing lost, 70 loadgen itself failed, 78 bad flag
+exit codes:
+  0   every job finished
+  1   a job was lost or undone, or a request was rejected
+  2   timed out or interrupted, and no loss was found
+  70  loadgen itself failed
+  78  invalid flags
 `;
 
 /**
- * Reads the flags. Bad ones are not thrown one by one: all problems come back together, each naming its flag.
+ * Parses the flags, and returns all problems together instead of throwing on the first.
  *
- * @param apiToken stands in for `--token`
+ * @param apiToken The default for `--token`.
  */
 export function parseOptions(argv: readonly string[], apiToken?: string): ParsedOptions {
-  const given = readFlags(argv);
-  if (given.help) return { kind: 'help' };
-  const problems = [...given.problems];
-  const number = (name: NumberName): number => readNumber(name, given.values.get(name)?.at(-1), problems);
+  const flags = readFlags(argv);
+  if (flags.help) return { kind: 'help' };
+  const problems = [...flags.problems];
+  const number = (name: NumberName): number => readNumber(name, flags.values.get(name)?.at(-1), problems);
 
-  const token = given.values.get('token')?.at(-1) ?? (apiToken === '' ? undefined : apiToken);
+  const token = flags.values.get('token')?.at(-1) ?? (apiToken === '' ? undefined : apiToken);
   if (token !== undefined && !/^[!-~]+$/.test(token)) problems.push('--token (ORCHD_API_TOKEN) must be printable ASCII without spaces');
   const options: Options = {
-    targets: readTargets(given.values.get('url') ?? [], token, problems),
+    targets: readTargets(flags.values.get('url') ?? [], token, problems),
     jobs: number('jobs'),
     workMs: number('work-ms'),
     failProb: number('fail-prob'),
     hangProb: number('hang-prob'),
     clients: number('clients'),
-    label: given.values.get('label')?.at(-1) ?? 'loadgen',
+    label: flags.values.get('label')?.at(-1) ?? 'loadgen',
     timeoutMs: number('timeout-s') * 1000,
-    ledgerFile: given.values.get('ledger')?.at(-1),
+    ledgerFile: flags.values.get('ledger')?.at(-1),
   };
-  if (options.ledgerFile === '') problems.push('--ledger needs the name of a file');
+  if (options.ledgerFile === '') problems.push('--ledger needs a file name');
   return problems.length > 0 ? { kind: 'bad', problems } : { kind: 'run', options };
 }
 
-interface GivenFlags {
+interface RawFlags {
   readonly values: ReadonlyMap<FlagName, readonly string[]>;
   readonly problems: readonly string[];
   readonly help: boolean;
 }
 
-function readFlags(argv: readonly string[]): GivenFlags {
+function readFlags(argv: readonly string[]): RawFlags {
   const values = new Map<FlagName, string[]>();
   const problems: string[] = [];
   const options = Object.fromEntries([...VALUE_FLAGS].map((name) => [name, { type: 'string' as const }]));
-  // Not strict: strict stops at the first problem.
+  // Strict mode would stop at the first problem.
   const { tokens } = parseArgs({ args: [...argv], options, strict: false, tokens: true });
   let help = false;
-  // The value of an unknown flag looks like a stray argument; naming the flag is enough.
+  // The value of an unknown flag looks like a stray argument, and is not reported separately.
   let afterUnknown = false;
 
   for (const token of tokens) {
@@ -117,7 +121,7 @@ function readFlags(argv: readonly string[]): GivenFlags {
     if (token.kind !== 'option') continue;
     if (token.name === 'help') help = true;
     else if (!isFlag(token.name)) {
-      problems.push(`${token.rawName} is not a flag`);
+      problems.push(`unknown flag ${token.rawName}`);
       afterUnknown = true;
     } else if (token.value === undefined || (!token.inlineValue && token.value.startsWith('--'))) {
       problems.push(`--${token.name} needs a value`);
@@ -134,8 +138,8 @@ function isFlag(name: string): name is FlagName {
 function readNumber(name: NumberName, text: string | undefined, problems: string[]): number {
   const flag: NumberFlag = NUMBER_FLAGS[name];
   if (text === undefined) return flag.fallback;
-  const value = DECIMAL.test(text) ? Number(text) : NaN;
-  const fits = value >= flag.min && value <= flag.max && (!flag.integer || Number.isInteger(value));
+  const value = Number(text);
+  const fits = DECIMAL.test(text) && value >= flag.min && value <= flag.max && (!flag.integer || Number.isInteger(value));
   if (!fits) {
     const kind = flag.integer ? 'an integer' : 'a number';
     problems.push(`--${name} must be ${kind} from ${flag.min} to ${flag.max}, not "${text}"`);
@@ -144,11 +148,11 @@ function readNumber(name: NumberName, text: string | undefined, problems: string
 }
 
 function readTargets(urls: readonly string[], token: string | undefined, problems: string[]): Target[] {
-  if (urls.length === 0) problems.push('--url is needed at least once');
+  if (urls.length === 0) problems.push('--url is required');
   return urls.flatMap((text) => {
     const url = URL.canParse(text) ? new URL(text) : undefined;
     if (!url || !/^https?:$/.test(url.protocol) || url.username || url.search || url.hash) {
-      problems.push(`--url must be an http or https address without user, query and fragment, not "${text}"`);
+      problems.push(`--url must be an http or https URL without credentials, query or fragment, not "${text}"`);
       return [];
     }
     return [{ origin: url.origin, prefix: url.pathname.replace(/\/+$/, ''), token }];

@@ -25,7 +25,7 @@ describe('progress off a terminal', () => {
 
     expect(written).toEqual([
       'loadgen: 50/100 submitted, 10 finished\n',
-      'loadgen: 50/100 submitted, no answer\n',
+      'loadgen: 50/100 submitted, no response\n',
       'loadgen: 50/100 submitted, 10 finished\n',
     ]);
   });

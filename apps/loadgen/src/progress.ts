@@ -2,13 +2,13 @@ import cliProgress from 'cli-progress';
 import type { Environment } from './environment.js';
 
 export interface Progress {
-  /** Cheap enough to be called for every /stats answer. `finished` is missing while no target answers. */
+  /** This is cheap enough to call for every /stats response. `finished` is undefined while no target responds. */
   update(submitted: number, finished: number | undefined): void;
-  /** Leaves the terminal as it was; a second call does nothing. */
+  /** Restores the terminal. A second call does nothing. */
   stop(): void;
 }
 
-/** Where the progress goes; `process.stderr` is one. */
+/** The stream that shows the progress, such as `process.stderr`. */
 export interface ProgressStream extends NodeJS.WritableStream {
   readonly isTTY?: boolean;
 }
@@ -16,7 +16,7 @@ export interface ProgressStream extends NodeJS.WritableStream {
 const FIRST_LINE_MS = 2_000;
 const LINE_EVERY_MS = 5_000;
 
-/** A bar on a terminal; elsewhere a line now and then, and none for a run that is over within two seconds. */
+/** Shows a progress bar on a terminal. Otherwise it prints a line every five seconds, starting after two seconds. */
 export function createProgress(stream: ProgressStream, jobs: number, environment: Environment): Progress {
   return stream.isTTY ? new ProgressBar(stream, jobs) : new ProgressLines(stream, jobs, environment);
 }
@@ -38,7 +38,7 @@ class ProgressBar implements Progress {
   }
 
   update(submitted: number, finished: number | undefined): void {
-    if (finished === undefined) this.bar.update({ submitted, note: ' | no answer' });
+    if (finished === undefined) this.bar.update({ submitted, note: ' | no response' });
     else this.bar.update(finished, { submitted, note: '' });
   }
 
@@ -62,11 +62,11 @@ class ProgressLines implements Progress {
     const now = this.environment.now();
     if (now < this.nextAt) return;
     this.nextAt = now + LINE_EVERY_MS;
-    const rest = finished === undefined ? 'no answer' : `${finished} finished`;
+    const rest = finished === undefined ? 'no response' : `${finished} finished`;
     this.stream.write(`loadgen: ${submitted}/${this.jobs} submitted, ${rest}\n`);
   }
 
   stop(): void {
-    // Every line is complete as it stands.
+    // Plain lines leave nothing to restore.
   }
 }

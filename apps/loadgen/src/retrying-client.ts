@@ -5,14 +5,14 @@ import type { Target } from './options.js';
 import { repeatDelayMs } from './repeat-delay.js';
 import { pause, type Environment } from './environment.js';
 
-/** What one attempt that brought no usable answer may have done at the server. */
+/** The possible effect of a failed attempt on the server. */
 export type Fate =
-  /** Not done, and never will be. */
+  /** The request was not processed, and never will be. */
   | 'refused'
-  /** Perhaps done: no answer came, or the server said that it does not know. */
+  /** The request may have been processed. No response arrived, or the server reported an unknown outcome. */
   | 'unknown';
 
-/** Told of every attempt: before it leaves, and when it failed in a way that is repeated. */
+/** Is notified before every attempt, and after every failure that will be retried. */
 export interface AttemptObserver {
   sending(target: number): void;
   failed(target: number, fate: Fate, reason: string): void;
@@ -20,28 +20,28 @@ export interface AttemptObserver {
 
 export interface Delivery {
   readonly answer: Answer;
-  /** Index of the target that answered. */
+  /** The index of the target that responded. */
   readonly target: number;
 }
 
-/** 503 codes that promise that the request was not done; any other 503 leaves it open. */
+/** These 503 codes guarantee that the request was not processed. With any other 503 the outcome is unknown. */
 const NOT_DONE = new Set(['storage_unavailable', 'storage_full', 'starting', 'draining']);
 
-/** Errors of a connection that never came to be: not a byte of the request has left. */
+/** These errors mean that no connection was established, so nothing was sent. */
 const NOT_SENT = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT']);
 
-/** A target that failed is passed over for this long while another one answers. */
-const SHUN_MS = 1_000;
+/** A target that failed is skipped for this long, provided that another one responds. */
+const SKIP_MS = 1_000;
 
 /**
- * Repeats one request, unchanged, until a target answers it for good. Safe for submits because they carry their key: the
- * targets share one queue, so the key finds its job at whichever of them the repetition arrives.
+ * Retries a request unchanged until a target gives a final response. This is safe for submits, because the targets share one queue and
+ * any of them recognizes the idempotency key.
  *
- * One client makes one request at a time, over one connection per target it had to turn to.
+ * A client sends one request at a time, and keeps one connection to each target that it has used.
  */
 export class RetryingClient {
   private readonly connections: (Connection | undefined)[];
-  private readonly shunnedUntil: number[];
+  private readonly skippedUntil: number[];
 
   constructor(
     private readonly targets: readonly Target[],
@@ -49,26 +49,26 @@ export class RetryingClient {
     private readonly signal: AbortSignal,
   ) {
     this.connections = targets.map(() => undefined);
-    this.shunnedUntil = targets.map(() => 0);
+    this.skippedUntil = targets.map(() => 0);
     signal.addEventListener('abort', () => this.close(), { once: true });
   }
 
   /**
-   * Starts at target `home`, goes to the others when it fails. Resolves with the first answer that no repetition would
-   * better, or with nothing once the signal aborts.
+   * Tries the target `home` first, and the others if it fails. Resolves with the first final response, or with undefined when the signal
+   * aborts.
    */
   async deliver(request: Request, home: number, observer: AttemptObserver): Promise<Delivery | undefined> {
     for (let failures = 1; !this.signal.aborted; failures++) {
       const target = this.choose(home);
       observer.sending(target);
       const answer = await this.attempt(request, target, observer);
-      if (answer && !isRepeated(answer)) {
-        this.shunnedUntil[target] = 0;
+      if (answer && !isRetryable(answer)) {
+        this.skippedUntil[target] = 0;
         return { answer, target };
       }
-      this.shunnedUntil[target] = this.environment.now() + SHUN_MS;
-      if (this.shunnedUntil.every((until) => until > this.environment.now())) {
-        await this.rest(failures, answer?.retryAfter);
+      this.skippedUntil[target] = this.environment.now() + SKIP_MS;
+      if (this.skippedUntil.every((until) => until > this.environment.now())) {
+        await this.backOff(failures, answer?.retryAfter);
       }
     }
     return undefined;
@@ -81,7 +81,7 @@ export class RetryingClient {
   private async attempt(request: Request, target: number, observer: AttemptObserver): Promise<Answer | undefined> {
     try {
       const answer = await this.connection(target).send(request);
-      if (isRepeated(answer)) {
+      if (isRetryable(answer)) {
         const code = errorCode(answer.body);
         const refused = answer.status === 429 || NOT_DONE.has(code);
         observer.failed(target, refused ? 'refused' : 'unknown', `${answer.status} ${code}`.trimEnd());
@@ -94,19 +94,19 @@ export class RetryingClient {
     }
   }
 
-  private rest(failures: number, retryAfter: string | undefined): Promise<void> {
+  private backOff(failures: number, retryAfter: string | undefined): Promise<void> {
     const delay = repeatDelayMs(failures, retryAfter, this.environment.random(), this.environment.wallClock());
     return pause(delay, this.signal);
   }
 
-  /** The first target from `home` on that is not shunned; when all are, the one whose failure is the oldest. */
+  /** Returns the first target, starting at `home`, that is not being skipped. If all are, returns the one that failed longest ago. */
   private choose(home: number): number {
     const now = this.environment.now();
     let best = home;
     let bestUntil = Infinity;
     for (let step = 0; step < this.targets.length; step++) {
       const target = (home + step) % this.targets.length;
-      const until = this.shunnedUntil[target] ?? 0;
+      const until = this.skippedUntil[target] ?? 0;
       if (until <= now) return target;
       if (until < bestUntil) [best, bestUntil] = [target, until];
     }
@@ -120,11 +120,11 @@ export class RetryingClient {
   }
 }
 
-/** Not now, or not through this proxy: 429, 502, 503, 504. Any other answer would be the same again. */
-const REPEATED = new Set([429, 502, 503, 504]);
+/** These statuses report a temporary condition or a proxy failure. A retry would not change any other response. */
+const RETRYABLE = new Set([429, 502, 503, 504]);
 
-function isRepeated(answer: Answer): boolean {
-  return REPEATED.has(answer.status);
+function isRetryable(answer: Answer): boolean {
+  return RETRYABLE.has(answer.status);
 }
 
 function failureReason(error: unknown): string {

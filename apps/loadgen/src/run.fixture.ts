@@ -7,7 +7,7 @@ export interface Finished {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
-  /** The result line, parsed; empty where there is none. */
+  /** The parsed result line, or an empty object if there is none. */
   readonly result: Record<string, unknown>;
 }
 
@@ -25,12 +25,34 @@ export async function runLoadgen(argv: readonly string[], settings: RunSettings 
   return { code, stdout: stdout.text, stderr: stderr.text, result };
 }
 
-/** A time that passes `factor` times as fast; timers keep their length. */
+/** Returns an environment whose clock runs `factor` times as fast. Timers are not affected. */
 export function fastEnvironment(factor: number): Environment {
   return { ...realEnvironment, now: () => performance.now() * factor };
 }
 
-/** Runs `use` with as many fake servers on one queue, and ends them. */
+/** Returns an environment in which the run times out when `expire` is called, and not after some time. */
+export function manualTimeout(): { environment: Environment; expire: () => void } {
+  const timeout = new AbortController();
+  const startTimeout: Environment['startTimeout'] = (_ms, expire) => {
+    timeout.signal.addEventListener('abort', expire);
+    return () => timeout.signal.removeEventListener('abort', expire);
+  };
+  return { environment: { ...realEnvironment, startTimeout }, expire: () => timeout.abort() };
+}
+
+/** Submits `jobs` jobs, and times out once the run has polled /stats three times after the last acknowledgement. */
+export function runUntilTimeout(server: FakeServer, jobs: number): Promise<Finished> {
+  const { environment, expire } = manualTimeout();
+  const { onStats } = server;
+  let polls = 0;
+  server.onStats = (call) => {
+    if (server.answered.submits === jobs && ++polls === 3) expire();
+    return onStats(call);
+  };
+  return runLoadgen(['--url', server.url, '--jobs', String(jobs)], { environment });
+}
+
+/** Runs `use` with `count` fake servers that share one queue, and stops them afterwards. */
 export async function withServers(count: number, use: (queue: FakeQueue, ...servers: FakeServer[]) => Promise<void>): Promise<void> {
   const queue = new FakeQueue();
   const servers = await Promise.all(Array.from({ length: count }, () => new FakeServer(queue).start()));
@@ -50,7 +72,7 @@ class Captured extends Writable {
   }
 }
 
-/** A terminal of 120 columns that keeps what is drawn on it. */
+/** Returns a terminal of 120 columns that records its output. */
 export function fakeTerminal(): PassThrough & { isTTY: true; columns: number } {
   return Object.assign(new PassThrough(), { isTTY: true as const, columns: 120 });
 }

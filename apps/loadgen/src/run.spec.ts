@@ -1,4 +1,4 @@
-import { fastEnvironment, runLoadgen, withServers } from './run.fixture.js';
+import { fastEnvironment, manualTimeout, runLoadgen, runUntilTimeout, withServers } from './run.fixture.js';
 
 const KEYS = ['completion_pct', 'dead', 'done', 'jobs', 'label', 'requeued', 'retried', 'submit_s', 'throughput_jobs_s', 'total_s'];
 
@@ -81,33 +81,51 @@ describe('a run', () => {
     withServers(1, async (queue, server) => {
       queue.outcome = (n) => ({ state: n === 3 ? 'active' : 'done', attempts: 1 });
 
-      const { code, result, stderr } = await runLoadgen(['--url', server.url, '--jobs', '8', '--timeout-s', '0.2']);
+      const { code, result, stderr } = await runUntilTimeout(server, 8);
 
       expect(code).toBe(2);
       expect(result).toMatchObject({ done: 7, dead: 0, completion_pct: 87.5, retried: 8 });
-      expect(stderr).toContain('time-out');
-      expect(stderr).toContain('1 not final yet: job-3');
+      expect(stderr).toContain('timed out');
+      expect(stderr).toContain('1 not finished yet: job-3');
     }));
 
   it('says so at the time-out when it was jobs of others that it waited for', () =>
     withServers(1, async (queue, server) => {
       queue.jobs.set('foreign', { id: 'foreign', state: 'ready', attempts: 0, requeues: 0, max_requeues: 10 });
 
-      const { code, stderr } = await runLoadgen(['--url', server.url, '--jobs', '8', '--timeout-s', '0.2']);
+      const { code, stderr } = await runUntilTimeout(server, 8);
 
       expect(code).toBe(2);
-      expect(stderr).toContain('every job of this run is over');
+      expect(stderr).toContain('every job of this run has finished');
+    }));
+
+  it('times out on the real clock after --timeout-s', () =>
+    withServers(1, async (queue, server) => {
+      queue.outcome = () => ({ state: 'active' });
+
+      const { code, stderr } = await runLoadgen(['--url', server.url, '--jobs', '1', '--timeout-s', '0.05']);
+
+      expect(code).toBe(2);
+      expect(stderr).toContain('timed out');
     }));
 
   it('exits 2 at the time-out when no server was ever there', async () => {
     let url = '';
-    await withServers(1, (_queue, server) => Promise.resolve(void (url = server.url)));
+    await withServers(1, async (_queue, server) => {
+      url = server.url;
+    });
+    const { environment, expire } = manualTimeout();
+    // The jitter is drawn after the first failed attempt.
+    const random = () => {
+      expire();
+      return 0;
+    };
 
-    const { code, result, stderr } = await runLoadgen(['--url', url, '--jobs', '5', '--timeout-s', '0.2']);
+    const { code, result, stderr } = await runLoadgen(['--url', url, '--jobs', '5'], { environment: { ...environment, random } });
 
     expect(code).toBe(2);
     expect(result).toMatchObject({ done: 0, completion_pct: 0, throughput_jobs_s: 0 });
-    expect(stderr).toMatch(/5 not acked: (\d unknown, )?\d refused/); // whether a connection was refused or cut off is the system's business
+    expect(stderr).toMatch(/5 not acknowledged: (\d unknown, )?\d refused/); // The timeout may cut off some connections before they are refused.
   });
 
   it('prints the partial result and exits 2 when it is interrupted', () =>
@@ -126,7 +144,7 @@ describe('a run', () => {
       expect(code).toBe(2);
       expect(result).toMatchObject({ jobs: 10, done: 3 });
       expect(stderr).toContain('interrupted');
-      expect(stderr).toContain('7 not acked: 1 unknown, 6 unsent');
+      expect(stderr).toContain('7 not acknowledged: 1 unknown, 6 unsent');
     }));
 
   it('sends nothing when it was interrupted before the clock started', () =>

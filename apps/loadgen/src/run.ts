@@ -12,49 +12,49 @@ import { EXIT, exitCode, remarks, resultLine, type Ending } from './report.js';
 import { submitAll } from './submitter.js';
 import { sharedController, type Environment } from './environment.js';
 
-/** Everything of the process that a run touches. */
-export interface Surroundings {
+/** The parts of the process that a run uses. */
+export interface RunContext {
   readonly stdout: NodeJS.WritableStream;
   readonly stderr: ProgressStream;
-  /** Aborted when the user wants the result as it is. */
+  /** Aborts when the user interrupts the run. */
   readonly interrupt: AbortSignal;
   readonly environment: Environment;
-  /** From the environment. */
+  /** The value of ORCHD_API_TOKEN. */
   readonly apiToken?: string | undefined;
 }
 
 const OBSERVE_EVERY_MS = 500;
 const DRAIN_EVERY_MS = 5;
 
-/** One run from flags to exit code: the result line is on stdout, everything else on stderr. */
-export async function run(argv: readonly string[], around: Surroundings): Promise<number> {
-  const parsed = parseOptions(argv, around.apiToken);
+/** Runs loadgen and returns its exit code. The result line goes to stdout, and progress and warnings go to stderr. */
+export async function run(argv: readonly string[], context: RunContext): Promise<number> {
+  const parsed = parseOptions(argv, context.apiToken);
   if (parsed.kind === 'help') {
-    around.stdout.write(USAGE);
+    context.stdout.write(USAGE);
     return EXIT.ok;
   }
-  if (parsed.kind === 'bad') return refuseFlags(parsed.problems, around);
+  if (parsed.kind === 'bad') return rejectFlags(parsed.problems, context);
   const { options } = parsed;
   let file: LedgerFile | undefined;
   try {
-    if (options.ledgerFile !== undefined) file = openLedgerFile(options.ledgerFile, around.environment.wallClock);
+    if (options.ledgerFile !== undefined) file = openLedgerFile(options.ledgerFile, context.environment.wallClock);
   } catch (error) {
-    return refuseFlags([`--ledger cannot be opened: ${isNativeError(error) ? error.message : String(error)}`], around);
+    return rejectFlags([`--ledger cannot be opened: ${isNativeError(error) ? error.message : String(error)}`], context);
   }
   try {
-    await warmUp(options, around.environment, around.interrupt);
-    return await new LoadRun(options, new Ledger(options.jobs, randomUUID(), file?.append), around).run();
+    await warmUp(options, context.environment, context.interrupt);
+    return await new LoadRun(options, new Ledger(options.jobs, randomUUID(), file?.append), context).run();
   } finally {
     file?.close();
   }
 }
 
-function refuseFlags(problems: readonly string[], { stderr }: Surroundings): number {
+function rejectFlags(problems: readonly string[], { stderr }: RunContext): number {
   for (const problem of problems) stderr.write(`loadgen: ${problem}\n`);
   return EXIT.badFlag;
 }
 
-/** Submit, wait until the queue is empty, audit, report. */
+/** Submits the jobs, waits until the queue is empty, audits the jobs and reports the result. */
 class LoadRun {
   private readonly stop = sharedController();
   private readonly watch: DrainWatch;
@@ -64,9 +64,9 @@ class LoadRun {
   constructor(
     private readonly options: Options,
     private readonly ledger: Ledger,
-    private readonly around: Surroundings,
+    private readonly context: RunContext,
   ) {
-    const { environment, stderr } = around;
+    const { environment, stderr } = context;
     this.watch = new DrainWatch(options.targets, environment, this.stop.signal);
     this.progress = createProgress(stderr, options.jobs, environment);
     this.startedAt = environment.now();
@@ -74,8 +74,8 @@ class LoadRun {
 
   async run(): Promise<number> {
     const { options, ledger } = this;
-    const { interrupt, stdout, stderr } = this.around;
-    const timeout = setTimeout(() => this.stop.abort('time-out'), options.timeoutMs);
+    const { environment, interrupt, stdout, stderr } = this.context;
+    const cancelTimeout = environment.startTimeout(options.timeoutMs, () => this.stop.abort('time-out'));
     const onInterrupt = (): void => this.stop.abort('interrupted');
     interrupt.addEventListener('abort', onInterrupt, { once: true });
     if (interrupt.aborted) onInterrupt();
@@ -89,7 +89,7 @@ class LoadRun {
       stdout.write(`${resultLine(outcome)}\n`);
       return exitCode(outcome);
     } finally {
-      clearTimeout(timeout);
+      cancelTimeout();
       interrupt.removeEventListener('abort', onInterrupt);
       this.progress.stop();
       this.watch.close();
@@ -101,14 +101,14 @@ class LoadRun {
     const submitted = sharedController();
     const observing = this.observe(submitted.signal);
     try {
-      return await submitAll({ options, ledger, stop, environment: this.around.environment });
+      return await submitAll({ options, ledger, stop, environment: this.context.environment });
     } finally {
       submitted.abort();
       await observing;
     }
   }
 
-  /** Feeds the progress while the submits go on; its counts decide nothing. */
+  /** Updates the progress display while jobs are submitted. These counts are not used for anything else. */
   private async observe(signal: AbortSignal): Promise<void> {
     await this.watch.watch({
       everyMs: OBSERVE_EVERY_MS,
@@ -119,9 +119,8 @@ class LoadRun {
   }
 
   /**
-   * The clock stops with the first empty view. Where a target was silent in that view, or the service was not there
-   * for a while during the audit, a job that is not final proves nothing: a restart may have brought it back. The drain
-   * then begins anew, and the clock goes on.
+   * The clock stops at the first empty view. If a target was silent in that view, or the service was unreachable during the audit, a restart
+   * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running.
    */
   private async drainAndAudit(): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
     for (;;) {
@@ -145,7 +144,7 @@ class LoadRun {
 
   private audit(): Promise<Audit> {
     const { options, ledger, startedAt } = this;
-    const { environment, interrupt } = this.around;
+    const { environment, interrupt } = this.context;
     return auditAll({ options, ledger, environment, interrupt, deadlineAt: startedAt + options.timeoutMs });
   }
 
@@ -156,6 +155,6 @@ class LoadRun {
   }
 
   private elapsedMs(): number {
-    return this.around.environment.now() - this.startedAt;
+    return this.context.environment.now() - this.startedAt;
   }
 }

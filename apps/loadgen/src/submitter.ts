@@ -9,16 +9,16 @@ export interface SubmitPlan {
   readonly options: Options;
   readonly ledger: Ledger;
   readonly environment: Environment;
-  /** Ends the submitting; the entries then in flight stay `unknown`. */
+  /** Stops the submits. Entries that are in flight at that moment stay `unknown`. */
   readonly stop: AbortController;
 }
 
-/** A slower answer is given up and the request repeated with its key. */
+/** A request that takes longer is abandoned and retried with the same key. */
 const SUBMIT_TIMEOUT_MS = 15_000;
 
 /**
- * Submits every entry of the ledger, `clients` at a time, spread evenly over the targets. Resolves when all are acked or
- * the signal has aborted; with the refusal when one was answered in a way that a repetition cannot change.
+ * Submits every entry of the ledger, `clients` at a time, spread evenly across the targets. Resolves when all are acknowledged or the run
+ * is stopped. If a submit is rejected permanently, it resolves with that rejection.
  */
 export async function submitAll(plan: SubmitPlan): Promise<Refusal | undefined> {
   const { options, ledger } = plan;
@@ -29,7 +29,7 @@ export async function submitAll(plan: SubmitPlan): Promise<Refusal | undefined> 
   return refusals.find((refusal) => refusal !== undefined);
 }
 
-/** One client: takes the next entry, submits it until it is acked, takes the next. */
+/** A client that submits one entry at a time, and retries each until it is acknowledged. */
 class Submitter implements AttemptObserver {
   private readonly client: RetryingClient;
   private readonly body: Buffer;
@@ -78,7 +78,7 @@ class Submitter implements AttemptObserver {
       return undefined;
     }
     const refusal = describeRefusal(answer);
-    // Only a 4xx promises that nothing was stored.
+    // Only a 4xx guarantees that nothing was stored.
     const fate = answer.status >= 400 && answer.status < 500 ? 'refused' : 'unknown';
     this.plan.ledger.failed(entry, target, fate, `${refusal.status} ${refusal.code}`.trimEnd());
     return refusal;
@@ -95,7 +95,7 @@ class Submitter implements AttemptObserver {
   }
 }
 
-/** 201 for a new job, 200 for one that an earlier attempt with this key has stored. */
+/** The status is 201 for a new job, and 200 if an earlier attempt with the same key stored it. */
 function readAck(answer: Answer): { id: string; status: number; state: string } | undefined {
   if (answer.status !== 201 && answer.status !== 200) return undefined;
   const { id, state } = readObject(answer.body) ?? {};

@@ -6,20 +6,20 @@ import type { Options } from './options.js';
 import { submitAll } from './submitter.js';
 import { sharedController, type Environment } from './environment.js';
 
-/** By then V8 has compiled most of what a submit runs through; it takes about a third of a second. */
-const MOST_JOBS = 1000;
-const MOST_CLIENTS = 32;
+/** After this many submits, which take about a third of a second, V8 has compiled most of the code path. */
+const MAX_JOBS = 1000;
+const MAX_CLIENTS = 32;
 
 /**
- * Submits jobs to a server of its own in this process, as many as the run has, before the clock starts. The first submits of a process take
- * several times as long as later ones; without a warm-up a short run measures that, and not the service. No target hears of it.
+ * Submits jobs to a stub server in this process before the clock starts. The first submits of a process are several times slower than later
+ * ones, so a short run would otherwise measure loadgen instead of the service. Nothing is sent to the targets.
  */
 export async function warmUp(options: Options, environment: Environment, interrupt: AbortSignal): Promise<void> {
   const server = createServer(accept).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const jobs = Math.min(options.jobs, MOST_JOBS);
-  const clients = Math.min(options.clients, MOST_CLIENTS);
+  const jobs = Math.min(options.jobs, MAX_JOBS);
+  const clients = Math.min(options.clients, MAX_CLIENTS);
   const stage: Options = { ...options, jobs, clients, targets: [{ origin: `http://127.0.0.1:${port}`, prefix: '' }] };
   const stop = sharedController();
   const onInterrupt = (): void => stop.abort();
@@ -33,7 +33,7 @@ export async function warmUp(options: Options, environment: Environment, interru
   }
 }
 
-/** The answer of an orchd, as far as a submit reads it. */
+/** Responds with the parts of orchd's response that a submit reads. */
 function accept(request: IncomingMessage, response: ServerResponse): void {
   const body = JSON.stringify({ id: request.headers['idempotency-key'], state: 'ready', queue: 'default', type: 'simulated' });
   request.resume().once('end', () => {
