@@ -1,11 +1,11 @@
-// node apps/orchd/dist/main.js --handlers examples/handlers, then POST /jobs {"type":"text.count","payload":{"text":"one two two"}}.
-// Runs in a thread: counting a long text holds up nothing else.
+// Start the service with `--handlers examples/handlers`, then POST /jobs {"type":"text.count","payload":{"text":"one two two"}}.
+// The handler runs in a thread, so counting a long text does not block other work.
 export const type = 'text.count';
 export const options = { timeoutMs: 60_000, heartbeatTimeoutMs: 5000 };
 
 const BEAT_EVERY = 10_000;
 
-/** @returns how often each word stands in the text */
+/** Returns how often each word occurs in the text. */
 export function handle({ payload }, ctx) {
   const counts = new Map();
   const words = payload.text.toLowerCase().match(/\p{L}+/gu) ?? [];

@@ -1,4 +1,4 @@
-// node dist/main.js send ADDRESS: sends a mail and shows its job.  node dist/main.js show ID: shows a job, also after a restart.
+// `node dist/main.js send ADDRESS` sends a mail and prints its job. `node dist/main.js show ID` prints a stored job.
 import { NestFactory } from '@nestjs/core';
 import { AppModule } from './app.module.js';
 import { MailService } from './mail/mail.service.js';

@@ -23,8 +23,8 @@ const SCHEMA = `
 `;
 
 /**
- * The SQL of the adapter. Texts of users are stored as JSON: SQLite would end them at a NUL. All calls are synchronous; their caller decides
- * where a transaction begins and ends.
+ * Contains all the SQL of the adapter. Users' strings are stored as JSON, because SQLite would truncate them at a NUL character. All calls are
+ * synchronous, and the caller controls the transactions.
  */
 export class JobFile {
   readonly #database: Database;
@@ -32,7 +32,7 @@ export class JobFile {
   #counter = 0;
   #storedCounter = 0;
 
-  /** @param sync whether a commit survives a power cut, and not only the end of the process */
+  /** @param sync Whether a commit must survive a power cut as well as a process crash. */
   constructor(path: string, sync: boolean) {
     this.#database = new sqlite.Database(path);
     try {
@@ -62,12 +62,12 @@ export class JobFile {
     this.#storedCounter = this.#counter;
   }
 
-  /** Counts up, over restarts too, and never gives a number twice. */
+  /** Returns the next sequence number. Numbers never repeat, even across restarts. */
   next(): number {
     return ++this.#counter;
   }
 
-  /** When the last finished job ended, by the clock of `place`. */
+  /** Returns the latest finish time, on the clock that `place` uses. */
   latestEnd(): number {
     const states = "state IN ('done', 'dead', 'cancelled')";
     const [last] = this.#all(`SELECT max(place) AS place FROM jobs WHERE ${states}`) as [{ place: number | null }];
@@ -75,11 +75,11 @@ export class JobFile {
   }
 
   rollback(): void {
-    // Some errors have ended the transaction already.
+    // After some errors, SQLite has already rolled back.
     if (this.#database.inTransaction) this.#run('ROLLBACK');
   }
 
-  /** All that the action changes, or nothing when it throws. */
+  /** Runs the action, and undoes its changes if it throws. */
   atomic<T>(action: () => T): T {
     this.#run('SAVEPOINT call');
     try {
@@ -101,7 +101,7 @@ export class JobFile {
     );
   }
 
-  /** Everything but the payload, which never changes. */
+  /** Updates everything except the payload, which never changes. */
   update(job: StoredJob): void {
     this.#run('UPDATE jobs SET state = ?, by_wall = ?, place = ?, job = ? WHERE id = ?', [...changing(job), job.id]);
   }
@@ -118,14 +118,14 @@ export class JobFile {
     return this.#jobs('WHERE dedupe_key = ?', [JSON.stringify(dedupeKey)])[0];
   }
 
-  /** In the order in which they are to be handed out (R10). */
+  /** Returns ready jobs in delivery order (R10). */
   ready(queue: string, types: readonly string[] | undefined, limit: number): StoredJob[] {
     const ofTypes = types === undefined ? '' : 'AND type IN (SELECT value FROM json_each(?))';
     const values = types === undefined ? [queue, limit] : [queue, JSON.stringify(types), limit];
     return this.#jobs(`WHERE state = 'ready' AND queue = ? ${ofTypes} ORDER BY priority DESC, place LIMIT ?`, values);
   }
 
-  /** Delayed jobs that are due, by one of the clocks, the earliest first. */
+  /** Returns the delayed jobs that are due on the given clock, earliest first. */
   due(byWall: boolean, now: number, limit: number): StoredJob[] {
     return this.#jobs(`WHERE state = 'delayed' AND by_wall = ? AND place <= ? ORDER BY place, number LIMIT ?`, [
       Number(byWall),
@@ -134,7 +134,7 @@ export class JobFile {
     ]);
   }
 
-  /** When the next delayed job is due, by one of the clocks; null when there is none. */
+  /** Returns when the next delayed job is due on the given clock, or null if there is none. */
   nextDue(byWall: boolean): number | null {
     const [row] = this.#all(`SELECT min(place) AS place FROM jobs WHERE state = 'delayed' AND by_wall = ?`, [Number(byWall)]) as [
       { place: number | null },
@@ -146,7 +146,7 @@ export class JobFile {
     return this.#jobs('WHERE state = ? ORDER BY place, number', [state]);
   }
 
-  /** By id. */
+  /** Lists jobs in id order. */
   list({ state, queue, type, order = 'oldest', cursor }: ListQuery, limit: number): StoredJob[] {
     const filters = Object.entries({ state, queue, type }).filter(([, value]) => value !== undefined) as [string, string][];
     const [after, direction, start] = order === 'oldest' ? ['id > ?', 'ASC', ''] : ['id < ?', 'DESC', '~'];
@@ -167,7 +167,7 @@ export class JobFile {
     return rows.map((row) => ({ ...(row as unknown as QueueCounts), paused: row.paused === 1 }));
   }
 
-  /** Forgets the oldest of these finished jobs: at most `limit`, all that ended before `before`, and what there is beyond `keep`. */
+  /** Deletes up to `limit` of the oldest jobs in these states: those that finished before `before`, and those beyond the newest `keep`. */
   prune(states: readonly JobState[], before: number, keep: number, limit: number): number {
     const among = `state IN (SELECT value FROM json_each(?))`;
     const names = JSON.stringify(states);

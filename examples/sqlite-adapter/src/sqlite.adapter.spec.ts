@@ -8,7 +8,7 @@ function create(): StorageFixture {
   const folder = mkdtempSync(join(tmpdir(), 'orchd-sqlite-'));
   const clock = new ManualClock();
   const adapters: SqliteStorageAdapter[] = [];
-  /** Not synced, which would only cost time: nothing here cuts the power. */
+  /** Syncing is off, because these tests never cut the power. */
   const on = (boot: number): SqliteStorageAdapter => {
     const adapter = new SqliteStorageAdapter({ path: join(folder, `${boot}.db`), sync: false, clock });
     adapters.push(adapter);
@@ -25,7 +25,7 @@ function create(): StorageFixture {
       await adapter.open();
       return adapter;
     },
-    /** What the process had written is there, and nothing else: the adapter that dies ends in a file that is not read again. */
+    /** Copies the files as they are now. The old adapter then closes the originals, which are never read again. */
     async crash() {
       const dead = adapters.at(-1)!;
       for (const suffix of ['', '-journal']) cpSync(join(folder, `${boot}.db${suffix}`), join(folder, `${boot + 1}.db${suffix}`));

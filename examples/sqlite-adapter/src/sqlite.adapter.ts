@@ -28,27 +28,27 @@ import {
 } from 'orchd/storage';
 import { ClaimRates } from './claim-rates.js';
 import { JobFile } from './job-file.js';
-import { newJob, shown, type StoredJob } from './stored-job.js';
+import { newJob, toRecord, type StoredJob } from './stored-job.js';
 import { Transactions } from './transactions.js';
 import { Waiters } from './waiters.js';
 
 export interface SqliteOptions {
-  /** The file; it is made where it is missing. */
+  /** The database file, which is created if it does not exist. */
   readonly path: string;
-  /** Default true: an acknowledged job survives a power cut. False: the end of the process. */
+  /** If true (the default), an acknowledged job survives a power cut. If false, it survives only a process crash. */
   readonly sync?: boolean;
   readonly clock?: Clock;
-  /** Uniform in [0, 1), for the jitter of backoffs. */
+  /** Returns a number in [0, 1) for backoff jitter. */
   readonly random?: () => number;
 }
 
-/** The first requeue that makes a job wait (R6). */
-const PATIENT_REQUEUES = 3;
-const REASONS: Record<RequeueReason, string> = { hung: 'its worker was silent', lease_expired: 'its process ended before it did' };
+/** From this requeue on, a job is delayed before it runs again (R6). */
+const FIRST_DELAYED_REQUEUE = 3;
+const REASONS: Record<RequeueReason, string> = { hung: 'its worker hung', lease_expired: 'its process exited before it finished' };
 const FINAL: readonly JobState[] = ['done', 'dead', 'cancelled'];
 const OPEN: readonly JobState[] = ['delayed', 'ready', 'active'];
 
-/** Jobs in an SQLite file that one process has to itself. The rules R1 to R16 are in docs/semantics.md. */
+/** Stores jobs in an SQLite file that only one process may open. The rules R1 to R16 are described in docs/semantics.md. */
 export class SqliteStorageAdapter extends StorageAdapter {
   readonly capabilities: StorageCapabilities;
   readonly #path: string;
@@ -59,7 +59,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
   readonly #waiters: Waiters;
   #jobs!: JobFile;
   #transactions!: Transactions;
-  /** Added to the monotonic clock, which begins anew with each process, so that instants in the file stay in the past. */
+  /** The monotonic clock restarts with each process. Adding this offset keeps the stored times in the past. */
   #offsetMs = 0;
 
   constructor({ path, sync = true, clock = systemClock, random = Math.random }: SqliteOptions) {
@@ -100,12 +100,12 @@ export class SqliteStorageAdapter extends StorageAdapter {
     this.#transactions = new Transactions(this.#jobs, this.#path);
     this.#offsetMs = this.#jobs.latestEnd() - this.#clock.monoMs();
     await this.#transactions.write(() => {
-      // Their workers are gone (R8).
+      // The workers of these jobs exited with the previous process (R8).
       const error = { code: 'lease_expired', message: REASONS.lease_expired } as const;
-      for (const job of this.#jobs.inState('active')) this.#end(job, error, () => this.#takeAway(job));
+      for (const job of this.#jobs.inState('active')) this.#end(job, error, () => this.#requeue(job));
       for (const job of this.#jobs.inState('delayed')) {
         if (job.delayMs === null) continue;
-        // R9: the rest by the wall clock, never longer than the whole.
+        // The remaining delay comes from the wall clock, but never exceeds the full delay (R9).
         job.place = this.#now() + Math.min(job.runAt - this.#clock.wallMs(), job.delayMs);
         this.#jobs.update(job);
       }
@@ -124,7 +124,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
     return this.#transactions.write(() => jobs.map((job) => this.#add(job)));
   }
 
-  /** R11. What it throws undoes the whole batch (R12). */
+  /** Adds a job unless it is a duplicate (R11). An error rolls back the whole batch (R12). */
   #add(request: CheckedJob): EnqueueOutcome {
     const byId = request.hasNewId ? undefined : this.#jobs.get(request.id);
     const byKey = request.dedupeKey === null ? undefined : this.#jobs.withKey(request.dedupeKey);
@@ -148,15 +148,15 @@ export class SqliteStorageAdapter extends StorageAdapter {
     const untilMs = this.#clock.monoMs() + waitMs;
     while (!signal?.aborted && !this.isClosing) {
       const changes = this.#waiters.changes;
-      const jobs = await this.#transactions.write(() => this.#handOut(request));
+      const jobs = await this.#transactions.write(() => this.#deliver(request));
       if (signal?.aborted) await Promise.all(jobs.map((job) => this.doRelease(job, 0)));
-      else if (jobs.length > 0 || this.#clock.monoMs() >= untilMs) return jobs.map(shown);
-      else await this.#waiters.wait(changes, this.#nextLookMs(request, untilMs), signal);
+      else if (jobs.length > 0 || this.#clock.monoMs() >= untilMs) return jobs.map(toRecord);
+      else await this.#waiters.wait(changes, this.#nextCheckMs(request, untilMs), signal);
     }
     return [];
   }
 
-  #handOut({ queue, limit, rate, types }: ClaimRequest): StoredJob[] {
+  #deliver({ queue, limit, rate, types }: ClaimRequest): StoredJob[] {
     this.#promote();
     if (this.#jobs.isPaused(queue)) return [];
     const jobs = this.#jobs.ready(queue, types, Math.min(limit, this.#rates.room(queue, rate)));
@@ -169,7 +169,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
     return jobs;
   }
 
-  /** R10: due jobs become ready, the one that is late by most first. */
+  /** Makes due jobs ready, the most overdue first (R10). */
   #promote(): void {
     const late = [false, true].flatMap((byWall) => {
       const now = byWall ? this.#clock.wallMs() : this.#now();
@@ -182,8 +182,8 @@ export class SqliteStorageAdapter extends StorageAdapter {
     }
   }
 
-  /** Monotonic ms at which a claim that waits has to look again although nothing was written. */
-  #nextLookMs({ queue, rate }: ClaimRequest, untilMs: number): number {
+  /** Returns the monotonic time at which a waiting claim must check again, even if nothing was written. */
+  #nextCheckMs({ queue, rate }: ClaimRequest, untilMs: number): number {
     const byClock = (this.#jobs.nextDue(false) ?? Infinity) - this.#offsetMs;
     const byWall = (this.#jobs.nextDue(true) ?? Infinity) - this.#clock.wallMs() + this.#clock.monoMs();
     return Math.min(untilMs, byClock, byWall, this.#rates.roomAtMs(queue, rate));
@@ -228,20 +228,20 @@ export class SqliteStorageAdapter extends StorageAdapter {
   }
 
   protected async doRequeue(lease: Lease, reason: RequeueReason, message = REASONS[reason]): Promise<void> {
-    await this.#settle(lease, ['requeue', reason], { code: reason, message }, (job) => this.#takeAway(job));
+    await this.#settle(lease, ['requeue', reason], { code: reason, message }, (job) => this.#requeue(job));
   }
 
-  /** Nothing to do: a lease of this process ends with it (R8). */
+  /** There is nothing to reap, because leases last as long as this process (R8). */
   protected async doReap(): Promise<number> {
     return 0;
   }
 
-  // Looking and operating -------------------------------------------------------------------------------------------------------------
+  // Reads and operations --------------------------------------------------------------------------------------------------------------
 
   protected doGet(id: string): Promise<JobRecord | null> {
     return this.#transactions.read(() => {
       const job = this.#jobs.get(id);
-      return job === undefined ? null : shown(job);
+      return job === undefined ? null : toRecord(job);
     });
   }
 
@@ -249,7 +249,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
     return this.#transactions.read(() => {
       const { limit = 100 } = query;
       const jobs = this.#jobs.list(query, limit);
-      return { jobs: jobs.map(shown), nextCursor: jobs.length < limit ? null : jobs.at(-1)!.id };
+      return { jobs: jobs.map(toRecord), nextCursor: jobs.length < limit ? null : jobs.at(-1)!.id };
     });
   }
 
@@ -297,7 +297,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
       if (!FINAL.includes(job.state)) throw new OrchdError('not_finished', `the job ${id} is ${job.state}`);
       this.#jobs.delete(id);
       this.#transactions.afterwards(() => this.emit({ type: 'ended', id }));
-      return shown(job);
+      return toRecord(job);
     });
   }
 
@@ -309,9 +309,9 @@ export class SqliteStorageAdapter extends StorageAdapter {
     });
   }
 
-  // What happens to a job -------------------------------------------------------------------------------------------------------------
+  // State transitions -----------------------------------------------------------------------------------------------------------------
 
-  /** Ends a delivery, or recognises that this very call has ended it before (R3, R4). Resolves with the job; undefined for a repetition. */
+  /** Settles a delivery and resolves with the job. Resolves with undefined if the same call has already settled it (R3, R4). */
   #settle(lease: Lease, call: unknown[], error: JobError | null, effect: (job: StoredJob) => void): Promise<StoredJob | undefined> {
     const text = JSON.stringify([lease.epoch, ...call]);
     return this.#transactions.write(() => {
@@ -334,11 +334,11 @@ export class SqliteStorageAdapter extends StorageAdapter {
     this.#jobs.update(job);
   }
 
-  /** R6. */
-  #takeAway(job: StoredJob): void {
+  /** Requeues a job whose worker was lost (R6). */
+  #requeue(job: StoredJob): void {
     job.requeues++;
     if (job.requeues > job.maxRequeues) this.#finish(job, 'dead');
-    else this.#waitFor(job, job.requeues < PATIENT_REQUEUES ? 0 : backoffDelayMs(job.backoff, job.requeues, this.#random));
+    else this.#waitFor(job, job.requeues < FIRST_DELAYED_REQUEUE ? 0 : backoffDelayMs(job.backoff, job.requeues, this.#random));
   }
 
   #waitFor(job: StoredJob, ms: number): void {
@@ -347,9 +347,9 @@ export class SqliteStorageAdapter extends StorageAdapter {
     Object.assign(job, { state: 'delayed', runAt: this.#clock.wallMs() + ms, delayMs: ms, place: this.#now() + ms });
   }
 
-  #waitUntil(job: StoredJob, instant: number): void {
+  #waitUntil(job: StoredJob, timestamp: number): void {
     this.#wakeClaims();
-    Object.assign(job, { state: 'delayed', runAt: instant, delayMs: null, place: instant });
+    Object.assign(job, { state: 'delayed', runAt: timestamp, delayMs: null, place: timestamp });
   }
 
   #ready(job: StoredJob): void {
@@ -362,19 +362,19 @@ export class SqliteStorageAdapter extends StorageAdapter {
     this.#transactions.afterwards(() => this.emit({ type: 'ended', id: job.id }));
   }
 
-  #operate(id: string, states: readonly JobState[], refusal: ErrorCode, change: (job: StoredJob) => void): Promise<JobRecord> {
+  #operate(id: string, states: readonly JobState[], code: ErrorCode, change: (job: StoredJob) => void): Promise<JobRecord> {
     return this.#transactions.write(() => {
       const job = this.#known(id);
-      if (!states.includes(job.state)) throw new OrchdError(refusal, `the job ${id} is ${job.state}`);
+      if (!states.includes(job.state)) throw new OrchdError(code, `the job ${id} is ${job.state}`);
       change(job);
       this.#jobs.update(job);
-      return shown(job);
+      return toRecord(job);
     });
   }
 
   #known(id: string): StoredJob {
     const job = this.#jobs.get(id);
-    if (job === undefined) throw new OrchdError('not_found', `there is no job ${id}`);
+    if (job === undefined) throw new OrchdError('not_found', `job ${id} was not found`);
     return job;
   }
 
@@ -383,7 +383,7 @@ export class SqliteStorageAdapter extends StorageAdapter {
     return job?.state === 'active' && job.epoch === epoch ? job : undefined;
   }
 
-  /** There is, or soon will be, something to claim. */
+  /** Wakes the waiting claims after the commit, because a job is ready or soon will be. */
   #wakeClaims(): void {
     this.#transactions.afterwards(() => this.#waiters.notify());
   }

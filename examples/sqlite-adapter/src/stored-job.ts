@@ -2,21 +2,21 @@ import type { CheckedJob, JobRecord } from 'orchd/storage';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** A job as the file keeps it: what its readers see, and what only the rules need. */
+/** The stored form of a job: the public record and some internal fields. */
 export interface StoredJob extends Mutable<JobRecord> {
   fingerprint: string | null;
-  /** Of a delayed job: its whole delay, null where it waits for the instant `runAt` (R9). */
+  /** The full delay of a delayed job, or null if the job waits for the timestamp `runAt` (R9). */
   delayMs: number | null;
-  /** The last settle with its arguments, until something else happens to the job (R4). */
+  /** The last settling call and its arguments, kept until the job changes again so that a retry is recognized (R4). */
   lastSettle: string | null;
   /**
-   * Its place among the jobs of its state. Ready: its turn. Delayed: when it is due, by the monotonic clock, or by the wall clock for an instant.
-   * Finished: when that was, by the monotonic clock.
+   * The sort key among jobs in the same state. For a ready job it is a sequence number, and for a finished job the monotonic finish time.
+   * For a delayed job it is the due time: wall-clock time if the job has a `runAt`, and monotonic time otherwise.
    */
   place: number;
 }
 
-/** Neither ready nor delayed yet. */
+/** Creates a job. The caller still has to make it ready or delayed. */
 export function newJob(request: CheckedJob, createdAt: number): StoredJob {
   const { id, queue, type, payload, priority, maxAttempts, maxRequeues, timeoutMs, backoff, dedupeKey, fingerprint } = request;
   return {
@@ -27,7 +27,7 @@ export function newJob(request: CheckedJob, createdAt: number): StoredJob {
   };
 }
 
-/** What readers see of it. */
-export function shown({ fingerprint: _f, delayMs: _d, lastSettle: _l, place: _p, ...record }: StoredJob): JobRecord {
+/** Removes the internal fields. */
+export function toRecord({ fingerprint: _f, delayMs: _d, lastSettle: _l, place: _p, ...record }: StoredJob): JobRecord {
   return record;
 }

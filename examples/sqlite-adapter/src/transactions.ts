@@ -1,9 +1,9 @@
 import { OrchdError } from 'orchd/storage';
 import type { JobFile } from './job-file.js';
 
-/** Everything that is written in one turn of the event loop is one transaction, and waits for one commit. */
+/** Groups all writes of one event loop turn into a single transaction. */
 export class Transactions {
-  /** Resolves when what was done in this turn is in the file. */
+  /** Resolves when this turn's writes are committed. */
   #commit: Promise<void> | null = null;
   readonly #afterwards: (() => void)[] = [];
 
@@ -12,32 +12,32 @@ export class Transactions {
     private readonly path: string,
   ) {}
 
-  /** Does all of the action, or nothing where it throws. Resolves when that is in the file. */
+  /** Runs the action atomically, and resolves after the commit. If the action throws, its changes are rolled back. */
   async write<T>(action: () => T): Promise<T> {
     this.#commit ??= this.#begin();
     const commit = this.#commit;
     try {
       return this.file.atomic(action);
     } catch (error) {
-      throw this.#refusal(error);
+      throw this.#toOrchdError(error);
     } finally {
       await commit;
     }
   }
 
-  /** What a reader is shown is in the file (R14). */
+  /** Waits for the pending commit, so that a reader never sees uncommitted data (R14). */
   async read<T>(action: () => T): Promise<T> {
     const value = action();
     await this.#commit;
     return value;
   }
 
-  /** To be called in a `write`: for what others may hear of only once it is in the file. */
-  afterwards(tell: () => void): void {
-    this.#afterwards.push(tell);
+  /** Call this inside `write` to defer a notification until the commit. */
+  afterwards(notify: () => void): void {
+    this.#afterwards.push(notify);
   }
 
-  /** Resolves when nothing is open; a call that was just answered may go on to write once more. */
+  /** Resolves when no transaction is open. It waits a turn first, because a call that has just resolved may write again. */
   async end(): Promise<void> {
     do await nextTurn();
     while (this.#commit !== null);
@@ -46,7 +46,7 @@ export class Transactions {
   #begin(): Promise<void> {
     this.file.begin();
     const commit = nextTurn().then(() => this.#end());
-    commit.catch(() => undefined); // the writers hear of it
+    commit.catch(() => undefined); // Each writer receives the error from its own await.
     return commit;
   }
 
@@ -57,12 +57,12 @@ export class Transactions {
       this.file.commit();
     } catch (error) {
       this.file.rollback();
-      throw this.#refusal(error);
+      throw this.#toOrchdError(error);
     }
-    for (const tell of afterwards) tell();
+    for (const notify of afterwards) notify();
   }
 
-  #refusal(error: unknown): OrchdError {
+  #toOrchdError(error: unknown): OrchdError {
     if (error instanceof OrchdError) return error;
     const text = error instanceof Error ? error.message : String(error);
     return new OrchdError(text.includes('disk is full') ? 'storage_full' : 'storage_unavailable', `${this.path}: ${text}`, {
@@ -72,5 +72,5 @@ export class Transactions {
 }
 
 function nextTurn(): Promise<void> {
-  return new Promise((resolve) => void setImmediate(resolve));
+  return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,13 +1,13 @@
 import { MAX_TIMER_MS, type Clock } from 'orchd/storage';
 
-/** Claims that found nothing and wait for a change. */
+/** Holds the claims that found no job and are waiting for a change. */
 export class Waiters {
   readonly #waiting = new Set<() => void>();
   #changes = 0;
 
   constructor(private readonly clock: Clock) {}
 
-  /** How often there was something new. */
+  /** The number of changes so far. */
   get changes(): number {
     return this.#changes;
   }
@@ -17,7 +17,7 @@ export class Waiters {
     for (const wake of [...this.#waiting]) wake();
   }
 
-  /** Resolves at the next change after number `changes`, at an instant of the monotonic clock, or when the signal fires. */
+  /** Resolves at the first change after number `changes`, at the monotonic time `untilMs`, or when the signal aborts. */
   wait(changes: number, untilMs: number, signal?: AbortSignal): Promise<void> {
     if (changes !== this.#changes) return Promise.resolve();
     return new Promise((resolve) => {

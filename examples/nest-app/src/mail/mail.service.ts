@@ -8,13 +8,13 @@ const REMINDER_AFTER_MS = 3 * 86_400_000;
 export class MailService {
   constructor(private readonly queue: QueueService) {}
 
-  /** Resolves with the job's id when the mail is sure to be sent: the job is durable. */
+  /** Resolves with the job's id once the job is stored durably. */
   async welcome(to: string): Promise<string> {
     const { id } = await this.queue.enqueue<Mail>({ type: 'mail.send', payload: { to, subject: 'Welcome' } });
     return id;
   }
 
-  /** At most one reminder waits for each address. */
+  /** The dedupe key prevents a second reminder for the same address while the first job is stored. */
   async remindLater(to: string): Promise<string> {
     const payload = { to, subject: 'Are you still there?' };
     const { id } = await this.queue.enqueue<Mail>({
@@ -26,7 +26,7 @@ export class MailService {
     return id;
   }
 
-  /** Resolves when the mail is sent, or given up. */
+  /** Resolves when the mail is sent, or its job has run out of attempts. */
   outcome(id: string): Promise<Job<Mail> | null> {
     return this.queue.waitFor<Mail>(id);
   }

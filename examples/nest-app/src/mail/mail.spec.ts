@@ -5,7 +5,7 @@ import { MailModule } from './mail.module.js';
 import { MailService } from './mail.service.js';
 import { Mailer } from './mailer.js';
 
-/** A mail server that is down as often as the test wants. */
+/** A mail client that fails as many times as the test specifies. */
 class FakeMailer {
   readonly sent: string[] = [];
   failures = 0;

@@ -1,6 +1,6 @@
 import { Injectable, Logger } from '@nestjs/common';
 
-/** Stands for the client of a mail server. */
+/** A placeholder for a real mail client. */
 @Injectable()
 export class Mailer {
   readonly #log = new Logger(Mailer.name);

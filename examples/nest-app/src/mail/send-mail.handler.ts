@@ -11,8 +11,8 @@ export class SendMail implements Handler<Mail> {
   constructor(private readonly mailer: Mailer) {}
 
   async handle({ payload }: Job<Mail>, ctx: JobContext) {
-    if (!payload.to.includes('@')) throw new DiscardJob(`${payload.to} is no address`);
+    if (!payload.to.includes('@')) throw new DiscardJob(`${payload.to} is not an email address`);
     ctx.log(`attempt ${ctx.attempt}`);
-    return this.mailer.send(payload.to, payload.subject); // whatever it throws leads to another attempt
+    return this.mailer.send(payload.to, payload.subject); // If this throws, the job is retried.
   }
 }
