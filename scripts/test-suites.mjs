@@ -29,6 +29,7 @@ const LONG_UNIT = [
   'redis-oldest-client',
   'redis-outage',
   'redis-sentinel',
+  'sqlite.adapter',
   'wal/log/faults',
   'wal/log/power-cut',
   'wal/log/recovery',

@@ -110,7 +110,8 @@ describeOnLog([C_COMPILER], 'a wall clock that is set', () => {
     else expect(await jobs.get(timed)).toMatchObject({ state: 'delayed' });
     expect(await jobs.get(delayed)).toMatchObject({ state: 'delayed' });
     const { finished_at } = await jobs.get(soon);
-    expect(Math.abs(finished_at! - Date.now() - seconds * 1000)).toBeLessThan(60_000);
+    // The clock was shifted by a day, so an hour of tolerance is enough to tell the two clocks apart.
+    expect(Math.abs(finished_at! - Date.now() - seconds * 1000)).toBeLessThan(HOUR_MS);
     expect(await statsOf(service)).toMatchObject({ requeued: 0, workers: { replaced: 0 } });
   });
 });

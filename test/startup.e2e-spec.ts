@@ -106,12 +106,14 @@ describe('a folder that another process has', () => {
     const jobs = new JobClient(first);
     const id = await jobs.accepted({ hang_prob: 1 });
     const running = await jobs.reached(id, 'active');
-    // The log marks its first idle moment; a folder is only quiet after that.
-    const quiet = await settled(dataDir);
+    // A running service writes to its log now and then, so it is stopped during the comparison.
+    await first.freeze();
+    const quiet = contents(dataDir);
 
     const second = orchd.launch({ dataDir, flags: ['--lock-wait', '0'] });
     expect(await expectRefusal(second, 75)).toEqual([expect.stringContaining(dataDir)]);
     expect(contents(dataDir)).toEqual(quiet);
+    first.signal('SIGCONT');
     expect(await jobs.get(id)).toEqual(running);
   });
 });
@@ -156,14 +158,3 @@ describe('a folder that cannot be used', () => {
     expect(service.stdout).toBe('');
   });
 });
-
-/** Resolves with the contents of the folder when two looks at it are the same. */
-async function settled(folder: string): Promise<unknown> {
-  let before = JSON.stringify(contents(folder));
-  for (;;) {
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    const now = JSON.stringify(contents(folder));
-    if (now === before) return JSON.parse(now);
-    before = now;
-  }
-}

@@ -1,4 +1,4 @@
-// Collects the licence texts of the bundled packages, because most licences require that their text is distributed with the code.
+// Collects the licences of the bundled packages, because most of them must be distributed with the code.
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../run.mjs';

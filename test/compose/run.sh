@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Builds the image, starts docker-compose.yml and proves that nothing is lost when a container is killed under load: one of two orchd
-# on Redis, then Redis itself, then the one orchd on the log. Needs docker and docker-compose, and is no part of CI.
+# Builds the image, starts docker-compose.yml and verifies that no job is lost when a container is killed under load. It kills one of two
+# services on Redis, then Redis itself, then the service on the WAL. It needs docker and docker-compose, and is not part of CI.
 #   test/compose/run.sh            JOBS=5000 test/compose/run.sh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 readonly jobs=${JOBS:-4000}
-# Another port, so that an orchd on 8080 is not in the way.
+# A different port avoids a conflict with a service on 8080.
 export ORCHD_PUBLISHED_PORT=${ORCHD_PUBLISHED_PORT:-18080}
 readonly url=http://127.0.0.1:$ORCHD_PUBLISHED_PORT
 
@@ -18,7 +18,7 @@ trap clean_up EXIT
 say() { printf '\n== %s\n' "$*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
 container() { "${compose[@]}" ps -q "$1"; }
-# Looks again until the command says yes; nothing is waited for by time.
+# Polls until the command succeeds.
 until_true() {
   local what=$1; shift
   for ((look = 0; look < 600; look++)); do "$@" && return; sleep 0.2; done
@@ -26,10 +26,10 @@ until_true() {
 }
 healthy() { [[ $(docker inspect -f '{{.State.Health.Status}}' "$(container "$1")") == healthy ]]; }
 done_jobs() { curl -s -m 2 "$url/stats" | sed -n 's/.*"done":\([0-9]*\).*/\1/p'; }
-# The load is under way, most of it is still to come: the moment to kill a container.
+# Succeeds once the load has started and most of it is still to come, which is the moment to kill a container.
 under_way() { now=$(done_jobs); [[ -n $now ]] && ((now - before > jobs / 5)); }
 
-# load NAME VICTIM yes|no ARGS: runs loadgen with these arguments of `run`, kills the victim in the middle, starts it again if it is to come back.
+# load NAME VICTIM yes|no ARGS: runs loadgen with ARGS for `compose run`, kills VICTIM midway, and restarts it on `yes`.
 load() {
   local name=$1 victim=$2 comes_back=$3; shift 3
   before=$(done_jobs)

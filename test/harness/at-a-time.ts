@@ -1,4 +1,4 @@
-/** Calls for each item, so many at a time: thousands of connections at once are a test of the system's backlog, not of the service. */
+/** Calls a function for each item with limited concurrency. Thousands of simultaneous connections would overflow the listen backlog. */
 export async function atATime<T>(count: number, items: Iterable<T>, call: (item: T) => Promise<unknown>): Promise<void> {
   const rest = items[Symbol.iterator]();
   const caller = async () => {

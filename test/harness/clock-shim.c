@@ -1,6 +1,6 @@
 /*
- * Stands between a service and its wall clock (LD_PRELOAD): adds the seconds in the file ORCHD_SHIM_CLOCK, a signed 64-bit integer
- * that may change at any time. The monotonic clock goes on as it is, as it does when a real clock is set.
+ * An LD_PRELOAD library that shifts a service's wall clock. It adds the seconds in the file ORCHD_SHIM_CLOCK, a signed 64-bit integer that
+ * may change at any time. The monotonic clock is unaffected, as it is when a real clock is set.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -4,7 +4,7 @@ import { command, type Need } from './describe-with.js';
 
 export const C_COMPILER: Need = command('cc');
 
-/** Compiles `<name>.c` of this folder into another one, and returns the library for LD_PRELOAD. */
+/** Compiles `<name>.c` from this directory into the directory `into`, and returns the path of the library for LD_PRELOAD. */
 export function compileShim(name: string, into: string): string {
   const library = join(into, `${name}.so`);
   execFileSync('cc', ['-shared', '-fPIC', '-O2', '-o', library, join(import.meta.dirname, `${name}.c`), '-ldl', '-pthread']);

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** What every file of a folder holds, in a form that is quick to compare and short to print. */
+/** Returns the SHA-256 of every file in a directory, which is quick to compare and short to print. */
 export function digests(folder: string): Record<string, string> {
   const digest = (name: string) =>
     createHash('sha256')

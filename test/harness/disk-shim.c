@@ -1,12 +1,12 @@
 /*
- * Stands between a service and its disk (LD_PRELOAD): makes writes and syncs of the log slow, lets a sync fail, and keeps a journal of
- * what a power cut would undo. Concerns only files of ORCHD_SHIM_DIR.
+ * An LD_PRELOAD library that slows down WAL writes and syncs, fails a sync on request, and keeps a journal of what a power cut would
+ * undo. It affects only files in ORCHD_SHIM_DIR.
  *
  * ORCHD_SHIM_CONTROL is a file of four numbers, read again at every call:
  *     write delay in us, sync delay in ms, errno for a failing sync, ticket of that failure (each ticket is used once)
  * ORCHD_SHIM_JOURNAL, if set, gets one frame per event, in the order in which they happened:
  *     char kind, 7 bytes zero, u64 call, u64 inode, u64 offset, u64 length, and after a 'w' the `length` bytes that were overwritten
- *     'w' a write begins  'W' it has ended  's' a sync begins  'S' it has succeeded  'F' it has failed
+ *     'w' write started, 'W' write finished, 's' sync started, 'S' sync succeeded, 'F' sync failed
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -46,7 +46,7 @@ static int concerns(int fd) {
   return strncmp(path, dir, strlen(dir)) == 0 && path[strlen(dir)] == '/';
 }
 
-/* A segment in use: what was a spare and has lost that name, or was opened by its own. */
+/* A segment in use was opened either under its own name, or as a spare whose name has since been removed. */
 static int is_segment(int fd) {
   char link[64], path[4096];
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
@@ -72,7 +72,7 @@ static void pause_us(long us) {
   while (us > 0 && nanosleep(&rest, &rest) == -1 && errno == EINTR) continue;
 }
 
-/* A disk that is fast again lets the sync that waits for it go on. */
+/* Delays a sync, but stops waiting as soon as the test removes the delay. */
 static void wait_for_disk(long ms) {
   for (long waited = 0; waited < ms; waited += SYNC_STEP_MS) {
     if (read_control().sync_delay_ms == 0) return;
@@ -80,7 +80,7 @@ static void wait_for_disk(long ms) {
   }
 }
 
-/* One write(2) per frame with O_APPEND: whole, in order, and with the system when the process is killed. */
+/* Each frame is one write(2) with O_APPEND, so frames stay whole and in order, and survive a kill. */
 static void note(char kind, uint64_t call, int fd, uint64_t offset, uint64_t length, const void *bytes) {
   static int journal = -2;
   pthread_mutex_lock(&journal_lock);
@@ -101,7 +101,7 @@ static void note(char kind, uint64_t call, int fd, uint64_t offset, uint64_t len
   pthread_mutex_unlock(&journal_lock);
 }
 
-/* A descriptor whose every write is synced: the sync is made, or fails, like any other. */
+/* A write to an O_DSYNC descriptor includes a sync, which is delayed or fails like any other. */
 static ssize_t synced(int fd, ssize_t written) {
   int flags = fcntl(fd, F_GETFL);
   if (written < 0 || flags < 0 || (flags & O_DSYNC) == 0) return written;

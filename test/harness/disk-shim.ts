@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { compileShim } from './compile-shim.js';
 
-/** A disk that does what it is told, between one service after the other and its folder. See `disk-shim.c`. */
+/** Injects disk delays and failures into one service at a time. See `disk-shim.c`. */
 export class DiskShim {
   readonly #library: string;
   readonly #control: string;
@@ -14,19 +14,19 @@ export class DiskShim {
   #journal: string | null = null;
   #journals = 0;
 
-  /** @param folder for the compiled shim and what it writes; not the data folder */
+  /** @param folder Holds the compiled shim and its files. It must not be the data directory. */
   constructor(private readonly folder: string) {
     this.#library = compileShim('disk-shim', folder);
     this.#control = join(folder, 'control');
-    this.#tell();
+    this.#writeControlFile();
   }
 
-  /** The environment of a service whose data folder lies behind the shim. With a journal, `lostByPowerCut` can be asked afterwards. */
+  /** Returns the environment that puts `dataDir` behind the shim. With `journal`, the shim records what `cutPower` needs. */
   env(dataDir: string, { journal = false } = {}): NodeJS.ProcessEnv {
     this.#journal = journal ? join(this.folder, `journal-${++this.#journals}`) : null;
     return {
       LD_PRELOAD: this.#library,
-      // Calls through io_uring would pass the shim by.
+      // io_uring would bypass the shim.
       UV_USE_IO_URING: '0',
       ORCHD_SHIM_DIR: realpathSync(dataDir),
       ORCHD_SHIM_CONTROL: this.#control,
@@ -34,27 +34,27 @@ export class DiskShim {
     };
   }
 
-  /** How long every write and every sync of a segment takes from now on, beside what the real disk needs. */
+  /** Adds these delays to every write and sync of a segment from now on. */
   slow({ writeUs = 0, syncMs = 0 }: { writeUs?: number; syncMs?: number }): void {
     this.#writeDelayUs = writeUs;
     this.#syncDelayMs = syncMs;
-    this.#tell();
+    this.#writeControlFile();
   }
 
-  /** The next sync of a segment fails with EIO, those after it succeed again: the kernel has forgotten what it could not write. */
+  /** Fails the next sync of a segment with EIO. Later syncs succeed, as they do after the kernel has dropped the unwritten pages. */
   failOneSync(): void {
     this.#errno = constants.errno.EIO;
     this.#ticket++;
-    this.#tell();
+    this.#writeControlFile();
   }
 
-  /** What the last journal says; nothing, when its service never came to its folder. */
+  /** Returns the latest journal, which is empty if the service never touched its data directory. */
   journal(): Buffer {
     if (this.#journal === null) throw new Error('there is no journal');
     return existsSync(this.#journal) ? readFileSync(this.#journal) : Buffer.alloc(0);
   }
 
-  #tell(): void {
+  #writeControlFile(): void {
     const draft = `${this.#control}.new`;
     writeFileSync(draft, `${this.#writeDelayUs} ${this.#syncDelayMs} ${this.#errno} ${this.#ticket}\n`);
     renameSync(draft, this.#control);

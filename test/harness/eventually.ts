@@ -1,17 +1,19 @@
 import { setTimeout } from 'node:timers/promises';
 
-const POLL_MS = 5;
+const FIRST_POLL_MS = 5;
+/** Polling slows down to this interval, so that a long wait leaves the CPU to the service under test. */
+const MAX_POLL_MS = 50;
 const LIMIT_MS = 30_000;
 
 type Truthy<T> = Exclude<T, false | null | undefined>;
 
-/** Asks again and again until the answer is true (or any other truthy value, which is returned). What it throws ends the waiting. */
+/** Polls until `ask` returns a truthy value, and resolves with that value. Rejects if `ask` throws or the limit passes. */
 export async function eventually<T>(what: string, ask: () => Promise<T> | T, limitMs = LIMIT_MS): Promise<Truthy<T>> {
   const deadline = performance.now() + limitMs;
-  for (;;) {
+  for (let pollMs = FIRST_POLL_MS; ; pollMs = Math.min(MAX_POLL_MS, pollMs + 1)) {
     const answer = await ask();
     if (answer) return answer as Truthy<T>;
-    if (performance.now() > deadline) throw new Error(`waited ${limitMs} ms in vain for: ${what}`);
-    await setTimeout(POLL_MS);
+    if (performance.now() > deadline) throw new Error(`timed out after ${limitMs} ms waiting for: ${what}`);
+    await setTimeout(pollMs);
   }
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 
-/** Nobody's at this moment; for a service whose log, and so whose port, cannot be read. */
+/** Returns a port that is currently free. Use it for a service whose log output, and therefore whose port, the test cannot read. */
 export async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

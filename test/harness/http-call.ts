@@ -2,9 +2,9 @@ import { request, type Agent, type IncomingHttpHeaders } from 'node:http';
 import { text } from 'node:stream/consumers';
 
 export interface CallOptions {
-  /** Sent as JSON, with its content type. */
+  /** A value to send as JSON, with the matching content type. */
   readonly json?: unknown;
-  /** Sent as it is. */
+  /** A body to send unchanged. */
   readonly body?: string | Buffer;
   readonly headers?: Readonly<Record<string, string | string[]>>;
   readonly agent?: Agent;
@@ -13,11 +13,11 @@ export interface CallOptions {
 export interface Answer<T = unknown> {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
-  /** The parsed JSON; the text where it is none. */
+  /** The parsed JSON, or the raw text if the body is not JSON. */
   readonly body: T;
 }
 
-/** One request over a connection of its own, so that nothing is kept open. Rejects when the connection breaks. */
+/** Sends a request, by default on a new connection so that nothing stays open. Rejects if the connection breaks. */
 export function call<T>(port: number, method: string, path: string, options: CallOptions = {}): Promise<Answer<T>> {
   const { json, headers = {}, agent } = options;
   const body = json === undefined ? options.body : JSON.stringify(json);

@@ -15,7 +15,7 @@ export interface Manifest {
   readonly peerDependencies: Record<string, string>;
 }
 
-/** Gives a folder the packages of the workspace, but for those that the workspace makes. */
+/** Links the workspace's third-party packages into a directory's node_modules. */
 export function linkPackages(folder: string): void {
   const modules = join(folder, 'node_modules');
   mkdirSync(join(modules, '@orchd'), { recursive: true });
@@ -25,8 +25,8 @@ export function linkPackages(folder: string): void {
 }
 
 /**
- * An application outside the workspace, made of an example's sources and of packages as npm would install them: `orchd` unpacked from its
- * tarball, those of others linked from the workspace, so that no network is needed. What the tarball lacks is not there.
+ * An example application installed outside the workspace. `orchd` is unpacked from its tarball, so a file that the tarball lacks is missing
+ * here too. Other packages are linked from the workspace, so no network is needed.
  */
 export class InstalledApp {
   readonly folder = mkdtempSync(join(tmpdir(), 'orchd-installed-'));
@@ -50,7 +50,7 @@ export class InstalledApp {
     return JSON.parse(readFileSync(join(this.orchd, 'package.json'), 'utf8')) as Manifest;
   }
 
-  /** Compiles the application against the types of the packages. Rejects with the compiler's words. */
+  /** Compiles the application against the types of the packages. Rejects with the compiler's output. */
   async build(): Promise<void> {
     const tsc = join(SHARED, 'typescript/bin/tsc');
     await run(process.execPath, [tsc, '--pretty', 'false'], { cwd: this.folder }).catch((error: { stdout: string }) => {
@@ -58,7 +58,7 @@ export class InstalledApp {
     });
   }
 
-  /** One run of Node in the application's folder, to its end; resolves with what it printed. */
+  /** Runs Node in the application's directory, and resolves with its stdout when it exits. */
   async run(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('ORCHD_') && name !== 'NODE_OPTIONS');
     const options = { cwd: this.folder, env: { ...Object.fromEntries(inherited), UV_THREADPOOL_SIZE: '16', ...env } };

@@ -2,17 +2,20 @@ import { isFinal, STATES, type JobView, type StatsView } from './job-view.js';
 import type { Ledger, Submission } from './ledger.js';
 import type { SeenJobs } from './seen-jobs.js';
 
-/** What a storage holds, all of it, read while nothing changes it. */
+/** The complete contents of a storage, read while it is idle. */
 export interface Recount {
   readonly jobs: readonly JobView[];
   readonly stats: StatsView;
 }
 
 /**
- * Everything that is wrong, by the invariants of an oracle that saw every request and every answer:
+ * Checks the storage against the record of every request and response, and returns the violated invariants:
  *
- * I1 what was acknowledged is there exactly once; I2 what is unknown 0 or 1 times, what was refused not at all, a batch whole or not at
- * all; I3 and I4 nothing that was shown is contradicted; I6 every second start is explained; I7 `/stats` equals a recount.
+ * - I1: An acknowledged job exists exactly once.
+ * - I2: A job with an unknown outcome exists at most once, a rejected job does not exist, and a batch is stored whole or not at all.
+ * - I3, I4: Nothing that a reader has seen is contradicted later.
+ * - I6: Every additional start of a job is explained by an attempt, a requeue or a release.
+ * - I7: `/stats` matches a recount.
  */
 export function violations({ jobs, stats }: Recount, ledger: Ledger, seen: SeenJobs): string[] {
   const askedAt = seen.asking();
@@ -26,7 +29,7 @@ export function violations({ jobs, stats }: Recount, ledger: Ledger, seen: SeenJ
   ];
 }
 
-/** I5, once the faults have stopped and nothing is left to do. */
+/** Checks I5: once the faults have stopped and the queue is idle, every job has finished. */
 export function unfinished({ jobs }: Recount): string[] {
   return jobs.filter(({ state }) => !isFinal(state)).map(({ id, state }) => `I5: ${id} is still ${state}`);
 }
@@ -36,7 +39,7 @@ function lostOrTwice(jobs: readonly JobView[], ledger: Ledger): string[] {
   const byKey = new Map<string, JobView[]>();
   for (const job of jobs) {
     const key = job.dedupe_key ?? '';
-    if (!ledger.get(key)) found.push(`I2: ${job.id} (key ${key}) was never asked for`);
+    if (!ledger.get(key)) found.push(`I2: ${job.id} (key ${key}) was never submitted`);
     byKey.set(key, [...(byKey.get(key) ?? []), job]);
   }
   for (const submission of ledger.submissions) found.push(...misplaced(submission, byKey.get(submission.key) ?? []));
@@ -45,9 +48,9 @@ function lostOrTwice(jobs: readonly JobView[], ledger: Ledger): string[] {
 
 function misplaced({ key, standing, id }: Submission, jobs: readonly JobView[]): string[] {
   const ids = jobs.map((job) => job.id).join(', ');
-  if (jobs.length > 1) return [`I1: ${key} is there ${jobs.length} times: ${ids}`];
-  if (standing === 'acked' && ids !== id) return [`I1: ${key} was acknowledged as ${id}, and is there as ${ids || 'nothing'}`];
-  if (standing === 'refused' && jobs.length > 0) return [`I2: ${key} was refused, and is there as ${ids}`];
+  if (jobs.length > 1) return [`I1: ${key} exists ${jobs.length} times: ${ids}`];
+  if (standing === 'acked' && ids !== id) return [`I1: ${key} was acknowledged as ${id}, but is stored as ${ids || 'nothing'}`];
+  if (standing === 'refused' && jobs.length > 0) return [`I2: ${key} was rejected, but is stored as ${ids}`];
   return [];
 }
 
@@ -60,7 +63,7 @@ function tornBatches(jobs: readonly JobView[], ledger: Ledger): string[] {
   }
   return [...batches]
     .filter(([, { size, there }]) => there !== 0 && there !== size)
-    .map(([batch, { size, there }]) => `I2: of the ${size} jobs of batch ${batch}, ${there} are there`);
+    .map(([batch, { size, there }]) => `I2: only ${there} of the ${size} jobs of batch ${batch} are stored`);
 }
 
 export function unexplained(jobs: readonly JobView[]): string[] {
@@ -76,8 +79,8 @@ export function unexplained(jobs: readonly JobView[]): string[] {
 function miscounted(jobs: readonly JobView[], stats: StatsView): string[] {
   const counted = (state: string) => jobs.filter((job) => job.state === state).length;
   const found = STATES.filter((state) => counted(state) !== stats[state]).map(
-    (state) => `I7: /stats says ${stats[state]} ${state}, the list has ${counted(state)}`,
+    (state) => `I7: /stats reports ${stats[state]} ${state}, the list has ${counted(state)}`,
   );
-  if (stats.jobs !== jobs.length) found.push(`I7: /stats says ${stats.jobs} jobs, the list has ${jobs.length}`);
+  if (stats.jobs !== jobs.length) found.push(`I7: /stats reports ${stats.jobs} jobs, the list has ${jobs.length}`);
   return found;
 }

@@ -3,7 +3,7 @@ import type { Answer } from './http-call.js';
 import type { JobState, JobView, StatsView } from './job-view.js';
 import type { ServiceProcess } from './service-process.js';
 
-/** What tests do with jobs all the time. An unexpected status throws, with the answer. */
+/** The job calls that tests use most. An unexpected status throws an error that includes the response. */
 export class JobClient {
   constructor(private readonly service: ServiceProcess) {}
 

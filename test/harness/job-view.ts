@@ -1,4 +1,4 @@
-/** Jobs and figures as the API shows them, written down a second time on purpose: these tests judge from outside. */
+// The API's response types are declared again here on purpose, because these tests check the service from outside.
 
 export type JobState = 'delayed' | 'ready' | 'active' | 'done' | 'dead' | 'cancelled';
 

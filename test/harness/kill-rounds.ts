@@ -12,24 +12,24 @@ import { Traffic } from './traffic.js';
 
 const LONGEST_START_MS = 1500;
 const MOST_ANSWERS = 800;
-/** Every so many rounds the service does not even come up. */
+/** In every fourth round, the service is killed while it starts. */
 const START_EVERY = 4;
-/** That repeat at the end what was left open. */
+/** The number of clients that retry the unknown submits at the end. */
 const CLIENTS = 32;
-/** A busy service may well answer `storage_slow`. */
+/** A busy service may respond with `storage_slow`. */
 const TRIES = 5;
 
 export interface KillRoundsOptions {
   readonly random: SeededRandom;
   /** Starts a service on the storage that all rounds share. */
   readonly launch: () => ServiceProcess;
-  /** What else befalls the storage once the process is gone. */
+  /** Causes further damage to the storage after the process has exited. */
   readonly afterKill?: () => void;
 }
 
 /**
- * One storage, one ledger, and many services on it, each killed with -9 at a random moment: under load, or while it starts. In between,
- * and at the end, the storage is held against everything that the clients sent, were told and were shown.
+ * Starts one service after another on the same storage, and kills each with SIGKILL at a random moment, under load or during start-up.
+ * After each restart, the storage is checked against everything that the clients sent and received.
  */
 export class KillRounds {
   readonly #ledger = new Ledger('kill');
@@ -45,7 +45,7 @@ export class KillRounds {
     await this.#finish();
   }
 
-  /** At any moment: before the lock, in the replay, while what was left over is being worked off. */
+  /** The kill may come before the lock is taken, during replay, or while leftover jobs run. */
   async #killWhileStarting(): Promise<void> {
     const service = this.options.launch();
     await setTimeout(this.options.random.between(0, LONGEST_START_MS));
@@ -55,7 +55,7 @@ export class KillRounds {
   async #killUnderLoad(): Promise<void> {
     const { random, launch } = this.options;
     const service = await launch().ready();
-    await this.#expectSound(service);
+    await this.#expectInvariants(service);
     const traffic = new Traffic(service, this.#ledger, this.#seen, random);
     await this.#ledger.answered(random.between(1, MOST_ANSWERS), service.exited);
     await setTimeout(random.between(0, 10));
@@ -64,22 +64,22 @@ export class KillRounds {
     expect(traffic.client.surprises).toEqual([]);
   }
 
-  async #expectSound(service: ServiceProcess): Promise<void> {
+  async #expectInvariants(service: ServiceProcess): Promise<void> {
     expect(violations(await recount(service), this.#ledger, this.#seen)).toEqual([]);
   }
 
   async #finish(): Promise<void> {
     const service = await this.options.launch().ready();
-    await this.#expectSound(service);
-    await this.#repeatWhatIsUnknown(service);
+    await this.#expectInvariants(service);
+    await this.#retryUnknown(service);
     await atATime(CLIENTS, await listAll(service, 'state=delayed'), ({ id }) => service.call('DELETE', `/jobs/${id}`));
-    await this.#expectSound(service);
+    await this.#expectInvariants(service);
     expect(unfinished(await recount(service))).toEqual([]);
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   }
 
-  /** As R15 asks a client to. */
-  async #repeatWhatIsUnknown(service: ServiceProcess): Promise<void> {
+  /** Retries the submits whose outcome is unknown, as R15 requires of a client. */
+  async #retryUnknown(service: ServiceProcess): Promise<void> {
     const client = new LedgerClient(service.port, this.#ledger, this.#seen);
     await atATime(CLIENTS, this.#ledger.with('unknown'), async (submission) => {
       for (let tries = TRIES; tries > 0 && submission.standing === 'unknown'; tries--) await client.repeat(submission);
@@ -89,7 +89,7 @@ export class KillRounds {
   }
 }
 
-/** A service that was gone already, by a fault of its own, tells what it said. */
+/** Kills the service. If it had already crashed, the test fails with the service's output. */
 async function kill(service: ServiceProcess): Promise<void> {
   const { signal } = await service.kill();
   expect(signal === 'SIGKILL' ? '' : service.stdout + service.stderr).toBe('');

@@ -4,7 +4,7 @@ import type { JobView, Refusal } from './job-view.js';
 import type { Ledger, Submission } from './ledger.js';
 import type { SeenJobs } from './seen-jobs.js';
 
-/** What came of a submit. */
+/** The result of a submit. */
 export interface Outcome {
   readonly submissions: readonly Submission[];
   /** Null when the connection broke. */
@@ -16,9 +16,9 @@ interface Accepted {
   readonly ids?: readonly string[];
 }
 
-/** A client that keeps its ledger: written before each request and after each answer. */
+/** A client that updates its ledger before each request and after each response. */
 export class LedgerClient {
-  /** Answers that no well-behaved service gives to this client. */
+  /** Responses that a correct service would never give to this client. */
   readonly surprises: string[] = [];
 
   constructor(
@@ -28,12 +28,12 @@ export class LedgerClient {
     private readonly agent?: Agent,
   ) {}
 
-  /** Submits one job; the key is the ledger's. */
+  /** Submits one job with a dedupe key from the ledger. */
   submit(body: Readonly<Record<string, unknown>>): Promise<Outcome> {
     return this.repeat(this.ledger.sent([body])[0]!);
   }
 
-  /** Submits the same job again, or for the first time. */
+  /** Sends a submission, whether or not it was sent before. */
   repeat(submission: Submission): Promise<Outcome> {
     return this.#post('/jobs', { ...submission.body, dedupe_key: submission.key }, [submission]);
   }
@@ -44,7 +44,7 @@ export class LedgerClient {
     return this.#post('/jobs/batch', { jobs }, submissions);
   }
 
-  /** Cancels an acknowledged job; the answer is as good as a look. */
+  /** Cancels an acknowledged job, and records the response like a read. */
   async cancel({ id }: Submission): Promise<void> {
     const askedAt = this.seen.asking();
     const answer = await this.#call<JobView>('DELETE', `/jobs/${id}`);
@@ -70,7 +70,7 @@ export class LedgerClient {
     try {
       answer = await call<Accepted & Refusal>(this.port, 'POST', path, { json, agent: this.agent });
     } catch (error) {
-      // Only a connection that was never made has certainly carried nothing.
+      // The request was certainly not sent only if the connection was refused.
       if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') this.ledger.refused(submissions);
       else this.ledger.unknown(submissions);
       return { submissions, answer: null };

@@ -1,23 +1,23 @@
 /**
- * `sent`: in flight. `acked`: must be there exactly once. `refused`: must never be there. `unknown`: 0 or 1 times, until a repetition
- * with the same key is acked.
+ * A `sent` job is in flight. An `acked` job must exist exactly once, and a `refused` job must not exist. An `unknown` job may or may not exist
+ * until a retry with the same key is acknowledged.
  */
 export type Standing = 'sent' | 'acked' | 'refused' | 'unknown';
 
-/** One job that a client asked for, under a key that no other has. */
+/** A job that a client submitted with a unique key. */
 export interface Submission {
   readonly key: string;
   readonly body: Readonly<Record<string, unknown>>;
-  /** Jobs of one batch have one number: they are there all or not at all. */
+  /** Jobs of the same batch share this number, and must be stored together or not at all. */
   readonly batch: number;
   standing: Standing;
-  /** Set by the ack. */
+  /** The job id from the acknowledgement. */
   id: string | null;
 }
 
 /**
- * What a client knows of its jobs. Invariant: written before a request leaves and after its answer, so at any instant it names everything
- * that the service may have stored.
+ * Records what a client knows about its jobs. It is updated before each request and after each response, so it always covers everything that
+ * the service may have stored.
  */
 export class Ledger {
   readonly #submissions = new Map<string, Submission>();
@@ -26,19 +26,19 @@ export class Ledger {
   #answers = 0;
   readonly #listeners = new Set<() => void>();
 
-  /** @param name no two ledgers that are judged against one storage have the same */
+  /** @param name Must be unique among the ledgers of one storage. */
   constructor(private readonly name: string) {}
 
   get submissions(): Iterable<Submission> {
     return this.#submissions.values();
   }
 
-  /** In the order of their first ack. */
+  /** The acknowledged submissions, in the order of their first acknowledgement. */
   get allAcked(): readonly Submission[] {
     return this.#acked;
   }
 
-  /** Requests that are not in flight any more. */
+  /** The number of requests that have completed or failed. */
   get answers(): number {
     return this.#answers;
   }
@@ -51,7 +51,7 @@ export class Ledger {
     return [...this.#submissions.values()].filter(({ standing }) => standings.includes(standing));
   }
 
-  /** To be called before the request leaves. */
+  /** Call this before sending the request. */
   sent(bodies: readonly Readonly<Record<string, unknown>>[]): Submission[] {
     const batch = ++this.#batches;
     return bodies.map((body) => {
@@ -71,7 +71,7 @@ export class Ledger {
     this.#answered();
   }
 
-  /** A refusal of a repetition says nothing about the first request. */
+  /** A rejected retry does not change the outcome of the first request. */
   refused(submissions: readonly Submission[]): void {
     for (const submission of submissions) if (submission.standing === 'sent') submission.standing = 'refused';
     this.#answered();
@@ -82,7 +82,7 @@ export class Ledger {
     this.#answered();
   }
 
-  /** Resolves with the n-th answer from now on, or when `givenUp` resolves before. */
+  /** Resolves after `n` more responses, or earlier if `givenUp` resolves. */
   async answered(n: number, givenUp: Promise<unknown>): Promise<void> {
     const target = this.#answers + n;
     let over = false;

@@ -1,4 +1,4 @@
-/** Flags for Node with which no native addon of a package loads, as where it has no build for the system (Alpine). */
+/** Node flags that make native addons fail to load, as they do on a system without a matching build, such as Alpine. */
 const DLOPEN = `
   const { dlopen } = process;
   process.dlopen = (module, file, ...rest) => {

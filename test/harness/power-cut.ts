@@ -5,7 +5,7 @@ import type { SeededRandom } from './seeded-random.js';
 const FRAME_BYTES = 40;
 const SECTOR_BYTES = 512;
 
-/** A write that no sync has made safe: what stood there before may be there again. */
+/** A write that was not synced, so a power cut may restore the previous bytes. */
 export interface UnsyncedWrite {
   readonly inode: number;
   readonly offset: number;
@@ -13,8 +13,8 @@ export interface UnsyncedWrite {
 }
 
 /**
- * Reads a journal of the disk shim: the writes that are not safe, in the order in which they began. A write is safe when a sync of its
- * file began after it had ended, and succeeded; never, when such a sync has failed before: the kernel then forgets that it was not written.
+ * Returns the unsynced writes in a journal of the disk shim, in the order in which they started. A write is synced if a sync of its file
+ * started after the write finished, and succeeded. If such a sync fails, later syncs do not help, because the kernel marks the pages clean.
  */
 export function unsyncedWrites(journal: Buffer): UnsyncedWrite[] {
   const writes = new Map<number, UnsyncedWrite & { state: 'begun' | 'ended' | 'forgotten' }>();
@@ -61,8 +61,8 @@ function* frames(journal: Buffer): Generator<Frame> {
 }
 
 /**
- * What a power cut does to a folder whose process is gone: each sector of each write that was not safe is there or is not. Takes the later
- * writes back first. Returns how many sectors were lost.
+ * Simulates a power cut in a directory whose process has exited. Each sector of each unsynced write is kept or reverted at random, starting
+ * with the latest write. Returns the number of lost sectors.
  */
 export function cutPower(folder: string, journal: Buffer, random: SeededRandom): number {
   const names = new Map(readdirSync(folder).map((name) => [statSync(join(folder, name)).ino, name]));

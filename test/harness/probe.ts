@@ -4,9 +4,9 @@ import { call } from './http-call.js';
 
 const EVERY_MS = 100;
 
-/** Asks a probe of a service ten times a second, as a supervisor would, only more often. */
+/** Polls a health endpoint ten times a second. */
 export class Probe {
-  /** Of every answer, in order. */
+  /** The status of every response, in order. */
   readonly statuses: number[] = [];
   #stopped = false;
   readonly #ended: Promise<void>;
@@ -18,13 +18,13 @@ export class Probe {
     this.#ended = this.#run();
   }
 
-  /** Resolves when a request that is sent from now on has been answered. */
+  /** Resolves when a request sent after this call has received its response. */
   async answers(): Promise<void> {
     const inFlight = this.statuses.length + 1;
     await eventually(`${this.path} answers`, () => this.statuses.length > inFlight);
   }
 
-  /** Resolves when the last answer is here. */
+  /** Resolves when the last response has arrived. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#ended;
@@ -36,7 +36,7 @@ export class Probe {
         const { status } = await call(this.port, 'GET', this.path);
         this.statuses.push(status);
       } catch {
-        return; // The process is gone.
+        return; // The process has exited.
       }
       await setTimeout(EVERY_MS);
     }

@@ -1,14 +1,14 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
-/** A TCP connection that says exactly what it is told, for what no HTTP client would send. */
+/** A raw TCP connection, for requests that no HTTP client would send. */
 export class RawSocket {
   #received = '';
   readonly closed: Promise<void>;
 
   private constructor(private readonly socket: Socket) {
     socket.setEncoding('latin1').on('data', (chunk: string) => (this.#received += chunk));
-    // A reset is one of the ways a server ends a connection; `received` tells what came before it.
+    // A server may close a connection with a reset. `received` still holds what arrived before.
     socket.on('error', () => undefined);
     this.closed = new Promise((resolve) => socket.once('close', () => resolve()));
   }
@@ -27,17 +27,17 @@ export class RawSocket {
     this.socket.write(bytes, 'latin1');
   }
 
-  /** Resolves when the system has taken it. */
+  /** Resolves when the operating system has accepted the bytes. */
   sent(bytes: string): Promise<void> {
     return new Promise((resolve) => this.socket.write(bytes, 'latin1', () => resolve()));
   }
 
-  /** Sends this and then says that nothing more will come. */
+  /** Sends the bytes, and closes the writing side. */
   finish(bytes: string): void {
     this.socket.end(bytes, 'latin1');
   }
 
-  /** Reads nothing from here on. */
+  /** Stops reading. */
   pause(): void {
     this.socket.pause();
   }
@@ -46,7 +46,7 @@ export class RawSocket {
     this.socket.resume();
   }
 
-  /** Resolves when at least `count` response heads are here, or the server has closed. */
+  /** Resolves when at least `count` status lines have arrived, or the server has closed the connection. */
   async responses(count: number): Promise<string> {
     while (this.#received.split(/HTTP\/1\.1 \d{3} /).length - 1 < count && !this.socket.destroyed) {
       await Promise.race([once(this.socket, 'data'), this.closed]);

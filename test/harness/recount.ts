@@ -8,7 +8,7 @@ interface Page {
   readonly next_cursor: string | null;
 }
 
-/** Every job of the storage that fits, by pages. @param query as in `state=done` */
+/** Pages through all jobs that match a query such as `state=done`. */
 export async function listAll(service: ServiceProcess, query = ''): Promise<JobView[]> {
   const jobs: JobView[] = [];
   let cursor: string | null = '';
@@ -31,10 +31,10 @@ export async function statsOf(service: ServiceProcess): Promise<StatsView> {
 }
 
 /**
- * Resolves when no job is ready, running or about to be due. Safe because one look at `/stats` shows all counts of one moment: where every
- * delayed job is one that is far from due, none can have slipped from delayed to active between two questions.
+ * Resolves when no job is ready, active or due soon. `/stats` reports all counts from a single moment. If it counts only delayed jobs that
+ * are far from due, no job can have become active between two requests.
  *
- * @param beyondMs a delay longer than this is not waited for
+ * @param beyondMs Jobs that are due later than this are not waited for.
  */
 export async function quiet(service: ServiceProcess, beyondMs = 60_000): Promise<void> {
   await eventually('the workers to have nothing left to do', async () => {
@@ -50,7 +50,7 @@ function isBusy({ ready, active }: StatsView): boolean {
   return ready + active > 0;
 }
 
-/** Reads everything, once nothing changes any more. */
+/** Waits until the queue is idle, and reads all jobs and counts. */
 export async function recount(service: ServiceProcess): Promise<Recount> {
   await quiet(service);
   return { stats: await statsOf(service), jobs: await listAll(service) };

@@ -5,23 +5,25 @@ import { command, type Need } from './describe-with.js';
 export const REDIS: Need = command('redis-server');
 
 /**
- * The storage of this run of the suite, where a test names none. Jest's project `e2e-redis` runs its files a second time;
- * `ORCHD_STORAGE=redis npm run test:e2e -- workers` any file.
+ * The storage that a test gets unless it specifies one. It is Redis in Jest's `e2e-redis` project, and for any file with
+ * `ORCHD_STORAGE=redis npm run test:e2e -- FILE`.
  */
 export const SUITE_STORAGE = 'suiteStorage' in globalThis || process.env.ORCHD_STORAGE === 'redis' ? 'redis' : 'wal';
 
 const LONGEST_PREFIX = 64;
 
-/** A Redis of this file's own, there from the first test to the last. */
+/** Runs a Redis server for all tests of one file. */
 export class RedisFixture {
   #server: RedisServer | null = null;
 
   constructor(...args: string[]) {
-    beforeAll(async () => void (this.#server = REDIS.met ? await RedisServer.start(...args) : null));
+    beforeAll(async () => {
+      this.#server = REDIS.met ? await RedisServer.start(...args) : null;
+    });
     afterAll(() => this.#server?.stop());
   }
 
-  /** What makes orchd keep in Redis what it would keep in this folder. */
+  /** Returns the flags for a Redis namespace that replaces this data directory. */
   flagsFor(dataDir: string): string[] {
     return ['--redis-url', this.server.url, '--redis-prefix', dataDir.replace(/[^A-Za-z0-9_.-]/g, '-').slice(-LONGEST_PREFIX)];
   }

@@ -1,4 +1,4 @@
-/** The same numbers for the same seed, so that a failed run can be run again. The generator is mulberry32. */
+/** A seeded random generator (mulberry32), so that a failed run can be reproduced. */
 export class SeededRandom {
   #state: number;
 
@@ -24,13 +24,13 @@ export class SeededRandom {
   }
 }
 
-/** Runs a random test: what it throws names the seed. `ORCHD_TEST_SEED` repeats a run as far as its randomness goes. */
+/** Runs a randomized test, and adds its seed to any error. Set `ORCHD_TEST_SEED` to repeat the same random choices. */
 export async function seeded(test: (random: SeededRandom) => Promise<void>): Promise<void> {
   const seed = Number(process.env.ORCHD_TEST_SEED ?? Math.floor(Math.random() * 2 ** 32));
   try {
     await test(new SeededRandom(seed));
   } catch (thrown) {
-    // Not asked for `instanceof Error`: what Node itself throws is of another realm than a test file.
+    // `instanceof Error` would fail for Node's own errors, which come from another realm than the test file.
     const error = thrown as Error;
     const name = `seed ${seed} (ORCHD_TEST_SEED): `;
     throw Object.assign(error, { message: name + error.message, stack: name + error.stack });

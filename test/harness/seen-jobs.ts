@@ -1,20 +1,20 @@
 import { isFinal, type JobView } from './job-view.js';
 
 /**
- * What readers were shown, and whether a later look contradicts it: a final job stays as it is (I3, I4), an epoch and the count of starts
- * never go down (I4). Jobs that are redriven or pruned are not for this class.
+ * Records the jobs that readers have seen, and detects contradictions. A finished job must not change (I3, I4), and the epoch and the number
+ * of starts must never decrease (I4). Do not use this class with jobs that are retried by hand or pruned.
  */
 export class SeenJobs {
   readonly #seen = new Map<string, { readonly job: JobView; readonly moment: number }>();
   #moment = 0;
   readonly contradictions: string[] = [];
 
-  /** To be called before a reader asks: what was shown up to here must hold in the answer. */
+  /** Call this before a read. The response must be consistent with everything seen so far. */
   asking(): number {
     return this.#moment;
   }
 
-  /** Answers may overtake each other, so one is measured only by what was shown before its question. */
+  /** Responses can arrive out of order, so each is compared only with what was seen before its request was sent. */
   shown(job: JobView, askedAt: number): void {
     const before = this.#seen.get(job.id);
     if (before && before.moment > askedAt) return;
@@ -29,12 +29,12 @@ export class SeenJobs {
 
 function contradictions(before: JobView, now: JobView): string[] {
   const found: string[] = [];
-  const told = `${now.id} was shown ${summary(before)}, and then ${summary(now)}`;
-  if (now.epoch < before.epoch) found.push(`I4: the epoch went down: ${told}`);
-  if (now.starts < before.starts) found.push(`I4: starts went down: ${told}`);
+  const change = `${now.id} was shown ${summary(before)}, and then ${summary(now)}`;
+  if (now.epoch < before.epoch) found.push(`I4: the epoch went down: ${change}`);
+  if (now.starts < before.starts) found.push(`I4: starts went down: ${change}`);
   if (isFinal(before.state)) {
-    if (now.state !== before.state || now.epoch !== before.epoch) found.push(`I3: a final job changed: ${told}`);
-    if (now.finished_at !== before.finished_at) found.push(`I3: it ended twice: ${told}`);
+    if (now.state !== before.state || now.epoch !== before.epoch) found.push(`I3: a final job changed: ${change}`);
+    if (now.finished_at !== before.finished_at) found.push(`I3: it finished twice: ${change}`);
   }
   return found;
 }

@@ -19,7 +19,7 @@ export interface BatchOnDisk {
   readonly lines: readonly string[];
 }
 
-/** A segment of the write-ahead log, read and written as FORMAT.md has it and with none of the code that is tested. */
+/** Reads and writes a WAL segment as FORMAT.md specifies, without using the code under test. */
 export class SegmentFile {
   readonly bytes: Buffer;
   readonly batches: readonly BatchOnDisk[];
@@ -29,12 +29,12 @@ export class SegmentFile {
     this.batches = [...this.#read()];
   }
 
-  /** Where the last whole batch ends. */
+  /** The offset after the last complete batch. */
   get end(): number {
     return this.batches.at(-1)?.end ?? HEADER_BYTES;
   }
 
-  /** Puts a batch of one record behind the last one, with everything about it as it should be. */
+  /** Appends a valid batch with one record. */
   append(kind: number, body: string): void {
     const last = this.batches.at(-1)!;
     const first = last.first + last.count;
@@ -50,7 +50,7 @@ export class SegmentFile {
     batch.copy(this.bytes, last.end);
   }
 
-  /** Makes the header that of another version of the format, checksum and all. */
+  /** Changes the format version in the header, and updates the checksum. */
   setVersion(version: number): void {
     const header = this.bytes.subarray(0, HEADER_BYTES);
     header.writeUInt32LE(version, VERSION_AT);
@@ -66,7 +66,7 @@ export class SegmentFile {
       const length = this.bytes.readUInt32LE(at + LENGTH_AT);
       const end = at + aligned(FRAME_BYTES + length);
       const batch = this.bytes.subarray(at, end);
-      if (batch.readUInt32LE(4) !== this.#checksum(batch)) throw new Error(`the checksum of the batch at ${at} is not as FORMAT.md says`);
+      if (batch.readUInt32LE(4) !== this.#checksum(batch)) throw new Error(`the checksum of the batch at ${at} does not match FORMAT.md`);
       yield {
         offset: at,
         end,

@@ -1,36 +1,33 @@
-import { afterAll, afterEach, jest } from '@jest/globals';
+import { afterAll, afterEach } from '@jest/globals';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RedisFixture, SUITE_STORAGE } from './redis.js';
 import { ServiceProcess, type Launch } from './service-process.js';
 
-/** A busy machine may need seconds to start a process. */
-const TEST_LIMIT_MS = 60_000;
-/** Of a process that was killed: the others get its jobs when this has passed. */
+/** How long a killed process keeps its jobs before another process can claim them. */
 const REDIS_LEASE_MS = '2000';
 
 export interface ServiceOptions extends Partial<Launch> {
-  /** Default: a new folder of this fixture. Give the folder of an earlier service to restart on it; on Redis it stands for a namespace. */
+  /** Defaults to a new directory. Pass an earlier service's directory to restart on its data. On Redis it selects a namespace. */
   readonly dataDir?: string;
-  /** Default: the storage that this run of the suite is about. */
+  /** Defaults to `SUITE_STORAGE`. */
   readonly storage?: string;
-  /** Default 0: a free one. */
+  /** Defaults to 0, which picks a free port. */
   readonly port?: number;
 }
 
 /**
- * Services and folders of one test file. What a test leaves running is killed after it (or after all tests, for a service that they only
- * look at); its folders are removed.
+ * Manages the services and temporary directories of a test file. They are killed and removed after each test, or after the last test if the
+ * lifetime is `file`.
  */
 export class ServiceFixture {
   readonly #services: ServiceProcess[] = [];
   readonly #folders: string[] = [];
-  /** There where the suite runs on Redis. */
+  /** This is null unless the suite runs on Redis. */
   readonly #redis: RedisFixture | null;
 
   constructor(lifetime: 'test' | 'file' = 'test') {
-    jest.setTimeout(TEST_LIMIT_MS);
     this.#redis = SUITE_STORAGE === 'redis' ? new RedisFixture() : null;
     (lifetime === 'test' ? afterEach : afterAll)(() => this.#cleanUp());
   }
@@ -41,9 +38,9 @@ export class ServiceFixture {
     return folder;
   }
 
-  /** Starts the service and leaves it to the caller what to wait for. */
+  /** Starts the service without waiting for it. */
   launch({ flags = [], storage = SUITE_STORAGE, dataDir, port = 0, ...rest }: ServiceOptions = {}): ServiceProcess {
-    const place = this.#placeOf(storage, dataDir);
+    const place = this.#storageFlags(storage, dataDir);
     const service = new ServiceProcess({ ...rest, flags: ['--port', String(port), '--storage', storage, ...place, ...flags] });
     this.#services.push(service);
     return service;
@@ -61,7 +58,7 @@ export class ServiceFixture {
     return this.launch(options).ready();
   }
 
-  #placeOf(storage: string, dataDir: string | undefined): string[] {
+  #storageFlags(storage: string, dataDir: string | undefined): string[] {
     if (storage === 'memory' && dataDir === undefined) return [];
     const folder = dataDir ?? this.folder();
     if (storage !== 'redis' || this.#redis === null) return ['--data-dir', folder];

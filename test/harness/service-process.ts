@@ -8,11 +8,11 @@ import { setTimeout } from 'node:timers/promises';
 import { call, type Answer, type CallOptions } from './http-call.js';
 import { eventually } from './eventually.js';
 
-/** The service as it ships, in one bundle: what people install is what is tested. */
+/** Tests run the published bundle, because that is what users install. */
 const MAIN = 'dist/service/main.js';
 const WORKSPACE = join(import.meta.dirname, '../..');
-/** For the end of a process whose connection broke to be known. */
-const LAST_WORDS_MS = 1000;
+/** How long to wait after a broken connection to find out whether the process has exited. */
+const EXIT_WAIT_MS = 1000;
 
 export interface Exit {
   readonly code: number | null;
@@ -26,16 +26,16 @@ export interface Launch {
   readonly env?: NodeJS.ProcessEnv;
   readonly nodeFlags?: readonly string[];
   readonly cwd?: string;
-  /** Run as this user; needs root. */
+  /** Runs the service as this user, which requires root. */
   readonly uid?: number;
-  /** A command that turns into the one behind it, such as `prlimit --nofile=64`. */
+  /** A command that executes the service, such as `prlimit --nofile=64`. */
   readonly wrapper?: readonly string[];
-  /** Default: the service of this workspace. */
+  /** Defaults to this workspace's service. */
   readonly command?: readonly string[];
 }
 
-/** Node and the package in a folder that every user may enter: both may be installed below /root. */
-function openCopy(): string {
+/** Copies Node and the package to a directory that every user can read, because both may be installed under /root. */
+function readableCopy(): string {
   const folder = mkdtempSync(join(tmpdir(), 'orchd-copy-'));
   chmodSync(folder, 0o755);
   for (const part of ['dist', 'docs/openapi.json', 'package.json']) cpSync(join(WORKSPACE, part), join(folder, part), { recursive: true });
@@ -43,7 +43,7 @@ function openCopy(): string {
   return folder;
 }
 
-/** The service as a process of its own. Nothing here waits for a time; everything waits for an event or for an answer over HTTP. */
+/** Runs the service as a child process. Its methods wait for events or HTTP responses, never for a fixed time. */
 export class ServiceProcess {
   readonly #child: ChildProcess;
   readonly #log: LogLine[] = [];
@@ -51,11 +51,11 @@ export class ServiceProcess {
   #stdout = '';
   #stderr = '';
   #port = 0;
-  /** Resolves when the process is gone and all it printed is here. */
+  /** Resolves when the process has exited and all its output has been read. */
   readonly exited: Promise<Exit>;
 
   constructor({ flags, env = {}, nodeFlags = [], cwd, uid, wrapper = [], command: given }: Launch) {
-    const copy = uid === undefined ? null : openCopy();
+    const copy = uid === undefined ? null : readableCopy();
     const command = given ?? [copy ? join(copy, 'node') : process.execPath, ...nodeFlags, join(copy ?? WORKSPACE, MAIN)];
     const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ORCHD_|NODE_OPTIONS$)/.test(name)));
     const [file, ...args] = [...wrapper, ...command, ...flags] as [string, ...string[]];
@@ -78,7 +78,7 @@ export class ServiceProcess {
 
   #exit: Exit | null = null;
   /** Whether a test has sent it a signal. */
-  #told = false;
+  #signalled = false;
 
   get pid(): number {
     return this.#child.pid!;
@@ -105,46 +105,46 @@ export class ServiceProcess {
     return this.#log;
   }
 
-  /** The most memory that it ever occupied. Linux only. */
+  /** The peak resident memory. This works only on Linux. */
   get peakMib(): number {
     return Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${this.pid}/status`, 'utf8'))?.[1]) / 1024;
   }
 
-  /** Resolves with the first line, logged before or after the call, that fits; rejects when the process ends without it. */
+  /** Resolves with the first matching log line, whether past or future. Rejects if the process exits without logging one. */
   async logged(fits: (line: LogLine) => boolean): Promise<LogLine> {
     for (;;) {
       const line = this.#log.find(fits);
       if (line) return line;
-      if (this.#exit) throw new Error(`ended (${JSON.stringify(this.#exit)}) without the awaited line:\n${this.#stdout}${this.#stderr}`);
+      if (this.#exit) throw new Error(`exited (${JSON.stringify(this.#exit)}) without the awaited line:\n${this.#stdout}${this.#stderr}`);
       await new Promise<void>((resolve) => this.#listeners.add(resolve));
     }
   }
 
-  /** Resolves when the port answers; the storage may still be replaying. */
+  /** Resolves when the service is listening. The storage may still be replaying. */
   async listening(): Promise<this> {
     await this.logged(({ msg }) => msg === 'listening');
     return this;
   }
 
-  /** Resolves when `/readyz` says 200. */
+  /** Resolves when `/readyz` returns 200. */
   async ready(): Promise<this> {
     await this.listening();
     await eventually(`readiness of ${this.url}`, async () => {
-      if (this.#exit) throw new Error(`ended before it was ready:\n${this.#stdout}${this.#stderr}`);
+      if (this.#exit) throw new Error(`exited before it was ready:\n${this.#stdout}${this.#stderr}`);
       return (await this.call('GET', '/readyz')).status === 200;
     });
     return this;
   }
 
-  /** Rejects when the connection breaks; where that is because the service ended, untold, with what it had to say. */
+  /** Rejects if the connection breaks. If the service exited unexpectedly, the error includes its output. */
   async call<T = unknown>(method: string, path: string, options?: CallOptions): Promise<Answer<T>> {
     try {
       return await call<T>(this.#port, method, path, options);
     } catch (error) {
-      if (this.#told) throw error;
-      const exit = await Promise.race([this.exited, setTimeout(LAST_WORDS_MS, null)]);
+      if (this.#signalled) throw error;
+      const exit = await Promise.race([this.exited, setTimeout(EXIT_WAIT_MS, null)]);
       if (exit === null) throw error;
-      throw new Error(`ended (${JSON.stringify(exit)}) during ${method} ${path}:\n${this.#stdout}${this.#stderr}`, { cause: error });
+      throw new Error(`exited (${JSON.stringify(exit)}) during ${method} ${path}:\n${this.#stdout}${this.#stderr}`, { cause: error });
     }
   }
 
@@ -154,17 +154,24 @@ export class ServiceProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#told = true;
+    this.#signalled = true;
     this.#child.kill(signal);
   }
 
-  /** Asks it to stop and resolves with how it ended. */
+  /** Sends SIGSTOP, which SIGCONT undoes. On Linux it resolves only when the process has stopped. */
+  async freeze(): Promise<void> {
+    this.signal('SIGSTOP');
+    if (process.platform !== 'linux') return;
+    await eventually('the process to stop', () => /^State:\s+T/m.test(readFileSync(`/proc/${this.pid}/status`, 'utf8')));
+  }
+
+  /** Sends SIGTERM, and resolves with the exit status. */
   stop(): Promise<Exit> {
     this.signal('SIGTERM');
     return this.exited;
   }
 
-  /** kill -9: nothing is flushed, nothing is closed. */
+  /** Sends SIGKILL, so nothing is flushed or closed. */
   kill(): Promise<Exit> {
     this.signal('SIGKILL');
     return this.exited;

@@ -6,7 +6,7 @@ import type { Need } from './describe-with.js';
 const MIB = 2 ** 20;
 const BLOCK = Buffer.alloc(4096, 1);
 
-/** On a smaller one btrfs has hardly room for names. */
+/** A smaller btrfs image has almost no room for metadata. */
 const BTRFS_MIB = 192;
 
 export const BTRFS: Need = {
@@ -18,7 +18,7 @@ export const BTRFS: Need = {
   optional: true,
 };
 
-/** A file system of its own, with so many MiB free, mounted at a folder. Needs root. */
+/** Mounts a small file system with `freeMib` MiB free at a directory. This requires root. */
 export class SmallDisk {
   readonly #ballast: string;
   readonly #image: string;
@@ -42,17 +42,17 @@ export class SmallDisk {
     this.fill(freeMib);
   }
 
-  /** Somebody else's file takes all the space there is, but for so many MiB. */
+  /** Fills the disk with an unrelated file until only `freeMib` MiB are left. */
   fill(freeMib = 0): void {
     this.#take(this.#ballast, freeMib);
   }
 
-  /** The file is gone, and with it the lack of space. */
+  /** Deletes the file that `fill` wrote. */
   free(): void {
     rmSync(this.#ballast, { force: true });
   }
 
-  /** Also while a process still has files open on it; then it lasts until that has ended. */
+  /** Unmounts lazily, so this works even while a process has files open. */
   unmount(): void {
     execFileSync('umount', ['--lazy', this.folder]);
     rmSync(this.#image, { force: true });
@@ -70,6 +70,6 @@ export class SmallDisk {
       closeSync(file);
     }
     rmSync(room);
-    execFileSync('sync', ['-f', this.folder]); // btrfs gives back what is free when it has synced
+    execFileSync('sync', ['-f', this.folder]); // btrfs releases freed space only after a sync.
   }
 }

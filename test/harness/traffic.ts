@@ -5,16 +5,16 @@ import type { SeededRandom } from './seeded-random.js';
 import type { SeenJobs } from './seen-jobs.js';
 import type { ServiceProcess } from './service-process.js';
 
-/** A job delayed by so much is there to be cancelled; it never comes up by itself. */
+/** A job with this delay never becomes due during a test, so it can be cancelled reliably. */
 export const FAR_MS = 3_600_000;
 
 const READERS = 8;
-/** Readers look at the youngest jobs: what is lost is lost of them. */
-const YOUNG = 100;
+/** Readers check this many of the newest jobs, because a crash would lose those first. */
+const RECENT_JOBS = 100;
 
 /**
- * Clients that enqueue, repeat and cancel, and readers that look, all at once, each request after the answer to its last one. They stop by
- * themselves when the service is gone. Some jobs are to be cancelled before they are due, some fail, a few hang.
+ * Runs concurrent clients that enqueue, retry, cancel and read jobs, each with one request in flight. They stop when the service exits.
+ * Some jobs are cancelled before they are due, some fail, and a few hang.
  */
 export class Traffic {
   readonly client: LedgerClient;
@@ -38,7 +38,7 @@ export class Traffic {
     ]);
   }
 
-  /** Resolves when every request has been answered or has broken. */
+  /** Resolves when every request has completed or failed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#loops;
@@ -66,7 +66,7 @@ export class Traffic {
 
   async #read(): Promise<void> {
     const { client, ledger, random } = this;
-    const from = Math.max(0, ledger.allAcked.length - YOUNG);
+    const from = Math.max(0, ledger.allAcked.length - RECENT_JOBS);
     const known = this.#anyAcked(from);
     if (known && random.next() < 0.5) await client.look(known);
     else await client.lookAtPage(`limit=100${from > 0 ? `&cursor=${ledger.allAcked[from]!.id}` : ''}`);

@@ -1,4 +1,4 @@
-// A worker of exactly-once.e2e-spec.ts: an application that writes a row for each job. Arguments: URL of the database, `complete` or `return`.
+// A worker for exactly-once.e2e-spec.ts that inserts one row per job. Its arguments are the database URL, and `complete` or `return`.
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { JobHandler, QueueModule, WorkerPoolModule } from 'orchd/queue';
@@ -15,9 +15,9 @@ class Effect {
     try {
       await client.query('BEGIN');
       await client.query('INSERT INTO effect (job) VALUES ($1)', [job.id]);
-      if (Math.random() < 0.1) throw new Error('no luck');
+      if (Math.random() < 0.1) throw new Error('random failure before completing');
       if (end === 'complete') await ctx.complete({ transaction: client });
-      if (Math.random() < 0.1) throw new Error('no luck, and late');
+      if (Math.random() < 0.1) throw new Error('random failure before the commit');
       await client.query('COMMIT');
     } catch (error) {
       await client.query('ROLLBACK');

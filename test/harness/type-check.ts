@@ -12,7 +12,7 @@ const OPTIONS: ts.CompilerOptions = {
   types: ['node'],
 };
 
-/** What the compiler says against modules that are in no file. They see the packages as an application does. */
+/** Type-checks in-memory modules and returns the errors. The modules see the packages as an application does. */
 export function typeErrors(...modules: readonly string[]): string[] {
   const sources = new Map(modules.map((text, i) => [join(FOLDER, `module-${i}.mts`), text]));
   const disk = ts.createCompilerHost(OPTIONS);

@@ -56,7 +56,7 @@ describe('A handler in a process', () => {
       'frozen',
       `${TELL(file)} import { existsSync } from 'node:fs';
        export const handle = (job, ctx) => { if (existsSync(${JSON.stringify(file)})) return 'second';
-         tell(); return new Promise((resolve) => { setInterval(() => ctx.heartbeat(), 5); setTimeout(resolve, 100, 'first') }) }`,
+         tell(); return new Promise(() => setInterval(() => ctx.heartbeat(), 5)) }`,
     );
     const id = await fixture.enqueue('frozen');
     const pid = await told('pid');
