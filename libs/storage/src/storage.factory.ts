@@ -40,7 +40,7 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
       const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));
       return new PostgresStorageAdapter({
         url: resolved.postgresUrl,
-        schema: resolved.postgresSchema,
+        schema: checkSchema(resolved.postgresSchema, 'ORCHD_POSTGRES_SCHEMA'),
         password: resolved.postgresPassword,
         connections: resolved.postgresConnections - 1, // The listening connection is not part of the pool.
         warn,
@@ -57,7 +57,8 @@ export async function migratePostgres(
   settings: Pick<StorageSettings, 'postgresUrl' | 'postgresSchema' | 'postgresPassword'> = {},
   grantTo?: string,
 ): Promise<SchemaMigration> {
-  const { postgresUrl, postgresSchema: schema, postgresPassword: password } = resolveStorageSettings(settings);
+  const { postgresUrl, postgresSchema, postgresPassword: password } = resolveStorageSettings(settings);
+  const schema = checkSchema(postgresSchema, 'ORCHD_POSTGRES_SCHEMA');
   const { migrateSchema } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
   return migrateSchema({ url: checkPostgresUrl(postgresUrl), schema, password }, grantTo);
 }

@@ -7,7 +7,7 @@ import { Module, type DynamicModule } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { MemoryStorageAdapter } from './adapters/memory/index.js';
 import { OrchdError, StorageAdapter } from './contract/index.js';
-import { createStorage } from './storage.factory.js';
+import { createStorage, migratePostgres } from './storage.factory.js';
 import { StorageModule } from './storage.module.js';
 import { resolveLockWait, resolveStorageSettings } from './storage.settings.js';
 
@@ -158,7 +158,6 @@ describe('storage settings', () => {
     ['ORCHD_WAL_SEGMENT_BYTES', '100'],
     ['ORCHD_WAL_SEGMENT_BYTES', '1000000000000000'],
     ['ORCHD_DATA_DIR', ''],
-    ['ORCHD_POSTGRES_SCHEMA', 'my jobs'],
     ['ORCHD_POSTGRES_CONNECTIONS', '1'],
     ['ORCHD_POSTGRES_CONNECTIONS', 'many'],
   ])('are refused by name: %s=%s', (name, value) => {
@@ -173,6 +172,12 @@ describe('storage settings', () => {
       0,
     ]);
     expect(() => resolveLockWait(undefined, 7, { ORCHD_LOCK_WAIT: 'a while' })).toThrow('forever');
+  });
+
+  it('reject a schema name that is not a plain identifier, before connecting', async () => {
+    const error = { code: 'invalid_argument', field: 'ORCHD_POSTGRES_SCHEMA' };
+    await expect(createStorage({ storage: 'postgres', postgresSchema: 'my jobs' })).rejects.toMatchObject(error);
+    await expect(migratePostgres({ postgresSchema: 'my jobs' })).rejects.toMatchObject(error);
   });
 
   it('make an adapter that is not opened yet', async () => {

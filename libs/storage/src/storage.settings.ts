@@ -1,4 +1,3 @@
-import { checkSchema, DEFAULT_SCHEMA, type PostgresPassword } from './adapters/postgres/postgres-options.js';
 import { InvalidArgumentError, refuseUnknownOptions, type StorageAdapter } from './contract/index.js';
 import { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
 
@@ -51,7 +50,7 @@ export interface StorageSettings extends RedisAccess {
    */
   readonly postgresConnections?: number;
   /** Overrides the password in the URL. A function is called for each new connection, which suits short-lived tokens. */
-  readonly postgresPassword?: PostgresPassword;
+  readonly postgresPassword?: string | (() => string | Promise<string>);
   /**
    * How long to wait for another process to release the storage. With 0, opening fails at once with `storage_locked`. With `Infinity`, it
    * waits indefinitely. Variable: `ORCHD_LOCK_WAIT`, which also accepts `forever`. Default: 0 for `createStorage`, `Infinity` for the module.
@@ -108,12 +107,7 @@ export const STORAGE_SETTINGS: { readonly [K in keyof ResolvedStorageSettings]: 
     default: 'postgres://orchd@127.0.0.1',
     parse: bareText,
   },
-  postgresSchema: {
-    storage: 'postgres',
-    variable: 'ORCHD_POSTGRES_SCHEMA',
-    default: DEFAULT_SCHEMA,
-    parse: (value, variable) => checkSchema(bareText(value), variable),
-  },
+  postgresSchema: { storage: 'postgres', variable: 'ORCHD_POSTGRES_SCHEMA', default: 'orchd', parse: bareText },
   postgresConnections: { storage: 'postgres', variable: 'ORCHD_POSTGRES_CONNECTIONS', default: 13, parse: connectionCount },
   postgresPassword: { storage: 'postgres', variable: null, default: '', parse: (value) => value },
 };
