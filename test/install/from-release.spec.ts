@@ -8,6 +8,7 @@ import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { writeNestProject, type Template } from './nest-project.js';
 import { PRISMA_OFFLINE, PRISMA_PACKAGES, writePrismaProject } from './prisma-project.js';
 import { rehearseRelease, type Release } from './rehearse-release.js';
+import { writeWebpackProject } from './webpack-project.js';
 
 const install = new InstallFixture();
 const { repository } = install;
@@ -48,6 +49,14 @@ describe('npm install in an empty folder', () => {
       /^\d+\.\d+\.\d+\n$/,
     );
   });
+});
+
+it('a thread handler runs after nest build --webpack', async () => {
+  const cwd = install.emptyFolder('webpack');
+  writeWebpackProject(cwd);
+  await run(cwd, 'npm', 'install', ...QUIET, release.tarball);
+  await run(cwd, 'npx', 'nest', 'build', '--webpack');
+  expect(await run(cwd, 'node', 'dist/main.js')).toBe('{"width":800}\n');
 });
 
 describe('the application of the README', () => {

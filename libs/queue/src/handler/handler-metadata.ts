@@ -9,7 +9,7 @@ import { JOB_EVENT_METADATA, type JobEventMetadata } from './on-job-event.decora
 
 const reflector = new Reflector();
 
-/** What `@JobHandler` says of a class; undefined for any other class, and for what is none. */
+/** Returns the arguments of a class's `@JobHandler` decorator, or undefined for any other value. */
 export function handlerMetadataOf(provider: unknown): JobHandlerMetadata | undefined {
   return metadataOf(JOB_HANDLER_METADATA, provider);
 }
@@ -18,7 +18,7 @@ export function listenersOf(provider: unknown): readonly JobEventMetadata[] {
   return metadataOf(JOB_EVENT_METADATA, provider) ?? [];
 }
 
-/** Type and options of a class with `@JobHandler`, without an instance of it. */
+/** Returns the type and options of a `@JobHandler` class without instantiating it. */
 export function declaredOptions(handler: Type): [type: string, options: HandlerOptions] {
   const metadata = handlerMetadataOf(handler);
   if (!metadata) throw new InvalidArgumentError('remoteHandlers', `${inspect(handler)} must be a class with @JobHandler`);
@@ -33,6 +33,6 @@ export function declaredOptions(handler: Type): [type: string, options: HandlerO
 }
 
 function metadataOf<T>(key: string, provider: unknown): T | undefined {
-  // A value provider may have no class, and an object without prototype has none either.
+  // A value provider or an object without a prototype has no class.
   return typeof provider === 'function' ? reflector.get<T | undefined>(key, provider as Type) : undefined;
 }

@@ -22,7 +22,7 @@ const LIMITED: Readonly<Record<keyof HandlerResourceLimits, true>> = {
   stackSizeMb: true,
 };
 
-/** Throws `invalid_argument` with the name of the first option that is not allowed. */
+/** Throws `invalid_argument` for the first option that is invalid or unknown. */
 export function checkHandlerOptions(type: string, options: HandlerOptions): void {
   const { queue, runIn, cpuBound, heartbeatTimeoutMs, timeoutMs, backoff, maxAttempts, resourceLimits, recycleAfter, schedules } = options;
   const check = (field: string, value: number | undefined, min: number, max: number = LIMITS.durationMs): void => {
@@ -33,7 +33,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
     );
   };
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(KNOWN, name));
-  if (unknown !== undefined) throw new InvalidArgumentError(unknown, `of '${type}' is no option of a handler`);
+  if (unknown !== undefined) throw new InvalidArgumentError(unknown, `of '${type}' is not a handler option`);
   if (queue !== undefined && !QUEUE_PATTERN.test(queue)) {
     throw new InvalidArgumentError('queue', `of '${type}' must match ${QUEUE_PATTERN.source}`);
   }
@@ -48,12 +48,12 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   check('backoff.baseMs', backoff?.baseMs, 0);
   check('backoff.capMs', backoff?.capMs, 0);
   check('maxAttempts', maxAttempts, 1, LIMITS.attempts);
-  // Modules of `--handlers` are plain JavaScript.
+  // Modules loaded with `--handlers` are plain JavaScript, so their types cannot be trusted.
   if (resourceLimits !== undefined && (resourceLimits === null || typeof resourceLimits !== 'object')) {
     throw new InvalidArgumentError('resourceLimits', `of '${type}' must be an object`);
   }
   for (const [name, size] of Object.entries(resourceLimits ?? {})) {
-    if (!Object.hasOwn(LIMITED, name)) throw new InvalidArgumentError(`resourceLimits.${name}`, `of '${type}' is no limit of a handler`);
+    if (!Object.hasOwn(LIMITED, name)) throw new InvalidArgumentError(`resourceLimits.${name}`, `of '${type}' is not a resource limit`);
     check(`resourceLimits.${name}`, size as number, 1, MAX_MEGABYTES);
   }
   check('recycleAfter', recycleAfter, 0, Number.MAX_SAFE_INTEGER);

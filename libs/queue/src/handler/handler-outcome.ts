@@ -1,11 +1,11 @@
-/** A mark instead of `instanceof`: it holds with two copies of this package in one process, and is what crosses a thread boundary. */
+/** Used instead of `instanceof`, because it also works across threads and with two copies of this package in one process. */
 export const HANDLER_OUTCOME = Symbol.for('orchd.verdict');
 
 export type HandlerOutcome = { readonly verb: 'discard' } | { readonly verb: 'snooze'; readonly inMs: number };
 
 /**
- * What a thrown value asks for, if it asks for anything. What Node throws for a signal that has fired is an `AbortError` whose cause is the reason
- * of that signal. Never throws, whatever was thrown.
+ * Returns the outcome that a thrown value requests, if any. Node wraps the reason of an aborted signal in an `AbortError`, so its cause is
+ * checked too. Never throws.
  */
 export function outcomeOf(thrown: unknown): HandlerOutcome | null {
   if (typeof thrown !== 'object' || thrown === null) return null;

@@ -11,32 +11,32 @@ import type { HandlerOptionsFactory, JobHandlerMetadata, JobHandlerOptions } fro
 type Provider = ReturnType<DiscoveryService['getProviders']>[number];
 type HandlerProvider = Handler & Partial<HandlerOptionsFactory>;
 
-/** Finds the providers with `@JobHandler` and `@OnJobEvent`, in all modules, and registers them. */
+/** Finds the classes with `@JobHandler` or `@OnJobEvent` in all modules and registers them. */
 @Injectable()
 export class HandlerExplorer implements OnModuleInit {
-  /** A factory may provide the same object again. */
+  /** Prevents duplicate listeners when a factory provides the same object again. */
   readonly #listening = new WeakSet<object>();
 
   constructor(
     private readonly discovery: DiscoveryService,
     private readonly registry: HandlerRegistry,
-    // Missing only where `ModuleRef` is the class of another copy of Nest, which the factory of DiscoveryService reports.
+    // This is missing only if two copies of Nest are loaded. The DiscoveryService factory reports that.
     @Optional() private readonly moduleRef?: ModuleRef,
   ) {}
 
   async onModuleInit(): Promise<void> {
     for (const controller of this.discovery.getControllers()) this.#listen(controller, controller.metatype as Type | null);
     for (const provider of this.discovery.getProviders()) {
-      // An alias (`useExisting`) shows the same object a second time under another token.
+      // An alias (`useExisting`) is the same object under another token.
       if (provider.isAlias) continue;
-      // The object's own class, so that those made by a factory are found too; or the class that it stands in for, as a test's
-      // `overrideProvider(SendEmail).useValue({ handle })`.
+      // Use the instance's own class, which also finds handlers made by factories. Otherwise use the class that the provider replaces, as
+      // in a test's `overrideProvider(SendEmail).useValue({ handle })`.
       const own = ((provider.instance as object | null | undefined)?.constructor ?? provider.metatype) as Type | null;
       this.#listen(provider, own);
       const metadata = handlerMetadataOf(own);
-      const stoodInFor = handlerMetadataOf(provider.token);
+      const replaced = handlerMetadataOf(provider.token);
       if (metadata) await this.#register(provider, metadata, true);
-      else if (stoodInFor) await this.#register(provider, stoodInFor, false);
+      else if (replaced) await this.#register(provider, replaced, false);
     }
   }
 
@@ -46,7 +46,7 @@ export class HandlerExplorer implements OnModuleInit {
     this.registry.register(type, (isOwn ? module : undefined) ?? handler, options);
   }
 
-  /** Something that it injects is request-scoped: each job is a request, with objects of its own, and `REQUEST` is the job. */
+  /** Wraps a handler with request-scoped dependencies. Each job gets its own instances, and `REQUEST` is the job. */
   #perJob({ token, instance }: Provider): HandlerProvider {
     const resolve = (request: object): Promise<HandlerProvider> => {
       const contextId = ContextIdFactory.create();
@@ -54,7 +54,7 @@ export class HandlerExplorer implements OnModuleInit {
       return this.moduleRef!.resolve<HandlerProvider>(token, contextId, { strict: false });
     };
     const handle = async (job: Job, ctx: JobContext): Promise<unknown> => (await resolve(job)).handle(job, ctx);
-    // Of such a class Nest shows a prototype, whose constructor has not run; of a factory nothing.
+    // For such a class, Nest exposes an object whose constructor has not run. For a factory, it exposes nothing.
     const hasOptions = (instance as Partial<HandlerOptionsFactory> | null)?.createHandlerOptions !== undefined;
     return hasOptions ? { handle, createHandlerOptions: async () => (await resolve({})).createHandlerOptions!() } : { handle };
   }
@@ -65,18 +65,18 @@ export class HandlerExplorer implements OnModuleInit {
     if (!provider.isDependencyTreeStatic() || provider.scope === Scope.TRANSIENT) {
       throw new InvalidArgumentError(
         'OnJobEvent',
-        `${own!.name}.${first.method} must be of a singleton: it is called outside of any request`,
+        `${own!.name}.${first.method} must belong to a singleton, because it is called outside of any request`,
       );
     }
     const listener = provider.instance as Record<string, JobListener>;
     if (this.#listening.has(listener)) return;
     this.#listening.add(listener);
     for (const { event, method, type } of listenersOf(own))
-      this.registry.events.on(event, (...told) => listener[method]!(...told), { type });
+      this.registry.events.on(event, (...args) => listener[method]!(...args), { type });
   }
 }
 
-/** A setting that is not there must not hide what the decorator says. */
+/** An undefined value must not override the decorator's option. */
 function withoutUndefined(options: JobHandlerOptions = {}): JobHandlerOptions {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 }

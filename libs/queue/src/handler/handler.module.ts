@@ -4,12 +4,12 @@ import { ofThisNest } from '../import-once.js';
 import { HandlerExplorer } from './handler.explorer.js';
 import { HandlerRegistry } from './handler.registry.js';
 
-/** One registry per application, shared by the queue (which refuses unknown types) and the worker pool (which runs them). */
+/** Provides the application's single registry, which the queue and the worker pool share. */
 @Module({
   providers: [
     HandlerRegistry,
     HandlerExplorer,
-    // As Nest's DiscoveryModule has it, which fails for a second copy of Nest with an error that names neither copy.
+    // This replaces Nest's DiscoveryModule, whose error is unhelpful when two copies of Nest are loaded.
     {
       provide: DiscoveryService,
       inject: [{ token: ModulesContainer, optional: true }],

@@ -4,26 +4,30 @@ import type { Handler, HandlerOptions, RunIn } from './handler.js';
 import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import { JobEvents } from './job-events.js';
 
+/** A handler in the {@link HandlerRegistry}. */
 export interface RegisteredHandler {
+  /** The job type that it runs. */
   readonly type: string;
-  /** What runs: an object in this process, or a module file in a thread or a process of its own. */
+  /** An object that runs inline, or the URL of a module that runs in a thread or a process. */
   readonly target: Handler | URL;
+  /** Where it runs, with the default applied. */
   readonly runIn: RunIn;
+  /** The options that it was registered with. */
   readonly options: HandlerOptions;
 }
 
-/** The handlers of this process, one per job type. Nest classes with `@JobHandler` are put here at start; others call `register`. */
+/** The handlers of this process, one per job type. `@JobHandler` classes are added at startup. Use {@link register} for others. */
 export class HandlerRegistry {
-  /** What becomes of their jobs. */
+  /** Events of the jobs that this process runs. */
   readonly events = new JobEvents();
   readonly #handlers = new Map<string, RegisteredHandler>();
   readonly #listeners = new Set<(handler: RegisteredHandler) => void>();
 
   /**
-   * @param handler an object or a function, which runs inline; or the `file:` URL of a module that exports one (see
-   * `HandlerModuleExports`), which runs in a thread, or in a process if the options say so
+   * Registers the handler of a job type. Throws `invalid_argument` if the type already has one or an option is invalid.
    *
-   * Throws `invalid_argument`: a second handler for the type, or an option that is not allowed, by name.
+   * @param handler an object or function that runs inline, or the `file:` URL of a module that runs in a thread or a process (see {@link
+   * HandlerModuleExports})
    */
   register<P, R, T extends string = string>(
     type: T,
@@ -32,7 +36,7 @@ export class HandlerRegistry {
   ): void {
     if (!TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
     if (this.#handlers.has(type))
-      throw new InvalidArgumentError('type', `'${type}' has a handler already: two classes name it, or one is a provider of two modules`);
+      throw new InvalidArgumentError('type', `'${type}' has a handler already: two classes declare it, or one is a provider of two modules`);
     checkHandlerOptions(type, options);
     const target = typeof handler === 'function' ? { handle: handler } : handler;
     const inModule = isUrl(target);
@@ -44,22 +48,26 @@ export class HandlerRegistry {
     for (const listener of this.#listeners) listener(registered);
   }
 
-  /** Calls back after each registration. Returns the unsubscribe function. */
+  /** Calls the listener after each registration. Returns a function that unsubscribes it. */
   subscribe(listener: (handler: RegisteredHandler) => void): () => void {
     this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return () => {
+      this.#listeners.delete(listener);
+    };
   }
 
+  /** Returns the handler of a job type, if there is one. */
   get(type: string): RegisteredHandler | undefined {
     return this.#handlers.get(type);
   }
 
+  /** Returns all handlers in the order of their registration. */
   all(): Iterable<RegisteredHandler> {
     return this.#handlers.values();
   }
 }
 
-/** By its looks: a test runner's global `URL` may be another class than Node's. */
+/** Avoids `instanceof`, because a test runner's global `URL` may be a different class from Node's. */
 function isUrl(target: unknown): target is URL {
   return typeof target === 'object' && target !== null && typeof (target as URL).href === 'string' && 'protocol' in target;
 }

@@ -2,113 +2,120 @@ import type { BackoffBounds, Transaction } from '@orchd/storage';
 import type { Job } from '../job/job.js';
 import type { JobSchedules } from '../schedule/job-schedule.js';
 
-/** The code that does jobs of one type. What it returns (any JSON value, or nothing) becomes the job's result. */
+/** Runs the jobs of one type. */
 export interface Handler<P = unknown, R = unknown> {
+  /** Runs one job. The returned JSON value, if any, becomes the job's result. Throwing fails the attempt. */
   handle(job: Job<P>, ctx: JobContext): R | PromiseLike<R>;
 }
 
-/** Where a handler runs: in the main event loop, in a worker thread, or in a child process. */
 export const RUN_IN = ['inline', 'thread', 'process'] as const;
+/** Where a handler runs: in the main event loop, in a worker thread or in a child process. */
 export type RunIn = (typeof RUN_IN)[number];
 
-/** Megabytes. What a thread or a child process may take of the heap of V8; `Buffer`s are not counted. */
+/** Memory limits of a thread or child process, in megabytes. `Buffer`s do not count toward them. Node's defaults apply if omitted. */
 export interface HandlerResourceLimits {
+  /** The size of the main V8 heap. */
   readonly maxOldGenerationSizeMb?: number;
+  /** The size of the V8 heap for recently created objects. */
   readonly maxYoungGenerationSizeMb?: number;
-  /** Threads only: the stack of a process is the system's to bound. */
+  /** The size of the stack. It applies only to threads, because the operating system limits the stack of a process. */
   readonly stackSizeMb?: number;
 }
 
-/** All times in ms. */
+/** The options of a handler. All durations are in milliseconds. */
 export interface HandlerOptions {
-  /** The queue of jobs of this type that name none. */
+  /** The queue for jobs of this type that do not specify one. Defaults to `default`. */
   readonly queue?: string;
-  /** Default `thread` for a module file, `inline` for anything else, which can run nowhere else. */
+  /** Where the handler runs. A module file defaults to `thread`. An object or function can only run `inline`. */
   readonly runIn?: RunIn;
   /**
-   * It computes, in its thread or process: it shares one place per core with all others of its kind, since more would only slow each other down.
-   * Default false, for handlers that mostly wait: as many run at a time as there are workers.
+   * Set this for a thread or process handler that mostly computes. All such handlers together run one job per core, because more would only
+   * slow each other down. Defaults to false, which runs as many jobs at a time as there are workers.
    */
   readonly cpuBound?: boolean;
-  /** Longest silence while holding a job: the handler must call `ctx.heartbeat()` more often. Default: the pool's, if that has one. */
+  /** The handler must call `ctx.heartbeat()` more often than this, or its job is requeued. Defaults to the pool's option. */
   readonly heartbeatTimeoutMs?: number;
-  /** Longest total time of one delivery of a job that sets none of its own; 0 = no limit, default: the pool's. */
+  /** The time limit of one attempt, for jobs that set none. 0 means no limit. Defaults to the pool's option. */
   readonly timeoutMs?: number;
-  /** For jobs enqueued by a process that knows this handler; their own values win. */
+  /** The delay between attempts, for jobs that set none. It applies only if the enqueueing process knows this handler. */
   readonly backoff?: Partial<BackoffBounds>;
+  /** How many attempts may fail, for jobs that set no limit. It applies only if the enqueueing process knows this handler. */
   readonly maxAttempts?: number;
   /**
-   * Jobs of this type that come by themselves: `{ nightly: { cron: '0 3 * * *', timeZone: 'Europe/Berlin' } }`. The next one of each is always in the
-   * queue, delayed until its time; every process that runs this handler sees to that, and it is one job all the same.
+   * Recurring jobs by name, such as `{ nightly: { cron: '0 3 * * *', timeZone: 'Europe/Berlin' } }`. The next run of each schedule is
+   * always in the queue as a delayed job. It is created only once, however many processes run this handler.
    */
   readonly schedules?: JobSchedules;
-  /** Of each thread or process of this handler. One that takes more ends, and its job's attempt is `crashed`. */
+  /** Memory limits for each thread or process. One that exceeds them is terminated, and the attempt fails with `crashed`. */
   readonly resourceLimits?: HandlerResourceLimits;
-  /** A thread or process is replaced by a new one after so many jobs, for handlers that leak; default 0 = never. */
+  /** Replaces a thread or process after this many jobs, for handlers that leak memory. Defaults to 0, which means never. */
   readonly recycleAfter?: number;
 }
 
 /**
- * What a module file exports to be a handler that runs in a thread or a process: `handle`, as a named export or within the default export.
- * The module is loaded once per thread or process, so what it sets up at its top level (a Nest application context, say) serves many jobs.
+ * The exports of a handler that runs in a thread or a process. `handle` can be a named export or part of the default export. The module is
+ * loaded once per thread or process, so top-level state such as a Nest application context is shared by many jobs.
  */
 export interface HandlerModuleExports<P = unknown, R = unknown> extends Handler<P, R> {
-  /** Called before a thread or process that is not needed any more ends; it gets a second. */
+  /** Called before an unneeded thread or process exits. It has one second to finish. */
   close?(): unknown;
 }
 
-/** What a handler is given beside its job: one delivery's line to the worker pool. Its functions may be taken out of it. */
+/** The second argument of a handler, which connects one delivery of a job to the worker pool. Its functions can be destructured. */
 export interface JobContext {
   /**
-   * Fires when this delivery is over before its handler is: cancelled, timed out, hung, lease lost, shutdown. Its `reason` is a
-   * {@link DeliveryEnded}. Made when first read.
+   * Fires when the handler should stop: the job was cancelled, timed out, hung or lost its lease, or the shutdown grace period has expired.
+   * Its `reason` is a {@link DeliveryEnded}.
    */
   readonly signal: AbortSignal;
   /**
-   * Fires when the worker pool begins to shut down. The handler may go on, for the grace time of the pool, or stop at a good place: its `reason`,
-   * thrown, gives the job back and no attempt is charged, as in `ctx.shutdown?.throwIfAborted()`. Every pool sets it; a context made by hand, in a
-   * test, may do without.
+   * Fires when a shutdown starts. The handler may continue for the grace period, or stop at a safe point with
+   * `ctx.shutdown?.throwIfAborted()`, which releases the job without using an attempt. It is optional only so that tests can build a
+   * context without it.
    */
   readonly shutdown?: AbortSignal;
-  /** The fencing token of this delivery. Rises with every one, so a handler can let its own database refuse older writes. */
+  /** The fencing token of this delivery. It increases with every delivery, so your database can use it to reject stale writes. */
   readonly epoch: number;
-  /** 1 for the first attempt. Deliveries that were taken away or given back do not count. */
+  /** The number of this attempt, starting at 1. Deliveries that were requeued or released do not count. */
   readonly attempt: number;
   /**
-   * Sign of life, which only a handler with a heartbeat time-out has to give. Costs a store. In a thread it is also where a loop that never
-   * awaits learns that `signal` or `shutdown` has fired.
+   * Shows that the handler is alive. This is cheap, and required only with a `heartbeatTimeoutMs`. In a thread it also updates `signal` and
+   * `shutdown`, which a loop that never awaits would otherwise not see.
    */
   heartbeat(this: void): void;
-  /** Also a sign of life. Below 0 counts as 0, above 100 as 100. Reaches the storage at most once a second. */
+  /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second. */
   progress(this: void, percent: number, note?: string): void;
-  /** Also a sign of life. The last 20 lines of a job are kept, each cut at 500 characters. */
+  /** Appends a line to the job's log and counts as a heartbeat. The last 20 lines are kept, each up to 500 characters. */
   log(this: void, line: string): void;
 }
 
+/** The argument of {@link TransactionalContext.complete}. */
 export interface Completion {
-  /** In which the handler has written what it does. */
+  /** The open transaction that contains the handler's writes. */
   readonly transaction: Transaction;
-  /** As the handler would return it. */
+  /** The job's result. The handler's return value is ignored. */
   readonly result?: unknown;
 }
 
-/** The context of a handler that runs inline, on a storage with transactions. */
+/** The context of an inline handler on a storage that supports transactions, such as PostgreSQL. */
 export interface TransactionalContext extends JobContext {
   /**
-   * Ends the job in a transaction of the handler's: what that has written and the end of the job are committed together, or neither is. Rejects
-   * `lease_lost` when the job was taken from this worker or is to be cancelled: then roll back, and nothing has happened. Call it last before the
-   * commit, and return after that. A job whose transaction was not committed has failed this attempt.
+   * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and
+   * return after the commit. If the transaction is not committed, the attempt fails.
+   *
+   * Rejects with `lease_lost` if the job was cancelled or taken from this worker. Roll back in that case.
    */
   complete(this: void, completion: Completion): Promise<void>;
 }
 
+/** Why `ctx.signal` fired. */
 export type DeliveryEndReason = 'cancelled' | 'timeout' | 'hung' | 'lease_lost' | 'shutdown';
 
-/** The `reason` of a context's abort signal. */
+/** The `reason` of `ctx.signal`. */
 export class DeliveryEnded extends Error {
   override readonly name = 'DeliveryEnded';
 
   constructor(readonly reason: DeliveryEndReason) {
-    super(`the delivery is over: ${reason}`);
+    super(`the delivery was aborted: ${reason}`);
   }
 }

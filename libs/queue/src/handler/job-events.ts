@@ -5,14 +5,21 @@ import { toJob, type Job } from '../job/job.js';
 import { inWords } from '../maintenance/log.js';
 
 /**
- * `done`; `failed`: an attempt has failed, and right after it `retry` where another one follows, or `dead` where it was the last; `progress`, at
- * most once a second and once more at the end.
+ * - `done`: the job has succeeded.
+ * - `failed`: an attempt has failed. `retry` or `dead` follows immediately.
+ * - `retry`: the job will be attempted again.
+ * - `dead`: the job will not be attempted again.
+ * - `progress`: the handler has reported progress. It is emitted at most once a second, and once more at the end.
  */
 export type JobEventName = 'done' | 'failed' | 'retry' | 'dead' | 'progress';
 
 const EVENTS: readonly JobEventName[] = ['done', 'failed', 'retry', 'dead', 'progress'];
 
-/** @param error after a failed attempt: what was thrown, or an error that says how the attempt ended */
+/**
+ * A listener for job events.
+ *
+ * @param error after a failed attempt, the thrown error or one that describes the failure
+ */
 export type JobListener = (job: Job, error?: Error) => unknown;
 
 interface Subscription {
@@ -21,28 +28,29 @@ interface Subscription {
   readonly listener: JobListener;
 }
 
-/** What becomes of the jobs that workers of this process run. Other processes tell of theirs. */
+/** Emits events for the jobs that run in this process. Events do not reach other processes. */
 export class JobEvents {
   readonly #subscriptions: Subscription[] = [];
-  /** By job. Its events keep their order, though an earlier read may take longer than a later one. */
-  readonly #readings = new Map<string, Promise<unknown>>();
+  /** The latest read of each job. Chaining the reads keeps a job's events in order, even if an earlier read is slower. */
+  readonly #reads = new Map<string, Promise<unknown>>();
   readonly #log = new Logger(JobEvents.name);
-  #underWay = 0;
-  /** @internal Called when the last listener has ended, for a shutdown that waits for them. */
+  #running = 0;
+  /** @internal Called when the last running listener has finished, because a shutdown waits for that. */
   onIdle: (() => void) | null = null;
 
-  /** @internal No listener runs or is about to. */
+  /** @internal Whether no listener is running or about to run. */
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#running === 0;
   }
 
   /**
-   * The listener is called once the storage has taken what it is told of. Only a shutdown waits for it, and what it throws is logged.
+   * Adds a listener, which is called after the storage has recorded the event. Workers do not wait for it, but a shutdown does. Errors that
+   * it throws are logged. Throws `invalid_argument` for an unknown event.
    *
-   * @param options.type only jobs of this type
+   * @param options.type restricts the listener to jobs of this type
    */
   on(event: JobEventName, listener: JobListener, options: { readonly type?: string | undefined } = {}): void {
-    if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
+    if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be subscription of ${EVENTS.join(', ')}, not '${event}'`);
     this.#subscriptions.push({ event, listener, type: options.type });
   }
 
@@ -51,30 +59,30 @@ export class JobEvents {
     return new Set(this.#subscriptions.flatMap(({ type }) => type ?? []));
   }
 
-  /** @internal `change`: what has become of the job, which may have gone on since, or be forgotten. */
+  /** @internal `change` describes the job at the time of the event. The stored job may have changed or been deleted since. */
   emit(events: readonly JobEventName[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown?: unknown): void {
     if (this.#subscriptions.length === 0) return;
-    const told = events.flatMap((event) =>
-      this.#subscriptions.filter((one) => one.event === event && (one.type ?? record.type) === record.type),
+    const matching = events.flatMap((event) =>
+      this.#subscriptions.filter((subscription) => subscription.event === event && (subscription.type ?? record.type) === record.type),
     );
-    if (told.length === 0) return;
-    this.#underWay++;
-    void this.#tell(told, storage, record, change, thrown).finally(() => {
-      if (--this.#underWay === 0) this.onIdle?.();
+    if (matching.length === 0) return;
+    this.#running++;
+    void this.#dispatch(matching, storage, record, change, thrown).finally(() => {
+      if (--this.#running === 0) this.onIdle?.();
     });
   }
 
-  async #tell(told: Subscription[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown: unknown): Promise<void> {
-    const reading = Promise.all([storage.get(record.id).catch(() => null), this.#readings.get(record.id)]).then(([job]) => job);
-    this.#readings.set(record.id, reading);
-    const kept = await reading;
-    if (this.#readings.get(record.id) === reading) this.#readings.delete(record.id);
-    // Side by side: one that waits holds up no other.
-    const calls = told.map(async ({ event, listener }) => {
+  async #dispatch(matching: Subscription[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown: unknown): Promise<void> {
+    const read = Promise.all([storage.get(record.id).catch(() => null), this.#reads.get(record.id)]).then(([job]) => job);
+    this.#reads.set(record.id, read);
+    const stored = await read;
+    if (this.#reads.get(record.id) === read) this.#reads.delete(record.id);
+    // Listeners run concurrently, so that a slow one does not delay the others.
+    const calls = matching.map(async ({ event, listener }) => {
       try {
-        await listener({ ...toJob(kept ?? record), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : []));
+        await listener({ ...toJob(stored ?? record), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : []));
       } catch (failure) {
-        this.#log.error(`a listener of '${event}' failed at job ${record.id} (${record.type}): ${inWords(failure)}`);
+        this.#log.error(`a listener of '${event}' failed for job ${record.id} (${record.type}): ${inWords(failure)}`);
       }
     });
     await Promise.all(calls);

@@ -14,8 +14,10 @@ export interface JobEventMetadata {
 const reflector = new Reflector();
 
 /**
- * Calls a method of a provider or a controller, with the job and after a failed attempt the error, when this is what has become of a job that a worker of this
- * process runs: see {@link JobEventName}. The class must be a singleton.
+ * Calls a method of a singleton provider or controller when a job that runs in this process emits the event. The method receives the job
+ * and, after a failed attempt, the error. See {@link JobEventName}.
+ *
+ * @param options.type restricts the listener to jobs of this type
  */
 export function OnJobEvent(event: JobEventName, options: { readonly type?: string } = {}) {
   return <M extends (job: Job<never, never>, error: Error) => unknown>(
@@ -23,7 +25,7 @@ export function OnJobEvent(event: JobEventName, options: { readonly type?: strin
     method: string,
     _descriptor: TypedPropertyDescriptor<M>,
   ): void => {
-    // Kept with the class: a look at each class costs less than one at each method of an application.
+    // The metadata is stored on the class, because scanning classes is cheaper than scanning every method of an application.
     const others = reflector.get<JobEventMetadata[] | undefined>(JOB_EVENT_METADATA, target.constructor as () => void) ?? [];
     SetMetadata(JOB_EVENT_METADATA, [...others, { event, method, type: options.type }])(target.constructor);
   };

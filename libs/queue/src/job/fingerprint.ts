@@ -1,13 +1,13 @@
 import { hash } from 'node:crypto';
 
-/** SHA-256 of the canonical JSON of a value: equal for requests that mean the same, whatever the order of their keys. */
+/** The SHA-256 hash of a value's canonical JSON. It does not depend on the order of keys. */
 export function fingerprintOf(value: unknown): string {
   return hash('sha256', canonicalJson(value), 'base64url');
 }
 
-/** The JSON text with keys sorted and undefined members dropped. Throws what `JSON.stringify` throws. */
+/** Serializes with sorted keys and without undefined members. Throws the same errors as `JSON.stringify`. */
 export function canonicalJson(value: unknown): string {
-  // Through JSON once, so that `toJSON`, boxed values and undefined members mean here what they mean on the wire.
+  // The round trip gives `toJSON`, boxed values and undefined members their usual JSON meaning.
   return write(JSON.parse(JSON.stringify(value) ?? 'null'));
 }
 

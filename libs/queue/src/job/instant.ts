@@ -1,17 +1,17 @@
 import { isDate } from 'node:util/types';
 
-/** Epoch ms, a `Date`, or ISO 8601 text that names its zone. */
+/** A timestamp: epoch milliseconds, a `Date`, or an ISO 8601 string with a time zone. */
 export type Instant = number | Date | string;
 
-/** Of a number between the two: as ms it lies between 1970 and 1973, as seconds between 1973 and 5138. */
+/** A number in this range is probably in seconds (1973 to 5138), because in milliseconds it would be before 1974. */
 const FIRST_SECONDS = 1e8;
 const LAST_SECONDS = 1e11;
 const LAST_MS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
 const ISO = /^(\d{4})-(\d\d)-(\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(Z|[+-]\d\d:?\d\d)?$/i;
 
 /**
- * The instant a caller means, in epoch ms, or what is wrong with the value. Unix seconds and microseconds are refused: taken for ms,
- * the first would run a job at once and the second never.
+ * Converts a timestamp to epoch milliseconds, or describes why it is invalid. Unix seconds and microseconds are rejected, because read as
+ * milliseconds they would run a job immediately or never.
  */
 export function readInstant(value: unknown): { readonly ms: number } | { readonly problem: string } {
   if (typeof value === 'string') return readText(value);
@@ -30,9 +30,9 @@ function readText(text: string): { readonly ms: number } | { readonly problem: s
   if (zone === undefined) return { problem: `must name its zone, as '${text.trim()}Z' for UTC or '${text.trim()}+01:00'` };
   const date = `${year}-${month}-${day}`;
   const ms = Date.parse(`${date}T${time!.replace(',', '.')}${zone.toUpperCase().replace(/^(...)(\d\d)$/, '$1:$2')}`);
-  // 31 February would be taken for a day of March.
+  // `Date.parse` would read 31 February as a day in March.
   if (Number.isNaN(ms) || new Date(`${date}T00:00Z`).toISOString().slice(0, 10) !== date) {
-    return { problem: `'${text.trim()}' is no date and time of the calendar` };
+    return { problem: `'${text.trim()}' is not a valid date and time` };
   }
   return { ms: Math.max(0, ms) };
 }

@@ -2,35 +2,35 @@ import type { JobRequest } from './job-request.js';
 import type { Job } from './job.js';
 
 /**
- * Payload and result by job type, checked where jobs are enqueued and handled. An application adds its own:
+ * Declares the payload and result of each job type, so that TypeScript checks them in `enqueue` and in handlers. Types that are not listed
+ * are not checked. Add yours by module augmentation:
  *
  *     declare module 'orchd/queue' {
  *       interface JobTypes {
  *         'mail.send': { payload: { to: string }; result: { messageId: string } };
  *       }
  *     }
- *
- * Types that are not in it are not checked.
  */
 // eslint-disable-next-line @typescript-eslint/no-empty-object-type -- applications add its members
 export interface JobTypes {}
 
-/** What {@link JobTypes} says of a type, `Otherwise` where it says nothing. */
+/** The payload type that {@link JobTypes} declares for a job type, or `Otherwise` if it declares none. */
 export type PayloadOf<T extends string, Otherwise = unknown> = T extends keyof JobTypes
   ? JobTypes[T] extends { payload: infer P }
     ? P
     : Otherwise
   : Otherwise;
+/** The result type that {@link JobTypes} declares for a job type, or `Otherwise` if it declares none. */
 export type ResultOf<T extends string, Otherwise = unknown> = T extends keyof JobTypes
   ? JobTypes[T] extends { result: infer R }
     ? R
     : Otherwise
   : Otherwise;
 
-/** What the handler of a type is given. */
+/** The job that the handler of a type receives. */
 export type JobOf<T extends string> = Job<PayloadOf<T>, ResultOf<T>>;
 
-/** A request for a job of one type. Its payload may be left out unless the type needs one. */
+/** A request for a job of one type. The payload is required only if {@link JobTypes} requires it. */
 export type JobRequestOf<T extends string, P = unknown> = Omit<JobRequest, 'type' | 'payload'> & {
   readonly type: T;
 } & (undefined extends PayloadOf<T, undefined> ? { readonly payload?: PayloadOf<T, P> } : { readonly payload: PayloadOf<T, P> });

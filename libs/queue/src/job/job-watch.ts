@@ -1,15 +1,15 @@
 import { clearInterval, setInterval } from 'node:timers';
 import { hasCode, MAX_TIMER_MS, systemClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
 
-const OVER: readonly string[] = ['done', 'dead', 'cancelled'];
-/** Where jobs may end in other processes: looked for after a quarter of the time that was waited already, within these bounds. */
-const SHORTEST_LOOK_MS = 20;
-const LONGEST_LOOK_MS = 1000;
+const FINISHED: readonly string[] = ['done', 'dead', 'cancelled'];
+/** On a shared storage, the poll interval is a quarter of the time waited so far, within these bounds. */
+const MIN_POLL_MS = 20;
+const MAX_POLL_MS = 1000;
 
-/** Waits for the ends of jobs: the storage hints at those of this process, the others are looked for. */
+/** Waits for jobs to finish. The storage emits an event for jobs that finish in this process, and the others are polled. */
 export class JobWatch {
   readonly #hints = new Map<string, Set<() => void>>();
-  readonly #looks = new Map<string, Promise<JobRecord | null>>();
+  readonly #reads = new Map<string, Promise<JobRecord | null>>();
   readonly #unsubscribe: () => void;
   #closed = false;
 
@@ -22,35 +22,35 @@ export class JobWatch {
     });
   }
 
-  /** Resolves with the job when it is over, or as it is when the time is, or the signal fires, or this is closed; null when there is none. */
+  /** Resolves with the job when it finishes, or earlier on a timeout, an abort or `close`. Resolves with null if it does not exist. */
   async untilFinished(id: string, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
-    const begunMs = this.clock.monoMs();
-    // The clock's timers hold no process alive, and one without workers would end in the middle of the wait.
+    const startMs = this.clock.monoMs();
+    // The clock's timers do not keep the process alive, so a process without workers would exit during the wait.
     const keepsAlive = setInterval(() => undefined, MAX_TIMER_MS);
     try {
-      return await this.#untilFinished(id, waitMs, begunMs, signal);
+      return await this.#untilFinished(id, waitMs, startMs, signal);
     } finally {
       clearInterval(keepsAlive);
     }
   }
 
-  async #untilFinished(id: string, waitMs: number, begunMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
+  async #untilFinished(id: string, waitMs: number, startMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
     for (;;) {
-      // Before the look, so that no end falls between the two.
+      // Subscribe before reading, so that no event is missed in between.
       const hint = this.#hint(id, signal);
       try {
-        const job = await this.#look(id).catch((error: unknown) => {
-          const isOver = this.clock.monoMs() - begunMs >= waitMs || this.#closed || signal?.aborted;
-          if (hasCode(error, 'storage_slow') && !isOver) return undefined;
+        const job = await this.#read(id).catch((error: unknown) => {
+          const mustStop = this.clock.monoMs() - startMs >= waitMs || this.#closed || signal?.aborted;
+          if (hasCode(error, 'storage_slow') && !mustStop) return undefined;
           throw error;
         });
-        if (job === undefined) continue; // it had no answer for a second
-        const waitedMs = this.clock.monoMs() - begunMs;
-        if (job === null || OVER.includes(job.state) || waitedMs >= waitMs || this.#closed || signal?.aborted) return job;
-        const lookMs = Math.min(Math.max(waitedMs / 4, SHORTEST_LOOK_MS), LONGEST_LOOK_MS);
-        await hint.within(Math.min(waitMs - waitedMs, this.storage.capabilities.shared ? lookMs : Infinity));
+        if (job === undefined) continue; // The storage was slow, so read again.
+        const waitedMs = this.clock.monoMs() - startMs;
+        if (job === null || FINISHED.includes(job.state) || waitedMs >= waitMs || this.#closed || signal?.aborted) return job;
+        const pollMs = Math.min(Math.max(waitedMs / 4, MIN_POLL_MS), MAX_POLL_MS);
+        await hint.within(Math.min(waitMs - waitedMs, this.storage.capabilities.shared ? pollMs : Infinity));
       } finally {
-        hint.forget();
+        hint.dispose();
       }
     }
   }
@@ -62,25 +62,27 @@ export class JobWatch {
   }
 
   /**
-   * On a shared storage all waits for one job share a look. Elsewhere only hints wake a wait, and one may have come between the
-   * beginning of that look and theirs.
+   * On a shared storage, concurrent waits for a job share one read. A local storage is not polled, so a wait that joined an earlier read
+   * could miss the event that arrived in between.
    */
-  #look(id: string): Promise<JobRecord | null> {
+  #read(id: string): Promise<JobRecord | null> {
     if (!this.storage.capabilities.shared) return this.storage.get(id);
-    let look = this.#looks.get(id);
-    if (look === undefined) {
-      const done = (): void => void this.#looks.delete(id);
-      this.#looks.set(id, (look = this.storage.get(id)));
-      look.then(done, done);
+    let read = this.#reads.get(id);
+    if (read === undefined) {
+      const done = (): void => {
+        this.#reads.delete(id);
+      };
+      this.#reads.set(id, (read = this.storage.get(id)));
+      read.then(done, done);
     }
-    return look;
+    return read;
   }
 
   #wake(id: string): void {
     for (const wake of this.#hints.get(id) ?? []) wake();
   }
 
-  #hint(id: string, signal: AbortSignal | undefined): { within(ms: number): Promise<void>; forget(): void } {
+  #hint(id: string, signal: AbortSignal | undefined): { within(ms: number): Promise<void>; dispose(): void } {
     let wake!: () => void;
     const woken = new Promise<void>((resolve) => (wake = resolve));
     const hints = this.#hints.get(id) ?? new Set();
@@ -92,7 +94,7 @@ export class JobWatch {
         stopTimer = this.clock.setTimer(ms, wake);
         return woken;
       },
-      forget: () => {
+      dispose: () => {
         stopTimer();
         signal?.removeEventListener('abort', wake);
         hints.delete(wake);

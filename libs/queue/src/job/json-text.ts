@@ -1,21 +1,21 @@
 import { isBoxedPrimitive, isDataView, isDate, isMap, isNativeError, isSet } from 'node:util/types';
 
-/** Held before a handler could replace it. */
+/** Captured before a handler can replace it. */
 export const stringify = JSON.stringify.bind(JSON);
-/** Far below what the stack of a reader's `JSON.parse` holds. */
+/** This is far below the depth at which a reader's `JSON.parse` would overflow the stack. */
 const MAX_DEPTH = 1000;
 const MAX_PATH = 200;
 
-/** Told of what JSON cannot say, `result.items[3].at` and `NaN`: it throws, or null stands there. */
+/** Receives the path and description of a value that JSON cannot represent. If it does not throw, the value becomes null. */
 type OnLoss = (path: string, found: string) => void;
 
-/** As `JSON.stringify`, which loses some values without a word: here `lose` is told of them. Undefined for undefined. */
+/** Like `JSON.stringify`, but reports to `lose` every value that would be silently changed. */
 export function jsonText(value: unknown, root: string, lose: OnLoss): string | undefined {
-  // The copy finds the place, and costs several times as much.
+  // Copying finds the location of a bad value, but is several times slower.
   return stringify(isPlainJson(value) ? value : copyOf(value, root, lose));
 }
 
-/** Whether `JSON.stringify` says all of a value. False when in doubt. Never throws. */
+/** Whether `JSON.stringify` preserves the whole value. Returns false when in doubt, and never throws. */
 function isPlainJson(value: unknown, levels = MAX_DEPTH): boolean {
   switch (typeof value) {
     case 'string':
@@ -51,7 +51,7 @@ function hasPlainMembers(value: object, levels: number): boolean {
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** What `JSON.stringify` would write, as plain objects. */
+/** Builds what `JSON.stringify` would write, as plain objects. */
 function copyOf(value: unknown, root: string, lose: OnLoss): unknown {
   const parents = new Set<object>();
   const lost = (path: string, found: string): null => {
@@ -76,20 +76,20 @@ function copyOf(value: unknown, root: string, lose: OnLoss): unknown {
   return copy({ '': value }, '', root);
 }
 
-/** A member as JSON sees it, with the names of its own members if it has any; or what was found that JSON cannot say. */
+/** Returns a member as JSON sees it, with the names of its own members, or describes why JSON cannot represent it. */
 function memberOf(holder: object, name: string): { value: unknown; names: string[] | null } | { found: string } {
   try {
     let value = (holder as Members)[name];
     if (isDate(value) && Number.isNaN(value.getTime())) return { found: 'an invalid Date' };
-    // Applications give BigInt one.
+    // Primitives are checked too, because applications add `toJSON` to BigInt.
     const toJSON = value != null && typeof value !== 'function' ? (value as { toJSON?: unknown }).toJSON : undefined;
     if (typeof toJSON === 'function') value = toJSON.call(value, name);
-    // Functions on a class instance are not data; in a plain object a function was meant to arrive.
+    // A function on a class instance is not data. In a plain object, it is reported as lost.
     if (typeof value === 'function' && !isPlain(holder)) return { value: undefined, names: null };
     if (isBoxedPrimitive(value)) value = (value as object).valueOf();
-    if (typeof value !== 'object' || value === null) return isPlainJson(value) ? { value, names: null } : { found: inWords(value) };
+    if (typeof value !== 'object' || value === null) return isPlainJson(value) ? { value, names: null } : { found: describe(value) };
     const names = Object.keys(value);
-    // A Map, a Set or a Promise holds its data elsewhere than in its members.
+    // A Map, Set or Promise does not keep its data in properties.
     const tag = tagOf(value);
     const isOpaque =
       [isNativeError, isMap, isSet, isDataView].some((is) => is(value)) ||
@@ -100,11 +100,11 @@ function memberOf(holder: object, name: string): { value: unknown; names: string
   }
 }
 
-function inWords(value: unknown): string {
+function describe(value: unknown): string {
   return typeof value === 'number' ? String(value) : `a ${typeof value === 'bigint' ? 'BigInt' : typeof value}`;
 }
 
-/** Of whichever realm. */
+/** This also works for objects from another realm. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;

@@ -1,26 +1,26 @@
 import { jsonText, pathTo, stringify } from './json-text.js';
 
-/** Held before a handler could replace it. */
+/** Captured before a handler can replace it. */
 const parse = JSON.parse.bind(JSON);
-/** So many places are named of a result. */
-const MOST_LOSSES = 5;
+/** How many lost values are reported per result. */
+const MAX_LOSSES = 5;
 
-/** What a handler returned, as it is stored. */
+/** A handler's return value in its stored form. */
 export class ResultText {
   constructor(
-    /** JSON, or null for nothing. */
+    /** JSON, or null if the handler returned nothing. */
     readonly text: string | null,
-    /** What could not be kept: `result.items[3].at became null: NaN`. */
+    /** The values that could not be stored, such as `result.items[3].at became null: NaN`. */
     readonly losses: readonly string[],
   ) {}
 }
 
-/** Never throws: the handler has done its work, and must not do it again because of what it returned. */
+/** Never throws, because a job whose work is done must not run again on account of its result. */
 export function resultText(value: unknown, maxLength: number): ResultText {
   const losses: string[] = [];
   const lose = (path: string, found: string): void => {
-    if (losses.length < MOST_LOSSES) losses.push(`${path} became null: ${found}`);
-    else losses[MOST_LOSSES] = 'more of its result became null';
+    if (losses.length < MAX_LOSSES) losses.push(`${path} became null: ${found}`);
+    else losses[MAX_LOSSES] = 'more of its result became null';
   };
   const tooLong = `longer than ${maxLength} characters`;
   let text: string | null;
@@ -28,17 +28,20 @@ export function resultText(value: unknown, maxLength: number): ResultText {
     text = jsonText(value, 'result', lose) ?? null;
     if (text !== null && text.length > maxLength) text = withoutLargest(text, maxLength, (path) => lose(path, tooLong));
   } catch {
-    // Longer than any text can be.
+    // The result exceeds the maximum length of a string.
     text = null;
     lose('result', tooLong);
   }
   return new ResultText(text, losses);
 }
 
-/** Of an object the largest members go, until the others fit; of anything else all. */
+/** Replaces the largest members of an object with null until the rest fits. Any other value is dropped entirely. */
 function withoutLargest(text: string, maxLength: number, lose: (path: string) => void): string | null {
   const value: unknown = parse(text);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return (lose('result'), null);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    lose('result');
+    return null;
+  }
   const members = Object.entries(value).map(([name, member]) => ({ name, text: stringify(member) }));
   let excess = text.length - maxLength;
   for (const member of members.toSorted((a, b) => b.text.length - a.text.length)) {
@@ -47,5 +50,9 @@ function withoutLargest(text: string, maxLength: number, lose: (path: string) =>
     member.text = 'null';
     lose(pathTo('result', member.name));
   }
-  return excess > 0 ? (lose('result'), null) : `{${members.map((member) => `${stringify(member.name)}:${member.text}`).join()}}`;
+  if (excess > 0) {
+    lose('result');
+    return null;
+  }
+  return `{${members.map((member) => `${stringify(member.name)}:${member.text}`).join()}}`;
 }

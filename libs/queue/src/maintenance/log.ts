@@ -1,4 +1,4 @@
-/** What the plain classes of this package need of a logger; Nest's `Logger` is one. */
+/** The logger interface of the worker pool. Nest's `Logger` implements it. */
 export interface Log {
   debug(message: string): void;
   warn(message: string): void;
@@ -7,7 +7,7 @@ export interface Log {
 
 export const silentLog: Log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
 
-/** An error for a log line: its message, and its code where it has one. */
+/** Formats an error for a log line: its code, if it has one, and its message. */
 export function inWords(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return 'code' in error ? `${String(error.code)}: ${error.message}` : error.message;

@@ -4,14 +4,14 @@ import { inWords, type Log } from './log.js';
 export interface PeriodicSettings {
   readonly clock: Clock;
   readonly log: Log;
-  /** Uniform in [0, 1). */
+  /** Returns a number in [0, 1). */
   readonly random: () => number;
 }
 
 /**
- * Something done again and again: `start`, then `tick` after each interval, until `stop`. Never two ticks at once: the next interval
- * begins when a tick has ended. After a tick that throws the next one comes; of several in a row the first is logged. Start and stop may be
- * called twice, stop also before start, and start again after stop.
+ * Calls `tick` after each interval, from `start` until `stop`. Ticks never overlap, because the next interval starts when a tick has
+ * finished. A failed tick does not stop the service, and only the first of consecutive failures is logged. `start` and `stop` can be called
+ * repeatedly and in any order.
  */
 export abstract class PeriodicService {
   protected readonly clock: Clock;
@@ -21,7 +21,7 @@ export abstract class PeriodicService {
   #cancelTimer: (() => void) | null = null;
   #tick: Promise<void> | null = null;
   #isHastened = false;
-  /** The last tick failed, and that was logged. */
+  /** Whether the last tick failed. */
   #failing = false;
 
   constructor(settings: PeriodicSettings) {
@@ -30,17 +30,17 @@ export abstract class PeriodicService {
     this.#random = settings.random;
   }
 
-  /** For log lines. */
+  /** The prefix of log messages. */
   protected abstract readonly name: string;
-  /** Whether the first tick comes at the start, not after an interval. */
+  /** Whether the first tick runs immediately instead of after an interval. */
   protected readonly ticksAtStart: boolean = false;
-  /** Asked before each interval, so it may change. */
+  /** Called before each interval, so the value may change. */
   protected abstract intervalMs(): number;
-  /** Up to this share of the interval is added at random, so that processes started together do not tick together. */
+  /** Up to this fraction of the interval is added at random, so that processes that start together do not tick together. */
   protected readonly jitter: number = 0;
   /**
-   * @param signal fires at stop; a long tick ends early then
-   * @param lateMs by how much the timer overslept: the event loop was blocked or the process stopped
+   * @param signal fires on `stop`, so that a long tick can return early
+   * @param lateMs how late the timer fired, because the event loop was blocked or the process was suspended
    */
   protected abstract tick(signal: AbortSignal, lateMs: number): void | Promise<void>;
 
@@ -51,7 +51,7 @@ export abstract class PeriodicService {
     else this.#wait(this.#running.signal);
   }
 
-  /** Resolves when no tick runs any more. */
+  /** Resolves when the current tick, if any, has finished. */
   async stop(): Promise<void> {
     this.#running?.abort();
     this.#running = null;
@@ -60,7 +60,7 @@ export abstract class PeriodicService {
     await this.#tick;
   }
 
-  /** The next tick comes now, or right after the one that runs. */
+  /** Runs the next tick now, or right after the current one. */
   protected hasten(): void {
     this.#isHastened = this.#tick !== null;
     if (!this.#running || !this.#cancelTimer) return;
@@ -76,9 +76,11 @@ export abstract class PeriodicService {
 
   #run(signal: AbortSignal, lateMs: number): void {
     this.#cancelTimer = null;
-    // Stopped and started again while the last tick still runs.
+    // The service was restarted while its last tick is still running.
     if (this.#tick) return this.#wait(signal);
-    const done = (): void => void (this.#failing = false);
+    const done = (): void => {
+      this.#failing = false;
+    };
     const again = (): void => {
       this.#tick = null;
       if (signal.aborted) return;
@@ -88,18 +90,18 @@ export abstract class PeriodicService {
     };
     try {
       const work = this.tick(signal, lateMs);
-      if (work !== undefined) this.#tick = work.then(done, (error: unknown) => this.#complain(error)).then(again);
+      if (work !== undefined) this.#tick = work.then(done, (error: unknown) => this.#warnOnce(error)).then(again);
       else {
         done();
         again();
       }
     } catch (error) {
-      this.#complain(error);
+      this.#warnOnce(error);
       again();
     }
   }
 
-  #complain(error: unknown): void {
+  #warnOnce(error: unknown): void {
     if (!this.#failing) this.log.warn(`${this.name}: ${inWords(error)}`);
     this.#failing = true;
   }

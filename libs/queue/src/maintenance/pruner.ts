@@ -4,7 +4,7 @@ import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
 
 const INTERVAL_MS = 2000;
 
-/** Forgets finished jobs, in steps that let other work through. */
+/** Deletes expired finished jobs in batches, and yields to the event loop between batches. */
 export class Pruner extends PeriodicService {
   protected readonly name = 'pruner';
   protected override readonly jitter = 0.5;

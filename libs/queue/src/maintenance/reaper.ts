@@ -5,8 +5,8 @@ const INTERVAL_MS = 500;
 const STEP = 100;
 
 /**
- * Makes the jobs of vanished processes ready again, on storages that several processes share. A process that was asleep itself prolongs
- * its own leases before it judges others, or it would reap jobs that its own workers are about to finish (R8).
+ * Requeues the jobs of dead processes on a shared storage. A process that was suspended renews its own leases first. Otherwise it would
+ * reap jobs that its own workers are about to finish (R8).
  */
 export class Reaper extends PeriodicService {
   protected readonly name = 'reaper';

@@ -6,8 +6,8 @@ import type { ManualClock } from '@orchd/storage/testing';
 const TICK_MS = 5;
 
 /**
- * Lets the clock of a test go as time does while the application closes: the test does not move it any more, and the pool would wait for ever for the end
- * of the grace time of a handler that never ends.
+ * Advances the manual clock in real time while the application closes. Otherwise the grace period of a handler that never returns would
+ * never expire.
  */
 export class ClosingClock implements OnModuleDestroy, OnApplicationShutdown {
   #timer: NodeJS.Timeout | undefined;

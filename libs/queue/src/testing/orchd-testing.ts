@@ -6,12 +6,12 @@ import type { QueueService } from '../queue.service.js';
 import type { WatchedStorage } from './watched-storage.js';
 
 const FINAL: readonly string[] = ['done', 'dead', 'cancelled'];
-/** A worker takes a due job within a turn or two of the event loop. */
+/** A worker claims a due job within a few turns of the event loop, so this many turns mean that none will. */
 const PATIENCE_TURNS = 1000;
 
 /**
- * Brings the jobs of a test to their end without waiting for time. The clock of queue, workers and storage is `clock`; it stands still
- * unless the test or one of the methods here moves it, and they move it only while no handler runs or could run, so that none is taken for hung.
+ * Runs a test's jobs to completion without waiting in real time. The queue, the workers and the storage all use `clock`, which moves only
+ * when the test or one of these methods advances it. The methods advance it only while no handler is running, so none is mistaken for hung.
  */
 export class OrchdTesting {
   constructor(
@@ -21,12 +21,11 @@ export class OrchdTesting {
   ) {}
 
   /**
-   * Resolves with the numbers of jobs by state when none is ready, due or active, those that handlers have enqueued included.
-   *
-   * @param options.delayed also moves the clock from one delayed job to the next until there is none: retries run, and so do jobs of next year
+   * Resolves with the job when it is done, dead or cancelled, advancing the clock past its delays and backoffs. Rejects if the job does not
+   * exist or no worker takes it.
    */
   async drain({ delayed = false } = {}): Promise<JobCounts> {
-    await this.#settle();
+    await this.#flush();
     for (let turns = 0; ;) {
       const change = this.storage.change();
       const counts = await this.storage.counts();
@@ -48,7 +47,7 @@ export class OrchdTesting {
    * over them. Rejects when there is no such job, or when no worker takes it.
    */
   async waitFor<P = unknown>(jobId: string): Promise<Job<P>> {
-    await this.#settle();
+    await this.#flush();
     for (let turns = 0; ;) {
       const change = this.storage.change();
       const job = await this.queue.get<P>(jobId);
@@ -67,8 +66,8 @@ export class OrchdTesting {
     }
   }
 
-  /** What the application has just begun reaches the queue: the first job of a schedule, say. */
-  async #settle(): Promise<void> {
+  /** Lets pending work, such as the first job of a schedule, reach the queue. */
+  async #flush(): Promise<void> {
     await setImmediate();
   }
 

@@ -1,20 +1,20 @@
 import { lineOf, percentOf } from '../job/progress.js';
 
-/** What a handler has reported: its latest progress, and the last lines of its log. */
+/** A handler's latest progress and its most recent log lines. */
 export interface ProgressUpdate {
   readonly progress?: { readonly percent: number; readonly note: string | null } | undefined;
   readonly log?: readonly string[] | undefined;
 }
 
-/** How much of it a storage keeps. */
+/** The storage's limits for a job's log. */
 export interface ProgressLimits {
   readonly logLines: number;
   readonly logLine: number;
 }
 
 /**
- * What a handler has reported of its job since that was last passed on. A handler may report a million times: only the latest progress and the last lines
- * are kept. Texts are made to fit, since one bad line would make the storage refuse a whole extend.
+ * Collects a handler's reports until they are sent. Only the latest progress and the last lines are kept, because a handler may report
+ * millions of times. Strings are sanitized, because one invalid line would make the storage reject the whole call.
  */
 export class ProgressBuffer {
   #progress: ProgressUpdate['progress'];
@@ -37,13 +37,13 @@ export class ProgressBuffer {
     if (this.#lines.length > this.limits.logLines) this.#lines.shift();
   }
 
-  /** Reported in a thread or process, and passed on from there. */
+  /** Adds an update that was sent by a sandbox. */
   add({ progress, log = [] }: ProgressUpdate): void {
     if (progress) this.progress(progress.percent, progress.note);
     for (const line of log) this.log(line);
   }
 
-  /** Hands everything over; what is reported from now on is new. */
+  /** Returns the contents and empties the buffer. */
   take(): ProgressUpdate {
     const taken = { progress: this.#progress, log: this.#lines.length > 0 ? this.#lines : undefined };
     this.#progress = undefined;
@@ -51,7 +51,7 @@ export class ProgressBuffer {
     return taken;
   }
 
-  /** It did not arrive. */
+  /** Restores an update that could not be sent. */
   putBack({ progress, log = [] }: ProgressUpdate): void {
     this.#progress ??= progress;
     this.#lines = [...log, ...this.#lines].slice(-this.limits.logLines);

@@ -1,18 +1,18 @@
-/** What `run` resolves with when a terminated handler is gone without a word: there is nothing to tell the storage. */
+/** `run` resolves with this when a handler was terminated before it replied, so there is nothing to settle. */
 export const TERMINATED = Symbol('terminated');
 
-/** What `run` rejects with when the thread or process of a handler ended with the job: an attempt, code `crashed` (R5). */
+/** The thread or process exited during the job. This counts as a failed attempt with the code `crashed` (R5). */
 export class HandlerCrashed extends Error {
   override readonly name = 'HandlerCrashed';
 }
 
-/** What `run` rejects with when a handler cannot be entered at all. */
+/** The handler could not be started. */
 export class HandlerUnavailable extends Error {
   override readonly name = 'HandlerUnavailable';
 
   constructor(
     reason: string,
-    /** Another try makes no sense before. */
+    /** How long to wait before trying again. */
     readonly retryInMs: number,
   ) {
     super(reason);

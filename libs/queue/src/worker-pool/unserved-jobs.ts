@@ -1,13 +1,13 @@
 import type { Backlog, StorageAdapter } from '@orchd/storage';
 import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';
 
-/** Soon after a start, for jobs that an earlier version of the application left behind. */
-const FIRST_LOOK_MS = 2000;
+/** The first scan is early, to find jobs that a previous version of the application left behind. */
+const FIRST_SCAN_MS = 2000;
 const INTERVAL_MS = 15_000;
-/** On a shared storage, jobs whose oldest stays the same for so long are taken by no other process either. */
+/** On a shared storage, no other process is running these jobs either if the oldest one stays the same for this long. */
 const PATIENCE_MS = 60_000;
 const REMINDER_MS = 3_600_000;
-/** A shared storage is not asked again for each request of the figures. */
+/** How long the result is cached on a shared storage. */
 const FRESH_MS = 5000;
 
 const REASONS = {
@@ -16,24 +16,25 @@ const REASONS = {
   not_loading: "their handler's module cannot be loaded",
 } as const;
 
-/** Why free workers leave a ready job alone. */
+/** Why ready jobs do not run: their queue has no workers, their type has no handler, or the handler's module fails to load. */
 export type UnservedReason = keyof typeof REASONS;
 
-/** Ready jobs of one queue and type that no worker takes. */
+/** The ready jobs of one queue and type that this process cannot run. */
 export interface UnservedJobs extends Backlog {
+  /** Why they do not run. */
   readonly reason: UnservedReason;
 }
 
-/** What is remembered of one queue and type from look to look; instants are monotonic ms. */
+/** The state of one queue and type between scans. */
 interface Waiting {
   readonly oldestAt: number;
   readonly sinceMs: number;
   warnedAtMs: number;
 }
 
-/** Finds jobs that wait for a handler or a queue that this process does not have, and warns of them: once, and again each hour. */
+/** Finds jobs whose handler or queue is missing in this process, and warns about them once an hour. */
 export class UnservedJobsWatch extends PeriodicService {
-  protected readonly name = 'jobs that wait in vain';
+  protected readonly name = 'unserved jobs';
   protected override readonly jitter = 0.5;
   #waiting = new Map<string, Waiting>();
   #last: { readonly jobs: readonly UnservedJobs[]; readonly atMs: number } = { jobs: [], atMs: -Infinity };
@@ -46,20 +47,20 @@ export class UnservedJobsWatch extends PeriodicService {
     super(settings);
   }
 
-  /** Those that were known last, while the storage does not answer. */
+  /** Returns the last known result if the storage call fails. */
   async jobs(): Promise<readonly UnservedJobs[]> {
     const { shared } = this.storage.capabilities;
     if (shared && this.clock.monoMs() - this.#last.atMs < FRESH_MS) return this.#last.jobs;
-    return this.#look().catch(() => this.#last.jobs);
+    return this.#scan().catch(() => this.#last.jobs);
   }
 
   protected intervalMs(): number {
-    return this.#last.atMs === -Infinity ? FIRST_LOOK_MS : INTERVAL_MS;
+    return this.#last.atMs === -Infinity ? FIRST_SCAN_MS : INTERVAL_MS;
   }
 
   protected async tick(): Promise<void> {
     const nowMs = this.clock.monoMs();
-    for (const jobs of await this.#look()) {
+    for (const jobs of await this.#scan()) {
       const waiting = this.#waiting.get(keyOf(jobs))!;
       if (nowMs - waiting.warnedAtMs < REMINDER_MS) continue;
       waiting.warnedAtMs = nowMs;
@@ -67,7 +68,7 @@ export class UnservedJobsWatch extends PeriodicService {
     }
   }
 
-  async #look(): Promise<readonly UnservedJobs[]> {
+  async #scan(): Promise<readonly UnservedJobs[]> {
     const backlogs = await this.storage.backlog();
     const patienceMs = this.storage.capabilities.shared ? PATIENCE_MS : 0;
     const nowMs = this.clock.monoMs();

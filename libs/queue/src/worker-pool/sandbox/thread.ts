@@ -7,7 +7,7 @@ import type { SandboxSettings, ToSandbox } from './child-side/protocol.js';
 import { ThreadCells } from './child-side/thread-cells.js';
 import { Sandbox, type SandboxListener } from './sandbox.js';
 
-/** A worker thread. It beats, and is told of its signals, in shared memory too: a loop that never awaits has no event loop to hear with. */
+/** A worker thread. Heartbeats and signals also go through shared memory, because a loop that never awaits cannot receive messages. */
 export class Thread extends Sandbox {
   readonly #cells = new ThreadCells();
   readonly #worker: Worker;

@@ -5,42 +5,44 @@ import { PIPE_FD, receiveLines, sendLine } from './json-lines.js';
 import { nowMs } from './primordials.js';
 import type { Envelope, FromSandbox, ParentChannel, SandboxSettings, ToSandbox } from './protocol.js';
 
-/** First module of every handler process; like that of a thread it imports little. */
+/** The entry point of every handler process. It imports little, so that it starts quickly. */
 
-/** Signs of life are sent at most so often. */
+/** The minimum interval between heartbeat messages. */
 const BEAT_MS = 10;
 
-// `systemctl stop` sends one to every process of the unit, but it is the pool that ends this one, when its job has had its time.
+// `systemctl stop` signals every process of the unit, but only the pool may stop this one, after the grace period.
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.on(signal, () => undefined);
 
 const settings = JSON.parse(process.argv[2]!) as SandboxSettings & { readonly parent: number };
-const endGroup = process.kill.bind(process, -process.pid, 'SIGKILL');
+const killGroup = process.kill.bind(process, -process.pid, 'SIGKILL');
 
 const pipe = new Socket({ fd: PIPE_FD });
-let toldMs = -Infinity;
+let beatSentAtMs = -Infinity;
 
 function send(message: FromSandbox): void {
   sendLine(pipe, { orchd: message } satisfies Envelope);
 }
 
-function tellBeat(): null {
-  toldMs = nowMs();
+function sendBeat(): void {
+  beatSentAtMs = nowMs();
   send({ kind: 'beat' });
-  return null;
 }
 
 const parent: ParentChannel = {
   send,
   listen: (receive) => receiveLines(pipe, (message) => receive(message as ToSandbox)),
-  enter: () => void tellBeat(),
-  beat: () => (nowMs() - toldMs < BEAT_MS ? null : tellBeat()),
+  enter: sendBeat,
+  beat() {
+    if (nowMs() - beatSentAtMs >= BEAT_MS) sendBeat();
+    return null;
+  },
 };
 
-// The outcome would have no reader, and what the handler has started would never be ended.
-pipe.on('close', () => endGroup());
+// Without the pool, nothing would read the outcome or kill the processes that the handler has spawned.
+pipe.on('close', () => killGroup());
 new Worker(new URL('./orphan-watch.js', import.meta.url), { workerData: settings.parent }).unref();
 
-// A closed pipe loses what a handler prints, not its job.
+// A closed output pipe must not fail the job.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
 void new HandlerHost(settings, parent).start();

@@ -5,10 +5,7 @@ const SIGNAL = 1;
 const CELLS = 2;
 const SIGNALS: readonly (DeliverySignal | null)[] = [null, 'draining', 'cancelled', 'timeout', 'hung', 'lease_lost', 'shutdown'];
 
-/**
- * What a thread and the pool tell each other past their event loops, in shared memory: a loop that never awaits can beat, and can learn that a
- * shutdown has begun or that its delivery is over.
- */
+/** Memory shared by a thread and the pool. It lets a loop that never awaits send heartbeats and receive signals. */
 export class ThreadCells {
   readonly #cells: Int32Array;
 
@@ -20,12 +17,12 @@ export class ThreadCells {
     Atomics.add(this.#cells, BEATS, 1);
   }
 
-  /** It wraps: only whether it has changed says something. */
+  /** The counter wraps around, so only changes are meaningful. */
   get beats(): number {
     return Atomics.load(this.#cells, BEATS);
   }
 
-  /** By the pool; null before each job. */
+  /** Called by the pool, which resets the signal to null before each job. */
   send(signal: DeliverySignal | null): void {
     Atomics.store(this.#cells, SIGNAL, SIGNALS.indexOf(signal));
   }

@@ -4,7 +4,7 @@ import type { Envelope, ParentChannel, SandboxSettings } from './protocol.js';
 import { ThreadCells } from './thread-cells.js';
 import { writeDirectly } from './thread-output.js';
 
-/** First module of every handler thread. It imports little: a thread must start fast. */
+/** The entry point of every handler thread. It imports little, so that it starts quickly. */
 const { settings, memory } = workerData as { settings: SandboxSettings; memory: SharedArrayBuffer };
 const cells = new ThreadCells(memory);
 writeDirectly();

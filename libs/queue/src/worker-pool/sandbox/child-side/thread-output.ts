@@ -1,16 +1,16 @@
 import { writeSync } from 'node:fs';
 import { Buffer } from './primordials.js';
 
-const LOOK_MS = 5;
-/** Without a reader for so long in all, output is dropped until it is read again. */
+const POLL_MS = 5;
+/** If the pipe stays full for this long, output is dropped until it is read again. */
 const PATIENCE_MS = 1000;
 
-/** Never notified: only waited on. */
+/** Used only to sleep with `Atomics.wait`. */
 const sleeper = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 
 /**
- * Makes a thread write to standard output and standard error at once and by itself. Node hands on one line, and the next ones when the event loop comes
- * round: of a handler that prints and then hangs in a loop, only the first would be seen.
+ * Makes a thread write to stdout and stderr synchronously. Node would forward the first line and buffer the rest until the event loop
+ * turns, so the output of a handler that then hangs would be lost.
  */
 export function writeDirectly(): void {
   for (const [fd, stream] of [
@@ -28,7 +28,7 @@ export function writeDirectly(): void {
   }
 }
 
-/** For a descriptor that may be a pipe that does not block. Never throws: a reader that has gone away costs its lines, not the job. */
+/** Supports non-blocking pipes. The writer never throws, because losing the reader must not fail the job. */
 export function writerTo(fd: number): (text: Buffer) => void {
   let patienceMs = PATIENCE_MS;
   return (text) => {
@@ -38,8 +38,8 @@ export function writerTo(fd: number): (text: Buffer) => void {
         patienceMs = PATIENCE_MS;
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN' || patienceMs <= 0) return;
-        Atomics.wait(sleeper, 0, 0, LOOK_MS);
-        patienceMs -= LOOK_MS;
+        Atomics.wait(sleeper, 0, 0, POLL_MS);
+        patienceMs -= POLL_MS;
       }
     }
   };

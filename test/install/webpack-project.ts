@@ -1,0 +1,58 @@
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+const MAIN = `
+import { pathToFileURL } from 'node:url';
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { JobHandler, QueueModule, QueueService, WorkerPoolModule } from 'orchd/queue';
+import { StorageModule } from 'orchd/storage';
+
+@JobHandler('photo.resize', { module: new URL('./resize.thread.js', pathToFileURL(__filename)) })
+class ResizePhoto {}
+
+@Module({
+  imports: [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot()],
+  providers: [ResizePhoto],
+})
+class AppModule {}
+
+async function main() {
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error'] });
+  const queue = app.get(QueueService);
+  const { id } = await queue.enqueue({ type: 'photo.resize', payload: { photo: 'cat.jpg' } });
+  console.log(JSON.stringify((await queue.waitFor(id))?.result));
+  await app.close();
+}
+void main();
+`;
+
+const DEPENDENCIES = {
+  '@nestjs/cli': '^11.0.0',
+  '@nestjs/common': '^11.0.1',
+  '@nestjs/core': '^11.0.1',
+  '@types/node': '^20.0.0',
+  'reflect-metadata': '^0.2.2',
+  rxjs: '^7.8.1',
+  'ts-loader': '^9.5.2',
+  typescript: '^5.7.3',
+};
+
+/** Writes a CommonJS Nest project with the thread handler and the webpack configuration of docs/handlers.md. */
+export function writeWebpackProject(directory: string): void {
+  const page = readFileSync(join(import.meta.dirname, '../../docs/handlers.md'), 'utf8');
+  const example = (name: string) => new RegExp(`^// ${name}\\n(.*?)^\`\`\`$`, 'ms').exec(page)![1]!;
+  const compilerOptions = { module: 'nodenext', target: 'ES2023', experimentalDecorators: true, skipLibCheck: true, outDir: './dist' };
+  const files = {
+    'package.json': JSON.stringify({ name: 'photos', private: true, dependencies: DEPENDENCIES }),
+    'nest-cli.json': JSON.stringify({ sourceRoot: 'src' }),
+    'tsconfig.json': JSON.stringify({ compilerOptions, include: ['src'] }),
+    'webpack.config.js': example('webpack.config.js'),
+    'src/resize.thread.ts': example('resize.thread.ts'),
+    'src/main.ts': MAIN,
+  };
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), text);
+  }
+}
