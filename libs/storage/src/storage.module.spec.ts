@@ -72,8 +72,7 @@ describe('StorageModule', () => {
       await withApplication(StorageModule.forRoot({ storage: 'wal', dataDir, warn }), async (app) => {
         expect(await app.get(StorageAdapter).get(id)).toMatchObject({ state: 'ready', payload: '{}' });
       });
-      // Once for both, and for all tests below.
-      expect(messages).toEqual([expect.stringContaining('UV_THREADPOOL_SIZE=16')]);
+      expect(messages).not.toContainEqual(expect.stringContaining('UV_THREADPOOL_SIZE'));
     }));
 
   it('waits for a log that another application has, unless it is told not to', () =>

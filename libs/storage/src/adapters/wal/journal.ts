@@ -39,6 +39,8 @@ const FOLDER_LOOK_MS = 200;
 /** After so long without an answer of the disk, health says that the storage is not writable. */
 const DISK_PATIENCE_MS = 30_000;
 const DEFAULT_THREADS = 4;
+/** A small thread pool is harmless for most applications, so it is reported only after a sync has taken this long. */
+const STALLED_SYNC_MS = 1000;
 const ENOUGH_THREADS = 16;
 /** Warned of once per process: an application that waits for its folder opens the log many times. */
 let isPoolSizeTold = false;
@@ -92,7 +94,6 @@ export class FolderJournal implements Journal {
   }
 
   async open(table: JobTable, owner: JournalOwner): Promise<void> {
-    this.#warnOfSmallThreadPool();
     this.#failure = null;
     this.#isFull = false;
     const log = await this.#replayInto(table, owner);
@@ -184,6 +185,7 @@ export class FolderJournal implements Journal {
           clock,
           preamble: () => owner.preamble().map(encodeEvent).join(''),
           onFlushed: () => {
+            if (this.#log && this.#log.lastSyncMs >= STALLED_SYNC_MS) this.#warnOfSmallThreadPool();
             this.#compactor?.compact();
             if (!this.#hasRefused || !this.#log?.takes('enqueue')) return;
             this.#hasRefused = false;

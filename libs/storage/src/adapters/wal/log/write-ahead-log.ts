@@ -218,6 +218,10 @@ export class WriteAheadLog {
     };
   }
 
+  get lastSyncMs(): number {
+    return this.#times.lastMs;
+  }
+
   stats(): LogStats {
     const { p50Ms, p99Ms } = this.#times.percentiles();
     const { current, usedBytes } = this.#chain;
