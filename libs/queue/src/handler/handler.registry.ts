@@ -36,7 +36,10 @@ export class HandlerRegistry {
   ): void {
     if (!TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
     if (this.#handlers.has(type))
-      throw new InvalidArgumentError('type', `'${type}' has a handler already: two classes declare it, or one is a provider of two modules`);
+      throw new InvalidArgumentError(
+        'type',
+        `'${type}' has a handler already: two classes declare it, or one is a provider of two modules`,
+      );
     checkHandlerOptions(type, options);
     const target = typeof handler === 'function' ? { handle: handler } : handler;
     const inModule = isUrl(target);

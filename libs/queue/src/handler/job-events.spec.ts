@@ -184,7 +184,7 @@ describe('@OnJobEvent', () => {
     }
     await until(() => logged.length === 3, 'the complaints');
     expect(listener.types.sort()).toEqual(['any bill', 'any mail', 'mail']);
-    expect(logged).toContainEqual(expect.stringMatching(/^a listener of 'done' failed at job .* \(mail\): the tracker is away$/));
+    expect(logged).toContainEqual(expect.stringMatching(/^a listener of 'done' failed for job .* \(mail\): the tracker is away$/));
   });
 
   it('refuses a class that is made anew for each request', async () => {

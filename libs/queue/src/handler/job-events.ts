@@ -50,7 +50,7 @@ export class JobEvents {
    * @param options.type restricts the listener to jobs of this type
    */
   on(event: JobEventName, listener: JobListener, options: { readonly type?: string | undefined } = {}): void {
-    if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be subscription of ${EVENTS.join(', ')}, not '${event}'`);
+    if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
     this.#subscriptions.push({ event, listener, type: options.type });
   }
 
@@ -72,7 +72,13 @@ export class JobEvents {
     });
   }
 
-  async #dispatch(matching: Subscription[], storage: StorageAdapter, record: JobRecord, change: Partial<Job>, thrown: unknown): Promise<void> {
+  async #dispatch(
+    matching: Subscription[],
+    storage: StorageAdapter,
+    record: JobRecord,
+    change: Partial<Job>,
+    thrown: unknown,
+  ): Promise<void> {
     const read = Promise.all([storage.get(record.id).catch(() => null), this.#reads.get(record.id)]).then(([job]) => job);
     this.#reads.set(record.id, read);
     const stored = await read;

@@ -33,7 +33,7 @@ export interface DeliveryReport {
   readonly queue: string;
   /** How the delivery finished. */
   readonly outcome: DeliveryOutcome;
-  /** The time from when the job became due until it was claimed, in milliseconds. It is null if the job had been delivered before. */
+  /** The time from when the job became due until it was claimed, in milliseconds. It is null after the first delivery. */
   readonly waitedMs: number | null;
   /** How long the handler ran, in milliseconds. */
   readonly ranMs: number;
