@@ -1,5 +1,5 @@
-// node bare-server.mjs SLOTS: what a queue over HTTP can at best be in one Node process. Jobs stand in an array, SLOTS timers at a time
-// are their work, and the answers have just the fields that the load generator reads. Nothing is checked, kept, retried or watched.
+// node bare-server.mjs SLOTS: the fastest possible HTTP queue in one Node process. Jobs wait in an array, and SLOTS timers simulate the
+// work. Responses have only the fields that the load generator reads. Nothing is validated, stored, retried or monitored.
 import { createServer } from 'node:http';
 
 const slots = Number(process.argv[2]);

@@ -1,4 +1,4 @@
-// One measurement of cpu.bench.mjs in a process of its own: node cpu-child.mjs NAME JSON. The last line it prints is the result.
+// node cpu-child.mjs NAME JSON: runs one measurement of cpu.bench.mjs in its own process, and prints the result as its last line.
 import * as measurements from './cpu/in-process.mjs';
 
 const [name, options] = process.argv.slice(2);

@@ -1,5 +1,5 @@
-// npm run bench -- cpu [--quick] [--repeats N] [--only workers,fall,ways,hang,hop,storm]: jobs that compute, beside what openssl makes of the
-// same cores in the same run; and what it costs to find a hung thread and to be rid of it.
+// npm run bench -- cpu [--quick] [--repeats N] [--only workers,fall,ways,hang,hop,storm]: measures CPU-bound jobs against openssl on the
+// same cores, and how long it takes to detect and terminate a hung thread.
 import { fall } from './cpu/fall.mjs';
 import { hang } from './cpu/hang.mjs';
 import { hop } from './cpu/hop.mjs';
@@ -14,7 +14,7 @@ const PARTS = { workers, fall, ways, hang, hop, storm };
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('cpu', 'Jobs that compute', work);
+const report = new Report('cpu', 'CPU-bound jobs', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 
 for (const part of parts) {

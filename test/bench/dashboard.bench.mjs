@@ -1,4 +1,4 @@
-// npm run bench -- dashboard [--quick] [--repeats N] [--only wal,redis,postgres]: the page in Chromium, on a service with a million jobs.
+// npm run bench -- dashboard [--quick] [--repeats N] [--only wal,redis,postgres]: measures the dashboard in Chromium with a million jobs.
 import { chromium } from 'playwright-core';
 import { measurePage } from './dashboard/page.mjs';
 import { withFilledService } from './dashboard/service.mjs';

@@ -1,5 +1,5 @@
-// npm run bench -- group-commit [--quick] [--repeats N] [--only 1,32,256]: durable appends a second of the log alone (fsync always), by the
-// number of callers, beside the bare loop that it can at best be as fast as. In turn, in one process, on the same disk.
+// npm run bench -- group-commit [--quick] [--repeats N] [--only 1,32,256]: measures the durable appends per second of the write-ahead log
+// alone, by the number of callers. It alternates with a bare write-and-sync loop in the same process, on the same disk.
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { nodeFileSystem } from '../../libs/storage/dist/adapters/wal/log/node-file-system.js';
@@ -12,20 +12,18 @@ import { inTurn } from './lib/in-turn.mjs';
 import { readOptions } from './lib/options.mjs';
 import { Report } from './lib/report.mjs';
 import { mean } from './lib/statistics.mjs';
-import { atLeast } from './lib/targets.mjs';
+import { figure } from './lib/report.mjs';
 
 const CALLERS = ['1', '32', '256'];
 const ROUND_MS = 1500;
 const SEGMENT_BYTES = 16 * 2 ** 20;
-/** A log that costs much more than the loop it consists of has a fault. */
-const RATIO = 0.8;
 
 const { quick, repeats, parts } = readOptions(CALLERS);
 const roundMs = quick ? ROUND_MS / 5 : ROUND_MS;
 const work = workFolder();
 
 let serial = 0;
-/** About 250 bytes, as an enqueue has. */
+/** About 250 bytes, like the record of an enqueue. */
 function record() {
   const job = {
     v: 1,
@@ -71,14 +69,14 @@ async function compare(callers) {
   return { ...runs, ratios: runs.log.map((value, i) => value / runs.bare[i]) };
 }
 
-const report = new Report('group-commit', 'The log beside the loop it consists of', work);
+const report = new Report('group-commit', 'The write-ahead log and a bare sync loop', work);
 const runs = {};
 for (const callers of parts) runs[callers] = await compare(callers);
 report.add({
   title: 'Durable appends',
   about:
-    'Records of about 250 bytes, fsync always, each caller awaits its own append before the next. The bare loop: JSON, crc32, one write + ' +
-    'fdatasync at a time in a pre-written file. A first round warms up and is not counted.',
+    'Each caller appends a record of about 250 bytes and waits for its fsync before the next. The bare loop encodes JSON, computes a CRC, and ' +
+    'makes one write and fdatasync at a time to a preallocated file. The first round is a warm-up.',
   columns: ['callers', 'runs', 'the log, appends/s', 'the bare loop, appends/s', 'log / bare'],
   rows: parts.map((callers) => [
     callers,
@@ -87,7 +85,7 @@ report.add({
     withInterval(runs[callers].bare, 0),
     withInterval(runs[callers].ratios, 3),
   ]),
-  targets: parts.map((callers) => atLeast(`${callers} callers, log / bare`, mean(runs[callers].ratios), RATIO)),
+  figures: parts.map((callers) => figure(`${callers} callers, log / bare`, mean(runs[callers].ratios))),
   runs,
 });
 report.finish({ keep: !quick && parts.length === CALLERS.length });

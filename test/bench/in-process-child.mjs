@@ -1,5 +1,5 @@
-// node in-process-child.mjs MEASUREMENT JSON: one measurement in a process of its own, so that none inherits the heap, the compiled code or
-// the open files of another. Prints its result as one JSON line.
+// node in-process-child.mjs MEASUREMENT JSON: runs one measurement in its own process, so that it does not inherit the heap, compiled code
+// or open files of another. Prints the result as one line of JSON.
 import * as backlog from './in-process/backlog.mjs';
 import * as groupCommit from './in-process/group-commit.mjs';
 import * as latency from './in-process/latency.mjs';

@@ -1,5 +1,5 @@
-// npm run bench -- in-process [--quick] [--repeats N] [--only enqueue,no-op,latency,waiting,backlog]: what the packages do without HTTP,
-// fsync always, beside their targets. Every measurement runs in a process of its own, through the public packages.
+// npm run bench -- in-process [--quick] [--repeats N] [--only enqueue,no-op,latency,waiting,backlog]: measures the public packages on the
+// write-ahead log, without HTTP. Every measurement runs in its own process.
 import { backlog } from './in-process/backlog.mjs';
 import { groupCommit } from './in-process/group-commit.mjs';
 import { latency } from './in-process/latency.mjs';
@@ -14,7 +14,7 @@ const PARTS = { enqueue: groupCommit, 'no-op': noOpJobs, latency, waiting: waiti
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('in-process', 'The packages in one process', work);
+const report = new Report('in-process', 'The write-ahead log in one process', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 const child = (measurement, args, nodeFlags = []) => runScript('in-process-child.mjs', [measurement, JSON.stringify(args)], nodeFlags);
 

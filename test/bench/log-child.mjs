@@ -1,4 +1,4 @@
-// node log-child.mjs MEASUREMENT JSON: one measurement of the log in a process of its own; prints its result as one JSON line.
+// node log-child.mjs MEASUREMENT JSON: runs one measurement in its own process, and prints the result as one line of JSON.
 import * as churn from './log/churn.mjs';
 import * as retryStorm from './log/retry-storm.mjs';
 import * as steps from './log/steps.mjs';

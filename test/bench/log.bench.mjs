@@ -1,7 +1,5 @@
-// npm run bench -- log [--quick] [--repeats N] [--only growth,compactor,post,backlog,replay,steps,storm]: what the log does over time and at
-// scale, beside its targets. Every measurement runs in a process of its own.
-import { backlog } from './in-process/backlog.mjs';
-import { waitingJobs } from './in-process/waiting-jobs.mjs';
+// npm run bench -- log [--quick] [--repeats N] [--only growth,compactor,post,steps,storm]: measures the write-ahead log over time and at
+// scale. Every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
@@ -11,31 +9,17 @@ import { postLatency } from './log/post-latency.mjs';
 import { retryStorm } from './log/retry-storm.mjs';
 import { steps } from './log/steps.mjs';
 
-const childOf =
-  (script) =>
-  (measurement, args, nodeFlags = []) =>
-    runScript(script, [measurement, JSON.stringify(args)], nodeFlags);
-const own = childOf('log-child.mjs');
-const inProcess = childOf('in-process-child.mjs');
-const PARTS = {
-  growth: [growth, own],
-  compactor: [cost, own],
-  post: [postLatency, own],
-  backlog: [backlog, inProcess],
-  replay: [waitingJobs, inProcess],
-  steps: [steps, own],
-  storm: [retryStorm, own],
-};
+const PARTS = { growth, compactor: cost, post: postLatency, steps, storm: retryStorm };
+const child = (measurement, args, nodeFlags = []) => runScript('log-child.mjs', [measurement, JSON.stringify(args)], nodeFlags);
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('log', 'The log over time and at scale', work);
+const report = new Report('log', 'The write-ahead log over time and at scale', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 
 for (const name of parts) {
-  const [part, child] = PARTS[name];
   try {
-    report.add(await part({ work, repeats, quick, child, progress }));
+    report.add(await PARTS[name]({ work, repeats, quick, child, progress }));
   } catch (error) {
     report.addFailure(name, error);
   }

@@ -1,5 +1,5 @@
-// npm run bench -- original [--quick] [--repeats N] [--only A,B,C,durability,crash,submit]: repeats the experiments of the system that orchd
-// follows, against the built service over HTTP on loopback, and prints the figures beside the original's and beside their targets.
+// npm run bench -- original [--quick] [--repeats N] [--only A,B,C,durability,crash,submit]: repeats the experiments of the Go prototype
+// against the built service over HTTP, and prints both sets of figures.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { Report } from './lib/report.mjs';
@@ -14,7 +14,7 @@ const PARTS = { A: throughput, B: retries, C: hangs, durability, crash, submit: 
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('original', "The original's experiments", work);
+const report = new Report('original', 'The service over HTTP', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 
 for (const part of parts) {

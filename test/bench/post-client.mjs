@@ -1,5 +1,5 @@
-// node post-client.mjs URL CLIENTS WARM_UP_S COUNTED_S [BODY]: submits jobs as fast as CLIENTS keep-alive connections can, one request at a time
-// each, and prints how many a second were accepted once it was warm, and how long they took. An answer other than 201 ends it.
+// node post-client.mjs URL CLIENTS WARM_UP_S COUNTED_S [BODY]: submits jobs as fast as CLIENTS keep-alive connections can, and prints the
+// rate and the latencies after the warm-up. It fails on any status other than 201.
 import { performance } from 'node:perf_hooks';
 import { Client } from 'undici';
 import { percentile } from './lib/statistics.mjs';
@@ -15,7 +15,7 @@ const countFrom = start + warmUpS * 1000;
 const end = countFrom + countedS * 1000;
 const times = [];
 
-/** Resolves when the time is over. `dispatch` makes no stream per answer: the client shares its processors with the server. */
+/** Resolves when the time is up. It uses `dispatch`, which creates no stream per response, because the server needs the same cores. */
 function client() {
   const connection = new Client(origin, { pipelining: 1 });
   return new Promise((resolve, reject) => {
@@ -23,7 +23,7 @@ function client() {
     const handler = {
       onRequestStart() {},
       onResponseStart(_controller, status) {
-        if (status !== 201) reject(new Error(`answered with ${status}`));
+        if (status !== 201) reject(new Error(`the server responded with ${status}`));
       },
       onResponseData() {},
       onResponseEnd() {

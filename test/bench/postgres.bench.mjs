@@ -1,5 +1,5 @@
-// npm run bench -- postgres [--quick] [--repeats N] [--only enqueue,bulk,no-op,delay,backlog,commits,recovery]: orchd beside pg-boss, graphile-worker and BullMQ on one
-// PostgreSQL, taking turns, each measurement in a process of its own.
+// npm run bench -- postgres [--quick] [--repeats N] [--only enqueue,bulk,no-op,delay,backlog,commits,recovery]: compares orchd with
+// pg-boss, graphile-worker and BullMQ on one PostgreSQL server. Every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
@@ -18,7 +18,7 @@ const PARTS = {
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('postgres', 'orchd and others on one PostgreSQL', work);
+const report = new Report('postgres', 'orchd and other queues on PostgreSQL', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 const child = (measurement, args) => runScript('rivals-child.mjs', [measurement, JSON.stringify(args)]);
 

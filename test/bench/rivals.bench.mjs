@@ -1,5 +1,5 @@
-// npm run bench -- rivals [--quick] [--repeats N] [--only enqueue,no-op,memory,idle]: orchd on Redis beside BullMQ on the same Redis, taking
-// turns, each measurement in a process of its own.
+// npm run bench -- rivals [--quick] [--repeats N] [--only enqueue,no-op,memory,idle]: compares orchd with BullMQ on one Redis server.
+// They take turns, and every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
@@ -10,7 +10,7 @@ const PARTS = { enqueue: enqueueRates, 'no-op': noOpRates, memory: memoryPerJob,
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
-const report = new Report('rivals', 'orchd and BullMQ on one Redis', work);
+const report = new Report('rivals', 'orchd and BullMQ on Redis', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
 const child = (measurement, args) => runScript('rivals-child.mjs', [measurement, JSON.stringify(args)]);
 

@@ -1,5 +1,5 @@
-// node validate-only-server.mjs: POST /jobs as the service reads and checks it, with Nest and Fastify, and nothing behind it. The check is
-// the service's own; of the service's hooks, limits and error shapes there is none. Decorators are called by hand: this is plain JavaScript.
+// node validate-only-server.mjs: serves POST /jobs with Nest, Fastify and the service's validation, but stores nothing. It has none of the
+// service's hooks, limits or error handling. The decorators are called by hand, because this file is plain JavaScript.
 import { Body, Controller, Module, Post } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter } from '@nestjs/platform-fastify';

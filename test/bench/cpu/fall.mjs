@@ -2,34 +2,34 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runScript } from '../lib/processes.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { exactly } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
 const JOBS = 100;
 const WORK_MS = 50;
 const THREADS = 16;
 
-/** What of the original's way makes 16 workers slower than one, switched on one after the other. */
+/** Shows why 16 workers were slower than one in the Go prototype, by switching on its two design choices separately. */
 export async function fall({ repeats, quick, progress }) {
   const jobs = quick ? JOBS / 2 : JOBS;
   const run = (options) => () => runScript('cpu-child.mjs', ['fall', JSON.stringify({ jobs, workMs: WORK_MS, ...options })]);
   const variants = {
-    'threads as cores, beats inside': run({ beats: 'inside' }),
-    '16 threads, beats inside': run({ beats: 'inside', threads: THREADS }),
-    'threads as cores, beats between': run({ beats: 'between' }),
-    '16 threads, beats between': run({ beats: 'between', threads: THREADS }),
+    'a thread per core, heartbeats during the job': run({ beats: 'inside' }),
+    '16 threads, heartbeats during the job': run({ beats: 'inside', threads: THREADS }),
+    'a thread per core, heartbeats between jobs': run({ beats: 'between' }),
+    '16 threads, heartbeats between jobs': run({ beats: 'between', threads: THREADS }),
   };
   const runs = await inTurn(repeats, variants, (what) => progress(`fall, ${what}`));
   const of = (name, figure) => runs[name].map((one) => one[figure]);
   const names = Object.keys(variants);
   const good = names.slice(0, 3);
   return {
-    title: 'Why 16 workers were slower than one',
+    title: 'More threads than cores',
     about:
-      `${jobs} jobs of ${WORK_MS} ms of processor time, 16 workers, heartbeat time-out 200 ms. The original beat between slices of work only, a slice ` +
-      'being the job, and gave each worker a thread of the system. Sixteen of them share two cores: 50 ms of work last 400 ms on the clock, the ' +
-      'worker is silent meanwhile, is taken for hung, and its job is begun again beside it, which makes all of them slower still. Each of the ' +
-      'two changes alone is enough; orchd makes both.',
-    columns: ['', 'runs', 'jobs/s', 'taken for hung', 'begun for each done'],
+      `${jobs} jobs each need ${WORK_MS} ms of CPU time, with 16 workers and a heartbeat timeout of 200 ms. The Go prototype gave each worker a thread ` +
+      'and sent heartbeats only between jobs. When 16 threads share two cores, 50 ms of work takes 400 ms. The worker misses its heartbeat, so ' +
+      'its job is started again, which slows all workers down further. Either one thread per core or heartbeats during the job prevents ' +
+      'this, and orchd does both.',
+    columns: ['', 'runs', 'jobs/s', 'considered hung', 'starts per job'],
     rows: names.map((name) => [
       name,
       repeats,
@@ -37,11 +37,11 @@ export async function fall({ repeats, quick, progress }) {
       withInterval(of(name, 'requeued'), 0),
       shown(mean(of(name, 'starts_per_job')), 2),
     ]),
-    targets: [
-      exactly(
-        'taken for hung where threads are as cores or beats are inside',
+    figures: [
+      figure(
+        'considered hung with either remedy',
         good.flatMap((name) => of(name, 'requeued')).reduce((sum, value) => sum + value, 0),
-        0,
+        { digits: 0 },
       ),
     ],
     runs,

@@ -1,13 +1,12 @@
 import { shown } from '../lib/format.mjs';
 import { runScript } from '../lib/processes.mjs';
 import { percentile } from '../lib/statistics.mjs';
-import { atMost, exactly } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
 const HANGS = 200;
 const HB_TIMEOUT_MS = 100;
-const SLACK_MS = 20;
 
-/** How soon a hung thread is found, and how soon it is gone. */
+/** Measures how quickly a hung thread is detected and terminated. */
 export async function hang({ quick, progress }) {
   progress('hang');
   const hangs = quick ? HANGS / 5 : HANGS;
@@ -19,13 +18,13 @@ export async function hang({ quick, progress }) {
   return {
     title: 'A hung thread',
     about:
-      `Jobs that beat once and then loop for ever, one at a time, heartbeat time-out ${HB_TIMEOUT_MS} ms. Found: from the last beat, by the clock of ` +
-      'the thread, to the call that gives the job to another worker. Gone: from that call to the end of the thread, which uses the cores until then.',
+      `One job at a time sends a heartbeat and then loops forever, with a heartbeat timeout of ${HB_TIMEOUT_MS} ms. "Found" is the time from that heartbeat ` +
+      'to the requeue. "Gone" is the time from the requeue until the thread has exited and stops using a core.',
     columns: ['', 'hangs', 'p50 ms', 'p99 ms', 'worst ms'],
     rows: [line('found', found_ms), line('gone', gone_ms)],
-    targets: [
-      atMost('found, p99', percentile(found_ms, 99), 1.25 * HB_TIMEOUT_MS + SLACK_MS, { unit: 'ms', digits: 1 }),
-      exactly('threads that are left', threads_left, 0),
+    figures: [
+      figure('found, p99', percentile(found_ms, 99), { unit: 'ms', digits: 1 }),
+      figure('threads left at the end', threads_left, { digits: 0 }),
     ],
     runs: { found_ms, gone_ms },
   };

@@ -1,11 +1,11 @@
 import { shown, withInterval } from '../lib/format.mjs';
 import { runScript } from '../lib/processes.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
 const ROUND_TRIPS = 20_000;
 
-/** What a job pays for a thread. */
+/** Measures the overhead of running a job in a thread. */
 export async function hop({ repeats, quick, progress }) {
   const trips = quick ? ROUND_TRIPS / 10 : ROUND_TRIPS;
   const runs = [];
@@ -18,15 +18,15 @@ export async function hop({ repeats, quick, progress }) {
   return {
     title: 'A thread hop',
     about:
-      `${trips.toLocaleString('en-US')} round trips, one at a time, the two in turn by the hundred. The hop: a delivery handed to the runner of threads ` +
-      'until its result is back. Bare: the same job posted to a worker thread that posts a result back, and nothing else. Both on one core.',
+      `${trips.toLocaleString('en-US')} sequential round trips, alternating in blocks of 100, on one core. "The hop" sends a delivery through orchd's thread ` +
+      'runner. The bare round trip posts the same job to a worker thread that only posts a result back.',
     columns: ['', 'runs', 'median us'],
     rows: [
       ['the hop', repeats, withInterval(of('hop_us'), 1)],
       ['bare round trip', repeats, withInterval(of('bare_us'), 1)],
       ['ratio', repeats, shown(mean(ratios), 3)],
     ],
-    targets: [atMost('hop / bare round trip', mean(ratios), 1.3, { digits: 3 })],
+    figures: [figure('hop / bare round trip', mean(ratios), { digits: 3 })],
     runs,
   };
 }

@@ -14,7 +14,7 @@ import { moduleFile, poolOf } from './pool.mjs';
 
 const LOOK_MS = 20;
 
-/** @returns jobs a second, jobs taken for hung, and how often a job was begun */
+/** Returns jobs per second, the number of jobs that were considered hung, and the number of starts per job. */
 export async function fall({ jobs, workMs, beats, threads = availableParallelism() }) {
   const bench = await poolOf(moduleFile('spin'), { threads, heartbeatTimeoutMs: 200 });
   const spin = (ms) => ({ payload: JSON.stringify({ workMs: ms, sliceMs: workMs, beats }), maxRequeues: 1000 });
@@ -32,7 +32,7 @@ export async function fall({ jobs, workMs, beats, threads = availableParallelism
   return { jobs_s: jobs / seconds, requeued, starts_per_job: (jobs + requeued) / jobs };
 }
 
-/** @returns for each hang, ms from its last beat to its requeue, and from there to the end of its thread */
+/** For each hang, returns the milliseconds from the last heartbeat to the requeue, and from there to the thread's exit. */
 export async function hang({ hangs, hbTimeoutMs }) {
   const alive = countThreads();
   const bench = await poolOf(moduleFile('hang'), { workers: 1, heartbeatTimeoutMs: hbTimeoutMs });
@@ -56,7 +56,7 @@ export async function hang({ hangs, hbTimeoutMs }) {
   return { found_ms: foundMs, gone_ms: goneMs, threads_left: alive.now };
 }
 
-/** @returns the median of a delivery's way to a thread and back, and of a bare message's; us */
+/** Returns the median round trip to a thread in microseconds, for a delivery and for a bare message. */
 export async function hop({ trips }) {
   onOneCore();
   const module = moduleFile('echo');
@@ -99,7 +99,7 @@ export async function hop({ trips }) {
   return { hop_us: median(times.hop), bare_us: median(times.bare) };
 }
 
-/** Across cores the waking of an idle one is most of a round trip, and which of the two threads share a core is the system's whim. */
+/** Pins the process to one core. Otherwise waking an idle core dominates the round trip, and the result depends on the scheduler. */
 function onOneCore() {
   try {
     execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', '0', String(process.pid)]);
@@ -108,7 +108,7 @@ function onOneCore() {
   }
 }
 
-/** @returns memory after a tenth and at the end, and the most threads alive at a time */
+/** Returns the memory after a tenth of the hangs and at the end, and the highest number of live threads. */
 export async function storm({ hangs, hbTimeoutMs }) {
   const alive = countThreads();
   const bench = await poolOf(moduleFile('hang'), { threads: availableParallelism(), heartbeatTimeoutMs: hbTimeoutMs, keepDeadMs: 1000 });
@@ -127,7 +127,7 @@ export async function storm({ hangs, hbTimeoutMs }) {
   return { rss_begin_mib: begin, rss_end_mib: end, most_threads: alive.most, threads: availableParallelism(), requeued, seconds };
 }
 
-/** All threads that this process starts from now on. */
+/** Tracks all threads that this process starts from now on. */
 function countThreads() {
   const count = { now: 0, most: 0, next: () => new Promise((resolve) => (ended = resolve)) };
   let ended = () => {};

@@ -1,12 +1,12 @@
-// node --import loop-delay.mjs?file=PATH: how late the event loop of a process comes to a timer of 10 ms, all its life. Written when it exits,
-// as JSON: [epoch ms, ms late] for each time.
+// node --import loop-delay.mjs?file=PATH: records how late the event loop fires a 10 ms timer. At exit, it writes a JSON array of
+// [epoch ms, delay in ms] pairs.
 import { writeFileSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 
 const EVERY_MS = 10;
 const file = new URL(import.meta.url).searchParams.get('file');
 
-// A flag like this is handed on to the threads of a process.
+// Worker threads inherit the --import flag.
 if (isMainThread) {
   const looks = [];
   let due = performance.now() + EVERY_MS;

@@ -2,7 +2,7 @@ import { HandlerRegistry } from '../../../libs/queue/dist/handler/handler.regist
 import { WorkerPool } from '../../../libs/queue/dist/worker-pool/worker-pool.js';
 import { MemoryStorageAdapter } from '../../../libs/storage/dist/adapters/memory/index.js';
 
-/** A pool on a storage in memory, with one module as the handler of the type `job`; nothing in between that is not measured. */
+/** Starts a pool on the memory storage, with one module as the handler of the type `job`. */
 export async function poolOf(module, { handler = {}, ...options } = {}) {
   const storage = new MemoryStorageAdapter();
   await storage.open();
@@ -22,7 +22,7 @@ export async function poolOf(module, { handler = {}, ...options } = {}) {
   };
 }
 
-/** A module of a few lines, as a file. */
+/** Writes a short module to a file. */
 export function moduleFile(name) {
   return new URL(`./handlers/${name}.mjs`, import.meta.url);
 }

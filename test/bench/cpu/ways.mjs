@@ -8,7 +8,7 @@ import { opensslRate } from './openssl.mjs';
 const SLICE = 2000;
 const ROUND_MS = 1000;
 
-/** Ways of Node to hash 32 bytes again and again. */
+/** The ways to hash 32 bytes repeatedly in Node. */
 export async function ways({ repeats, quick, progress }) {
   const roundMs = quick ? ROUND_MS / 4 : ROUND_MS;
   const chain = new Sha256Chain();
@@ -34,8 +34,8 @@ export async function ways({ repeats, quick, progress }) {
   return {
     title: 'Ways to hash',
     about:
-      'SHA-256 of 32 bytes, each digest the input of the next, one thread. The calls of node:crypto cost more than the hashing; so does a WebAssembly ' +
-      'library that is called once per digest. The `cpu` job writes the whole loop in WebAssembly: one call per 2,000 rounds, no allocation.',
+      'One thread computes a chain of SHA-256 digests. A call into node:crypto or a WebAssembly library costs more than the hashing itself. ' +
+      'The `cpu` job therefore runs the whole loop in WebAssembly, with one call per 2,000 rounds and no allocation.',
     columns: ['way', 'runs', 'thousand rounds/s', 'of openssl'],
     rows: Object.entries(runs).map(([name, rates]) => [
       name,
@@ -49,7 +49,6 @@ export async function ways({ repeats, quick, progress }) {
         3,
       ),
     ]),
-    targets: [],
     runs: Object.fromEntries(Object.entries(runs).map(([name, rates]) => [name, { mean: mean(rates), rates }])),
   };
 }

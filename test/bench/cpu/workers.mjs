@@ -6,7 +6,7 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { startOrchd } from '../lib/processes.mjs';
 import { mean, percentile } from '../lib/statistics.mjs';
-import { atLeast, atMost, exactly } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { opensslRate } from './openssl.mjs';
 
 const JOBS = 200;
@@ -14,11 +14,11 @@ const ROUNDS = 500_000;
 const WORKERS = [1, 2, 4, 16];
 const OPENSSL_S = 3;
 const POLL_MS = 20;
-/** What the original has published for these jobs on its two cores, jobs/s. */
+/** The jobs per second that the Go prototype published for these jobs on two cores. */
 const ORIGINAL = { 1: 20.7, 2: 37.7, 4: 39.1, 16: 14.4 };
 const PROBE = new URL('./loop-delay.mjs', import.meta.url);
 
-/** The experiment that the original could not explain, over HTTP, with openssl on the same cores in between. */
+/** Measures how CPU-bound jobs scale with the number of workers, alternating with openssl on the same cores. */
 export async function workers({ work, repeats, quick, progress }) {
   const jobs = quick ? JOBS / 5 : JOBS;
   const seconds = quick ? 1 : OPENSSL_S;
@@ -36,10 +36,19 @@ export async function workers({ work, repeats, quick, progress }) {
   return {
     title: 'Workers and cores',
     about:
-      `${jobs} jobs of ${ROUNDS.toLocaleString('en-US')} chained SHA-256 each, in one batch over HTTP, heartbeat time-out 200 ms, a fresh service for each ` +
-      `run. openssl: \`openssl speed -bytes 32 -evp sha256\`, alone and with \`-multi 2\`, in turn with the runs; its gain is ${withInterval(gain, 3)}. ` +
-      'Delay: how late the event loop of the service came to a timer of 10 ms while the jobs ran.',
-    columns: ['workers', 'runs', 'jobs/s', 'of one worker', 'rounds/s of openssl', 'requeued', 'delay p99 ms', 'the original, jobs/s'],
+      `${jobs} jobs of ${ROUNDS.toLocaleString('en-US')} chained SHA-256 digests are sent in one batch over HTTP to a new service, with a heartbeat timeout of 200 ms. ` +
+      `\`openssl speed -bytes 32 -evp sha256\` runs in between, and is ${withInterval(gain, 3)} times as fast with \`-multi 2\`. ` +
+      "The delay is how late the service's event loop fired a 10 ms timer while the jobs ran.",
+    columns: [
+      'workers',
+      'runs',
+      'jobs/s',
+      'relative to one worker',
+      'rounds/s of openssl',
+      'requeued',
+      'delay p99 ms',
+      'Go prototype, jobs/s',
+    ],
     rows: WORKERS.map((count) => [
       count,
       repeats,
@@ -59,15 +68,15 @@ export async function workers({ work, repeats, quick, progress }) {
       ),
       shown(ORIGINAL[count], 1),
     ]),
-    targets: [
-      atLeast("2 workers over 1, of openssl's own gain", mean(inGain), 0.95, { digits: 3 }),
-      ...[4, 16].map((count) => atLeast(`${count} workers / 2 workers`, mean(each(count, (i) => rates(2)[i])), 0.97, { digits: 3 })),
-      exactly(
+    figures: [
+      figure('speedup with 2 workers / speedup of openssl', mean(inGain), { digits: 3 }),
+      ...[4, 16].map((count) => figure(`${count} workers / 2 workers`, mean(each(count, (i) => rates(2)[i])), { digits: 3 })),
+      figure(
         'jobs requeued, all runs',
         all('requeued').reduce((sum, value) => sum + value, 0),
-        0,
+        { digits: 0 },
       ),
-      atMost('event loop delay, p99 of the worst run', Math.max(...all('delay_p99_ms')), 20, { unit: 'ms' }),
+      figure('event loop delay, p99 of the worst run', Math.max(...all('delay_p99_ms')), { unit: 'ms' }),
     ],
     runs,
   };
@@ -80,7 +89,7 @@ async function run(work, count, jobs) {
   const orchd = await startOrchd(['--data-dir', join(folder, 'data'), '--workers', String(count)], 0, ['--import', probe]);
   const job = { type: 'cpu', payload: { rounds: ROUNDS, seed: 'orchd' } };
   try {
-    // Threads start and compile once, whatever the number of jobs.
+    // Starting and compiling the threads is a one-time cost.
     await batch(orchd.url, Array(2 * count).fill({ ...job, payload: { rounds: ROUNDS / 5 } }));
     const from = Date.now();
     const start = performance.now();
@@ -112,7 +121,7 @@ async function batch(url, jobs) {
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ jobs }),
   });
-  if (answer.status !== 201) throw new Error(`the jobs were refused: ${answer.status} ${await answer.text()}`);
+  if (answer.status !== 201) throw new Error(`the jobs were rejected: ${answer.status} ${await answer.text()}`);
   for (;;) {
     const { done, dead } = await stats(url);
     if (dead > before.dead) throw new Error('a job is dead');

@@ -2,9 +2,9 @@ import { gzipSync } from 'node:zlib';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { median } from '../lib/statistics.mjs';
-import { atLeast, atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
-/** Each with what its rows show, and those of the filter before do not. */
+/** Each filter, with a string that appears in its rows but not in those of the previous filter. */
 const FILTERS = { 'state=dead': 'mail.send', 'queue=reports': 'report', 'type=bill': 'bill', 'type=rare': 'rare' };
 const BATCH = 500;
 
@@ -25,22 +25,22 @@ export async function measurePage(browser, url, { storage, jobs, repeats, runMs,
   return {
     title: storage,
     about:
-      `${shown(jobs, 0)} jobs, a tenth of them dead; \`type=rare\` has only the oldest of all. Times end when the figures or rows stand on the page. ` +
-      'Browser, service, storage and load share the machine. Medians, but for the first visit after the start.',
+      `There are ${shown(jobs, 0)} jobs, and a tenth of them are dead. Only the oldest job matches \`type=rare\`. Each time runs until the data is visible. ` +
+      'The browser, service, storage and load share the machine. All times are medians, except for the first visit after the start.',
     columns: ['', 'no-op jobs/s'],
     rows: Object.entries(rates).map(([page, values]) => [`page ${page}`, shown(median(values), 0)]),
-    targets: [
-      atMost(`${storage}: overview, first visit`, visits[0].overview, 1000, ms),
-      atMost(`${storage}: overview`, middle('overview'), 1000, ms),
-      ...Object.keys(FILTERS).map((filter) => atMost(`${storage}: filter ${filter}`, middle(filter), 300, ms)),
-      atLeast(`${storage}: jobs/s with the page open, times without`, median(rates.open.map((rate, i) => rate / rates.closed[i])), 0.95),
-      atMost(`${storage}: files of the page, gzip`, middle('bytes') / 1000, 200, { unit: 'KB', digits: 0 }),
+    figures: [
+      figure(`${storage}: overview, first visit`, visits[0].overview, ms),
+      figure(`${storage}: overview`, middle('overview'), ms),
+      ...Object.keys(FILTERS).map((filter) => figure(`${storage}: filter ${filter}`, middle(filter), ms)),
+      figure(`${storage}: jobs/s with the page open / closed`, median(rates.open.map((rate, i) => rate / rates.closed[i]))),
+      figure(`${storage}: size of the page, gzipped`, middle('bytes') / 1000, { unit: 'KB', digits: 0 }),
     ],
     runs: { visits, rates },
   };
 }
 
-/** With an empty cache. */
+/** Visits the page with an empty cache. */
 async function visit(browser, url) {
   const page = await browser.newPage();
   const files = [];

@@ -8,7 +8,7 @@ import { startRedis } from '../rivals/redis-server.mjs';
 const BATCH = 1000;
 const DAY_MS = 86_400_000;
 
-/** Each resolves with one setting, by its names in the package and in the service. */
+/** Each function resolves with one storage setting, named as the package and as the service expect it. */
 const PLACES = {
   wal: async (folder) => ({ name: 'dataDir', flag: '--data-dir', value: folder }),
   async redis(folder) {
@@ -21,7 +21,7 @@ const PLACES = {
   },
 };
 
-/** Calls `measure` with the address of a service that has so many jobs. */
+/** Calls `measure` with the URL of a service that has the given number of jobs. */
 export async function withFilledService(storage, { work, jobs, progress }, measure) {
   const { folder, remove } = freshFolder(work);
   const { name, flag, value, server } = await PLACES[storage](folder);
@@ -38,7 +38,7 @@ export async function withFilledService(storage, { work, jobs, progress }, measu
   }
 }
 
-/** Of each ten jobs one is dead, four wait in a paused queue, and five are due tomorrow. The very first is the only one of its type. */
+/** In every ten jobs, one is dead, four wait in a paused queue, and five are due tomorrow. The first job is the only one of its type. */
 async function fill(storage, jobs) {
   const job = (queue, type, delayMs = 0) => ({ queue, type, delayMs, payload: JSON.stringify({ text: 'x'.repeat(89) }) });
   const mix = (_, i) => (i % 10 === 0 ? job('mail', 'mail.send') : i % 10 < 5 ? job('reports', 'report') : job('bills', 'bill', DAY_MS));

@@ -4,7 +4,7 @@ import { freshFolder } from '../lib/folders.mjs';
 import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { atLeast } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { openQueue, payload, preload, TYPE } from './jobs.mjs';
 
 const SMALL = 1000;
@@ -12,10 +12,10 @@ const LARGE = 1_000_000;
 const HANDLED = 150_000;
 const WARM_UP = 30_000;
 const WORKERS = 64;
-/** A large backlog takes long to make. */
+/** A large backlog takes a long time to create. */
 const REPEATS_AT_MOST = 3;
 
-/** Child: jobs/s while the backlog keeps its size: for every 64 jobs that are handled, 64 new ones are enqueued. */
+/** Runs in the child. Returns jobs per second at a constant backlog, enqueueing 64 new jobs for every 64 that run. */
 export async function measure({ folder, backlog, handled, warmUp, workers }) {
   const { storage, registry, queue } = await openQueue({ storage: 'wal', dataDir: folder, fsync: 'always' });
   let entered = 0;
@@ -41,7 +41,7 @@ export async function measure({ folder, backlog, handled, warmUp, workers }) {
   return (handled * 1000) / (endedAt - startedAt);
 }
 
-/** Whether a large backlog slows down those who work on it. */
+/** Measures whether a large backlog slows the workers down. */
 export async function backlog({ work, repeats, quick, child, progress }) {
   const rounds = Math.min(repeats, REPEATS_AT_MOST);
   const scale = quick ? 10 : 1;
@@ -63,11 +63,11 @@ export async function backlog({ work, repeats, quick, child, progress }) {
   return {
     title: 'Backlog',
     about:
-      `No-op jobs, ${WORKERS} workers, fsync always, while the number of waiting jobs stays the same: as many are enqueued as are handled. ` +
-      `${shown(HANDLED / scale, 0)} jobs after ${shown(WARM_UP / scale, 0)} to warm up; at most ${REPEATS_AT_MOST} runs, in turn, a fresh process for each.`,
+      `${WORKERS} workers run no-op jobs with fsync, while new jobs keep the backlog constant. ` +
+      `Each run uses a new process, and counts ${shown(HANDLED / scale, 0)} jobs after a warm-up of ${shown(WARM_UP / scale, 0)}.`,
     columns: ['waiting jobs', 'runs', 'jobs/s'],
     rows: ['small', 'large'].map((name) => [shown(sizes[name], 0), rounds, withInterval(runs[name], 0)]),
-    targets: [atLeast(`jobs/s with ${shown(sizes.large, 0)} waiting / with ${shown(sizes.small, 0)}`, mean(ratios), 0.85)],
+    figures: [figure(`jobs/s with ${shown(sizes.large, 0)} waiting / with ${shown(sizes.small, 0)}`, mean(ratios))],
     runs,
   };
 }

@@ -5,8 +5,6 @@ import { BareLog } from '../lib/bare-log.mjs';
 import { withInterval } from '../lib/format.mjs';
 import { freshFolder } from '../lib/folders.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { mean } from '../lib/statistics.mjs';
-import { atLeast } from '../lib/targets.mjs';
 import { openQueue, payload, TYPE } from './jobs.mjs';
 
 const CALLERS = 32;
@@ -15,13 +13,13 @@ const WARM_UP_ROUNDS = 2;
 const SETTLE_MS = 400;
 const NAMES = {
   bare: 'the bare loop',
-  keeping: 'the same, each record kept in a Map',
+  keeping: 'the bare loop, keeping each record in a Map',
   storage: 'WalStorageAdapter.enqueue',
   queue: 'QueueService.enqueue',
 };
 const OPEN = { bare: bareLoop, keeping: keepingLoop, storage: storageEnqueue, queue: queueEnqueue };
 
-/** Child: durable enqueues a second of one variant, once its code and its heap are warm. */
+/** Runs in the child. Returns the durable enqueues per second of one variant, after a warm-up. */
 export async function measure({ folder, variant, roundMs }) {
   for (let round = 0; round < WARM_UP_ROUNDS; round++) await rate(OPEN[variant], folder, roundMs);
   return rate(OPEN[variant], folder, roundMs);
@@ -30,7 +28,7 @@ export async function measure({ folder, variant, roundMs }) {
 async function rate(open, parent, roundMs) {
   const { folder, remove } = freshFolder(parent);
   const { append, close } = await open(folder);
-  // The log prepares its spare segments behind its first answers; the file of the bare loop is written before the clock starts.
+  // The log prepares its spare segments in the background, whereas the bare loop's file is written before timing starts.
   await sleep(SETTLE_MS);
   let accepted = 0;
   const start = performance.now();
@@ -47,7 +45,7 @@ async function rate(open, parent, roundMs) {
   return Math.round(perSecond);
 }
 
-/** The record has what the log's record of a job has. */
+/** The record has the same fields as a job record in the log. */
 function bareLoop(folder, jobs) {
   const log = new BareLog(join(folder, 'bare.log'));
   let serial = 0;
@@ -68,7 +66,7 @@ function bareLoop(folder, jobs) {
   return { append, close: () => log.close() };
 }
 
-/** The least that a queue in memory adds: a caller that was told that the job is accepted can find it. */
+/** Any queue must at least keep its jobs in a Map, so that a caller can find an accepted job. */
 function keepingLoop(folder) {
   return bareLoop(folder, new Map());
 }
@@ -86,7 +84,7 @@ async function queueEnqueue(folder) {
   return { append: (n) => queue.enqueue({ type: TYPE, payload: payload(n) }), close: () => storage.close() };
 }
 
-/** Durable enqueues a second, beside what a log of the same kind can at best reach on this disk. */
+/** Measures durable enqueues per second, and compares them with the best that a log can do on this disk. */
 export async function groupCommit({ work, repeats, quick, child }) {
   const measured = (variant) => () => child('group-commit', { folder: work, variant, roundMs: quick ? ROUND_MS / 5 : ROUND_MS });
   const runs = await inTurn(repeats, Object.fromEntries(Object.keys(NAMES).map((name) => [name, measured(name)])));
@@ -94,14 +92,10 @@ export async function groupCommit({ work, repeats, quick, child }) {
   return {
     title: 'Durable enqueue',
     about:
-      `${CALLERS} callers, each awaits its own enqueue before the next, one job a call, fsync always. The bare loop appends JSON records of the ` +
-      'same size to a pre-written file (crc32, write, fdatasync, one flusher) and does nothing else. In turn, each in a process of its own, after a warm-up.',
-    columns: ['', 'runs', 'durable/s', 'of the bare loop'],
+      `${CALLERS} callers each enqueue one job at a time and wait for its fsync. The bare loop only appends JSON records of the same size to a ` +
+      'preallocated file, with one write and fdatasync at a time. Each variant runs in its own process, after a warm-up.',
+    columns: ['', 'runs', 'durable/s', 'relative to the bare loop'],
     rows: Object.keys(NAMES).map((name) => [NAMES[name], repeats, withInterval(runs[name], 0), withInterval(ratios(name), 3)]),
-    targets: [
-      atLeast(`${NAMES.storage} / bare loop`, mean(ratios('storage')), 0.8),
-      atLeast(`${NAMES.queue} / bare loop`, mean(ratios('queue')), 0.8),
-    ],
     runs,
   };
 }

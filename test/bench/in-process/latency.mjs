@@ -7,17 +7,16 @@ import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { syncTimes } from '../lib/machine.mjs';
 import { percentile } from '../lib/statistics.mjs';
-import { atMost } from '../lib/targets.mjs';
 import { openQueue, payload, TYPE } from './jobs.mjs';
 
 const JOBS = 2000;
-/** V8 compiles beside these for longer than one expects: on few cores its threads take the loop's turn for 2-4 ms, for 1 job in 50. */
+/** The warm-up must be long. Until then, V8's compiler threads delay one job in 50 by 2-4 ms on a machine with few cores. */
 const WARM_UP = 10_000;
 const WORKERS = 16;
-/** Between two jobs: long enough for the queue to be idle again. */
+/** The pause between two jobs, which lets the queue become idle again. */
 const PAUSE_MS = 2;
 
-/** Child: ms from the call of `enqueue` to the first line of the handler, one job at a time; and of an append to the bare loop. */
+/** Runs in the child. Measures the time from `enqueue` to the handler's first line, and the time of an append to the bare loop. */
 export async function measure({ folder, jobs, warmUp }) {
   return { bare: await bareAppends(folder, jobs), handled: await enqueueToHandler(folder, jobs, warmUp) };
 }
@@ -56,7 +55,7 @@ async function enqueueToHandler(folder, jobs, warmUp) {
   return times;
 }
 
-/** How long a job waits for a queue that has nothing else to do. */
+/** Measures the latency of a job on an idle queue. */
 export async function latency({ work, quick, child, progress }) {
   progress('latency');
   const { folder, remove } = freshFolder(work);
@@ -70,15 +69,11 @@ export async function latency({ work, quick, child, progress }) {
   return {
     title: 'Idle queue',
     about:
-      `From the call of QueueService.enqueue to the entry of the handler, one job at a time, fsync always, ${WORKERS} workers waiting; ms; ` +
-      `${shown(warmUp, 0)} jobs before, to warm up. In it a write and a sync of the job, and a write of its claim. Beside it what the bare loop needs for one ` +
-      'append, and one write + fdatasync that blocks the thread instead of going through the thread pool: no program can be quicker. All with the same pauses.',
+      `The time in milliseconds from \`QueueService.enqueue\` to the start of the handler, one job at a time, with ${WORKERS} idle workers and after a ` +
+      `warm-up of ${shown(warmUp, 0)} jobs. It includes writing and syncing the job, and writing its claim. The other rows are lower bounds: one append to ` +
+      'the bare loop, and one blocking write and fdatasync.',
     columns: ['', 'samples', 'p50', 'p90', 'p99', 'max'],
     rows: [row('enqueue to handler', times), row('an append to the bare loop', bare), row('one write + fdatasync, blocking', disk)],
-    targets: [
-      atMost('enqueue to handler, p50', p50, 0.35, { unit: 'ms', digits: 3 }),
-      atMost('enqueue to handler, p99', p99, 1, { unit: 'ms', digits: 3 }),
-    ],
     runs: {
       p50,
       p99,

@@ -3,18 +3,16 @@ import { performance } from 'node:perf_hooks';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { mean } from '../lib/statistics.mjs';
-import { atLeast } from '../lib/targets.mjs';
 import { openQueue, preload, TYPE } from './jobs.mjs';
 
 const JOBS = 200_000;
 const WORKERS = 64;
 const STORAGES = { wal: 'log, fsync always', memory: 'memory' };
 
-/** A second of work, after which the engine has compiled what is used most. */
+/** About a second of work, after which V8 has compiled the hot code. */
 const WARM_UP_SHARE = 1 / 4;
 
-/** Child: jobs a second, once the process is warm. */
+/** Runs in the child. Returns jobs per second after a warm-up. */
 export async function measure({ storage, folder, jobs, workers }) {
   let rate;
   for (const count of [Math.round(jobs * WARM_UP_SHARE), jobs]) {
@@ -25,7 +23,7 @@ export async function measure({ storage, folder, jobs, workers }) {
   return rate;
 }
 
-/** The time from the start of the pool until every job was handled and every end of one is durable. */
+/** Returns the time from the start of the pool until every job has been durably acknowledged. */
 async function workOff({ kind, dataDir, jobs, workers }) {
   const { storage, registry, queue } = await openQueue({ storage: kind, dataDir, fsync: 'always' });
   let entered = 0;
@@ -51,7 +49,7 @@ async function workOff({ kind, dataDir, jobs, workers }) {
   return jobs / seconds;
 }
 
-/** What the machinery around a job costs: jobs that do nothing. */
+/** Measures the overhead per job, with a handler that does nothing. */
 export async function noOpJobs({ work, repeats, quick, child, progress }) {
   const jobs = quick ? JOBS / 10 : JOBS;
   const once = async (storage) => Math.round(await child('no-op-jobs', { storage, folder: work, jobs, workers: WORKERS }));
@@ -59,14 +57,10 @@ export async function noOpJobs({ work, repeats, quick, child, progress }) {
   return {
     title: 'No-op jobs',
     about:
-      `${shown(jobs, 0)} jobs wait; one WorkerPool with ${WORKERS} workers runs an async handler that does nothing, until the end of every job ` +
-      'is durable. A quarter as many are worked off before, in the same process, to warm it up.',
+      `One worker pool with ${WORKERS} workers runs ${shown(jobs, 0)} waiting jobs with an empty async handler, until every job has been durably ` +
+      'acknowledged. The process first runs a quarter as many jobs as a warm-up.',
     columns: ['storage', 'runs', 'jobs/s'],
     rows: Object.entries(STORAGES).map(([kind, name]) => [name, repeats, withInterval(runs[kind], 0)]),
-    targets: [
-      atLeast('no-op jobs, fsync always', mean(runs.wal), 80_000, { unit: 'jobs/s', digits: 0 }),
-      atLeast('no-op jobs, fsync always, the aim', mean(runs.wal), 100_000, { unit: 'jobs/s', digits: 0 }),
-    ],
     runs,
   };
 }

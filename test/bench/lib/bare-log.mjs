@@ -5,9 +5,8 @@ const HEADER_BYTES = 8;
 const BUFFER_BYTES = 4 * 2 ** 20;
 
 /**
- * What a log with group commit can at best be: records of JSON, a length and a CRC before each batch, one write and one fdatasync at a time,
- * one promise for each batch, in a file whose space is written beforehand. No segments, no replay, no limits, no jobs. At the end of the
- * file it begins again at its start.
+ * The fastest possible log with group commit. It writes batches of JSON records, each with a length and a CRC, to a preallocated file, with
+ * one write and one fdatasync at a time. It has no segments, replay, limits or jobs, and it wraps around at the end of the file.
  */
 export class BareLog {
   #descriptor;
@@ -26,7 +25,7 @@ export class BareLog {
     fs.fsyncSync(this.#descriptor);
   }
 
-  /** Resolves when the record is on the disk. */
+  /** Resolves when the record is on disk. */
   append(record) {
     this.#text += record;
     if (this.#waiting === null) {
@@ -55,7 +54,7 @@ export class BareLog {
       fs.fdatasync(this.#descriptor, (failure) => {
         if (failure) return reject(failure);
         resolve();
-        // Each caller that waited appends again before this turn ends, so that the next batch holds all of them.
+        // Every waiting caller appends again within this turn, so the next batch contains all of them.
         setImmediate(() => {
           if (this.#waiting === null) this.#busy = false;
           else this.#flush();

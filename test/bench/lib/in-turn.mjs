@@ -1,9 +1,6 @@
 /**
- * Measures each variant once per round, in turn, each round beginning with another one: what slows the machine down for a while slows all
- * of them.
- *
- * @param variants name -> function that measures it once
- * @returns name -> results, one per round
+ * Measures each variant once per round, and starts each round with a different one, so that a temporary slowdown affects all of them.
+ * `variants` maps names to functions that measure once. Returns an array of results for each name.
  */
 export async function inTurn(rounds, variants, progress = () => {}) {
   const names = Object.keys(variants);

@@ -5,11 +5,13 @@ import { performance } from 'node:perf_hooks';
 import { median } from './statistics.mjs';
 
 const SYNCS = 200;
-/** What a disk needs at least, in ms: below it nothing is synced, and every comparison with a log that syncs is void. */
+/** A sync that is faster than this did not reach a disk. */
 const FASTEST_SYNC_MS = 0.02;
+/** Other programs may use this many cores on average without distorting a run. */
+const MAX_BUSY_CORES = 0.2;
 const NEVER_WOKEN = new Int32Array(new SharedArrayBuffer(4));
 
-/** What a reader needs to know about where the numbers come from. Nothing that tells whose machine it was. */
+/** Describes the conditions of a run, without identifying the machine. */
 export function describeMachine(folder) {
   return {
     date: new Date().toISOString().slice(0, 10),
@@ -17,21 +19,29 @@ export function describeMachine(folder) {
     platform: `${os.platform()} ${os.arch()}`,
     cores: os.availableParallelism(),
     cpu: os.cpus()[0]?.model.trim() ?? 'unknown',
-    load_at_start: Number(os.loadavg()[0].toFixed(2)),
+    busy_cores: Number(busyCores().toFixed(2)),
     fdatasync_median_ms: Number(median(syncTimes(folder)).toFixed(4)),
   };
 }
 
-/** What speaks against the numbers of this run; empty on a quiet machine with a real disk. */
-export function doubts({ load_at_start, fdatasync_median_ms }) {
+/** Returns the reasons not to trust a run. There are none on an idle machine with a real disk. */
+export function objections({ busy_cores, fdatasync_median_ms }) {
   const list = [];
-  if (load_at_start > 0.5) list.push(`The machine was busy: a load of ${load_at_start} at the start. Absolute numbers mean little.`);
+  if (busy_cores > MAX_BUSY_CORES) list.push(`Other programs were using ${busy_cores} cores at the start.`);
   if (fdatasync_median_ms < FASTEST_SYNC_MS)
-    list.push(`The "disk" does not sync (${fdatasync_median_ms} ms). Name a folder on a disk in BENCH_DIR.`);
+    list.push(`The disk does not sync (${fdatasync_median_ms} ms). Set BENCH_DIR to a directory on a real disk.`);
   return list;
 }
 
-/** Overwrites of a pre-written file, each with its fdatasync, the thread asleep for `pauseMs` before it; ms. */
+/** Samples the CPU use for a second. The load average would still include the build that precedes every run. */
+function busyCores() {
+  const busyMs = () => os.cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys + times.irq, 0);
+  const before = busyMs();
+  Atomics.wait(NEVER_WOKEN, 0, 0, 1000);
+  return (busyMs() - before) / 1000;
+}
+
+/** Returns the milliseconds that each write and fdatasync to a preallocated file takes. The thread sleeps for `pauseMs` before each. */
 export function syncTimes(folder, count = SYNCS, pauseMs = 0) {
   const file = path.join(folder, 'fdatasync.probe');
   const descriptor = fs.openSync(file, 'w');

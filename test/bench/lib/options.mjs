@@ -2,12 +2,7 @@ import { parseArgs } from 'node:util';
 
 const USAGE = 'flags: --quick (everything once, small)  --repeats N (default 5)  --only part[,part...]  --help';
 
-/**
- * The flags that every benchmark has.
- *
- * @param parts what `--only` may name
- * @returns `{ quick, repeats, parts }`: `repeats` is 1 with `--quick`; a part that needs more or fewer says so itself
- */
+/** Reads the flags that every benchmark has. `parts` lists the valid values of `--only`. With `--quick`, `repeats` is 1. */
 export function readOptions(parts, argv = process.argv.slice(2)) {
   try {
     const { values } = parseArgs({
@@ -25,7 +20,7 @@ export function readOptions(parts, argv = process.argv.slice(2)) {
     }
     const wanted = values.only?.split(',') ?? parts;
     const unknown = wanted.filter((part) => !parts.includes(part));
-    if (unknown.length > 0) throw new Error(`no part ${unknown.join(', ')}; there are: ${parts.join(', ')}`);
+    if (unknown.length > 0) throw new Error(`unknown part ${unknown.join(', ')}; choose from ${parts.join(', ')}`);
     return { quick: values.quick, repeats: repeatsOf(values), parts: wanted };
   } catch (error) {
     console.error(`${error.message}\n${USAGE}`);

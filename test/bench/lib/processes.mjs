@@ -17,7 +17,7 @@ const running = new Set();
 process.once('exit', () => running.forEach((child) => child.kill('SIGKILL')));
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130));
 
-/** A node process without the environment that would set up an orchd; it does not outlive this one. */
+/** Starts a Node process without any ORCHD_ variables. It is killed when this process exits. */
 function launch(script, args, nodeFlags = []) {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ORCHD_|NODE_OPTIONS$)/.test(name)));
   const child = spawn(process.execPath, [...nodeFlags, script, ...args], { env: inherited, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -43,7 +43,7 @@ class Server {
         const { msg, port } = line.startsWith('{') ? JSON.parse(line) : {};
         if (msg === 'listening') resolve(port);
       });
-      ended.then(({ code, errors }) => reject(new Error(`${name} ended with ${code} before it listened: ${errors}`)));
+      ended.then(({ code, errors }) => reject(new Error(`${name} exited with ${code} before it was listening: ${errors}`)));
     });
   }
 
@@ -61,40 +61,40 @@ class Server {
     return this;
   }
 
-  /** Resolves when it has ended. */
+  /** Resolves when the process has exited. */
   async stop(signal = 'SIGTERM') {
     this.child.kill(signal);
     return this.ended;
   }
 }
 
-/** Resolves when the built service is ready for jobs. Port 0 is a free one. */
+/** Starts the built service, and resolves when it is ready. Port 0 selects a free port. */
 export function startOrchd(flags, port = 0, nodeFlags = []) {
   return new Server('orchd', ORCHD, ['--port', String(port), ...flags], nodeFlags).begin((url) =>
     fetch(`${url}/readyz`).then(({ ok }) => ok),
   );
 }
 
-/** Resolves when a server of this folder listens. */
+/** Starts a server script of this directory, and resolves when it is listening. */
 export function startServer(script, args = []) {
   return new Server(script, join(BENCH, script), args).begin(() => true);
 }
 
-/** Begins a run of the built load generator; resolves with its result line, its exit code and its remarks. */
+/** Runs the built load generator, and resolves with its result, its exit code and its messages. */
 export async function runLoadgen(url, flags) {
   const { child, ended } = launch(LOADGEN, ['--url', url, ...flags.map(String)]);
   const line = lastLine(child.stdout);
   const { code, errors } = await ended;
-  if (code !== 0 && code !== 1 && code !== 2) throw new Error(`loadgen ended with ${code}: ${errors}`);
+  if (code !== 0 && code !== 1 && code !== 2) throw new Error(`loadgen exited with ${code}: ${errors}`);
   return { ...JSON.parse(await line), exit_code: code, remarks: errors };
 }
 
-/** Runs a script of this folder to its end; resolves with the JSON of its last line. */
+/** Runs a script of this directory, and resolves with the JSON of its last line. */
 export async function runScript(script, args, nodeFlags = []) {
   const { child, ended } = launch(join(BENCH, script), args, nodeFlags);
   const line = lastLine(child.stdout);
   const { code, errors } = await ended;
-  if (code !== 0) throw new Error(`${script} ${args.join(' ')} ended with ${code}: ${errors}`);
+  if (code !== 0) throw new Error(`${script} ${args.join(' ')} exited with ${code}: ${errors}`);
   return JSON.parse(await line);
 }
 

@@ -1,13 +1,13 @@
-// What a handful of repeated measurements says.
+// Statistics for a small number of repeated measurements.
 
-/** t(0.975) for 1 to 30 degrees of freedom: the factor of a two-sided 95 % interval. */
+/** t(0.975) for 1 to 30 degrees of freedom, which is the factor of a two-sided 95% interval. */
 const T_975 = [
   12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.16, 2.145, 2.131, 2.12, 2.11, 2.101, 2.093, 2.086,
   2.08, 2.074, 2.069, 2.064, 2.06, 2.056, 2.052, 2.048, 2.045, 2.042,
 ];
 const Z_975 = 1.959964;
 
-/** Student's t, two-sided 95 %. Beyond the table by the first two terms of its expansion around the normal (Abramowitz & Stegun 26.7.5). */
+/** Returns Student's t for a two-sided 95% interval. Beyond the table, it uses the expansion in Abramowitz & Stegun 26.7.5. */
 export function studentT(degreesOfFreedom) {
   const n = degreesOfFreedom;
   if (!Number.isInteger(n) || n < 1) throw new RangeError(`degrees of freedom must be a positive integer, not ${n}`);
@@ -20,7 +20,7 @@ export function mean(values) {
   return values.reduce((sum, value) => sum + value, 0) / values.length;
 }
 
-/** Half the width of the 95 % confidence interval of the mean; null for a single value, which says nothing about its spread. */
+/** Returns half the width of the 95% confidence interval of the mean, or null for a single value. */
 export function halfWidth95(values) {
   assertSome(values);
   const n = values.length;
@@ -34,7 +34,7 @@ export function median(values) {
   return percentile(values, 50);
 }
 
-/** Between the two nearest ranks by linear interpolation. */
+/** Interpolates linearly between the two nearest ranks. */
 export function percentile(values, percent) {
   assertSome(values);
   const sorted = [...values].sort((a, b) => a - b);

@@ -1,6 +1,6 @@
-// Tables that read well both in a terminal and as Markdown.
+// Formats tables that are readable both in a terminal and as Markdown.
 
-/** @param rows arrays of texts and numbers, one per column; the first column is flush left, the others flush right */
+/** Each row is an array with one string or number per column. The first column is left-aligned, and the others are right-aligned. */
 export function markdownTable(columns, rows) {
   const lines = [columns, ...rows].map((cells) => cells.map((cell) => String(cell).replaceAll('|', '\\|')));
   const widths = columns.map((_, column) => Math.max(3, ...lines.map((cells) => cells[column].length)));

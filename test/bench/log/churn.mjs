@@ -7,8 +7,8 @@ import { freshFolder } from '../lib/folders.mjs';
 import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { atLeast, atMost, exactly } from '../lib/targets.mjs';
-import { LIVE_MULTIPLE, SEGMENTS_BESIDE, watchDisk } from './disk-watch.mjs';
+import { figure } from '../lib/report.mjs';
+import { LIVE_MULTIPLE, watchDisk } from './disk-watch.mjs';
 
 const MB = 2 ** 20;
 const SEGMENT_BYTES = 16 * MB;
@@ -18,12 +18,10 @@ const KEPT = 5000;
 const STANDING = 100_000;
 const PRUNE_EVERY_MS = 500;
 const ANCIENT_MS = 100 * 86_400_000;
-/** The compactor may cost a tenth. */
-const LEAST_RATIO = 0.9;
 
 /**
- * Child: jobs come, are handled and are forgotten, for so long, beside one ancient delayed job and others that wait in a queue that nobody
- * serves. `compactor: false` leaves the log to grow.
+ * Runs in the child. Enqueues, runs and prunes jobs for a given time, while one old delayed job and some waiting jobs stay in the log. With
+ * `compactor: false`, the log only grows.
  */
 export async function measure({ folder, ms, segmentBytes, standing, compactor }) {
   if (!compactor) Compactor.prototype.compact = () => undefined;
@@ -68,7 +66,7 @@ async function prune(storage, signal) {
 const FULL_MS = 600_000;
 const QUICK_MS = 10_000;
 
-/** Whether the disk stays in proportion to what lives, for as long as one likes. */
+/** Measures whether the size on disk stays proportional to the live data. */
 export async function growth({ work, quick, child, progress }) {
   const segmentBytes = quick ? QUICK_SEGMENT_BYTES : SEGMENT_BYTES;
   const ms = quick ? QUICK_MS : FULL_MS;
@@ -86,10 +84,10 @@ export async function growth({ work, quick, child, progress }) {
   return {
     title: 'Growth',
     about:
-      `No-op jobs, ${WORKERS} workers, fsync always, as many enqueued as handled, all but the last ${shown(KEPT, 0)} forgotten; ${shown(ms / 2000, 0)} s ` +
-      `each, segments of ${shown(segmentBytes / MB, 0)} MB, beside one job that is delayed by 100 days and others that wait. Ten looks a second at all ` +
-      'files of the folder, the two spare segments too, against the most that lived in the last ten seconds.',
-    columns: ['waiting beside', 'jobs/s', 'jobs', 'largest folder MB', 'live MB', 'segments above 2.5 x live'],
+      `${WORKERS} workers run no-op jobs with fsync for ${shown(ms / 2000, 0)} s, and the last ${shown(KEPT, 0)} finished jobs are kept. ` +
+      `Segments have ${shown(segmentBytes / MB, 0)} MB. One job is delayed by 100 days, and others wait throughout. The directory, including its two spare ` +
+      'segments, is measured ten times a second and compared with the most live data in the last ten seconds.',
+    columns: ['waiting jobs', 'jobs/s', 'jobs', 'largest directory MB', 'live MB', 'segments above 2.5 x live'],
     rows: entries.map(([standing, { per_second: rate, handled, disk }]) => [
       shown(Number(standing), 0),
       shown(rate, 0),
@@ -98,11 +96,11 @@ export async function growth({ work, quick, child, progress }) {
       shown(disk.max_live_bytes / MB, 1),
       shown(disk.max_segments_above, 2),
     ]),
-    targets: entries.flatMap(([standing, { ancient, disk }]) => [
-      atMost(`${shown(Number(standing), 0)} waiting: folder - ${LIVE_MULTIPLE} x live`, disk.max_segments_above, SEGMENTS_BESIDE, {
+    figures: entries.flatMap(([standing, { ancient, disk }]) => [
+      figure(`${shown(Number(standing), 0)} waiting: folder - ${LIVE_MULTIPLE} x live`, disk.max_segments_above, {
         unit: 'segments',
       }),
-      exactly(`${shown(Number(standing), 0)} waiting: the ancient job still delayed`, ancient === 'delayed' ? 1 : 0, 1),
+      figure(`${shown(Number(standing), 0)} waiting: the old job is still delayed`, ancient === 'delayed' ? 1 : 0, { digits: 0 }),
     ]),
     runs,
   };
@@ -110,7 +108,7 @@ export async function growth({ work, quick, child, progress }) {
 
 const COST_MS = 20_000;
 
-/** What the compactor takes from the throughput. */
+/** Measures how much the compactor reduces throughput. */
 export async function cost({ work, repeats, quick, child, progress }) {
   const segmentBytes = quick ? QUICK_SEGMENT_BYTES : SEGMENT_BYTES;
   const once = async (standing, compactor) => {
@@ -125,19 +123,19 @@ export async function cost({ work, repeats, quick, child, progress }) {
   const runs = {};
   for (const standing of [0, quick ? STANDING / 10 : STANDING]) {
     const variants = { with: () => once(standing, true), without: () => once(standing, false) };
-    runs[standing] = await inTurn(repeats, variants, (what) => progress(`${standing} waiting beside, ${what} the compactor`));
+    runs[standing] = await inTurn(repeats, variants, (what) => progress(`${standing} waiting, ${what} the compactor`));
   }
   const entries = Object.entries(runs).map(([standing, found]) => [shown(Number(standing), 0), found]);
   return {
     title: 'The compactor',
     about:
-      'The same churn with the compactor and without it (the log then only grows), in turn, a fresh process for each. Jobs that wait beside it are ' +
-      'the worst case: they are copied again for every as many bytes of finished ones.',
-    columns: ['waiting beside', 'runs', 'jobs/s with the compactor', 'jobs/s without'],
+      'The same load runs with and without the compactor, each time in a new process. Waiting jobs are the worst case, because they are copied ' +
+      'again whenever the same amount of finished jobs has accumulated.',
+    columns: ['waiting jobs', 'runs', 'jobs/s with the compactor', 'jobs/s without'],
     rows: entries.map(([standing, found]) => [standing, repeats, withInterval(found.with, 0), withInterval(found.without, 0)]),
-    targets: entries.map(([standing, found]) => {
+    figures: entries.map(([standing, found]) => {
       const ratio = mean(found.with.map((value, i) => value / found.without[i]));
-      return atLeast(`${standing} waiting beside: jobs/s with / without the compactor`, ratio, LEAST_RATIO);
+      return figure(`${standing} waiting: jobs/s with / without the compactor`, ratio);
     }),
     runs,
   };

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 const INTERVAL_MS = 100;
 
-/** Bytes of all files of a folder, spares and all; files may come and go meanwhile. */
+/** Returns the size of all files in a directory, which can change while it is being read. */
 export function folderBytes(folder) {
   let sum = 0;
   for (const name of readdirSync(folder)) sum += statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
@@ -11,10 +11,8 @@ export function folderBytes(folder) {
 }
 
 /**
- * Compares what a log takes on disk with what lives in it, ten times a second. After live data falls the log has ten seconds to follow: it is
- * held against the most that lived within them.
- *
- * @returns `stop()`, which says what was seen
+ * Compares a log's size on disk with its live data ten times a second. The log has ten seconds to shrink, so it is compared with the most
+ * live data in that period. Returns a `stop()` function, which returns the results.
  */
 export function watchDisk(storage, folder, segmentBytes) {
   const seen = { samples: 0, max_bytes: 0, max_live_bytes: 0, max_segments_above: 0 };
@@ -38,7 +36,7 @@ export function watchDisk(storage, folder, segmentBytes) {
   };
 }
 
-/** Design: disk <= 2.5 x live data + 3 segments. */
+/** The log is designed to use at most 2.5 times its live data plus 3 segments. */
 export const LIVE_MULTIPLE = 2.5;
-export const SEGMENTS_BESIDE = 3;
+export const SPARE_SEGMENTS = 3;
 const FOLLOWS_WITHIN_MS = 10_000;

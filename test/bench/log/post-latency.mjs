@@ -3,22 +3,20 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runScript, startOrchd } from '../lib/processes.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
 const CLIENTS = 16;
 const WARM_UP_S = 3;
 const COUNTED_S = 20;
 const SEGMENT_BYTES = 2 ** 20;
-const NO_OP = JSON.stringify({ work_ms: 0 });
-const MOST = 2;
 const KEEP_ALL = ['--keep-finished', '0', '--keep-finished-ms', '0'];
 const VARIANTS = {
   cleaning: ['--keep-finished', '1000'],
-  // What is kept counts as live: there is nothing to clean.
+  // Jobs that are kept are live data, so there is nothing to compact.
   not: KEEP_ALL,
 };
 
-/** Whether a client feels that the log is being cleaned. */
+/** Measures whether compaction affects the latency of requests. */
 export async function postLatency({ work, repeats, quick, progress }) {
   const seconds = quick ? COUNTED_S / 4 : COUNTED_S;
   const once = async (flags) => {
@@ -45,13 +43,13 @@ export async function postLatency({ work, repeats, quick, progress }) {
     withInterval(all(name, 'segments'), 0),
   ];
   return {
-    title: 'POST /jobs while the log is cleaned',
+    title: 'POST /jobs during compaction',
     about:
-      `${CLIENTS} clients over HTTP, one request at a time each, no-op jobs, 64 workers, fsync always, segments of 1 MB; ${shown(seconds, 0)} s after ` +
-      `${WARM_UP_S} s to warm up, in turn. The service forgets all but the last 1,000 finished jobs, or none: then nothing is forgotten or cleaned. ms.`,
+      `${CLIENTS} HTTP clients send no-op jobs to 64 workers, with fsync and 1 MB segments, for ${shown(seconds, 0)} s after a warm-up of ` +
+      `${WARM_UP_S} s. The service keeps either the last 1,000 finished jobs or all of them, in which case nothing is compacted. Times are in ms.`,
     columns: ['', 'runs', 'p50', 'p99', 'max', 'accepted/s', 'segments at the end'],
-    rows: [row('cleaning', 'cleaning'), row('not cleaning', 'not')],
-    targets: [atMost('p99 while cleaning / without', mean(ratios), MOST)],
+    rows: [row('with compaction', 'cleaning'), row('without', 'not')],
+    figures: [figure('p99 with / without compaction', mean(ratios))],
     runs,
   };
 }

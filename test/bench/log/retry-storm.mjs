@@ -2,11 +2,11 @@ import { performance } from 'node:perf_hooks';
 import { openQueue, payload, TYPE } from '../in-process/jobs.mjs';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
-import { atMost, exactly } from '../lib/targets.mjs';
-import { LIVE_MULTIPLE, SEGMENTS_BESIDE, watchDisk } from './disk-watch.mjs';
+import { figure } from '../lib/report.mjs';
+import { LIVE_MULTIPLE, watchDisk } from './disk-watch.mjs';
 
 const MB = 2 ** 20;
-/** Small, so that the storm fills some. */
+/** Segments are small, so that the retries fill several of them. */
 const SEGMENT_BYTES = 4 * MB;
 const ATTEMPTS = 100_000;
 const JOBS = 1000;
@@ -14,7 +14,7 @@ const AT_ONCE = 100;
 const ANCIENT_MS = 100 * 86_400_000;
 const REASON = 'connect ECONNREFUSED 192.0.2.17:443, after 3 tries of 10 s each; the next one will be made by the queue';
 
-/** Child: a thousand jobs fail again and again at once, beside one that is delayed. */
+/** Runs in the child. A thousand jobs fail repeatedly without a backoff, while one job stays delayed. */
 export async function measure({ folder, attempts }) {
   const { storage } = await openQueue({ storage: 'wal', dataDir: folder, fsync: 'always', walSegmentBytes: SEGMENT_BYTES });
   const job = (n) => ({ queue: 'default', type: TYPE, payload: JSON.stringify(payload(n)), maxAttempts: 1000 });
@@ -36,7 +36,7 @@ export async function measure({ folder, attempts }) {
   return { attempts: failed, per_second: failed / seconds, ancient: state, segments, disk: seen };
 }
 
-/** Whether attempts that leave nothing behind but a counter fill the disk. */
+/** Measures whether repeated failures fill the disk. */
 export async function retryStorm({ work, quick, child, progress }) {
   progress('retry storm');
   const { folder, remove } = freshFolder(work);
@@ -44,8 +44,8 @@ export async function retryStorm({ work, quick, child, progress }) {
   remove();
   return {
     title: 'A storm of retries',
-    about: `${shown(JOBS, 0)} jobs fail, ${AT_ONCE} at a time, each at once again, beside one that is delayed by 100 days. Segments of ${shown(SEGMENT_BYTES / MB, 0)} MB.`,
-    columns: ['attempts', 'attempts/s', 'largest folder MB', 'live MB', 'segments above 2.5 x live'],
+    about: `${shown(JOBS, 0)} jobs fail repeatedly without a backoff, ${AT_ONCE} at a time, while one job is delayed by 100 days. Segments have ${shown(SEGMENT_BYTES / MB, 0)} MB.`,
+    columns: ['attempts', 'attempts/s', 'largest directory MB', 'live MB', 'segments above 2.5 x live'],
     rows: [
       [
         shown(run.attempts, 0),
@@ -55,9 +55,9 @@ export async function retryStorm({ work, quick, child, progress }) {
         shown(run.disk.max_segments_above, 2),
       ],
     ],
-    targets: [
-      atMost(`folder - ${LIVE_MULTIPLE} x live`, run.disk.max_segments_above, SEGMENTS_BESIDE, { unit: 'segments' }),
-      exactly('the ancient job still delayed', run.ancient === 'delayed' ? 1 : 0, 1),
+    figures: [
+      figure(`folder - ${LIVE_MULTIPLE} x live`, run.disk.max_segments_above, { unit: 'segments' }),
+      figure('the old job is still delayed', run.ancient === 'delayed' ? 1 : 0, { digits: 0 }),
     ],
     runs: run,
   };

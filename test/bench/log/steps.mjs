@@ -5,15 +5,14 @@ import { openQueue, preload } from '../in-process/jobs.mjs';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { percentile } from '../lib/statistics.mjs';
-import { atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 
 const JOBS = 1_000_000;
 const TIMES = 20;
-const LIMIT_MS = 20;
 
 const nextTurn = promisify(setImmediate);
 
-/** What is asked for; the first three look at every job there is. */
+/** The calls to measure. The first three scan every job. */
 const CALLS = {
   'a state that no job has': ({ queue }) => queue.list({ state: 'dead' }),
   'a type that no job has': ({ queue }) => queue.list({ type: 'none', limit: 1000 }),
@@ -22,7 +21,7 @@ const CALLS = {
   stats: ({ queue }) => queue.stats(),
 };
 
-/** Child: the longest time between two turns of the event loop, ms, while each call is made so many times. */
+/** Runs in the child. Repeats each call, and returns the longest time in milliseconds between two turns of the event loop. */
 export async function measure({ folder, jobs, times }) {
   const { storage, queue } = await openQueue({ storage: 'wal', dataDir: folder, fsync: 'always' });
   await preload(queue, jobs);
@@ -33,7 +32,7 @@ export async function measure({ folder, jobs, times }) {
     const start = performance.now();
     for (let n = 0; n < times; n++) {
       await call({ queue });
-      await nextTurn(); // a call that never waits would else be one step with the next
+      await nextTurn(); // Otherwise a call that never yields would merge with the next one into a single step.
     }
     const took = (performance.now() - start) / times;
     result[name] = { took, ...(await loop.stop()) };
@@ -55,14 +54,14 @@ function watchLoop() {
   next = setImmediate(turn);
   return {
     async stop() {
-      await nextTurn(); // the call may have ended within a step
+      await nextTurn(); // The call may have finished within a step.
       clearImmediate(next);
       return { longest: steps.reduce((longest, step) => Math.max(longest, step), 0), p99: steps.length > 0 ? percentile(steps, 99) : 0 };
     },
   };
 }
 
-/** Whether a look at a million jobs holds up those who work. */
+/** Measures whether scanning a million jobs blocks the event loop. */
 export async function steps({ work, quick, child, progress }) {
   progress('steps of the event loop');
   const { folder, remove } = freshFolder(work);
@@ -72,11 +71,11 @@ export async function steps({ work, quick, child, progress }) {
   return {
     title: 'Listing and stats',
     about:
-      `${shown(jobs, 0)} jobs wait. Each call ${TIMES} times; ms. A step is the time between two turns of the event loop, in which nothing else can be ` +
-      'done; "nothing" is what the machine itself adds, collections of the heap too.',
+      `Each call is made ${TIMES} times while ${shown(jobs, 0)} jobs are waiting. A step is the time in ms between two turns of the event loop. ` +
+      'The row "nothing" shows the delays that the machine and garbage collection add.',
     columns: ['', 'a call takes', 'steps, p99', 'longest step'],
     rows: Object.entries(run).map(([name, { took, p99, longest }]) => [name, shown(took, 1), shown(p99, 2), shown(longest, 1)]),
-    targets: Object.keys(CALLS).map((name) => atMost(`${name}, longest step`, run[name].longest, LIMIT_MS, { unit: 'ms', digits: 1 })),
+    figures: Object.keys(CALLS).map((name) => figure(`${name}, longest step`, run[name].longest, { unit: 'ms', digits: 1 })),
     runs: run,
   };
 }

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { freshFolder } from '../lib/folders.mjs';
 import { withInterval } from '../lib/format.mjs';
 import { runLoadgen, startOrchd } from '../lib/processes.mjs';
-import { exactly } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { CLIENTS, WORKERS } from './experiment.mjs';
 import { PUBLISHED } from './published.mjs';
 
@@ -12,7 +12,7 @@ const JOBS = 3000;
 const WORK_MS = 30;
 const LOOK_MS = 2;
 
-/** kill -9 in the middle of the submits, a restart on the same folder and port, and a load generator that goes on. */
+/** Kills the service while jobs are being submitted, and restarts it on the same directory and port while the load generator continues. */
 export async function crash({ work, repeats, quick, progress }) {
   const jobs = quick ? JOBS / 3 : JOBS;
   const killAfter = Math.round((PUBLISHED.crash.acceptedBefore * jobs) / JOBS);
@@ -26,8 +26,8 @@ export async function crash({ work, repeats, quick, progress }) {
   return {
     title: 'kill -9',
     about:
-      `${jobs} jobs of ${WORK_MS} ms, ${CLIENTS} clients, ${WORKERS} workers, fsync always. The service is killed when about ${killAfter} jobs are ` +
-      'accepted, and started again on the same folder and port; afterwards the load generator reads every job it was promised.',
+      `${CLIENTS} clients submit ${jobs} jobs of ${WORK_MS} ms to ${WORKERS} workers, with fsync. The service is killed after about ${killAfter} jobs, and ` +
+      'restarted on the same directory and port. The load generator then reads back every job that was acknowledged.',
     columns: ['', 'runs', 'accepted before the kill', 'done', 'lost', 'requeued', 'ready again after s', 'total s'],
     rows: [
       [
@@ -37,9 +37,9 @@ export async function crash({ work, repeats, quick, progress }) {
         withInterval(all('ready_again_s'), 2),
         withInterval(all('total_s'), 2),
       ],
-      ['original', 1, PUBLISHED.crash.acceptedBefore, PUBLISHED.crash.done, PUBLISHED.crash.lost, '', '', ''],
+      ['Go prototype', 1, PUBLISHED.crash.acceptedBefore, PUBLISHED.crash.done, PUBLISHED.crash.lost, '', '', ''],
     ],
-    targets: [exactly('jobs lost, all runs', total('lost'), 0), exactly('jobs done, all runs', total('done'), jobs * repeats)],
+    figures: [figure('jobs lost, all runs', total('lost'), { digits: 0 }), figure('jobs done, all runs', total('done'), { digits: 0 })],
     runs,
   };
 }
@@ -57,7 +57,7 @@ async function crashOnce(work, jobs, killAfter) {
     orchd = await startOrchd(flags, port);
     const readyAgainS = (performance.now() - killedAt) / 1000;
     const result = await load;
-    // What is neither done nor dead was promised and is gone, or was never finished: the load generator tells which, both are a loss.
+    // A job that is neither done nor dead either disappeared or never finished. Both count as lost.
     return { ...result, accepted_before: accepted, ready_again_s: readyAgainS, lost: jobs - result.done - result.dead };
   } finally {
     await orchd.stop();

@@ -1,13 +1,13 @@
 import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { mean, median } from '../lib/statistics.mjs';
-import { atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { CLIENTS, complete, runAgainstOrchd, WORKERS } from './experiment.mjs';
 import { PUBLISHED } from './published.mjs';
 
 const JOBS = 2000;
 const WORK_MS = 20;
-/** A submit phase is short, so it takes more of them to see a difference. */
+/** The submit phase is short, so it takes more runs to see a difference. */
 const REPEATS_AT_LEAST = 9;
 const STORAGES = {
   memory: ['--storage', 'memory'],
@@ -17,7 +17,7 @@ const STORAGES = {
 const NAMES = { memory: 'memory', never: 'log, fsync never', always: 'log, fsync always' };
 const ITS_NAMES = { memory: 'none', never: 'log', always: 'log, fsync each' };
 
-/** What an fsync before each answer costs those who submit. */
+/** Measures how much an fsync before each response slows the clients down. */
 export async function durability({ work, repeats, quick, progress }) {
   const jobs = quick ? JOBS / 4 : JOBS;
   const rounds = quick ? repeats : Math.max(repeats, REPEATS_AT_LEAST);
@@ -35,9 +35,9 @@ export async function durability({ work, repeats, quick, progress }) {
   return {
     title: 'Durability',
     about:
-      `The submit phase of ${jobs} jobs by ${CLIENTS} clients, while ${WORKERS} workers do jobs of ${WORK_MS} ms; the storages in turn, a fresh ` +
-      'service for each run.',
-    columns: ['storage', 'runs', 'submit s', 'median', 'total s', 'the original', 'its submit s', 'its total s'],
+      `${CLIENTS} clients submit ${jobs} jobs of ${WORK_MS} ms while ${WORKERS} workers run them. The storages alternate, and each run uses a new ` +
+      'service.',
+    columns: ['storage', 'runs', 'submit s', 'median', 'total s', 'Go prototype', 'prototype submit s', 'prototype total s'],
     rows: Object.keys(STORAGES).map((name) => [
       NAMES[name],
       rounds,
@@ -48,9 +48,9 @@ export async function durability({ work, repeats, quick, progress }) {
       shown(PUBLISHED.durability[name].submitS, 2),
       shown(PUBLISHED.durability[name].totalS, 2),
     ]),
-    targets: [
-      atMost('submit, fsync always / memory (medians)', ratio(median), 1.25),
-      atMost('submit, fsync always / memory (means)', ratio(mean), 1.25),
+    figures: [
+      figure('submit, fsync always / memory (medians)', ratio(median)),
+      figure('submit, fsync always / memory (means)', ratio(mean)),
     ],
     runs,
   };

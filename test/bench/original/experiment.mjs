@@ -1,16 +1,16 @@
 import { freshFolder } from '../lib/folders.mjs';
 import { runLoadgen, startOrchd } from '../lib/processes.mjs';
 
-/** The clients of the original's load generator. */
+/** The number of clients in the Go prototype's load generator. */
 export const CLIENTS = 32;
 export const WORKERS = 16;
 
-/** One run of the load generator against a fresh service. */
+/** Runs the load generator once against a new service. */
 export function runAgainstOrchd(work, orchdFlags, loadFlags) {
   return withOrchd(work, orchdFlags, (orchd) => runLoadgen(orchd.url, ['--clients', CLIENTS, ...loadFlags]));
 }
 
-/** A fresh service with its folder, what is done with it, and the end of both. */
+/** Starts a service on a new directory, runs a function with it, and then stops the service and deletes the directory. */
 export async function withOrchd(work, orchdFlags, use) {
   const { folder, remove } = freshFolder(work);
   const orchd = await startOrchd(['--data-dir', folder, ...orchdFlags.map(String)]);
@@ -22,8 +22,8 @@ export async function withOrchd(work, orchdFlags, use) {
   }
 }
 
-/** A run that must end with every job final: anything else makes its figures worthless. */
+/** Throws unless every job of the run has finished, because the figures would otherwise be meaningless. */
 export function complete(result) {
-  if (result.exit_code !== 0) throw new Error(`a run ended with exit code ${result.exit_code}: ${result.remarks}`);
+  if (result.exit_code !== 0) throw new Error(`a run exited with code ${result.exit_code}: ${result.remarks}`);
   return result;
 }

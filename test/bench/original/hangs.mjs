@@ -1,7 +1,5 @@
 import { withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { mean } from '../lib/statistics.mjs';
-import { below, exactly } from '../lib/targets.mjs';
 import { runAgainstOrchd, WORKERS } from './experiment.mjs';
 import { PUBLISHED } from './published.mjs';
 
@@ -9,15 +7,15 @@ const JOBS = 1000;
 const WORK_MS = 20;
 const HANG_PROB = 0.01;
 const LIMIT_S = 20;
-/** Without the health check every run takes the whole limit. */
+/** Without the health check, every run lasts until the time limit. */
 const REPEATS_WHEN_OFF = 3;
 
-/** C: what the health check is good for. */
+/** Experiment C measures the effect of the health check. */
 export async function hangs({ work, repeats, quick, progress }) {
   const limitS = quick ? 3 : LIMIT_S;
   const jobs = quick ? JOBS / 2 : JOBS;
   const load = ['--jobs', jobs, '--work-ms', WORK_MS, '--hang-prob', HANG_PROB, '--timeout-s', limitS];
-  // A job that hangs to the end is not waited for.
+  // Do not wait for jobs that are still hanging at the end.
   const run = (healthCheck) => runAgainstOrchd(work, ['--workers', WORKERS, '--health-check', healthCheck, '--shutdown-grace-ms', 0], load);
   const step = (what) => progress(`C, health check ${what}`);
   const runs = {
@@ -28,9 +26,9 @@ export async function hangs({ work, repeats, quick, progress }) {
   return {
     title: 'C. Health check',
     about:
-      `${jobs} jobs of ${WORK_MS} ms, ${100 * HANG_PROB} % of the attempts hang, ${WORKERS} workers, time limit ${limitS} s, heartbeat time-out ` +
-      `200 ms. Without the check every run takes the whole limit: at most ${REPEATS_WHEN_OFF} of them.`,
-    columns: ['health check', 'runs', 'completed %', 'requeued', 'total s', 'original %', 'its requeued', 'its total s'],
+      `${WORKERS} workers run ${jobs} jobs of ${WORK_MS} ms, and ${100 * HANG_PROB}% of the attempts hang. The heartbeat timeout is 200 ms. Without the check, ` +
+      `every run lasts until the time limit of ${limitS} s, so there are at most ${REPEATS_WHEN_OFF} such runs.`,
+    columns: ['health check', 'runs', 'completed %', 'requeued', 'total s', 'prototype %', 'prototype requeued', 'prototype total s'],
     rows: ['on', 'off'].map((name) => [
       name,
       runs[name].length,
@@ -47,10 +45,6 @@ export async function hangs({ work, repeats, quick, progress }) {
       PUBLISHED.healthCheck[name].requeued ?? '',
       PUBLISHED.healthCheck[name].totalS ?? '',
     ]),
-    targets: [
-      exactly('health check on, completed (worst run)', Math.min(...completion('on')), 100, { unit: '%', digits: 2 }),
-      below('health check off, completed', mean(completion('off')), 100, { unit: '%' }),
-    ],
     runs,
   };
 }

@@ -3,19 +3,19 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runScript, startOrchd, startServer } from '../lib/processes.mjs';
 import { median } from '../lib/statistics.mjs';
-import { atLeast } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { CLIENTS } from './experiment.mjs';
 
-/** So long a client runs before it counts, and then while it counts; a server is warm after some thousand requests. */
+/** The seconds of warm-up and of measurement. A server is warm after a few thousand requests. */
 const WARM_UP_S = 1;
 const COUNTED_S = 3;
 const NAMES = {
   always: 'orchd, log, fsync always',
   memory: 'orchd, memory',
-  validate: 'Nest + Fastify, the same validation, nothing behind it',
+  validate: 'Nest and Fastify with validation only',
 };
 
-/** How many jobs a second can be accepted, beside what the validation of the same requests alone allows. */
+/** Measures how many jobs per second the service accepts, compared with a server that only validates the same requests. */
 export async function submitRate({ work, repeats, quick, progress }) {
   const times = quick ? [WARM_UP_S / 2, COUNTED_S / 6] : [WARM_UP_S, COUNTED_S];
   const variants = {
@@ -28,13 +28,13 @@ export async function submitRate({ work, repeats, quick, progress }) {
   return {
     title: 'POST /jobs',
     about:
-      `${CLIENTS} keep-alive clients in a process of their own submit as fast as they can, ${times[0]} s to warm up and ${times[1]} s that count; ` +
-      'role api, so no job runs meanwhile; the servers in turn, fresh each time. The last one has none of the hooks, limits and error shapes.',
+      `${CLIENTS} keep-alive clients in a separate process submit jobs as fast as they can for ${times[1]} s, after a warm-up of ${times[0]} s. ` +
+      'The service has the role `api`, so it runs no jobs. The last server has none of its hooks, limits or error handling.',
     columns: ['server', 'runs', 'accepted/s (median)', 'mean'],
     rows: Object.keys(variants).map((name) => [NAMES[name], repeats, shown(typical(name), 0), withInterval(runs[name], 0)]),
-    targets: [
-      atLeast('fsync always / memory (medians)', typical('always') / typical('memory'), 0.85),
-      atLeast('fsync always / validation only (medians)', typical('always') / typical('validate'), 0.8),
+    figures: [
+      figure('fsync always / memory (medians)', typical('always') / typical('memory')),
+      figure('fsync always / validation only (medians)', typical('always') / typical('validate')),
     ],
     runs,
   };

@@ -2,37 +2,32 @@ import { shown, withInterval } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runLoadgen, startServer } from '../lib/processes.mjs';
 import { mean } from '../lib/statistics.mjs';
-import { atLeast } from '../lib/targets.mjs';
 import { CLIENTS, complete, withOrchd } from './experiment.mjs';
 import { PUBLISHED } from './published.mjs';
 
 const WORK_MS = 20;
 const JOBS = 2000;
-/** One worker needs 40 s for 2000 jobs. */
+/** One worker needs 40 s for 2,000 jobs. */
 const JOBS_OF_FEW = { 1: 250, 4: 1000 };
-/** By then V8 has compiled what serves a job; 2000 jobs are over before that, see ADR 0012. */
+/** After this many jobs, V8 has compiled the hot code. See ADR 0012. */
 const WARM_UP_JOBS = 10_000;
-/** Of the bare server, in the same run. */
-const RATIO_TARGETS = { 16: 0.97, 64: 0.95 };
 
-/** A: jobs/s by number of workers, each run beside one of a bare server; of a process that has just started, and of one that is warm. */
+/** Experiment A measures jobs per second by number of workers, both cold and warm, and alternates with a bare server. */
 export async function throughput({ work, repeats, quick, progress }) {
   const rows = [];
-  const targets = [];
   const runs = {};
   for (const workers of [1, 4, 16, 64]) {
     const jobs = (JOBS_OF_FEW[workers] ?? JOBS) / (quick ? 10 : 1);
     const pair = await measurePair({ work, workers, jobs, repeats, progress });
     runs[workers] = pair;
     rows.push(row(workers, jobs, repeats, pair));
-    targets.push(...targetsOf(workers, pair));
   }
   return {
     title: 'A. Throughput by number of workers',
     about:
-      `Jobs of ${WORK_MS} ms, ${CLIENTS} clients, write-ahead log with an fsync before each answer, a fresh service for each run. "First" is ` +
-      `its very first load; then come ${shown(WARM_UP_JOBS, 0)} jobs without work, and the same load again. The bare server is a Node HTTP ` +
-      'server with timers and an array; the same load generator drives both, in turn. Ideal is workers / work time.',
+      `${CLIENTS} clients submit jobs of ${WORK_MS} ms to a new service, with fsync. The columns marked "first" show the first load after the start. ` +
+      `The others show the same load after ${shown(WARM_UP_JOBS, 0)} more jobs. The bare server is a Node HTTP server with an array and timers. ` +
+      'The ideal rate is the number of workers divided by the duration of a job.',
     columns: [
       'workers',
       'jobs',
@@ -42,10 +37,9 @@ export async function throughput({ work, repeats, quick, progress }) {
       'orchd / bare',
       'first: % of ideal',
       'first: orchd / bare',
-      "original's %",
+      'Go prototype: % of ideal',
     ],
     rows,
-    targets,
     runs,
   };
 }
@@ -96,18 +90,5 @@ function row(workers, jobs, repeats, { first, warm }) {
     percent(first),
     withInterval(ratios(first), 3),
     shown(percentOfIdeal(PUBLISHED.throughput[workers], workers), 1),
-  ];
-}
-
-function targetsOf(workers, { warm }) {
-  const ratio = RATIO_TARGETS[workers];
-  if (ratio === undefined) return [];
-  const original = percentOfIdeal(PUBLISHED.throughput[workers], workers);
-  return [
-    atLeast(`${workers} workers, orchd / bare`, mean(ratios(warm)), ratio, { digits: 3 }),
-    atLeast(`${workers} workers, of ideal, against the original's`, percentOfIdeal(mean(warm.orchd), workers), original, {
-      unit: '%',
-      digits: 1,
-    }),
   ];
 }

@@ -5,7 +5,7 @@ import { urlOf } from './sides.mjs';
 const WARM_UP_MS = 1000;
 const JOB = { queue: 'commits', type: 'benchmark', payload: '{}' };
 
-/** Child: transactions a second of an application, each with a row of its own and perhaps a job, which a worker runs. */
+/** Runs in the child. Returns an application's transactions per second. Each inserts a row, and optionally a job that a worker runs. */
 export async function commits({ port, callers, runMs, jobs = false, notify }) {
   const storage = postgres({ url: urlOf(port) });
   const worker = postgres({ url: urlOf(port), notify });

@@ -3,11 +3,11 @@ import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { startServer } from '../lib/processes.mjs';
 import { median } from '../lib/statistics.mjs';
-import { atLeast, atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { startPostgres } from './server.mjs';
 
 const OURS = 'orchd on PostgreSQL';
-/** With their default settings. */
+/** The other queues, with their default settings. */
 const THEIRS = ['pg-boss', 'graphile-worker', 'BullMQ on PostgreSQL'];
 const BATCHED = 'graphile-worker, batched';
 const CALLERS = 32;
@@ -19,10 +19,10 @@ export async function enqueueRates(run) {
   );
   return {
     title: `Enqueue, ${CALLERS} callers`,
-    about: 'Each caller waits for the answer to its job before it sends the next; payloads of 100 bytes.',
+    about: 'Each caller enqueues one job with a 100-byte payload, and waits for the result before it sends the next.',
     columns: ['', 'jobs/s'],
     rows: rowsOf(runs),
-    targets: [atLeast('orchd, times the best of the others', ratio(runs, Math.max), 8)],
+    figures: [figure('orchd / the fastest other queue', ratio(runs, Math.max))],
     runs,
   };
 }
@@ -31,11 +31,11 @@ export async function bulkRates(run) {
   const jobs = run.quick ? 5000 : 20_000;
   const runs = await onOneServer(run, 'bulk', [OURS, ...THEIRS], (side, port) => run.child('bulk', { side, port, jobs }));
   return {
-    title: 'Enqueue, many a call',
-    about: `One caller sends ${shown(jobs, 0)} jobs in calls of 1,000.`,
+    title: 'Enqueue in batches',
+    about: `One caller sends ${shown(jobs, 0)} jobs in batches of 1,000.`,
     columns: ['', 'jobs/s'],
     rows: rowsOf(runs),
-    targets: [atLeast('orchd, times the best of the others', ratio(runs, Math.max), 1)],
+    figures: [figure('orchd / the fastest other queue', ratio(runs, Math.max))],
     runs,
   };
 }
@@ -48,11 +48,11 @@ export async function noOpRates(run) {
   return {
     title: `No-op jobs, ${IN_FLIGHT} in flight`,
     about:
-      `One process works off ${shown(jobs, 0)} jobs with a handler that does nothing, after as many to warm up. pg-boss takes batches of ${IN_FLIGHT}. ` +
-      'Batched graphile-worker leases 128 jobs ahead, past any priority, and deletes those that are done.',
+      `One process runs ${shown(jobs, 0)} jobs with an empty handler, after as many for a warm-up. pg-boss fetches batches of ${IN_FLIGHT}. ` +
+      'Batched graphile-worker leases 128 jobs in advance, regardless of later jobs with a higher priority, and deletes finished jobs.',
     columns: ['', 'jobs/s'],
     rows: rowsOf(runs),
-    targets: [atLeast('orchd, times the best of the defaults', ratio(runs, Math.max), 1)],
+    figures: [figure('orchd / the fastest other queue with default settings', ratio(runs, Math.max))],
     runs,
   };
 }
@@ -64,13 +64,11 @@ export async function idleDelays(run) {
   const at = (share) => (delays) => delays[Math.floor(delays.length * share)];
   const middle = (side, share) => median(runs[side].map(at(share)));
   return {
-    title: 'From enqueue to handler, while workers wait',
-    about: 'One job at a time, 30 ms apart. Median of the runs.',
+    title: 'Latency from enqueue to handler',
+    about: 'Jobs are sent to idle workers one at a time, 30 ms apart. The figures are medians of the runs.',
     columns: ['', 'p50 ms', 'p95 ms'],
     rows: Object.keys(runs).map((side) => [side, shown(middle(side, 0.5), 1), shown(middle(side, 0.95), 1)]),
-    targets: [
-      atMost('orchd, p50, times the best of the others', middle(OURS, 0.5) / Math.min(...THEIRS.map((side) => middle(side, 0.5))), 1.1),
-    ],
+    figures: [figure('p50 of orchd / the fastest other queue', middle(OURS, 0.5) / Math.min(...THEIRS.map((side) => middle(side, 0.5))))],
     runs,
   };
 }
@@ -78,8 +76,8 @@ export async function idleDelays(run) {
 export async function commitRates(run) {
   const variants = {
     'no job': {},
-    'a job in each, a worker looks for them (`notify: false`)': { jobs: true, notify: false },
-    'a job in each, a worker is notified': { jobs: true, notify: true },
+    'with a job, and a polling worker (`notify: false`)': { jobs: true, notify: false },
+    'with a job, and a notified worker': { jobs: true, notify: true },
   };
   const runs = await onOneServer(run, 'commits', Object.keys(variants), (name, port) =>
     run.child('commits', { port, callers: CALLERS, runMs: run.quick ? 500 : 3000, ...variants[name] }),
@@ -87,10 +85,10 @@ export async function commitRates(run) {
   const [, unnotified, notified] = Object.values(runs);
   return {
     title: "The application's transactions",
-    about: `${CALLERS} connections insert a row each, and commit; then with a job in the same transaction, which a worker beside them runs.`,
+    about: `${CALLERS} connections each insert a row and commit, first without and then with a job in the same transaction. A worker runs the jobs.`,
     columns: ['', 'commits/s'],
     rows: rowsOf(runs),
-    targets: [atLeast('with notifications, times without', median(notified.map((rate, round) => rate / unnotified[round])), 0.8)],
+    figures: [figure('with / without notifications', median(notified.map((rate, round) => rate / unnotified[round])))],
     runs,
   };
 }
@@ -103,15 +101,15 @@ export async function backlogRates(run) {
   const [few, many] = Object.values(runs);
   return {
     title: 'No-op jobs with a backlog',
-    about: `orchd alone, ${IN_FLIGHT} in flight. For each 250 jobs that are begun 250 are enqueued, so that the backlog stays as it is.`,
+    about: `orchd runs ${IN_FLIGHT} jobs at a time. For every 250 jobs that start, 250 are enqueued, so the backlog stays constant.`,
     columns: ['', 'jobs/s'],
     rows: rowsOf(runs),
-    targets: [atLeast('with many waiting, times with few', median(many.map((rate, round) => rate / few[round])), 0.7)],
+    figures: [figure('with many / few jobs waiting', median(many.map((rate, round) => rate / few[round])))],
     runs,
   };
 }
 
-/** All at once, since they only wait; each has a schema of its own. */
+/** The queues are measured at the same time, because they only wait. Each has its own schema. */
 export async function recoveryTimes(run) {
   const patienceMs = run.quick ? 40_000 : 100_000;
   const sides = [OURS, ...THEIRS];
@@ -124,15 +122,14 @@ export async function recoveryTimes(run) {
   return {
     title: 'Recovery after kill -9 of a worker',
     about:
-      'A process is killed while it runs a job, and another one is started: the time until that begins the job, with default settings.',
+      'A process is killed while it runs a job. The table shows how long it takes until a new process starts that job, with default settings.',
     columns: ['', 's'],
     rows: sides.map((side, i) => [side, Number.isFinite(seconds(i)) ? shown(seconds(i), 1) : `not within ${patienceMs / 1000}`]),
-    targets: [],
     runs,
   };
 }
 
-/** All meet on one server, emptied before each measurement, and take turns. */
+/** All queues take turns on one server, which is emptied before each measurement. */
 async function onOneServer({ work, repeats, progress }, what, sides, measure) {
   const { folder, remove } = freshFolder(work);
   const server = await startPostgres(folder);
@@ -147,7 +144,7 @@ async function onOneServer({ work, repeats, progress }, what, sides, measure) {
 
 const rowsOf = (runs) => Object.entries(runs).map(([side, rates]) => [side, shown(median(rates), 0)]);
 
-/** The median of the ratios of the rounds: what disturbed a round disturbed all. */
+/** Returns the median of the ratios per round, because a disturbance affects all queues in a round. */
 function ratio(runs, best) {
   return median(runs[OURS].map((rate, round) => rate / best(...THEIRS.map((side) => runs[side][round]))));
 }

@@ -8,7 +8,7 @@ import { urlOf } from './sides.mjs';
 
 const DEBIAN = '/usr/lib/postgresql';
 
-/** A PostgreSQL of the run's own, with its default settings, on a free port; it is gone with `stop`, and with this process. */
+/** Starts a PostgreSQL server with default settings on a free port. It is removed by `stop`, or when this process exits. */
 export async function startPostgres(folder) {
   const programs = programFolder();
   const user = process.getuid() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : {};
@@ -42,7 +42,7 @@ export async function startPostgres(folder) {
 function programFolder() {
   const debian = existsSync(DEBIAN) ? readdirSync(DEBIAN).map((version) => join(DEBIAN, version, 'bin')) : [];
   const found = [...process.env.PATH.split(':'), ...debian].find((name) => existsSync(join(name, 'initdb')));
-  if (found === undefined) throw new Error('the rivals meet on a PostgreSQL: there is no initdb here');
+  if (found === undefined) throw new Error('this benchmark needs PostgreSQL, but initdb was not found');
   return dirname(realpathSync(join(found, 'initdb')));
 }
 

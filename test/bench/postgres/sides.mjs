@@ -4,14 +4,14 @@ import { PgBoss } from 'pg-boss';
 const TASK = 'benchmark';
 const BATCH = 1000;
 const PAYLOAD = { text: 'x'.repeat(89) };
-/** Otherwise it tells of every job. */
+/** graphile-worker would otherwise log every job. */
 const SILENT = new Logger(() => () => undefined);
-/** Its settings for throughput. */
+/** The settings with which graphile-worker batches its work. */
 const BATCHED = { localQueue: { size: 128 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
 
 export const urlOf = (port) => `postgres://postgres@127.0.0.1:${port}/postgres`;
 
-/** The rivals that know PostgreSQL only; see the sides in ../rivals. */
+/** The queues that support only PostgreSQL. ../rivals/sides.mjs describes the interface. */
 export const POSTGRES_SIDES = {
   'pg-boss': openPgBoss,
   'graphile-worker': (port) => openGraphile(port, {}),
@@ -40,11 +40,11 @@ async function openPgBoss(port) {
           Array.from({ length: size }, () => ({ data: PAYLOAD })),
         ),
       ),
-    async work(jobs, inFlight, tell) {
+    async work(jobs, inFlight, report) {
       let handled = 0;
       await new Promise((resolve) => {
         void work(inFlight, () => {
-          tell(++handled);
+          report(++handled);
           if (handled === jobs) resolve();
         });
       });
@@ -68,11 +68,11 @@ async function openGraphile(port, preset) {
     enqueue: () => utils.addJob(TASK, PAYLOAD),
     preload: (jobs) =>
       inBatches(jobs, (size) => utils.addJobs(Array.from({ length: size }, () => ({ identifier: TASK, payload: PAYLOAD })))),
-    async work(jobs, inFlight, tell) {
+    async work(jobs, inFlight, report) {
       let handled = 0;
       await new Promise((resolve, reject) => {
         work(inFlight, () => {
-          tell(++handled);
+          report(++handled);
           if (handled === jobs) resolve();
         }).catch(reject);
       });

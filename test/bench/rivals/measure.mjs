@@ -4,14 +4,14 @@ import { SIDES } from './sides.mjs';
 
 export { commits } from '../postgres/commits.mjs';
 
-/** Until V8 has compiled what is used most, by both. */
+/** This is long enough for V8 to compile the hot code. */
 const WARM_UP_MS = 1500;
 const WARM_UP_JOBS = 20;
 const BULK = 1000;
 const REFILL = 250;
 const PAUSE_MS = 30;
 
-/** Child: jobs a second that so many callers get answered, each waiting for its own. */
+/** Returns the enqueues per second of several callers, each of which waits for its own result. */
 export async function enqueue({ side: name, port, callers, runMs }) {
   const side = await SIDES[name](port);
   await enqueueFor(side, callers, WARM_UP_MS);
@@ -33,7 +33,7 @@ async function enqueueFor(side, callers, runMs) {
   return (answered * 1000) / (performance.now() - start);
 }
 
-/** Child: jobs a second from when the first `warmUp` of those that waited were begun until the last is finished. */
+/** Returns jobs per second, from the start of the last warm-up job until all jobs have finished. */
 export async function work({ side: name, port, warmUp, jobs, inFlight }) {
   const side = await SIDES[name](port);
   await side.preload(warmUp + jobs);
@@ -46,7 +46,7 @@ export async function work({ side: name, port, warmUp, jobs, inFlight }) {
   return jobs / seconds;
 }
 
-/** Child: so many jobs wait when it ends. */
+/** Leaves the given number of jobs waiting. */
 export async function fill({ side: name, port, jobs }) {
   const side = await SIDES[name](port);
   await side.preload(jobs);
@@ -54,7 +54,7 @@ export async function fill({ side: name, port, jobs }) {
   return jobs;
 }
 
-/** Child: ms from the call that enqueues a job until its handler begins, one job at a time, while workers wait. */
+/** Returns the milliseconds from each enqueue until its handler starts, on idle workers. */
 export async function delays({ side: name, port, inFlight, jobs }) {
   const side = await SIDES[name](port);
   let begun;
@@ -72,7 +72,7 @@ export async function delays({ side: name, port, inFlight, jobs }) {
   return delays.sort((a, b) => a - b);
 }
 
-/** Child: jobs a second that one caller gets answered in calls of so many. */
+/** Returns the jobs per second that one caller enqueues in batches. */
 export async function bulk({ side: name, port, jobs }) {
   const side = await SIDES[name](port);
   await side.preload(jobs, BULK);
@@ -83,7 +83,7 @@ export async function bulk({ side: name, port, jobs }) {
   return rate;
 }
 
-/** Child: workers wait for jobs that do not come. */
+/** Keeps workers waiting on an empty queue. */
 export async function idle({ side: name, port, inFlight, runMs }) {
   const side = await SIDES[name](port);
   side.wait(inFlight);
@@ -92,7 +92,7 @@ export async function idle({ side: name, port, inFlight, runMs }) {
   return runMs;
 }
 
-/** Child: jobs a second that are begun while so many others wait. */
+/** Returns the jobs per second that start at a constant backlog. */
 export async function steady({ side: name, port, waiting, inFlight, runMs }) {
   const side = await SIDES[name](port);
   await side.preload(waiting, BULK);
@@ -106,7 +106,7 @@ export async function steady({ side: name, port, waiting, inFlight, runMs }) {
   return rate;
 }
 
-/** Child: runs one job until it is killed. Says that it has begun as a server says that it listens. */
+/** Runs one job until the process is killed. It reports the start with the line that a server prints when it is listening. */
 export async function hold({ side: name, port }) {
   const side = await SIDES[name](port);
   const never = new Promise(() => {});
@@ -118,7 +118,7 @@ export async function hold({ side: name, port }) {
   await never;
 }
 
-/** Child: ms from the death of `hold` until its job begins here; null if it does not. */
+/** Returns the milliseconds from the kill of `hold` until its job starts in this process, or null if it does not. */
 export async function takeOver({ side: name, port, killedAt, patienceMs }) {
   const side = await SIDES[name](port);
   const begun = new Promise((resolve) => side.wait(1, () => resolve(Date.now() - killedAt)));

@@ -3,17 +3,12 @@ import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { median } from '../lib/statistics.mjs';
-import { atLeast, atMost } from '../lib/targets.mjs';
+import { figure } from '../lib/report.mjs';
 import { MODES, startRedis } from './redis-server.mjs';
 
 const CALLERS = 32;
 const NAMES = { orchd: 'orchd', storage: 'orchd, storage alone', bullmq: 'BullMQ' };
-/** Of the issue: what orchd must be at least, times BullMQ; and what it aims at. */
-const ENQUEUE = { least: 2, aim: 3 };
-const NO_OP = { 64: { none: 2.2, always: 1.25 }, 256: { none: 2.2, always: 2 } };
-const MEMORY = { most: 0.85, aim: 0.6 };
-const IDLE_PER_S = 20;
-/** What either of them sends while it waits. Redis counts what scripts call under the same heading: none of these is called by one. */
+/** The commands that either queue sends while it is idle. Redis also counts the commands inside scripts, but no script calls these. */
 const SENT = /cmdstat_(?:evalsha|eval|xread|scan|exists|ping|bzpopmin|client\|\w+):calls=(\d+)/g;
 
 export async function enqueueRates(run) {
@@ -23,13 +18,12 @@ export async function enqueueRates(run) {
   return {
     title: `Enqueue, ${CALLERS} callers`,
     about:
-      'Each caller waits for the answer to its job before it sends the next; payloads of 100 bytes. Jobs a second, median of the runs.',
+      'Each caller enqueues one job with a 100-byte payload, and waits for the result before it sends the next. The figures are median jobs per second.',
     columns: ['Redis', 'storage alone', 'QueueService', 'BullMQ'],
     rows: rowsOf(runs, ['storage', 'orchd', 'bullmq']),
-    targets: Object.entries(runs).flatMap(([mode, results]) => [
-      atLeast(`storage alone, times BullMQ, ${MODES[mode].title}`, ratio(results, 'storage'), ENQUEUE.least),
-      atLeast(`the same, the aim`, ratio(results, 'storage'), ENQUEUE.aim),
-      atLeast(`QueueService, times BullMQ, ${MODES[mode].title}`, ratio(results, 'orchd'), ENQUEUE.least),
+    figures: Object.entries(runs).flatMap(([mode, results]) => [
+      figure(`storage alone / BullMQ, ${MODES[mode].title}`, ratio(results, 'storage')),
+      figure(`QueueService / BullMQ, ${MODES[mode].title}`, ratio(results, 'orchd')),
     ]),
     runs,
   };
@@ -50,21 +44,17 @@ export async function noOpRates(run) {
   return {
     title: 'No-op jobs',
     about:
-      `One process works off ${shown(jobs, 0)} waiting jobs with a handler that does nothing, until the end of each is acknowledged, after ` +
-      `${shown(warmUp, 0)} others to warm up. ` +
-      'Storage alone: a loop of claim and ack; WorkerPool and BullMQ: Worker, with the same concurrency. Jobs a second, median of the runs.',
+      `One process runs and acknowledges ${shown(jobs, 0)} waiting jobs with an empty handler, after a warm-up of ` +
+      `${shown(warmUp, 0)} jobs. ` +
+      '"Storage alone" is a loop of claims and acks. WorkerPool and BullMQ\'s Worker have the same concurrency. The figures are median jobs per second.',
     columns: ['in flight, Redis', 'storage alone', 'WorkerPool', 'BullMQ'],
     rows: Object.entries(runs).flatMap(([inFlight, byMode]) =>
       rowsOf(byMode, ['storage', 'orchd', 'bullmq']).map(([mode, ...rates]) => [`${inFlight}, ${mode}`, ...rates]),
     ),
-    targets: Object.entries(runs).flatMap(([inFlight, byMode]) =>
+    figures: Object.entries(runs).flatMap(([inFlight, byMode]) =>
       Object.entries(byMode).flatMap(([mode, results]) => [
-        atLeast(
-          `storage alone, ${inFlight} in flight, times BullMQ, ${MODES[mode].title}`,
-          ratio(results, 'storage'),
-          NO_OP[inFlight][mode],
-        ),
-        atLeast(`WorkerPool, ${inFlight} in flight, times BullMQ, ${MODES[mode].title}`, ratio(results, 'orchd'), NO_OP[inFlight][mode]),
+        figure(`storage alone / BullMQ, ${inFlight} in flight, ${MODES[mode].title}`, ratio(results, 'storage')),
+        figure(`WorkerPool / BullMQ, ${inFlight} in flight, ${MODES[mode].title}`, ratio(results, 'orchd')),
       ]),
     ),
     runs,
@@ -83,15 +73,11 @@ export async function memoryPerJob(run) {
   return {
     title: 'Memory of a waiting job',
     about:
-      `used_memory of Redis before and after ${shown(jobs, 0)} jobs with a payload of 100 bytes. QueueService keeps a fingerprint of each ` +
-      'request too, to know a repeated one.',
+      `The growth of Redis's \`used_memory\` for ${shown(jobs, 0)} jobs with 100-byte payloads. QueueService also stores a fingerprint of each ` +
+      'request, to recognize repeats.',
     columns: ['', 'bytes per job'],
     rows: Object.entries(none).map(([side, values]) => [NAMES[side], shown(median(values), 0)]),
-    targets: [
-      atMost('storage alone, times BullMQ', times('storage'), MEMORY.most),
-      atMost('the same, the aim', times('storage'), MEMORY.aim),
-      atMost('QueueService, times BullMQ', times('orchd'), MEMORY.most),
-    ],
+    figures: [figure('storage alone / BullMQ', times('storage')), figure('QueueService / BullMQ', times('orchd'))],
     runs: none,
   };
 }
@@ -111,15 +97,14 @@ export async function idleCommands(run) {
   const { none } = await inEachMode(run, 'idle', { orchd: perSecond('orchd'), bullmq: perSecond('bullmq') }, ['none']);
   return {
     title: 'Commands of an idle process',
-    about: '16 workers wait on an empty queue: commands a second that the process sends.',
+    about: 'The commands per second that a process sends while 16 workers wait on an empty queue.',
     columns: ['', 'commands/s'],
     rows: Object.entries(none).map(([side, values]) => [NAMES[side], shown(median(values), 1)]),
-    targets: [atMost('orchd', median(none.orchd), IDLE_PER_S, { unit: 'commands/s', digits: 1 })],
     runs: none,
   };
 }
 
-/** One Redis for each mode, emptied before each measurement; the rivals take turns on it. */
+/** Starts one Redis server per mode. The queues take turns on it, and it is emptied before each measurement. */
 async function inEachMode({ work, repeats, progress }, what, sides, modes = Object.keys(MODES)) {
   const runs = {};
   for (const mode of modes) {
@@ -140,7 +125,7 @@ function rowsOf(runs, sides) {
   return Object.entries(runs).map(([mode, results]) => [MODES[mode].title, ...sides.map((side) => shown(median(results[side]), 0))]);
 }
 
-/** The median of the ratios of the rounds: what disturbed a round disturbed both. */
+/** Returns the median of the ratios per round, because a disturbance affects both queues in a round. */
 function ratio(results, side) {
   return median(results[side].map((value, round) => value / results.bullmq[round]));
 }

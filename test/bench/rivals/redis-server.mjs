@@ -3,13 +3,13 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
-/** How the one Redis of a comparison keeps what it is told. */
+/** The persistence settings that are compared. */
 export const MODES = {
   none: { title: 'without persistence', args: ['--appendonly', 'no'] },
   always: { title: 'appendfsync always', args: ['--appendonly', 'yes', '--appendfsync', 'always'] },
 };
 
-/** A Redis of the run's own, on a free port; it is gone with `stop`, and with this process. */
+/** Starts a Redis server on a free port. It is removed by `stop`, or when this process exits. */
 export async function startRedis(mode, folder) {
   const port = await freePort();
   const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', ...MODES[mode].args];
@@ -17,8 +17,8 @@ export async function startRedis(mode, folder) {
   const kill = () => child.kill('SIGKILL');
   process.once('exit', kill);
   await new Promise((resolve, reject) => {
-    child.once('error', () => reject(new Error('the rivals meet on a Redis: there is no redis-server here')));
-    child.once('exit', (code) => reject(new Error(`redis-server ended with ${code}`)));
+    child.once('error', () => reject(new Error('this benchmark needs Redis, but redis-server was not found')));
+    child.once('exit', (code) => reject(new Error(`redis-server exited with ${code}`)));
     let output = '';
     child.stdout.on('data', (chunk) => {
       output += chunk;

@@ -7,12 +7,12 @@ export const TYPE = 'benchmark';
 const QUEUE = 'rivals';
 const BATCH = 500;
 
-/** 100 bytes as JSON, for both. */
+/** This is 100 bytes as JSON. */
 export const PAYLOAD = { text: 'x'.repeat(89) };
 
 /**
- * What a measurement needs of each rival, in their own words: `enqueue` one job, `preload` many, `work` off what waits with so many jobs in
- * flight (resolves when all are finished there, and tells how many were handled as it goes), `wait` for jobs that do not come.
+ * Adapts each queue to a common interface. `enqueue` adds one job, and `preload` adds many. `work` runs the waiting jobs, reports its
+ * progress and resolves when all have finished. `wait` starts idle workers.
  */
 export const SIDES = {
   orchd: (port) => openOrchd(onRedis(port)),
@@ -37,12 +37,12 @@ async function openOrchd(settings) {
     async preload(jobs, batch = BATCH) {
       for (let n = 0; n < jobs; n += batch) await queue.enqueueMany(Array.from({ length: Math.min(batch, jobs - n) }, () => request));
     },
-    async work(jobs, inFlight, tell) {
+    async work(jobs, inFlight, report) {
       let entered = 0;
       let last;
       const allEntered = new Promise((resolve) => (last = resolve));
       registry.register(TYPE, async () => {
-        tell(++entered);
+        report(++entered);
         if (entered === jobs) last();
       });
       pool = new WorkerPool(storage, registry, { workers: inFlight, keepFinished: 0, keepFinishedMs: 0 });
@@ -64,7 +64,7 @@ async function openOrchd(settings) {
   };
 }
 
-/** The adapter alone: claims for all that is free, and acks at once. */
+/** Uses the adapter without a worker pool. It claims jobs for all free slots and acks them immediately. */
 async function openStorage(port) {
   const storage = await createStorage(onRedis(port));
   await storage.open();
@@ -74,13 +74,15 @@ async function openStorage(port) {
     async preload(jobs) {
       for (let n = 0; n < jobs; n += BATCH) await storage.enqueue(Array.from({ length: Math.min(BATCH, jobs - n) }, job));
     },
-    work: (jobs, inFlight, tell) => claimAndAck(storage, jobs, inFlight, tell),
+    work: (jobs, inFlight, report) => claimAndAck(storage, jobs, inFlight, report),
     close: () => storage.close(),
   };
 }
 
-/** Resolves when so many acks were answered. Two claims at a time, as a pool has them with a backlog, for half of the workers each at most. */
-function claimAndAck(storage, jobs, inFlight, tell) {
+/**
+ * Resolves when all jobs have been acked. Like a pool with a backlog, it keeps two claims in flight, each for up to half of the workers.
+ */
+function claimAndAck(storage, jobs, inFlight, report) {
   return new Promise((resolve, reject) => {
     let free = inFlight;
     let acked = 0;
@@ -100,7 +102,7 @@ function claimAndAck(storage, jobs, inFlight, tell) {
     const next = () => void setImmediate(() => claim().catch(reject));
     const ended = () => {
       free++;
-      tell(++acked);
+      report(++acked);
       if (acked === jobs) resolve();
       else if (claiming < 2) next();
     };
@@ -119,13 +121,13 @@ async function openBullmq(options, ...backend) {
         await queue.addBulk(Array.from({ length: Math.min(batch, jobs - n) }, () => ({ name: TYPE, data: PAYLOAD })));
       }
     },
-    async work(jobs, inFlight, tell) {
+    async work(jobs, inFlight, report) {
       let completed = 0;
       worker = new Worker(QUEUE, async () => {}, { ...options, concurrency: inFlight, autorun: false }, ...backend);
       await worker.waitUntilReady();
       await new Promise((resolve) => {
         worker.on('completed', () => {
-          tell(++completed);
+          report(++completed);
           if (completed === jobs) resolve();
         });
         void worker.run();

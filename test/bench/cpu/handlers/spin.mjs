@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 
-// Computes for so long of its own processor time, in slices. With `beats: 'inside'` it beats after each slice of about a millisecond; with
-// 'between' after each of `sliceMs` only, as the original did.
+// Uses the given amount of CPU time, in slices. With `beats: 'inside'` it sends a heartbeat about every millisecond. With 'between' it
+// sends one only after each `sliceMs`, as the Go prototype did.
 export function handle({ payload: { workMs, sliceMs, beats } }, ctx) {
   const end = cpuMs() + workMs;
   for (let next = cpuMs() + sliceMs; cpuMs() < end;) {
@@ -15,7 +15,7 @@ export function handle({ payload: { workMs, sliceMs, beats } }, ctx) {
   }
 }
 
-/** Of this thread alone. Node 20 does not know it; Linux does. */
+/** Returns the CPU time of this thread. Node 20 has no API for it, so it is read from Linux. */
 function cpuMs() {
   const [nanoseconds] = readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ');
   return Number(nanoseconds) / 1e6;
