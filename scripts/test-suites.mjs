@@ -15,6 +15,7 @@ const QUICK_E2E = [
   'queues',
   'schedules',
   'transactions',
+  'tutorial',
   'two-services',
 ];
 

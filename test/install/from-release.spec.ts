@@ -72,7 +72,7 @@ describe('the application of the README', () => {
     app.stdout!.on('data', (text: string) => (printed += text));
     try {
       await eventually('an answer', async () => (await call(port, 'POST', '/signups').catch(() => null))?.status === 201);
-      await eventually('the mail', async () => printed.includes('a mail to ada@example.org'));
+      await eventually('the mail', async () => printed.includes('sending mail to ada@example.org'));
     } finally {
       app.kill();
       await ended;
@@ -81,7 +81,11 @@ describe('the application of the README', () => {
       cwd,
       env: { ...env, ORCHD_API_TOKEN: 'a-token-of-16-letters' },
     });
-    expect(stdout.split('\n').filter((line) => !line.startsWith('a mail'))).toEqual(['express done 200 401', 'fastify done 200 401', '']);
+    expect(stdout.split('\n').filter((line) => !line.startsWith('sending mail'))).toEqual([
+      'express done 200 401',
+      'fastify done 200 401',
+      '',
+    ]);
     await run(cwd, 'npx', runner, ...(runner === 'vitest' ? ['run'] : []));
   });
 });
