@@ -114,7 +114,9 @@ describe('a log that ends in the middle of a record', () => {
     const { offset, end } = last();
     await each([offset, end - 1], async (place) => {
       const sector = Math.floor(place / SECTOR_BYTES) * SECTOR_BYTES;
-      const dataDir = damaged(({ bytes }) => void bytes.fill(0, Math.max(offset, sector), Math.min(end, sector + SECTOR_BYTES)));
+      const dataDir = damaged(({ bytes }) => {
+        bytes.fill(0, Math.max(offset, sector), Math.min(end, sector + SECTOR_BYTES));
+      });
       await expectTorn(dataDir, JOBS - 1, offset);
       await expectSound(dataDir, JOBS - 1);
     });
@@ -123,7 +125,9 @@ describe('a log that ends in the middle of a record', () => {
   it('opens without its last record when the length of that is hostile', async () => {
     const { offset } = last();
     await expectTorn(
-      damaged(({ bytes }) => void bytes.writeUInt32LE(0xffffffff, offset + LENGTH_AT)),
+      damaged(({ bytes }) => {
+        bytes.writeUInt32LE(0xffffffff, offset + LENGTH_AT);
+      }),
       JOBS - 1,
       offset,
     );
@@ -142,7 +146,9 @@ describe('a log with damage before records that are whole', () => {
     await each(places, async ([what, at, found]) => {
       await expectRefused(
         what,
-        damaged(({ bytes }) => void (bytes[at]! ^= 0x10)),
+        damaged(({ bytes }) => {
+          bytes[at]! ^= 0x10;
+        }),
         found,
       );
     });
@@ -151,7 +157,9 @@ describe('a log with damage before records that are whole', () => {
   it('is refused for a length that is not true', async () => {
     const { offset } = batches[3]!;
     await each([0, 0x7fffffff, 0xffffffff, batches[5]!.offset + 64 - offset], async (length) => {
-      const dataDir = damaged(({ bytes }) => void bytes.writeUInt32LE(length, offset + LENGTH_AT));
+      const dataDir = damaged(({ bytes }) => {
+        bytes.writeUInt32LE(length, offset + LENGTH_AT);
+      });
       await expectRefused(`a length of ${length}`, dataDir, offset);
     });
   });

@@ -71,7 +71,9 @@ describe('a job of type http', () => {
   });
 
   it('is not taken for hung while a slow answer is on its way, but ended by its own time limit', async () => {
-    const server = await target((n, response) => void (n === 1 && setTimeout(() => response.end('late'), 1000)));
+    const server = await target((n, response) => {
+      if (n === 1) setTimeout(() => response.end('late'), 1000);
+    });
     const service = await orchd.start({ flags: ['--http-allow', server.host, '--hb-timeout-ms', '100'] });
     expect(await run(service, { url: server.url })).toMatchObject({ requeues: 0, starts: 1, result: { body: 'late' } });
     const cut = await run(service, { url: server.url, timeout_ms: 50 }, 'dead');

@@ -157,7 +157,10 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
         expect(deliveries.has(delivery)).toBe(false);
         deliveries.add(delivery);
         const vanishes = (): Promise<void> => Promise.resolve();
-        const succeeds = (): Promise<void> => adapter.ack(job).then(() => void done.add(job.id));
+        const succeeds = (): Promise<void> =>
+          adapter.ack(job).then(() => {
+            done.add(job.id);
+          });
         const others = [
           vanishes,
           () => adapter.nack(job, FAILED, { retryInMs: 5 }),

@@ -71,7 +71,10 @@ describeWith([C_COMPILER], 'a disk that takes a second for every sync', () => {
 
     shim.slow({ syncMs: 1000 });
     let answered = false;
-    const slow = service.post('/jobs', { work_ms: 1 }).then((answer) => ((answered = true), answer));
+    const slow = service.post('/jobs', { work_ms: 1 }).then((answer) => {
+      answered = true;
+      return answer;
+    });
     await eventually('the slow sync is under way, and probes go on', async () => {
       const probes = await Promise.all([service.call('GET', '/healthz'), service.call('GET', '/readyz'), service.call('GET', '/stats')]);
       expect(probes.map(({ status }) => status)).toEqual([200, 200, 200]);

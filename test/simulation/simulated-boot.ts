@@ -87,13 +87,17 @@ export class SimulatedBoot {
 
   /** Hangs, and comes back when the job may long be somebody else's. */
   #silence(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.world.clock.setTimer(ms, resolve));
+    return new Promise((resolve) => {
+      this.world.clock.setTimer(ms, resolve);
+    });
   }
 
   /** Beats often enough, until the work is done or nobody wants it any more. */
   async #workFor(ms: number, ctx: JobContext): Promise<void> {
     for (let left = ms; left > 0 && !ctx.signal.aborted; left -= HB_TIMEOUT_MS / 2) {
-      await new Promise<void>((resolve) => void this.world.clock.setTimer(Math.min(left, HB_TIMEOUT_MS / 2), resolve));
+      await new Promise<void>((resolve) => {
+        this.world.clock.setTimer(Math.min(left, HB_TIMEOUT_MS / 2), resolve);
+      });
       if (left === ms) ctx.progress(50, 'half way');
       else ctx.heartbeat();
     }

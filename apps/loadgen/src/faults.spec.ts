@@ -96,7 +96,9 @@ describe('a failed submit', () => {
 describe('the audit', () => {
   it('exits 1 and names the id when an acked job is gone', () =>
     withServers(1, async (queue, server) => {
-      server.onStats = () => void queue.jobs.delete('job-7');
+      server.onStats = () => {
+        queue.jobs.delete('job-7');
+      };
 
       const { code, result, stderr } = await runLoadgen(['--url', server.url, '--jobs', '20']);
 
@@ -108,7 +110,9 @@ describe('the audit', () => {
   it('exits 1 when an acked job is gone at the time-out too', () =>
     withServers(1, async (queue, server) => {
       queue.outcome = () => ({ state: 'active' });
-      server.onStats = () => void queue.jobs.delete('job-0');
+      server.onStats = () => {
+        queue.jobs.delete('job-0');
+      };
 
       const { code, stderr } = await runUntilTimeout(server, 2);
 

@@ -24,7 +24,10 @@ export class DashboardController {
   @Get()
   async page(@Req() { url }: HttpRequest, @Res() reply: HttpReply): Promise<void> {
     // Its files are named relative to the address without a slash at the end, so that it works under any path of a proxy.
-    if (/^[^?]*[/]([?]|$)/.test(url)) return void reply.redirect('../dashboard');
+    if (/^[^?]*[/]([?]|$)/.test(url)) {
+      reply.redirect('../dashboard');
+      return;
+    }
     await send(reply, 'index.html');
   }
 

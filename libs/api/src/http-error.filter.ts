@@ -14,7 +14,10 @@ export class HttpErrorFilter implements ExceptionFilter {
     const reply = context.switchToHttp().getResponse<HttpReply>();
     if (this.host.httpAdapter.isHeadersSent(reply)) return;
     const health = failedHealthCheck(error);
-    if (health) return void reply.status(503).send(health);
+    if (health) {
+      reply.status(503).send(health);
+      return;
+    }
     const { body, headers } = errorAnswer(error);
     if (body.code === 'internal') {
       const { method, url } = context.switchToHttp().getRequest<HttpRequest>();

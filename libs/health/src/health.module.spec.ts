@@ -120,7 +120,10 @@ describe('HealthModule', () => {
       WorkerPoolModule.forRoot({ workers: 1, healthCheck: false, heartbeatTimeoutMs: 1, shutdownGraceMs: 0 }),
     ]);
     const entered = new Promise<void>((resolve) => {
-      app.get(HandlerRegistry).register('hang', () => (resolve(), new Promise(() => undefined)));
+      app.get(HandlerRegistry).register('hang', () => {
+        resolve();
+        return new Promise(() => undefined);
+      });
     });
     await fixture!.storage.enqueue([{ queue: 'default', type: 'hang', payload: 'null' }]);
     await entered;

@@ -151,7 +151,10 @@ describe('QueueService', () => {
     it('cost no fingerprint without id and key', async () => {
       const seen: NewJob[] = [];
       const enqueue = storage.enqueue.bind(storage);
-      storage.enqueue = (jobs) => (seen.push(...jobs), enqueue(jobs));
+      storage.enqueue = (jobs) => {
+        seen.push(...jobs);
+        return enqueue(jobs);
+      };
       await queue.enqueue({ type: 'mail' });
       expect(seen[0]!.fingerprint).toBeUndefined();
     });

@@ -135,7 +135,11 @@ describe('QueueModule and WorkerPoolModule', () => {
     const handled: unknown[] = [];
     module = await Test.createTestingModule({ imports: [...imports, MailModule] })
       .overrideProvider(SendMail)
-      .useValue({ handle: (job: Job) => void handled.push(job.payload) })
+      .useValue({
+        handle: (job: Job) => {
+          handled.push(job.payload);
+        },
+      })
       .compile();
     await module.init();
     await module.get(QueueService).enqueue({ type: 'mail.send', payload: 1 });

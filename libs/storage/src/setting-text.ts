@@ -55,11 +55,14 @@ export function sizeBytes(text: string): number {
 function amount(text: string, units: Units): number {
   if (PLAIN_INTEGER.test(text)) return Number(text);
   let total = 0;
-  const rest = text.replace(AMOUNTS, (_, number: string, unit: string) => {
-    total += Number(number) * (units.find(([name]) => name.test(unit))?.[1] ?? NaN);
+  const rest = text.replace(AMOUNTS, (match, number: string, unit: string) => {
+    const factor = units.find(([name]) => name.test(unit))?.[1];
+    if (factor === undefined) return match;
+    total += Number(number) * factor;
     return '';
   });
   // Rounding removes floating-point noise: 1.005 * 1000 is 1004.9999999999999.
+  // eslint-disable-next-line no-restricted-globals -- The public functions durationMs and sizeBytes are documented to return NaN.
   return rest === '' && text !== '' ? Number(total.toPrecision(15)) : NaN;
 }
 

@@ -31,7 +31,14 @@ describe('storage settings that have no effect', () => {
     [false, false],
   ])('are logged by StorageModule unless that is turned off (warnUnused: %s)', async (warnUnused, isLogged) => {
     const warnings: string[] = [];
-    const storage = StorageModule.forRoot({ storage: 'memory', postgresUrl: URL, warnUnused, warn: (text) => void warnings.push(text) });
+    const storage = StorageModule.forRoot({
+      storage: 'memory',
+      postgresUrl: URL,
+      warnUnused,
+      warn: (text) => {
+        warnings.push(text);
+      },
+    });
     await Test.createTestingModule({ imports: [storage] }).compile();
     expect(warnings.some((text) => text.includes('postgresUrl'))).toBe(isLogged);
   });

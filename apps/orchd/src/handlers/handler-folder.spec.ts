@@ -6,7 +6,9 @@ import { readHandlerFolder } from './handler-folder.js';
 
 describe('a folder of handlers', () => {
   let folder: string;
-  beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'orchd-handlers-'))));
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'orchd-handlers-'));
+  });
   afterEach(() => rmSync(folder, { recursive: true }));
 
   const put = (...names: string[]): void => {

@@ -20,7 +20,9 @@ export class HeartbeatTicker {
       this.#ticking = true;
       this.#schedule();
     }
-    return () => void this.#beats.delete(beat);
+    return () => {
+      this.#beats.delete(beat);
+    };
   }
 
   #schedule(): void {

@@ -58,7 +58,9 @@ export function createHttpAdapter(
   });
 
   // All that has arrived is read before the first of it is worked on: under load a third less CPU time per request (POST /jobs, memory storage).
-  server.addHook('onRequest', (_request, _reply, done) => void setImmediate(done));
+  server.addHook('onRequest', (_request, _reply, done) => {
+    setImmediate(done);
+  });
   // Before the body is read.
   server.addHook('onRequest', (request, reply, done) => {
     // A balancer that keeps its connections would send the next request to a process that is gone by then.

@@ -6,7 +6,9 @@ import { EXIT } from './exit-codes.js';
 
 describe('the data folder', () => {
   let root: string;
-  beforeEach(() => void (root = mkdtempSync(join(tmpdir(), 'orchd-data-dir-'))));
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'orchd-data-dir-'));
+  });
   afterEach(() => rmSync(root, { recursive: true }));
 
   it('is made, its parents too, for nobody else to read', () => {

@@ -25,7 +25,9 @@ async function listening(flags: readonly string[]): Promise<{ service: Service; 
 }
 
 describe('Service', () => {
-  afterEach(() => void jest.restoreAllMocks());
+  afterEach(() => {
+    jest.restoreAllMocks();
+  });
 
   it('listens on one address of a name that has two: Fastify would open a second server without our limits', async () => {
     const addresses = ['127.0.0.1', '127.0.0.2'].map((address): LookupAddress => ({ address, family: 4 }));

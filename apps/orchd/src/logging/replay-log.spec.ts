@@ -7,7 +7,14 @@ describe('the progress of a replay', () => {
     let now = 0;
     const clock = { monoMs: () => now } as Clock;
     const told: unknown[] = [];
-    const tell = replayLog({ info: (fields: unknown) => void told.push(fields) }, clock);
+    const tell = replayLog(
+      {
+        info: (fields: unknown) => {
+          told.push(fields);
+        },
+      },
+      clock,
+    );
     for (now = 0; now <= 2500; now += 100) tell(now, 3000);
     expect(told).toEqual([
       { done: 1000, total: 3000, percent: 33 },

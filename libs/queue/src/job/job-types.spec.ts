@@ -94,7 +94,9 @@ describe('An application that declares its job types', () => {
     await queue.enqueueMany(requests);
     const add = <P>(wrapped: JobRequest<P>) => queue.enqueue(wrapped);
     await add(request);
-    registry.register<Mail, void>('old.mail', async ({ payload }) => void payload.to);
+    registry.register<Mail, void>('old.mail', async ({ payload }) => {
+      expect(payload.to).toBeDefined();
+    });
     const decorator: ClassDecorator = JobHandler('old.other');
     expect(decorator).toBeInstanceOf(Function);
   });

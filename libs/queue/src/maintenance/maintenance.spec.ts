@@ -21,7 +21,10 @@ describe('Maintenance by a worker pool', () => {
   it('never reaps on a storage of its own (R8)', async () => {
     fixture = await PoolFixture.create();
     let reaps = 0;
-    fixture.storage.reap = () => (reaps++, Promise.resolve(0));
+    fixture.storage.reap = () => {
+      reaps++;
+      return Promise.resolve(0);
+    };
     fixture.pool.start();
     for (let i = 0; i < 10; i++) {
       fixture.clock.advance(1000);
@@ -41,7 +44,10 @@ describe('Maintenance by a worker pool', () => {
       order.push('extended');
       return outcomes;
     };
-    fixture.storage.reap = () => (order.push('reaped'), Promise.resolve(0));
+    fixture.storage.reap = () => {
+      order.push('reaped');
+      return Promise.resolve(0);
+    };
     fixture.pool.start();
     await fixture.enqueue('job');
     await fixture.entry(1);
@@ -60,7 +66,10 @@ describe('Maintenance by a worker pool', () => {
   it('prunes by the policy it was given, step by step while a step was full', async () => {
     fixture = await PoolFixture.create({ keepFinished: 5, keepFinishedMs: 6, keepDeadMs: 7 });
     const asked: PrunePolicy[] = [];
-    fixture.storage.prune = (policy) => (asked.push(policy), Promise.resolve(asked.length < 3 ? LIMITS.prune : 10));
+    fixture.storage.prune = (policy) => {
+      asked.push(policy);
+      return Promise.resolve(asked.length < 3 ? LIMITS.prune : 10);
+    };
     fixture.pool.start();
     fixture.clock.advance(3000);
     await until(() => asked.length === 3, 'three steps');
@@ -71,7 +80,10 @@ describe('Maintenance by a worker pool', () => {
   it('does not hold up a shutdown when the storage does not answer', async () => {
     fixture = await PoolFixture.create();
     let asked = false;
-    fixture.storage.prune = () => ((asked = true), new Promise(() => undefined));
+    fixture.storage.prune = () => {
+      asked = true;
+      return new Promise(() => undefined);
+    };
     fixture.pool.start();
     fixture.clock.advance(3000);
     expect(asked).toBe(true);

@@ -40,7 +40,13 @@ describe('PeriodicService', () => {
   beforeEach(() => {
     clock = new SleepyClock();
     logged = [];
-    const log = { debug: () => undefined, warn: (line: string) => void logged.push(line), error: () => undefined };
+    const log = {
+      debug: () => undefined,
+      warn: (line: string) => {
+        logged.push(line);
+      },
+      error: () => undefined,
+    };
     probe = new Probe({ clock, log, random: () => 0.5 });
   });
 

@@ -71,7 +71,10 @@ describe('A job that its handler completes in a transaction', () => {
 
   it('is not told of as done when it was rolled back after its time-out', async () => {
     const told: string[] = [];
-    for (const event of ['done', 'dead'] as const) fixture.registry.events.on(event, () => void told.push(event));
+    for (const event of ['done', 'dead'] as const)
+      fixture.registry.events.on(event, () => {
+        told.push(event);
+      });
     await fixture.enqueue('job', { timeoutMs: 500, maxAttempts: 1 });
     const { job, ctx, resolve } = await fixture.entry(1);
     await (ctx as TransactionalContext).complete({ transaction });

@@ -10,7 +10,10 @@ describe('LeaseKeeper', () => {
     if (shared) fixture.storage.share();
     extended = [];
     const extend = fixture.storage.extend.bind(fixture.storage);
-    fixture.storage.extend = (requests, leaseMs) => (extended.push(requests), extend(requests, leaseMs));
+    fixture.storage.extend = (requests, leaseMs) => {
+      extended.push(requests);
+      return extend(requests, leaseMs);
+    };
     fixture.handle('job');
     fixture.pool.start();
   }

@@ -101,7 +101,9 @@ export class PoolFixture {
     readonly clock: StallingClock,
     options: WorkerPoolOptions,
   ) {
-    const note = (message: string): void => void this.logged.push(message);
+    const note = (message: string): void => {
+      this.logged.push(message);
+    };
     const log = { debug: note, warn: note, error: note };
     this.pool = new WorkerPool(storage, this.registry, { clock, random: () => 0, log, shutdownGraceMs: 0, ...options });
     this.queue = new QueueService(storage, this.registry, { maxAttempts: 5, retryBaseMs: 10 }, this.pool);

@@ -8,7 +8,12 @@ describe('What the pool tells of deliveries', () => {
 
   beforeEach(async () => {
     told = [];
-    fixture = await PoolFixture.create({ heartbeatTimeoutMs: 1000, onDelivered: (report) => void told.push(report) });
+    fixture = await PoolFixture.create({
+      heartbeatTimeoutMs: 1000,
+      onDelivered: (report) => {
+        told.push(report);
+      },
+    });
     fixture.handle('job');
     fixture.pool.start();
   });

@@ -20,7 +20,9 @@ describe('Shutting down a worker pool', () => {
 
   function stop(): Promise<void> {
     stopped = false;
-    return fixture.pool.stop().then(() => void (stopped = true));
+    return fixture.pool.stop().then(() => {
+      stopped = true;
+    });
   }
 
   afterEach(async () => {

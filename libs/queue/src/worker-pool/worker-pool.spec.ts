@@ -77,7 +77,9 @@ describe('WorkerPool', () => {
   it('claims for all workers that became free in one turn at once', async () => {
     fixture = await PoolFixture.create({ workers: 8 });
     let left = 80;
-    fixture.registry.register('noop', () => void left--);
+    fixture.registry.register('noop', () => {
+      left--;
+    });
     await fixture.queue.enqueueMany(Array.from({ length: 80 }, () => ({ type: 'noop' })));
     fixture.pool.start();
     await until(() => left === 0, 'all jobs');
@@ -89,7 +91,9 @@ describe('WorkerPool', () => {
   it('lets timers and I/O through while jobs finish at once', async () => {
     fixture = await PoolFixture.create({ workers: 1 });
     const order: string[] = [];
-    fixture.registry.register('noop', () => void order.push('job'));
+    fixture.registry.register('noop', () => {
+      order.push('job');
+    });
     await fixture.queue.enqueueMany(Array.from({ length: 50 }, () => ({ type: 'noop' })));
     setImmediate(() => order.push('other work'));
     fixture.pool.start();
@@ -119,7 +123,10 @@ describe('WorkerPool', () => {
       setImmediate(() => order.push('write'));
       return ack.apply(fixture.storage, args);
     };
-    fixture.storage.claim = (...args) => (order.push('claim'), claim.apply(fixture.storage, args));
+    fixture.storage.claim = (...args) => {
+      order.push('claim');
+      return claim.apply(fixture.storage, args);
+    };
     fixture.pool.start();
     await fixture.enqueue('job');
     const { resolve } = await fixture.entry(1);
@@ -258,7 +265,10 @@ describe('WorkerPool', () => {
   it('does not ask a storage that answers at once with nothing in a circle', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
-    fixture.storage.claim = () => (fixture.storage.calls.claim++, Promise.resolve([]));
+    fixture.storage.claim = () => {
+      fixture.storage.calls.claim++;
+      return Promise.resolve([]);
+    };
     fixture.pool.start();
     await turns(50);
     expect(fixture.storage.calls.claim).toBe(1);

@@ -17,7 +17,9 @@ function run(payload: CpuPayload) {
   const calls = { beats: 0, abortAt: Infinity };
   const ctx = {
     signal: controller.signal,
-    heartbeat: () => void (++calls.beats >= calls.abortAt && controller.abort(new Error('over'))),
+    heartbeat: () => {
+      if (++calls.beats >= calls.abortAt) controller.abort(new Error('over'));
+    },
     progress: () => undefined,
   } as unknown as JobContext;
   return { calls, handle: () => handle({ payload } as Job<CpuPayload>, ctx) };

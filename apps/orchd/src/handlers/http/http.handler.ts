@@ -70,6 +70,7 @@ function tooLateError({ timeoutMs }: HttpPayload): Error {
 function patience(retryAfter: string | undefined): number | null {
   if (retryAfter === undefined) return null;
   if (SECONDS.test(retryAfter)) return Number(retryAfter) * 1000;
-  const at = HTTP_DATE.test(retryAfter) ? Date.parse(retryAfter) : NaN;
+  if (!HTTP_DATE.test(retryAfter)) return null;
+  const at = Date.parse(retryAfter);
   return Number.isNaN(at) ? null : at - systemClock.wallMs();
 }

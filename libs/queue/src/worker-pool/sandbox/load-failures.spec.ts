@@ -5,7 +5,9 @@ describe('Failures to load a module', () => {
   it('that come one after the other double the wait; those of the same moment do not', () => {
     const clock = new ManualClock();
     let changes = 0;
-    const failures = new LoadFailures(clock, () => void changes++);
+    const failures = new LoadFailures(clock, () => {
+      changes++;
+    });
     for (const retryInMs of [250, 500, 1000]) {
       for (const why of ['first', 'second', 'third']) {
         expect(failures.add('job', why)).toMatchObject({ retryInMs, message: expect.stringContaining(why) });

@@ -3,7 +3,9 @@ import { SandboxFixture } from './sandbox.fixture.js';
 
 describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
   let fixture: SandboxFixture;
-  beforeEach(async () => void (fixture = await SandboxFixture.create({}, runIn)));
+  beforeEach(async () => {
+    fixture = await SandboxFixture.create({}, runIn);
+  });
   afterEach(() => fixture.close());
 
   describe('whose module', () => {

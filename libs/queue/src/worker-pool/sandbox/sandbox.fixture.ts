@@ -30,7 +30,9 @@ export class SandboxFixture {
     private readonly runIn: RunIn,
     options: WorkerPoolOptions,
   ) {
-    const note = (message: string): void => void this.logged.push(message);
+    const note = (message: string): void => {
+      this.logged.push(message);
+    };
     const log = { debug: note, warn: note, error: note };
     this.pool = new WorkerPool(storage, this.registry, { log, shutdownGraceMs: 0, ...options });
     this.queue = new QueueService(storage, this.registry, { maxAttempts: 5, retryBaseMs: 1 }, this.pool);

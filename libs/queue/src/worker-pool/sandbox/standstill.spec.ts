@@ -13,7 +13,9 @@ const MINUTE_MS = 60_000;
 
 describe('Without a heartbeat time-out', () => {
   let folder: string;
-  beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'orchd-standstill-'))));
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'orchd-standstill-'));
+  });
   afterEach(() => {
     jest.restoreAllMocks();
     rmSync(folder, { recursive: true });

@@ -29,7 +29,12 @@ describePostgres('the adapter during a PostgreSQL outage', () => {
   });
 
   beforeEach(async () => {
-    adapter = new PostgresStorageAdapter({ url: server.url(), warn: (message) => void warnings.push(message) });
+    adapter = new PostgresStorageAdapter({
+      url: server.url(),
+      warn: (message) => {
+        warnings.push(message);
+      },
+    });
     await adapter.open();
   });
 
@@ -116,7 +121,12 @@ describePostgres('the adapter during a PostgreSQL outage', () => {
   it('is not affected by idle_session_timeout', async () => {
     await server.do('ALTER SYSTEM SET idle_session_timeout = 200');
     await server.do('SELECT pg_reload_conf()');
-    const patient = new PostgresStorageAdapter({ url: server.url(), warn: (message) => void warnings.push(message) });
+    const patient = new PostgresStorageAdapter({
+      url: server.url(),
+      warn: (message) => {
+        warnings.push(message);
+      },
+    });
     await patient.open();
     warnings.length = 0;
     for (let i = 0; i < 3; i++) {

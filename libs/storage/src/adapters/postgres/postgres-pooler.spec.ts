@@ -77,7 +77,9 @@ describePostgres('behind PgBouncer', () => {
       if (kitCase.only?.includes('persistent')) continue; // These cases restart the server.
       const options = { url, schema: `kit_${chapters.indexOf(chapter)}_${i}` };
       const [adapter, second] = [new PostgresStorageAdapter(options), new PostgresStorageAdapter(options)];
-      const dispose = async () => void (await Promise.all([adapter.close(), second.close()]));
+      const dispose = async () => {
+        await Promise.all([adapter.close(), second.close()]);
+      };
       await runCase(kitCase, {
         create: () => ({ adapter, dispose, timeScale: 3, advance: (ms) => setTimeout(ms), second: () => second.open().then(() => second) }),
       });

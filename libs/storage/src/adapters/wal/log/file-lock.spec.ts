@@ -8,7 +8,9 @@ describe('openLocked', () => {
   let file: string;
   const descriptors: number[] = [];
 
-  beforeEach(() => void (file = path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'orchd-lock-')), 'LOCK')));
+  beforeEach(() => {
+    file = path.join(fs.mkdtempSync(path.join(os.tmpdir(), 'orchd-lock-')), 'LOCK');
+  });
   afterEach(() => {
     for (const descriptor of descriptors.splice(0)) fs.closeSync(descriptor);
     fs.rmSync(path.dirname(file), { recursive: true });

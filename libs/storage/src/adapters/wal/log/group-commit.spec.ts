@@ -150,7 +150,9 @@ describe('group commit', () => {
     it('not after a write that was slow, until one was quick again', async () => {
       const opened = await new LogMachine().open();
       const { log, fs, clock } = opened;
-      fs.fault = ({ method }) => void (method === 'write' && clock.advance(6));
+      fs.fault = ({ method }) => {
+        if (method === 'write') clock.advance(6);
+      };
       expect(await claim(opened)).toBe(true);
       expect(await claim(opened)).toBe(false);
       fs.fault = () => undefined;
@@ -177,7 +179,8 @@ describe('group commit', () => {
       const records = numbered(300, 150);
       for (const record of records) {
         const batch = log.append(`${record}\n`);
-        void (random() < 0.3 ? batch.durable() : batch.written());
+        if (random() < 0.3) void batch.durable();
+        else void batch.written();
         if (random() < 0.4) await slow();
       }
       await log.close();

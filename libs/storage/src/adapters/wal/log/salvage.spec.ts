@@ -30,7 +30,11 @@ async function salvage(machine: LogMachine): Promise<SalvageReport & { kept: str
   const quiet = { preamble: () => '', onStateChange: () => undefined, warn: () => undefined };
   const log = await WriteAheadLog.open(
     { dir: TO, fs, clock, fsync: 'always', segmentBytes: 8192, ...quiet },
-    { records: (lines) => void kept.push(...lines) },
+    {
+      records: (lines) => {
+        kept.push(...lines);
+      },
+    },
   );
   await log.close();
   return { ...report, kept, log };
