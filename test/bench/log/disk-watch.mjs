@@ -38,5 +38,4 @@ export function watchDisk(storage, folder, segmentBytes) {
 
 /** The log is designed to use at most 2.5 times its live data plus 3 segments. */
 export const LIVE_MULTIPLE = 2.5;
-export const SPARE_SEGMENTS = 3;
 const FOLLOWS_WITHIN_MS = 10_000;

@@ -9,6 +9,7 @@ const CLIENTS = 16;
 const WARM_UP_S = 3;
 const COUNTED_S = 20;
 const SEGMENT_BYTES = 2 ** 20;
+const NO_OP = JSON.stringify({ work_ms: 0 });
 const KEEP_ALL = ['--keep-finished', '0', '--keep-finished-ms', '0'];
 const VARIANTS = {
   cleaning: ['--keep-finished', '1000'],

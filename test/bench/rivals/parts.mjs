@@ -33,7 +33,7 @@ export async function noOpRates(run) {
   const jobs = run.quick ? 5000 : 50_000;
   const warmUp = jobs;
   const runs = {};
-  for (const inFlight of Object.keys(NO_OP).map(Number)) {
+  for (const inFlight of [64, 256]) {
     const variant = (side) => (redis) => run.child('work', { side, port: redis.port, warmUp, jobs, inFlight });
     runs[inFlight] = await inEachMode(run, `no-op, ${inFlight} in flight`, {
       storage: variant('storage'),
