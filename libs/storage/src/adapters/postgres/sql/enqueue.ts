@@ -45,8 +45,9 @@ WITH ${insertJobs(
 SELECT id, state, ${NOTIFIED} FROM inserted`,
 };
 
+/** A job may be returned twice. To remove duplicates, PostgreSQL 18 would read the whole primary key of a table that was planned as empty. */
 function knownJobs(ids: string, keys: string): string {
-  return `SELECT ${KNOWN_JOB} FROM orchd.job WHERE id = ANY (${ids}) UNION SELECT ${KNOWN_JOB} FROM orchd.job WHERE dedupe_key = ANY (${keys})`;
+  return `SELECT ${KNOWN_JOB} FROM orchd.job WHERE id = ANY (${ids}) UNION ALL SELECT ${KNOWN_JOB} FROM orchd.job WHERE dedupe_key = ANY (${keys})`;
 }
 
 /** Finds the jobs that have one of the ids in $1 or one of the keys in $2. */
