@@ -1,5 +1,5 @@
 import { expect, it } from '@jest/globals';
-import type { ScheduleDto } from '../libs/api/src/index.js';
+import type { ScheduleDto, SchedulesDto } from '../libs/api/src/index.js';
 import { eventually, listAll, ServiceFixture, type ServiceProcess } from './harness/index.js';
 
 const TICK = { type: 'simulated', payload: { work_ms: 0 }, every_ms: 1000 };
@@ -7,7 +7,7 @@ const orchd = new ServiceFixture();
 
 const put = (service: ServiceProcess, json: object) => service.call<ScheduleDto>('PUT', '/schedules/tick', { json });
 
-it('a stored schedule has a job for each second, over kill -9 too', async () => {
+it('a stored schedule enqueues a job every second, even across kill -9', async () => {
   const dataDir = orchd.folder();
   const before = await orchd.start({ dataDir });
   const { status, body } = await put(before, { ...TICK, missed: 100 });
@@ -24,7 +24,7 @@ it('a stored schedule has a job for each second, over kill -9 too', async () => 
   expect(ids).toEqual(ids.map((_, i) => `schedule:tick:${new Date(body.next_at! + i * 1000).toISOString()}`));
 });
 
-it('the same request again changes nothing, and the later of two editors is refused', async () => {
+it('repeating a request changes nothing, and a concurrent edit is rejected', async () => {
   const service = await orchd.start({ flags: ['--role', 'api'] });
   const { version } = (await put(service, TICK)).body;
   expect(await put(service, TICK)).toMatchObject({ status: 200, body: { version } });
@@ -35,7 +35,7 @@ it('the same request again changes nothing, and the later of two editors is refu
   expect((await service.call('GET', '/schedules/tick')).status).toBe(404);
 });
 
-it('a wrong field is named, and nothing is stored', async () => {
+it('an invalid field is reported, and nothing is stored', async () => {
   const service = await orchd.start();
   const cron = { ...TICK, every_ms: undefined, cron: '@daily' };
   const wrong = {
@@ -50,4 +50,30 @@ it('a wrong field is named, and nothing is stored', async () => {
   for (const [field, json] of Object.entries(wrong))
     expect(await put(service, json)).toMatchObject({ status: 400, body: { fields: { [field]: expect.any(String) } } });
   expect((await service.call('GET', '/schedules')).body).toEqual({ schedules: [] });
+});
+
+it('an ambiguous timing is rejected with the right spelling, in previews and in new schedules', async () => {
+  const service = await orchd.start();
+  const cases = [
+    [{ cron: '0 0 12 ? * 2' }, { cron: expect.stringContaining("'0 0 12 * * MON'") }],
+    [{ cron: '@daily', time_zone: 'EST' }, { time_zone: expect.stringContaining('America/New_York') }],
+  ] as const;
+  for (const [timing, fields] of cases) {
+    expect(await service.post('/schedules/preview', timing)).toMatchObject({ status: 400, body: { fields } });
+    expect(await put(service, { ...TICK, every_ms: undefined, ...timing })).toMatchObject({ status: 400, body: { fields } });
+  }
+});
+
+it('the list shows the queue and the outcome of recent runs', async () => {
+  const service = await orchd.start();
+  const list = async (query = '') => (await service.call<SchedulesDto>('GET', `/schedules${query}`)).body.schedules;
+  await put(service, TICK);
+  await eventually('a run is done', async () => (await list())[0]!.recent_runs!.some(({ state }) => state === 'done'));
+  expect(await list('?text=TIC')).toMatchObject([{ effective_queue: 'default', overdue: false, warnings: [] }]);
+  expect([await list('?text=tock'), await list('?overdue=true')]).toEqual([[], []]);
+});
+
+it('a process without workers warns about a type that it has no handler for', async () => {
+  const service = await orchd.start({ flags: ['--role', 'api'] });
+  expect((await put(service, { ...TICK, type: 'reprot' })).body.warnings).toEqual([expect.stringContaining("no handler for 'reprot'")]);
 });

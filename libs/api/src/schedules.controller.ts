@@ -34,16 +34,20 @@ export class SchedulesController {
   ) {}
 
   @Get()
-  async list(@Query() query: unknown): Promise<SchedulesDto> {
+  async list(@Query() { text, overdue, ...query }: Record<string, unknown>): Promise<SchedulesDto> {
     refuseFields(query);
-    return { schedules: (await this.queue.schedules.list()).map(toListedScheduleDto) };
+    if (text !== undefined && typeof text !== 'string') throw invalidField('text', 'must be given only once');
+    if (overdue !== undefined && overdue !== 'true') throw invalidField('overdue', 'must be true');
+    if (overdue && text !== undefined) throw invalidField('text', 'cannot be combined with overdue');
+    const schedules = await (overdue ? this.queue.schedules.overdue() : this.queue.schedules.list({ text }));
+    return { schedules: schedules.map(toListedScheduleDto) };
   }
 
   @Post('preview')
   @HttpCode(200)
   preview(@Body() body: unknown): Pick<ScheduleDto, 'next_runs'> {
     assertValid(checkTiming, body);
-    return { next_runs: this.queue.schedules.preview(timingOf(body as TimingBody)) };
+    return { next_runs: this.queue.schedules.preview(timingOf(body as TimingBody), { strict: true }) };
   }
 
   @Get(':name')
@@ -64,7 +68,11 @@ export class SchedulesController {
     assertValid(checkSchedule, body);
     const { type, queue, payload, meta, missed, if_version: ifVersion, ...timing } = body as ScheduleBody;
     assertValid(this.options.payloads?.checks.get(type), payload, 'payload');
-    const schedule = await this.queue.schedules.put(name, { type, queue, payload, meta, missed, ...timingOf(timing) }, { ifVersion });
+    const schedule = await this.queue.schedules.put(
+      name,
+      { type, queue, payload, meta, missed, ...timingOf(timing) },
+      { ifVersion, strict: true },
+    );
     reply.status(schedule.created ? 201 : 200);
     return this.#logged(schedule, 'saved');
   }
@@ -110,7 +118,8 @@ export class SchedulesController {
 
   #dto(schedule: Schedule): ScheduleDto {
     const listed = toListedScheduleDto(schedule);
-    const runs = schedule.nextAt === null ? [] : this.queue.schedules.preview(timingOf(listed));
+    const { nextAt } = schedule;
+    const runs = nextAt === null ? [] : this.queue.schedules.preview(timingOf(listed)).filter((at) => at >= nextAt);
     return { ...listed, payload: schedule.payload, meta: schedule.meta, next_runs: runs };
   }
 }

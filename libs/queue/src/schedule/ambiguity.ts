@@ -27,7 +27,7 @@ function cronProblem(cron: string): string | null {
   const fields = (unwrapped ?? cron).trim().split(/\s+/);
   if (fields.length < 5 || fields.length > 7) return null;
   if (fields.length === 6 && (unwrapped !== undefined || fields[2] === '?' || fields[4] === '?'))
-    return `'${cron}' is in AWS format, which ends with a year, but orchd reads the first of six fields as the second. ${withoutYear(fields)}`;
+    return `'${cron}' is in AWS format, which ends with a year, but orchd reads the first of six fields as seconds. ${withoutYear(fields)}`;
   if (fields.length === 7) return `'${cron}' is in Quartz format with a year, which orchd does not support. ${withoutYear(fields)}`;
   if (cron.includes(':')) return `'${cron}' is not a cron expression. Write the minute and the hour as separate fields, as in '30 3 * * *'`;
   if ([...fields.slice(0, -3), fields.at(-2)!].some((field) => field.includes('?')))

@@ -6,7 +6,7 @@ import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';
 /** When a schedule runs. Set either `cron` or `everyMs`. */
 export interface ScheduleTiming {
   /**
-   * A cron expression: minute, hour, day of the month, month and weekday (Sunday is 0 or 7). With six fields, the first is the second.
+   * A cron expression: minute, hour, day of the month, month and weekday (Sunday is 0 or 7). An optional sixth field in front gives the seconds.
    * Names such as `@daily` also work.
    */
   readonly cron?: string;
