@@ -1,13 +1,13 @@
-/** Characters that control a terminal or change the text direction. Joiners are allowed, because scripts and emoji need them. */
-const CONTROLS = /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+import { escapeControls, maskText } from '@orchd/api/safe-text';
 
 /** Escapes untrusted text so that it is safe to print on a terminal. */
 export function plain(text: string): string {
-  return text.replace(CONTROLS, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
+  return escapeControls(text);
 }
 
+/** Shortens an error message to its first line, with credentials masked. */
 export function firstLine(text: string, length: number): string {
-  const line = plain(text.trimStart().split(/[\r\n]/, 1)[0]!);
+  const line = plain(maskText(text.trimStart().split(/[\r\n]/, 1)[0]!));
   return line.length > length ? `${line.slice(0, length - 1)}…` : line;
 }
 

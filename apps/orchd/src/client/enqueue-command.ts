@@ -1,4 +1,5 @@
 import type { JobDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
 import type { Command } from 'commander';
 import { report, warn } from '../cli/output.js';
 import { firstLine } from '../cli/text.js';
@@ -57,7 +58,7 @@ async function waitForJob({ service, answer }: ClientContext, id: string): Promi
       return;
     }
     if (job.attempts > reportedAttempts) {
-      report(`attempt ${job.attempts} of ${job.max_attempts} failed: ${firstLine(job.error?.message ?? '', ERROR_WIDTH)}`);
+      report(`attempt ${job.attempts} of ${job.max_attempts} failed: ${firstLine(maskJob(job).error?.message ?? '', ERROR_WIDTH)}`);
     }
     reportedAttempts = job.attempts;
   }

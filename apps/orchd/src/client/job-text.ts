@@ -1,4 +1,5 @@
 import type { JobDto, ListedJobDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
 import { age, firstLine, plain, table } from '../cli/text.js';
 
 const ERROR_WIDTH = 60;
@@ -20,7 +21,8 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
 }
 
 /** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */
-export function describeJob(job: JobDto): string {
+export function describeJob(unmasked: JobDto): string {
+  const job = maskJob(unmasked);
   const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
   const facts: readonly (readonly [string, string | null])[] = [
     ['id', job.id],

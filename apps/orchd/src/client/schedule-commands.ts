@@ -1,4 +1,5 @@
 import type { JobDto, ScheduleDto, SchedulesDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { warn } from '../cli/output.js';
@@ -83,7 +84,7 @@ function droppedFields(previous: ScheduleDto, request: ScheduleRequestDto, curre
     queue: `--queue ${previous.queue}`,
     missed: `--missed ${previous.missed}`,
     meta: `--meta ${meta.join(',')}`,
-    payload: `the payload ${JSON.stringify(previous.payload)}`,
+    payload: `the payload ${JSON.stringify(maskJob(previous).payload)}`,
   };
   return (Object.keys(spellings) as (keyof typeof spellings)[])
     .filter((field) => request[field] === undefined && previous[field] !== null)

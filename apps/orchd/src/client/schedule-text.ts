@@ -1,13 +1,16 @@
 import type { ListedScheduleDto, ScheduleDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
 import { age, plain, table } from '../cli/text.js';
 
-/** A run that is later than this is waiting for a process that can handle it. */
-const OVERDUE_MS = 10_000;
-
-/** The output of `schedules list`. */
+/** The output of `schedules list`. Warnings follow the table. */
 export function scheduleTable(schedules: readonly ListedScheduleDto[]): string {
-  const rows = schedules.map((schedule) => [schedule.name, schedule.source, schedule.type, timing(schedule), nextRun(schedule)].map(plain));
-  return table(['NAME', 'SOURCE', 'TYPE', 'WHEN', 'NEXT'], rows);
+  const rows = schedules.map((schedule) => {
+    const { name, source, type, effective_queue: queue } = schedule;
+    return [name, source, type, queue ?? '-', timing(schedule), recentRuns(schedule), nextRun(schedule)].map(plain);
+  });
+  const warnings = schedules.flatMap(({ name, warnings = [] }) => warnings.map((warning) => `${plain(`${name}: ${warning}`)}\n`));
+  const list = table(['NAME', 'SOURCE', 'TYPE', 'QUEUE', 'WHEN', 'RECENT RUNS', 'NEXT'], rows);
+  return warnings.length === 0 ? list : `${list}\nWarnings:\n${warnings.join('')}`;
 }
 
 /** The output of `schedules show`. */
@@ -15,15 +18,17 @@ export function describeSchedule(schedule: ScheduleDto): string {
   const facts: readonly (readonly [string, string | number | null])[] = [
     ['name', schedule.name],
     ['type', schedule.type],
-    ['queue', schedule.queue],
+    ['queue', schedule.effective_queue ?? schedule.queue],
     ['when', timing(schedule)],
     ['missed', schedule.missed],
-    ['payload', JSON.stringify(schedule.payload)],
+    ['payload', JSON.stringify(maskJob(schedule).payload)],
     ...Object.entries(schedule.meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
     ['version', schedule.version],
     ['last job', schedule.last_job_id],
+    ...(schedule.recent_runs ?? []).map(({ at, state }) => ['run', `${new Date(at).toISOString()}, ${state}`] as const),
     ['next', nextRun(schedule)],
     ...schedule.next_runs.filter((at) => at !== schedule.next_at).map((at) => ['then', timestamp(at)] as const),
+    ...(schedule.warnings ?? []).map((warning) => ['warning', warning] as const),
   ];
   return facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(String(value))}\n`)).join('');
 }
@@ -33,10 +38,16 @@ function timing({ cron, time_zone: zone, every_ms: everyMs }: ListedScheduleDto)
   return `every ${everyMs % 1000 === 0 ? age(everyMs) : `${everyMs} ms`}`;
 }
 
-function nextRun({ paused, next_at: at }: ListedScheduleDto): string {
+/** Lists the outcomes of the last three runs, newest first. */
+function recentRuns({ recent_runs: runs }: ListedScheduleDto): string {
+  if (!runs) return '-';
+  const outcomes = runs.slice(0, 3).map(({ state }) => state);
+  return outcomes.join(', ') || 'none';
+}
+
+function nextRun({ paused, overdue, next_at: at }: ListedScheduleDto): string {
   if (at === null) return paused ? 'paused' : 'never';
-  const lateMs = Date.now() - at;
-  return lateMs > OVERDUE_MS ? `overdue by ${age(lateMs)}; check that a process serves its type and queue` : timestamp(at);
+  return overdue ? `overdue by ${age(Date.now() - at)}` : timestamp(at);
 }
 
 function timestamp(at: number): string {
