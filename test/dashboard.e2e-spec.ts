@@ -17,7 +17,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
 
   afterEach(() => browser?.close());
 
-  /** What a page says on its console, such as that something was kept from loading, is a failure. */
+  /** Collects console output, such as a blocked resource, so that tests can fail on it. */
   async function open(address: string, options: BrowserContextOptions = {}): Promise<{ page: Page; complaints: string[] }> {
     const complaints: string[] = [];
     browser = await chromium.launch({ executablePath: BROWSER, chromiumSandbox: false });
@@ -37,24 +37,24 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await eventually('all are dead', async () => (await figures(service)).dead === count);
   }
 
-  it('shows an incident in words: one click stops it, two more run its jobs again', async () => {
+  it('explains an incident, pauses its queue in one click and retries its jobs in two more', async () => {
     const service = await orchd.start();
     await dead(service, 300);
     const { page, complaints } = await open(`${service.url}/dashboard`);
-    await page.locator('h1', { hasText: 'simulated fails: 300 jobs died' }).waitFor();
+    await page.locator('h1', { hasText: 'simulated is failing: 300 jobs died' }).waitFor();
     await page.click('.first >> text=Pause default');
     await page.locator('h1', { hasText: 'default is paused' }).waitFor();
     await page.click('.first >> text=Retry…');
     await page.click('dialog >> text="Retry 300"');
     await page.locator('text=Retried 300 jobs').waitFor();
     expect(await figures(service)).toMatchObject({ dead: 0, ready: 300 });
-    await page.locator('.first >> text=300 jobs wait').waitFor();
+    await page.locator('.first >> text=300 jobs are waiting').waitFor();
     await page.click('.first >> text=Resume default');
     await eventually('they run again', async () => (await figures(service)).ready === 0);
     expect(complaints).toEqual([]);
   });
 
-  it('runs them in those three clicks where the cause is mended, and shows first what died last', async () => {
+  it('resumes and retries in one step, and lists the latest dead job first', async () => {
     const service = await orchd.start();
     const jobs = new JobClient(service);
     await dead(service, 20);
@@ -81,11 +81,11 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.keyboard.press('/');
     await page.keyboard.type('nobody says this');
     await page.keyboard.press('Enter');
-    await page.locator('text=No job matches').waitFor();
+    await page.locator('text=No matching jobs').waitFor();
     await page.fill('[name=text]', 'SIMULATED fail');
     await page.keyboard.press('Enter');
     await page.click(`tr:has-text("${id}") a`);
-    await page.locator('article >> text=Gave up after 1 attempt').waitFor();
+    await page.locator('article >> text=after 1 failed attempt').waitFor();
     const { epoch } = await jobs.get(id);
     await page.click('article >> text="Retry"');
     await eventually('it is dead once more', async () => {
@@ -93,21 +93,21 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
       return job.state === 'dead' && job.epoch > epoch;
     });
     await page.click('article >> text="Delete…"');
-    await page.click('dialog >> text="Keep it"');
+    await page.click('dialog >> text="Go back"');
     await page.click('article >> text="Delete…"');
     await page.click('dialog >> text="Delete 1 job"');
-    await page.locator('article >> text="No such job"').waitFor();
+    await page.locator('article >> text="Job not found"').waitFor();
     await page.keyboard.press('Escape');
     await page.locator('article').waitFor({ state: 'detached' });
   });
 
-  it('searches on, and says so, where the first jobs that were looked at do not match', async () => {
+  it('keeps searching, and says so, when the first jobs do not match', async () => {
     const service = await orchd.start({ storage: 'memory' });
     const waiting = { work_ms: 0, delay_ms: 3_600_000 };
     await service.post('/jobs/batch', { jobs: [{ ...waiting, id: '0-needle' }, ...new Array(2500).fill(waiting)] });
     const { page } = await open(`${service.url}/dashboard#/jobs`);
     await page.locator('tbody tr').first().waitFor();
-    // One step for each answer, as on a large storage; the second waits until the page has told of the search.
+    // Each response covers one step, as on a large storage. The second waits until the page shows that it is searching.
     await page.route(/[?&]text=needle/, async (route) => {
       const url = route.request().url();
       if (url.includes('cursor=')) await page.locator('text=Searching…').waitFor();
@@ -120,7 +120,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator('tbody tr:has-text("needle")').waitFor();
   });
 
-  it('makes a schedule, names mistakes at their fields, and tells the later of two editors', async () => {
+  it('creates a schedule, shows errors next to their fields, and detects a concurrent edit', async () => {
     const service = await orchd.start();
     const { page } = await open(`${service.url}/dashboard#/schedules`);
     const wrong = (name: string) => page.locator(`[name=${name}][aria-invalid=true]`).waitFor();
@@ -142,7 +142,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.fill('[name=payload]', '{"work_ms": 1}');
     await page.click('text=Save schedule');
     await page.click('tr >> text=Run now');
-    await page.locator('text=Added a job of yearly').waitFor();
+    await page.locator('text=Enqueued a job for yearly').waitFor();
     expect((await service.call('GET', '/schedules/yearly')).body).toMatchObject({ cron: '0 3 1 1 *', payload: { work_ms: 1 } });
 
     await page.click('text=Edit…');
@@ -152,11 +152,11 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.click('[role=alert]:has-text("was changed since you read it") button');
     await eventually('the form shows the other change', async () => (await page.inputValue('[name=when]')) === '2h');
     await page.click('text=Delete…');
-    await page.click('text=Delete it for good');
+    await page.click('text=Delete permanently');
     await page.locator('h1', { hasText: 'No schedules' }).waitFor();
   });
 
-  it('names jobs that wait for a handler, and leads to them', async () => {
+  it('reports jobs that have no handler, and links to them', async () => {
     const dataDir = orchd.folder();
     const before = await orchd.start({ dataDir, flags: ['--role', 'api'] });
     const lost = await new JobClient(before).accepted({ type: 'mail.send' });
@@ -167,29 +167,61 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator(`a[href*="${lost}"]`).waitFor();
   });
 
-  it('doubts the name of a paused queue that has no jobs', async () => {
+  it('questions the name of a paused queue that has no jobs', async () => {
     const service = await orchd.start();
     await service.post('/queues/defualt/pause');
     const { page } = await open(`${service.url}/dashboard`);
-    expect(await page.locator('tr', { hasText: 'defualt' }).innerText()).toContain('is this its name?');
+    expect(await page.locator('tr', { hasText: 'defualt' }).innerText()).toContain('Check its name');
   });
 
-  it('shows what people and machines wrote as text', async () => {
+  it('shows user text literally, with bidi controls escaped', async () => {
     const service = await orchd.start();
     const evil = '</script><img src=x onerror=alert(1)>\u202egnp.exe';
     const id = await new JobClient(service).accepted({ ...DYING, payload: { work_ms: 1 }, dedupe_key: evil });
     const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
-    await page.locator('dd', { hasText: evil }).waitFor();
+    await page.locator('dd', { hasText: evil.replace('\u202e', '\\u{202e}') }).waitFor();
     expect(await page.locator('img').count()).toBe(0);
     expect(complaints).toEqual([]);
   });
 
-  it('takes a token as it was pasted, says when it is wrong, and signs out', async () => {
+  it('masks the credentials of http jobs and schedules, and saves a masked schedule unchanged', async () => {
+    const service = await orchd.start({ flags: ['--role', 'api'] });
+    const payload = { url: 'http://me:hunter2@127.0.0.1/?api_key=hunter3', headers: { Authorization: 'Bearer hunter4' } };
+    const id = await new JobClient(service).accepted({ type: 'http', payload });
+    await service.call('PUT', '/schedules/hook', { json: { type: 'http', payload, cron: '@yearly' } });
+    const { page } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    await page.locator('article >> text=me:[secret]@127.0.0.1').waitFor();
+    expect(await page.content()).not.toContain('hunter');
+    await page.click('.rail >> text=Schedules');
+    await page.click('text=Edit…');
+    await page.fill('[name=when]', '@monthly');
+    expect(await page.inputValue('[name=payload]')).not.toContain('hunter');
+    await page.click('text=Save schedule');
+    await page.locator('td >> text=@monthly').waitFor();
+    await page.click('text=Edit…');
+    await page.click('text=Show credentials and edit');
+    expect(JSON.parse(await page.inputValue('[name=payload]'))).toEqual(payload);
+  });
+
+  it('shows the outcome of scheduled runs, and lists their jobs below newer ones', async () => {
+    const service = await orchd.start();
+    await service.call('PUT', '/schedules/tick', { json: { type: 'simulated', payload: { work_ms: 0 }, every_ms: 1000 } });
+    const { page } = await open(`${service.url}/dashboard#/schedules`);
+    await page.locator('.runs', { hasText: 'Done' }).waitFor();
+    await service.post('/schedules/tick/pause');
+    const id = await new JobClient(service).accepted({ work_ms: 0 });
+    await page.click('.rail >> text=Jobs');
+    await page.locator(`.jobs a[href*="${id}"]`).waitFor();
+    const links = await Promise.all((await page.locator('.jobs td.lead a').all()).map((link) => link.getAttribute('href')));
+    expect(links.at(-1)).toContain('schedule%3Atick');
+  });
+
+  it('accepts a pasted token, says when it is wrong, and signs out', async () => {
     const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN } });
     const { page } = await open(`${service.url}/dashboard`);
     await page.fill('[name=token]', 'another');
     await page.keyboard.press('Enter');
-    await page.locator('text=This token is not right').waitFor();
+    await page.locator('text=This token is invalid').waitFor();
     await page.fill('[name=token]', `\u200b ${TOKEN}\ufeff`);
     await page.keyboard.press('Enter');
     await page.locator('text=storage wal').waitFor();
@@ -197,12 +229,12 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator('[name=token]').waitFor();
   });
 
-  it('keeps what it knew while the service is away', async () => {
+  it('keeps its data while the service is down', async () => {
     const service = await orchd.start();
     const { page } = await open(`${service.url}/dashboard`);
     await page.locator('text=Ready for the first job').waitFor();
     await service.stop();
-    await page.locator('[role=alert] >> text=orchd does not answer').waitFor();
+    await page.locator('[role=alert] >> text=orchd is not responding').waitFor();
     await page.locator('[inert] >> text=Ready for the first job').waitFor();
   });
 
@@ -225,7 +257,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await new Promise((resolve) => proxy.close(resolve));
   });
 
-  it.each(['light', 'dark'] as const)('has no accessibility mistake that a machine finds, %s', async (colorScheme) => {
+  it.each(['light', 'dark'] as const)('passes automated accessibility checks, %s', async (colorScheme) => {
     const service = await orchd.start();
     await dead(service, 30);
     await service.post('/jobs', { type: 'simulated', payload: { work_ms: 1 }, delay_ms: 100_000 });
@@ -245,7 +277,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.keyboard.press('Escape');
     await page.click('.rail >> text=Jobs');
     await page.click('tbody tr:has-text("simulated failure") a');
-    await page.locator('article >> text=Gave up').waitFor();
+    await page.locator('article >> text=failed attempt').waitFor();
     expect(await accessibilityMistakes(page)).toEqual([]);
     await page.click('.rail >> text=Overview');
     await page.click('.first >> text=Retry…');
@@ -265,7 +297,7 @@ interface AxeViolation {
   readonly nodes: readonly { readonly html: string }[];
 }
 
-it('the dashboard gives away its own files alone', async () => {
+it('the dashboard serves only its own files', async () => {
   const service = await orchd.start();
   for (const file of ['index.html', '..%2Fmain.js', '..%2f..%2fpackage.json', 'nothing.js', '.tsbuildinfo'])
     expect(await service.call('GET', `/dashboard/${file}`)).toMatchObject({ status: 404, body: { code: 'not_found' } });

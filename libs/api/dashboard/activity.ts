@@ -1,22 +1,22 @@
 import type { ActivityDto } from '@orchd/api';
 
-const FORGOTTEN_MS = 120_000;
+const EXPIRY_MS = 120_000;
 
-interface Heard {
+interface Report {
   readonly activity: ActivityDto;
   readonly at: number;
   readonly queue: string | undefined;
 }
-const heard = new Map<string, Heard>();
+const reports = new Map<string, Report>();
 
 /**
- * Each process tells only of its own workers, and behind a proxy now this one answers, now that one: the page adds up those that it has
- * heard of lately.
+ * Each process reports only its own workers, and behind a load balancer any of them may answer. This adds up the processes that have
+ * answered recently.
  */
 export function mergeActivity(latest: ActivityDto, now = Date.now(), queue?: string): ActivityDto {
-  heard.set(latest.process, { activity: latest, at: now, queue });
-  for (const [process, one] of heard) if (now - one.at > FORGOTTEN_MS || one.queue !== queue) heard.delete(process);
-  const all = [...heard.values()].map(({ activity }) => activity);
+  reports.set(latest.process, { activity: latest, at: now, queue });
+  for (const [process, one] of reports) if (now - one.at > EXPIRY_MS || one.queue !== queue) reports.delete(process);
+  const all = [...reports.values()].map(({ activity }) => activity);
   return {
     ...latest,
     done: add(all, latest, 'done', (a, b) => a + b),

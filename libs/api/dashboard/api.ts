@@ -1,29 +1,29 @@
-/** `…/` of a page at `…/dashboard`, so that it also works behind a proxy that serves orchd under a path. */
+/** The API's root is derived from the script's URL, so the page also works behind a proxy that serves orchd under a path. */
 const ROOT = new URL('..', import.meta.url);
 const TOKEN_KEY = 'orchd.token';
-const PATIENCE_MS = 10_000;
-/** What comes along when a token is copied out of a document: blanks, and invisible characters. */
-const UNSEEN = /[\s\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g;
+const TIMEOUT_MS = 10_000;
+/** Whitespace and invisible characters often come along when a token is copied from a document. */
+const PASTE_NOISE = /[\s\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g;
 
-/** The service refused; the message is its own. */
-export class Refusal extends Error {
+/** An error response of the API, with the API's message. */
+export class ApiError extends Error {
   constructor(
     readonly status: number,
     readonly code: string,
     message: string,
-    /** What is wrong, by field of the request. */
+    /** The problem with each invalid field of the request. */
     readonly fields: Readonly<Record<string, string>> = {},
   ) {
     super(message);
   }
 }
 
-/** Kept for this tab, until it is closed. */
+/** Keeps the token until the tab is closed. */
 export function rememberToken(token: string): void {
-  sessionStorage.setItem(TOKEN_KEY, token.replaceAll(UNSEEN, ''));
+  sessionStorage.setItem(TOKEN_KEY, token.replaceAll(PASTE_NOISE, ''));
 }
 
-export function forgetToken(): void {
+export function clearToken(): void {
   sessionStorage.removeItem(TOKEN_KEY);
 }
 
@@ -34,21 +34,22 @@ export function hasToken(): boolean {
 export type Query = Readonly<Record<string, string | number | undefined>>;
 
 /**
- * One call of the API. Rejects with a {@link Refusal} for every answer but 2xx, and otherwise where there is none within ten seconds.
+ * Calls the API. Rejects with an {@link ApiError} for any status other than 2xx, and with another error after ten seconds without a response.
  *
- * @param query what is empty or absent is not sent
+ * @param query empty and undefined values are not sent
  */
 export async function call<T>(method: 'GET' | 'POST' | 'PUT' | 'DELETE', path: string, query: Query = {}, json?: object): Promise<T> {
   const url = addressOf(path, query);
   const token = sessionStorage.getItem(TOKEN_KEY);
-  // A token with other characters in it is a wrong one; as a header it would be an error of the browser's that says nothing.
+  // A token with non-ASCII characters is wrong anyway. Sending it unchanged would make fetch throw an unhelpful error instead of a 401.
   const headers = {
     ...(token !== null && { authorization: `Bearer ${token.replaceAll(/[^!-~]/g, '?')}` }),
     ...(json && { 'content-type': 'application/json' }),
   };
-  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal: AbortSignal.timeout(PATIENCE_MS) });
-  const body = (await response.json().catch(() => ({}))) as { code?: string; message?: string; fields?: Refusal['fields'] };
-  if (!response.ok) throw new Refusal(response.status, body.code ?? '', body.message ?? `orchd answered ${response.status}`, body.fields);
+  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const body = (await response.json().catch(() => ({}))) as { code?: string; message?: string; fields?: ApiError['fields'] };
+  if (!response.ok)
+    throw new ApiError(response.status, body.code ?? '', body.message ?? `orchd responded with status ${response.status}`, body.fields);
   return body as T;
 }
 

@@ -1,27 +1,27 @@
-import { html, nothing, render, type TemplateResult } from 'lit-html';
-import type { Verb } from './states.js';
-import { count, jobs, span } from './words.js';
+import { html, nothing, render, type TemplateResult } from './html.js';
+import { VERB_LABELS, type Verb } from './states.js';
+import { count, jobs, duration } from './format.js';
 
-/** How a retry of many goes about it. */
+/** How a bulk action proceeds. */
 export interface Pace {
-  readonly most?: number;
+  readonly limit?: number;
   readonly perSecond?: number;
-  /** The paused queue is resumed first. */
+  /** Whether to resume the paused queue first. */
   readonly resumes?: boolean;
 }
 
-const FEW = 10;
-const USUAL_RATE = 20;
+const TRIAL_SIZE = 10;
+const DEFAULT_RATE = 20;
 
 /**
- * Asks before what cannot be taken back, and how many at once are to run again. Resolves with null where the answer is no.
+ * Asks the user to confirm an action and, for a large retry, to choose its pace. Resolves with null if the user declines.
  *
- * @param paused the queue of jobs that are to run again, if it is paused
+ * @param paused the queue of the jobs to retry, if it is paused
  */
 export function ask(verb: Verb, total: number | null, paused?: string): Promise<Pace | null> {
   const dialog = document.querySelector<HTMLDialogElement>('#ask')!;
-  const isMany = verb === 'retry' && (total === null || total > FEW);
-  let rate = USUAL_RATE;
+  const isMany = verb === 'retry' && (total === null || total > TRIAL_SIZE);
+  let rate = DEFAULT_RATE;
   return new Promise((resolve) => {
     const setRate = (value: number) => {
       rate = value;
@@ -30,7 +30,7 @@ export function ask(verb: Verb, total: number | null, paused?: string): Promise<
     const draw = () => render(isMany ? howToRetry(total, paused, rate, setRate) : areYouSure(verb, total, paused), dialog);
     dialog.onclose = () => {
       render(nothing, dialog);
-      const paces: Record<string, Pace> = { few: { most: FEW }, slowly: { perSecond: rate }, all: {}, resume: { resumes: true } };
+      const paces: Record<string, Pace> = { few: { limit: TRIAL_SIZE }, slowly: { perSecond: rate }, all: {}, resume: { resumes: true } };
       resolve(paces[dialog.returnValue] ?? null);
     };
     dialog.returnValue = '';
@@ -39,68 +39,68 @@ export function ask(verb: Verb, total: number | null, paused?: string): Promise<
   });
 }
 
-const WORDS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run', cancel: 'Cancel', delete: 'Delete' };
 const CONSEQUENCES: Readonly<Record<Verb, string>> = {
-  retry: 'They get all their attempts again.',
-  run: 'They do not wait for their time any more.',
-  cancel: 'What runs is told to stop, the rest never begins.',
-  delete: 'Payloads, errors and results go too. This cannot be undone.',
+  retry: 'Each job starts again with all of its attempts.',
+  run: 'Each job becomes ready now instead of at its scheduled time.',
+  cancel: 'Running jobs are asked to stop, and waiting jobs will not start.',
+  delete: 'Payloads, errors and results are deleted too. This cannot be undone.',
 };
 
-const waitsFor = (paused: string): string => `${paused} is paused: they wait until you resume it.`;
+const pausedNote = (paused: string): string => `${paused} is paused, so the jobs will wait until you resume it.`;
 
 function areYouSure(verb: Verb, total: number | null, paused?: string): TemplateResult {
-  const what = `${WORDS[verb]} ${total === null ? 'all that match' : jobs(total)}`;
+  const targets = total === null ? 'all matching jobs' : jobs(total);
+  const what = verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`;
   return html`<form method="dialog">
     <h1 id="ask-h">${what}?</h1>
-    <p>${CONSEQUENCES[verb]} ${paused ? waitsFor(paused) : nothing}</p>
+    <p>${CONSEQUENCES[verb]} ${paused ? pausedNote(paused) : nothing}</p>
     <div class="row">
       <button class="b ${verb === 'retry' || verb === 'run' ? 'main' : 'risk'}" value="all">${what}</button>
-      <button class="b" value="" autofocus>${total === 1 ? 'Keep it' : 'Keep them'}</button>
+      <button class="b" value="" autofocus>Go back</button>
     </div>
   </form>`;
 }
 
-/** Each way is one click. */
+/** Offers each pace as a single click. */
 function howToRetry(total: number | null, paused: string | undefined, rate: number, setRate: (rate: number) => void): TemplateResult {
   const all = total === null ? 'all' : count(total);
-  const lasts = total === null ? '' : `About ${span((total / rate) * 1000)}; keep this page open until then.`;
+  const estimate = total === null ? '' : `Takes about ${duration((total / rate) * 1000)}. Keep this page open.`;
   const type = (event: InputEvent) => setRate(Math.max(1, Number((event.target as HTMLInputElement).value) || 1));
-  // Enter would press the first button of the form.
+  // By default, Enter would press the form's first button.
   const enter = (event: KeyboardEvent) => {
     if (event.key !== 'Enter') return;
     event.preventDefault();
     (event.target as Element).closest('dialog')!.close('slowly');
   };
   return html`<form method="dialog">
-    <h1 id="ask-h">Retry ${total === null ? 'all that match' : jobs(total)}</h1>
-    ${paused ? html`<p>${waitsFor(paused)}</p>` : nothing}
+    <h1 id="ask-h">Retry ${total === null ? 'all matching jobs' : jobs(total)}</h1>
+    ${paused ? html`<p>${pausedNote(paused)}</p>` : nothing}
     <div class="way">
-      <p><b>A test first</b><br /><small>The others stay dead until you come back.</small></p>
-      <button class="b main" value="few">Retry ${FEW}</button>
+      <p><b>Try a few first</b><br /><small>The other jobs stay dead.</small></p>
+      <button class="b main" value="few">Retry ${TRIAL_SIZE}</button>
     </div>
     <div class="way">
       <p>
         <b
-          >At most
+          >At limit
           <input type="number" .value=${String(rate)} min="1" max="10000" aria-label="Jobs per second" @input=${type} @keydown=${enter} />
           per second</b
-        ><br /><small>${lasts}</small>
+        ><br /><small>${estimate}</small>
       </p>
       <button class="b" value="slowly">Retry ${all} slowly</button>
     </div>
     <div class="way">
-      <p><b>At once</b><br /><small>As fast as the workers take them.</small></p>
+      <p><b>All at once</b><br /><small>The jobs run as fast as the workers allow.</small></p>
       <button class="b" value="all">Retry ${all}</button>
     </div>
     ${
       paused
         ? html`<div class="way">
-            <p><b>It is mended</b><br /><small>At once, together with all that waits in ${paused}.</small></p>
+            <p><b>The cause is fixed</b><br /><small>Also starts the jobs that are waiting in ${paused}.</small></p>
             <button class="b" value="resume">Resume and retry ${all}</button>
           </div>`
         : nothing
     }
-    <button class="b" value="">Leave them</button>
+    <button class="b" value="">Go back</button>
   </form>`;
 }

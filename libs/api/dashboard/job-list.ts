@@ -1,19 +1,19 @@
 import type { JobPageDto, ListedJobDto } from '@orchd/api';
-import { html, nothing, type TemplateResult } from 'lit-html';
+import { html, nothing, type TemplateResult } from './html.js';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo, listWith, type Address } from './address.js';
-import { PAGE_SIZE, type Figures } from './figures.js';
+import { PAGE_SIZE, type PageData } from './page-data.js';
 import { errorList } from './overview.js';
-import { button, stateMark, unseen, when } from './parts.js';
-import { isState, sinceWhen, STATE_NAMES, STATES, VERBS, type State, type Verb } from './states.js';
-import { clock, count, firstLine, jobs, shortId, span } from './words.js';
+import { button, stateMark, screenReaderText, relativeTime } from './elements.js';
+import { isState, stateTimestamp, STATE_NAMES, STATES, VERB_LABELS, VERBS, type State, type Verb } from './states.js';
+import { clock, count, errorSummary, jobs, shortId, duration } from './format.js';
 
-/** What stands in the list, as the reader last saw it: rows never move under the pointer. */
+/** The rows as the user last saw them. A refresh updates them in place, so they never move under the pointer. */
 export interface Rows {
   readonly jobs: readonly ListedJobDto[];
-  /** Those of them that the latest answer lacks. */
+  /** The IDs of rows that are missing from the latest response. */
   readonly gone: ReadonlySet<string>;
-  /** How many new ones wait to be shown. */
+  /** How many new jobs are not shown yet. */
   readonly newer: number;
 }
 
@@ -29,45 +29,45 @@ export function keepRows(shown: Rows | null, latest: JobPageDto): Rows {
   };
 }
 
-export interface ListActs {
+export interface ListActions {
   readonly search: (change: Partial<Address>) => void;
   readonly select: (ids: readonly string[], isSelected: boolean) => void;
   readonly selectAll: () => void;
   readonly clear: () => void;
   readonly showNewer: () => void;
-  /** With the selected ones, or with all that match. */
+  /** Applies an action to the selection. */
   readonly act: (verb: Verb) => void;
 }
 
 export interface Selection {
   readonly ids: ReadonlySet<string>;
-  /** All that match, shown or not. */
+  /** Whether all matching jobs are selected, including those on other pages. */
   readonly isAll: boolean;
 }
 
-export function jobList(figures: Figures, rows: Rows, selection: Selection, acts: ListActs): TemplateResult {
-  const { address, errors, page } = figures;
+export function jobList(data: PageData, rows: Rows, selection: Selection, actions: ListActions): TemplateResult {
+  const { address, errors, page } = data;
   const { state, text, cursor, queue, type } = address;
   const isPlain = !text && !queue && !type && !cursor;
   return html`<div class="page list">
-    ${filters(figures, rows, acts)} ${tabs(figures)}
+    ${filters(data, rows, actions)} ${tabs(data)}
     ${
       state === 'dead' && isPlain && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
             <div class="head">
               <h2 id="h-why">${errors.errors.length} different errors</h2>
-              ${errors.has_more ? html`<small>of the last ${count(errors.looked_at)} jobs that died</small>` : nothing}
+              ${errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing}
             </div>
             ${errorList(errors.errors)}
           </section>`
         : nothing
     }
-    ${rows.jobs.length === 0 ? empty(figures) : table(figures, rows, selection, acts)}
-    ${page === null ? nothing : pages(address, page, rows)} ${picked(figures, rows, selection, acts)}
+    ${rows.jobs.length === 0 ? empty(data) : table(data, rows, selection, actions)} ${page === null ? nothing : pages(address, page, rows)}
+    ${selectionBar(data, rows, selection, actions)}
   </div>`;
 }
 
-function filters({ address, queues }: Figures, { newer }: Rows, { search, showNewer }: ListActs): TemplateResult {
+function filters({ address, queues }: PageData, { newer }: Rows, { search, showNewer }: ListActions): TemplateResult {
   const { queue = '', text = '', type } = address;
   const names = [...new Set([...queues.map((one) => one.queue), ...(queue ? [queue] : [])])].sort();
   const submit = (event: Event) => {
@@ -83,8 +83,8 @@ function filters({ address, queues }: Figures, { newer }: Rows, { search, showNe
         type="search"
         name="text"
         .value=${text}
-        placeholder="Error text, type or id"
-        aria-label="Find jobs by error text, type or id"
+        placeholder="Error text, type or ID"
+        aria-label="Find jobs by error text, type or ID"
       />
       <kbd aria-hidden="true">/</kbd>
     </div>
@@ -92,31 +92,36 @@ function filters({ address, queues }: Figures, { newer }: Rows, { search, showNe
       <option value="">All queues</option>
       ${names.map((name) => html`<option .selected=${name === queue}>${name}</option>`)}
     </select>
-    ${type ? html`<a class="b" href=${listWith(address, { type: undefined })}>${type} ✕${unseen(', show all types')}</a>` : nothing}
+    ${type ? html`<a class="b" href=${listWith(address, { type: undefined })}>${type} ✕${screenReaderText(', show all types')}</a>` : nothing}
     ${newer > 0 ? button(`Show ${count(newer)}${newer === 50 ? ' or more' : ''} newer`, showNewer, 'bare') : nothing}
   </form>`;
 }
 
-function tabs({ address, stats }: Figures): TemplateResult {
+function tabs({ address, stats }: PageData): TemplateResult {
   const isCounted = !address.queue && !address.type && !address.text;
-  const tab = (state: State | undefined, word: string, value: number) =>
+  const tab = (state: State | undefined, label: string, value: number) =>
     html`<a href=${listWith(address, { state, order: undefined })} aria-current=${state === address.state ? 'page' : nothing}
-      >${word} ${isCounted ? html`<b>${count(value)}</b>` : nothing}</a
+      >${label} ${isCounted ? html`<b>${count(value)}</b>` : nothing}</a
     >`;
   return html`<nav class="tabs" aria-label="State">
-    ${tab(undefined, 'All', stats.jobs)}${STATE_NAMES.map((state) => tab(state, STATES[state].word, stats[state]))}
+    ${tab(undefined, 'All', stats.jobs)}${STATE_NAMES.map((state) => tab(state, STATES[state].label, stats[state]))}
   </nav>`;
 }
 
-function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, { ids, isAll }: Selection, acts: ListActs): TemplateResult {
+function table(
+  { address, now, queues, isSortedById }: PageData,
+  { jobs: shown, gone }: Rows,
+  { ids, isAll }: Selection,
+  actions: ListActions,
+): TemplateResult {
   const state = isState(address.state) ? address.state : undefined;
   const isOldestFirst = address.order === 'oldest';
   const paused = new Set(queues.filter((queue) => queue.paused).map(({ queue }) => queue));
   const all = shown.map(({ id }) => id);
   const isChecked = isAll || all.every((id) => ids.has(id));
   const row = (job: ListedJobDto) => {
-    // Without a state the list is in the order in which jobs were added.
-    const at = state === undefined ? job.created_at : sinceWhen(job, now);
+    // The list of all states shows when each job was added.
+    const at = state === undefined ? job.created_at : stateTimestamp(job, now);
     const name = `${job.type} ${shortId(job.id)}`;
     return html`<tr class="${job.id === address.job ? 'open' : ''} ${gone.has(job.id) ? 'gone' : ''}">
       <td class="pick">
@@ -124,30 +129,30 @@ function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, {
           type="checkbox"
           aria-label="Select ${name}"
           .checked=${isAll || ids.has(job.id)}
-          @change=${(event: Event) => acts.select([job.id], (event.target as HTMLInputElement).checked)}
+          @change=${(event: Event) => actions.select([job.id], (event.target as HTMLInputElement).checked)}
         />
       </td>
       <td class="lead">
-        ${state === undefined ? stateMark(job.state, unseen(STATES[job.state].word)) : nothing}<a
+        ${state === undefined ? stateMark(job.state, screenReaderText(STATES[job.state].label)) : nothing}<a
           href=${linkTo({ ...address, job: job.id })}
           >${job.type}</a
         >
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
       </td>
       <td class="x">${job.queue}</td>
-      <td class="text">${gone.has(job.id) ? 'No longer here' : saysOf(job, paused)}</td>
+      <td class="text">${gone.has(job.id) ? 'No longer in this list' : summary(job, paused)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
-      <td class="n when">${when(at, now)} <small class="x">${clock(at)}</small></td>
+      <td class="n when">${relativeTime(at, now)} <small class="x">${clock(at)}</small></td>
     </tr>`;
   };
-  // Scheduled jobs stand in the order in which they were added, so an arrow at the time when they run would mislead.
+  // Scheduled jobs are sorted by when they were added, not by when they run, so their column has no sort arrow.
   const orderLink = html`<a href=${listWith(address, { order: isOldestFirst ? undefined : 'oldest' })}
-    >${state === undefined ? 'Added' : STATES[state].since}
-    ${isOldestFirst ? '↑' : '↓'}${unseen(`, show ${isOldestFirst ? 'newest' : 'oldest'} first`)}</a
+    >${state === undefined ? 'Added' : STATES[state].since} ${isSortedById ? '(by ID)' : ''}
+    ${isOldestFirst ? '↑' : '↓'}${screenReaderText(`, show ${isOldestFirst ? 'newest' : 'oldest'} first`)}</a
   >`;
   return html`<table class="jobs stack">
     <caption class="sr">
-      Jobs, ${isOldestFirst ? 'oldest' : 'newest'} first
+      Jobs, ${isSortedById ? 'sorted by ID' : 'newest first'}
     </caption>
     <thead>
       <tr>
@@ -156,7 +161,7 @@ function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, {
             type="checkbox"
             aria-label="Select all on this page"
             .checked=${isChecked}
-            @change=${(event: Event) => acts.select(all, (event.target as HTMLInputElement).checked)}
+            @change=${(event: Event) => actions.select(all, (event.target as HTMLInputElement).checked)}
           />
         </th>
         <th class="lead">Job</th>
@@ -172,49 +177,49 @@ function table({ address, now, queues }: Figures, { jobs: shown, gone }: Rows, {
   </table>`;
 }
 
-/** One line about a job, as its state has it. */
-function saysOf(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult | string {
-  const error = job.error === null ? null : html`<code><bdi>${firstLine(job.error.message)}</bdi></code>`;
+/** Describes a job in one line. */
+function summary(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult | string {
+  const error = job.error === null ? null : html`<code><bdi>${errorSummary(job.error.message)}</bdi></code>`;
   switch (job.state) {
     case 'dead':
-      return error ?? 'Gave up';
+      return error ?? 'Failed';
     case 'delayed':
-      return error === null ? 'Planned for this time' : html`Attempt ${job.attempts + 1}, after ${error}`;
+      return error === null || job.attempts === 0 ? 'Waiting for its scheduled time' : html`Attempt ${job.attempts + 1}, after ${error}`;
     case 'ready':
-      return paused.has(job.queue) ? `Waits: ${job.queue} is paused` : 'Waits for a free worker';
+      return paused.has(job.queue) ? `Waiting: ${job.queue} is paused` : 'Waiting for a free worker';
     case 'active':
-      return job.progress === null ? 'Runs' : `${Math.round(job.progress.percent)} % ${job.progress.note ?? ''}`;
+      return job.progress === null ? 'Running' : `${Math.round(job.progress.percent)}% ${job.progress.note ?? ''}`;
     case 'done':
-      return job.started_at === null || job.finished_at === null ? 'Done' : `Done in ${span(job.finished_at - job.started_at)}`;
+      return job.started_at === null || job.finished_at === null ? 'Done' : `Done in ${duration(job.finished_at - job.started_at)}`;
     case 'cancelled':
       return 'Cancelled';
   }
 }
 
-function empty({ address, stats, badFilter }: Figures): TemplateResult {
+function empty({ address, stats, badFilter }: PageData): TemplateResult {
   const { state, text, queue, type, cursor } = address;
-  const word = isState(state) ? STATES[state].word.toLowerCase() : '';
+  const label = isState(state) ? STATES[state].label.toLowerCase() : '';
   const where = [queue ? `in ${queue}` : '', type ? `of type ${type}` : ''].join(' ');
-  const title = stats.jobs === 0 ? 'No job yet' : cursor ? 'No more jobs' : 'No job matches';
-  const said = text
-    ? `No ${word} job ${where} has “${text}” in its error, type or id. Payloads are not searched.`
-    : `No ${word} job ${where} is here.`;
+  const title = stats.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
+  const explanation = text
+    ? `No ${label} job ${where} has “${text}” in its error, type or ID. Payloads are not searched.`
+    : `There are no ${label} jobs ${where}.`;
   return html`<div class="empty">
     <h2>${title}</h2>
-    <p>${badFilter ?? said.replaceAll(/ +/g, ' ').replace(' .', '.')} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
+    <p>${badFilter ?? explanation.replaceAll(/ +/g, ' ').replace(' .', '.')} <a href=${linkTo({ view: 'jobs' })}>Show all jobs</a></p>
   </div>`;
 }
 
 export function searching(): TemplateResult {
   return html`<div class="page empty" role="status">
     <h1>Searching…</h1>
-    <p>No job has matched so far. <a href=${linkTo({ view: 'jobs' })}>Stop, and show all jobs</a></p>
+    <p>No job has matched so far. <a href=${linkTo({ view: 'jobs' })}>Stop and show all jobs</a></p>
   </div>`;
 }
 
 function pages(address: Address, { next_cursor: next }: JobPageDto, { jobs: shown }: Rows): TemplateResult {
   return html`<nav class="head" aria-label="Pages">
-    <small>${jobs(shown.length)} on this page${next !== null && shown.length < PAGE_SIZE ? '; more may match' : ''}</small>
+    <small>${jobs(shown.length)} on this page${next !== null && shown.length < PAGE_SIZE ? ', and more may match' : ''}</small>
     <div class="row">
       ${address.cursor ? html`<a class="b" href=${listWith(address, {})}>First page</a>` : nothing}
       ${next === null ? nothing : html`<a class="b" href=${listWith(address, { cursor: next })}>Next page</a>`}
@@ -222,10 +227,13 @@ function pages(address: Address, { next_cursor: next }: JobPageDto, { jobs: show
   </nav>`;
 }
 
-const SAYS: Readonly<Record<Verb, string>> = { retry: 'Retry…', run: 'Run now…', cancel: 'Cancel…', delete: 'Delete…' };
-
-/** Appears with the first tick, and shows what can be done with all that is ticked. */
-function picked({ address, stats, page }: Figures, rows: Rows, { ids, isAll }: Selection, acts: ListActs): TemplateResult | typeof nothing {
+/** Offers the actions that apply to every selected job. */
+function selectionBar(
+  { address, stats, page }: PageData,
+  rows: Rows,
+  { ids, isAll }: Selection,
+  actions: ListActions,
+): TemplateResult | typeof nothing {
   if (ids.size === 0 && !isAll) return nothing;
   const states = isState(address.state)
     ? [address.state]
@@ -235,10 +243,11 @@ function picked({ address, stats, page }: Figures, rows: Rows, { ids, isAll }: S
   const total = isCounted ? count(stats[address.state]) : '';
   const canTakeAll = !isAll && isState(address.state) && page?.next_cursor !== null && ids.size >= rows.jobs.length;
   return html`<div class="picked row">
-    <b>${isAll ? `All ${total} that match`.replace('  ', ' ') : `${count(ids.size)} selected`}</b>
-    ${canTakeAll ? button(`Select all ${total} that match`.replace('  ', ' '), acts.selectAll) : nothing} ${button('Clear', acts.clear)}
+    <b>${isAll ? `All ${total} matching jobs selected`.replace('  ', ' ') : `${count(ids.size)} selected`}</b>
+    ${canTakeAll ? button(`Select all ${total} matching jobs`.replace('  ', ' '), actions.selectAll) : nothing}
+    ${button('Clear', actions.clear)}
     <div class="row">
-      ${verbs.length === 0 ? html`<span>Select jobs of one state to act on them</span>` : verbs.map((verb, index) => button(SAYS[verb], () => acts.act(verb), index === 0 ? 'main' : ''))}
+      ${verbs.length === 0 ? html`<span>Select jobs in the same state to act on them</span>` : verbs.map((verb, index) => button(`${VERB_LABELS[verb]}…`, () => actions.act(verb), index === 0 ? 'main' : ''))}
     </div>
   </div>`;
 }

@@ -1,22 +1,22 @@
 import type { JobDto } from '@orchd/api';
-import { html, nothing, type TemplateResult } from 'lit-html';
+import { html, nothing, type TemplateResult } from './html.js';
 import { addressOf } from './api.js';
-import { bar, button, icon, stateMark } from './parts.js';
+import { bar, button, icon, stateMark } from './elements.js';
 import { VERBS, type Verb } from './states.js';
-import { clock, exactly, fromNow, span } from './words.js';
+import { clock, dateTime, fromNow, duration } from './format.js';
 
-export interface PanelActs {
+export interface PanelActions {
   readonly act: (verb: Verb, job: JobDto) => void;
   readonly copy: (text: string) => void;
 }
 
-/** One job, beside the list: what happened in a sentence, what can be done, where the time went, and all that is known. */
-export function jobPanel(job: JobDto | string, back: string, now: number, acts: PanelActs): TemplateResult {
+/** Shows one job next to the list, or the reason why it could not be loaded. */
+export function jobPanel(job: JobDto | string, back: string, now: number, actions: PanelActions): TemplateResult {
   const close = html`<a class="b bare" href=${back} id="close">Close</a>`;
   if (typeof job === 'string')
     return html`<article class="job" aria-labelledby="job-h">
       <div class="head">
-        <h1 id="job-h" tabindex="-1">No such job</h1>
+        <h1 id="job-h" tabindex="-1">Job not found</h1>
         ${close}
       </div>
       <p>${job}</p>
@@ -27,14 +27,14 @@ export function jobPanel(job: JobDto | string, back: string, now: number, acts: 
       <div class="head">${stateMark(state)}${close}</div>
       <h1 id="job-h" tabindex="-1">${type}</h1>
       <p class="m"><bdi>${id}</bdi></p>
-      <p>${story(job, now)}</p>
-      ${isCancelled && state === 'active' ? html`<p><b>It is asked to stop.</b></p>` : nothing}
+      <p>${statusSentence(job, now)}</p>
+      ${isCancelled && state === 'active' ? html`<p><b>Cancellation has been requested.</b></p>` : nothing}
     </div>
     <div class="row">
-      ${VERBS[state].map((verb) => button(VERB_WORDS[verb], () => acts.act(verb, job), verb === 'retry' ? 'main' : ''))}
-      ${button('Copy as curl', () => acts.copy(asCurl(id)))}
+      ${VERBS[state].map((verb) => button(BUTTON_LABELS[verb], () => actions.act(verb, job), verb === 'retry' ? 'main' : ''))}
+      ${button('Copy as curl', () => actions.copy(asCurl(id)))}
     </div>
-    ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`} ${attempts(job, now)}
+    ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`} ${history(job, now)}
     ${
       log.length === 0
         ? nothing
@@ -57,7 +57,7 @@ export function jobPanel(job: JobDto | string, back: string, now: number, acts: 
     }
     <section>
       <h2>Result</h2>
-      ${state === 'done' ? value(result) : html`<p><small>None. A job has a result once it is done.</small></p>`}
+      ${state === 'done' ? value(result) : html`<p><small>A job has a result only when it is done.</small></p>`}
     </section>
     <section>
       <h2>Settings</h2>
@@ -72,51 +72,58 @@ export function jobPanel(job: JobDto | string, back: string, now: number, acts: 
   </article>`;
 }
 
-const VERB_WORDS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel job…', delete: 'Delete…' };
+const BUTTON_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel job…', delete: 'Delete…' };
 
 function asCurl(id: string): string {
   return `curl -H "Authorization: Bearer $ORCHD_TOKEN" '${addressOf(`jobs/${encodeURIComponent(id)}`).href}'`;
 }
 
-function story(job: JobDto, now: number): string {
+function statusSentence(job: JobDto, now: number): string {
   const { state, attempts: failed, started_at: started, finished_at: finished, run_at: due } = job;
-  const tries = `${failed} ${failed === 1 ? 'attempt' : 'attempts'}`;
+  const noun = failed === 1 ? 'attempt' : 'attempts';
+  const afterFailures = failed > 0 ? `, after ${failed} failed ${noun}` : '';
   switch (state) {
     case 'dead':
-      return `Gave up after ${tries}${finished === null ? '' : `, ${fromNow(finished, now)}`}.`;
+      return `Died${finished === null ? '' : ` ${fromNow(finished, now)}`}${afterFailures}.`;
     case 'active':
-      return `Runs for ${span(now - (started ?? now))}.`;
+      return `Running for ${duration(now - (started ?? now))}.`;
     case 'done':
-      return `Done${finished === null ? '' : ` ${fromNow(finished, now)}`}${failed > 0 ? `, after ${tries} that failed` : ''}.`;
+      return `Finished${finished === null ? '' : ` ${fromNow(finished, now)}`}${afterFailures}.`;
     case 'ready':
-      return `Waits since ${span(now - due)}${failed > 0 ? `, after ${tries} that failed` : ''}.`;
+      return `Waiting for ${duration(now - due)}${afterFailures}.`;
     case 'delayed':
-      return `${failed > 0 ? `Runs again` : 'Runs'} ${fromNow(due, now)}${failed > 0 ? `, after ${tries} that failed` : ''}.`;
+      return `${failed > 0 ? `Runs again` : 'Runs'} ${fromNow(due, now)}${afterFailures}.`;
     case 'cancelled':
       return `Cancelled${finished === null ? '' : ` ${fromNow(finished, now)}`}.`;
   }
 }
 
-/** What is known of its attempts: the last one, the last error, and how often it was taken away from a worker. */
-function attempts(job: JobDto, now: number): TemplateResult {
-  const { state, error, attempts: failed, max_attempts: most, started_at: started, finished_at: finished, created_at: created } = job;
+/** Lists the latest attempt, the recorded errors, and how often the job was requeued. */
+function history(job: JobDto, now: number): TemplateResult {
+  const { state, error, started_at: started, finished_at: finished, created_at: created } = job;
   const failedLast = error !== null && started !== null && error.at >= started;
-  const lasted = error !== null && failedLast ? ` after ${span(error.at - started)}` : '';
+  const lasted = error !== null && failedLast ? `after ${duration(error.at - started)}` : '';
   return html`<section>
-    <h2>What happened, newest first</h2>
+    <h2>History, newest first</h2>
     <ol class="tries">
-      ${state === 'active' && started !== null ? event('running', 'Runs', `for ${span(now - started)}`, clock(started)) : nothing}
-      ${state === 'done' && started !== null && finished !== null ? event('done', 'Done', `in ${span(finished - started)}`, clock(finished)) : nothing}
-      ${error === null ? nothing : event('dead', `Attempt ${failed} of ${most}`, `failed${lasted}`, clock(error.at), errorBox(error))}
-      ${job.earlier_errors.toReversed().map((earlier) => event('dead', 'Failed before', '', clock(earlier.at), errorBox(earlier)))}
-      ${job.requeues > 0 ? event('waiting', 'Its worker was lost', job.requeues === 1 ? 'once' : `${job.requeues} times`, '') : nothing}
-      ${event('waiting', 'Added', '', exactly(created))}
+      ${state === 'active' && started !== null ? event('running', 'Running', `for ${duration(now - started)}`, clock(started)) : nothing}
+      ${state === 'done' && started !== null && finished !== null ? event('done', 'Done', `in ${duration(finished - started)}`, clock(finished)) : nothing}
+      ${error === null ? nothing : event('dead', failureTitle(job), lasted, clock(error.at), errorBox(error))}
+      ${job.earlier_errors.toReversed().map((earlier) => event('dead', 'An earlier attempt failed', '', clock(earlier.at), errorBox(earlier)))}
+      ${job.requeues > 0 ? event('waiting', 'Requeued', `${job.requeues === 1 ? 'once' : `${job.requeues} times`}, because its worker was lost`, '') : nothing}
+      ${event('waiting', 'Added', '', dateTime(created))}
     </ol>
   </section>`;
 }
 
-function event(look: string, what: string, how: string, at: string, details: TemplateResult | typeof nothing = nothing): TemplateResult {
-  return html`<li class=${look}>${icon(look)}<b>${what}</b> ${how} <small>${at}</small> ${details}</li>`;
+/** A retry resets the counters but keeps the last error. A lost worker also records an error without counting an attempt. */
+export function failureTitle({ attempts, max_attempts: max, requeues }: Pick<JobDto, 'attempts' | 'max_attempts' | 'requeues'>): string {
+  if (requeues > 0) return 'Failed';
+  return attempts > 0 ? `Attempt ${attempts} of ${max} failed` : 'An earlier attempt failed';
+}
+
+function event(tone: string, what: string, how: string, at: string, details: TemplateResult | typeof nothing = nothing): TemplateResult {
+  return html`<li class=${tone}>${icon(tone)}<b>${what}</b> ${how} <small>${at}</small> ${details}</li>`;
 }
 
 function errorBox({ message, place }: NonNullable<JobDto['error']>): TemplateResult {
@@ -131,9 +138,9 @@ function errorBox({ message, place }: NonNullable<JobDto['error']>): TemplateRes
     }`;
 }
 
-const MOST_ENTRIES = 200;
+const MAX_ENTRIES = 200;
 
-/** JSON as a tree whose branches fold. */
+/** Shows JSON as a collapsible tree. */
 function value(json: unknown): TemplateResult {
   if (typeof json !== 'object' || json === null) return html`<div class="tree"><bdi>${JSON.stringify(json)}</bdi></div>`;
   return html`<div class="tree">${entries(json)}</div>`;
@@ -141,8 +148,8 @@ function value(json: unknown): TemplateResult {
 
 function entries(json: object): readonly TemplateResult[] {
   const all = Object.entries(json);
-  const more = all.length - MOST_ENTRIES;
-  const shown = all.slice(0, MOST_ENTRIES).map(([key, inner]: [string, unknown]) =>
+  const more = all.length - MAX_ENTRIES;
+  const shown = all.slice(0, MAX_ENTRIES).map(([key, inner]: [string, unknown]) =>
     typeof inner === 'object' && inner !== null && Object.keys(inner).length > 0
       ? html`<details open>
           <summary><bdi>${key}</bdi> <span>${Array.isArray(inner) ? `${inner.length} items` : ''}</span></summary>
@@ -159,9 +166,9 @@ function facts(job: JobDto, queue: string): (readonly [string, string | number])
   return [
     ['Queue', queue],
     ['Priority', job.priority],
-    ['Attempts at most', job.max_attempts],
-    ['Unique key', job.dedupe_key ?? 'none'],
-    ['Begun', `${job.starts} ${job.starts === 1 ? 'time' : 'times'}`],
+    ['Max attempts', job.max_attempts],
+    ['Dedupe key', job.dedupe_key ?? 'none'],
+    ['Started', `${job.starts} ${job.starts === 1 ? 'time' : 'times'}`],
     ['Epoch', job.epoch],
   ];
 }

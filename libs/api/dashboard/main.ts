@@ -1,128 +1,128 @@
 import type { JobDto, ListedJobDto } from '@orchd/api';
-import { html, nothing, render, type TemplateResult } from 'lit-html';
+import { html, nothing, render, type TemplateResult } from './html.js';
 import { isSameList, linkTo, listWith, readAddress, VIEWS, type Address } from './address.js';
-import { call, forgetToken, hasToken, Refusal, rememberToken } from './api.js';
-import { actOn, actOnAll, type Chosen } from './bulk.js';
+import { call, clearToken, hasToken, ApiError, rememberToken } from './api.js';
+import { actOn, actOnAll, type Targets } from './bulk.js';
 import { ask } from './dialog.js';
-import { load, type Figures } from './figures.js';
-import { jobList, keepRows, searching, type ListActs, type Rows, type Selection } from './job-list.js';
+import { load, type PageData } from './page-data.js';
+import { jobList, keepRows, searching, type ListActions, type Rows, type Selection } from './job-list.js';
 import { jobPanel } from './job-panel.js';
-import { say } from './message.js';
+import { toast } from './toast.js';
 import { overview } from './overview.js';
-import { button, icon } from './parts.js';
+import { button, icon } from './elements.js';
 import { schedules } from './schedules.js';
 import { signIn } from './sign-in.js';
 import type { Verb } from './states.js';
-import { findTrouble, isOfGroup, type ErrorGroup } from './trouble.js';
-import { clock, jobs, span } from './words.js';
+import { findProblems, groupMatcher, type ErrorGroup } from './problems.js';
+import { clock, jobs, duration } from './format.js';
 import { workers } from './workers.js';
 
 const REFRESH_MS = 2000;
-/** A long search is repeated after so many times as long as it took, so that an open page does not keep the storage busy. */
-const SEARCH_REST = 20;
-/** A screen reader reads each one aloud. */
+/** After a slow search, the page waits this many times its duration before refreshing, so that it does not keep the storage busy. */
+const SEARCH_BACKOFF = 20;
+/** Progress messages are throttled, because screen readers announce each one. */
 const PROGRESS_MS = 1000;
 const NONE: Selection = { ids: new Set(), isAll: false };
 
-/** The last that came. It stays while the service does not answer. */
-let shown: Figures | null = null;
+/** The latest data. It stays on the page while the service is unreachable. */
+let shown: PageData | null = null;
 let rows: Rows | null = null;
 let selection = NONE;
 let minute: number | null = null;
-/** Why nothing newer is shown, in the service's words. */
-let silence: string | null = null;
+/** Why the last refresh failed. */
+let refreshError: string | null = null;
 let needsToken = false;
-/** The rows that are shown are those of another filter, and the search for the new ones takes a while. */
+/** Whether a slow search for a new filter is in progress. */
 let isSearching = false;
-/** Counts refreshes: the answer to an overtaken one is dropped. */
+/** Numbers the refreshes, so that the response to an outdated one is dropped. */
 let latest = 0;
 let timer = 0;
 
-async function refresh(known: Figures | null = null): Promise<void> {
+async function refresh(known: PageData | null = null): Promise<void> {
   clearTimeout(timer);
   const mine = ++latest;
   const address = readAddress(location.hash);
-  let restMs = REFRESH_MS;
-  const goOn = () => {
+  let delayMs = REFRESH_MS;
+  const shouldContinue = () => {
     if (mine !== latest) return false;
     isSearching = shown === null || !isSameList(shown.address, address);
     draw();
     return true;
   };
   try {
-    const figures = await load(address, known, goOn);
+    const data = await load(address, known, shouldContinue);
     if (mine !== latest) return;
-    restMs = Math.max(restMs, SEARCH_REST * figures.searchedMs);
-    take(figures);
-    silence = null;
+    delayMs = Math.max(delayMs, SEARCH_BACKOFF * data.searchedMs);
+    accept(data);
+    refreshError = null;
     needsToken = false;
   } catch (error) {
     if (mine !== latest) return;
-    needsToken = error instanceof Refusal && error.status === 401;
-    silence = error instanceof Refusal ? error.message : 'orchd does not answer';
+    needsToken = error instanceof ApiError && error.status === 401;
+    refreshError = error instanceof ApiError ? error.message : 'orchd is not responding';
   }
   isSearching = false;
-  if (!needsToken && !document.hidden) timer = window.setTimeout(() => void refresh(), restMs);
+  if (!needsToken && !document.hidden) timer = window.setTimeout(() => void refresh(), delayMs);
   draw();
 }
 
-function take(figures: Figures): void {
-  const isSame = shown !== null && isSameList(shown.address, figures.address);
+function accept(data: PageData): void {
+  const isSame = shown !== null && isSameList(shown.address, data.address);
   if (!isSame) selection = NONE;
-  rows = figures.page === null ? null : keepRows(isSame ? rows : null, figures.page);
-  shown = figures;
+  rows = data.page === null ? null : keepRows(isSame ? rows : null, data.page);
+  shown = data;
 }
 
 function go(address: Address): void {
   location.hash = linkTo(address);
 }
 
-/** Does it, then shows what has become of it. */
-async function act(work: () => Promise<void>): Promise<void> {
+/** Runs an action, reports its failure and refreshes the page. */
+async function perform(work: () => Promise<void>): Promise<void> {
   try {
     await work();
   } catch (error) {
-    say(error instanceof Refusal ? error.message : 'orchd does not answer; it may have been done');
+    toast(error instanceof ApiError ? error.message : 'orchd is not responding. The action may or may not have been applied.');
   }
   await refresh();
 }
 
 function setPaused(queue: string, paused: boolean): void {
-  void act(async () => {
+  void perform(async () => {
     await call('POST', `queues/${encodeURIComponent(queue)}/${paused ? 'pause' : 'resume'}`);
-    say(paused ? `${queue} is paused. Running jobs finish.` : `${queue} runs again`, {
-      word: 'Undo',
-      act: () => setPaused(queue, !paused),
+    toast(paused ? `Paused ${queue}. Running jobs will finish.` : `Resumed ${queue}`, {
+      label: 'Undo',
+      run: () => setPaused(queue, !paused),
     });
   });
 }
 
-const PAST: Readonly<Record<Verb, string>> = { retry: 'Retried', run: 'Started', cancel: 'Cancelled', delete: 'Deleted' };
+const PAST_TENSE: Readonly<Record<Verb, string>> = { retry: 'Retried', run: 'Started', cancel: 'Cancelled', delete: 'Deleted' };
 
-/** With many jobs: asks, tells how far it is, and can be stopped. */
-async function actOnMany(verb: Verb, chosen: Chosen, total: number | null, queue?: string): Promise<void> {
+/** Confirms a bulk action, then runs it with a progress message and a stop button. */
+async function actOnMany(verb: Verb, targets: Targets, total: number | null, queue?: string): Promise<void> {
   const isPaused = shown?.queues.some((one) => one.queue === queue && one.paused) ?? false;
   const pace = await ask(verb, total, isPaused && verb === 'retry' ? queue : undefined);
   if (pace === null) return;
   const stop = new AbortController();
-  const offer = { word: 'Stop', act: () => stop.abort() };
-  const goal = total === null ? '' : ` of ${jobs(Math.min(total, pace.most ?? total))}`;
-  let toldAt = -Infinity;
+  const stopAction = { label: 'Stop', run: () => stop.abort() };
+  const goal = total === null ? '' : ` of ${jobs(Math.min(total, pace.limit ?? total))}`;
+  let reportedAt = -Infinity;
   const onProgress = (done: number) => {
-    if (stop.signal.aborted || performance.now() - toldAt < PROGRESS_MS) return;
-    toldAt = performance.now();
-    say(`${PAST[verb]} ${done.toLocaleString('en-US')}${goal}…`, offer, true);
+    if (stop.signal.aborted || performance.now() - reportedAt < PROGRESS_MS) return;
+    reportedAt = performance.now();
+    toast(`${PAST_TENSE[verb]} ${done.toLocaleString('en-US')}${goal}…`, stopAction, true);
   };
-  // It ends with the page, so the browser asks before that is left.
+  // The action runs in this page, so the browser should ask before leaving it.
   const holdPage = (event: Event) => event.preventDefault();
-  await act(async () => {
+  await perform(async () => {
     if (pace.resumes) await call('POST', `queues/${encodeURIComponent(queue!)}/resume`);
     onProgress(0);
     addEventListener('beforeunload', holdPage);
-    const done = await actOnAll(verb, chosen, { ...pace, signal: stop.signal, onProgress }).finally(() =>
+    const done = await actOnAll(verb, targets, { ...pace, signal: stop.signal, onProgress }).finally(() =>
       removeEventListener('beforeunload', holdPage),
     );
-    say(`${PAST[verb]} ${jobs(done)}${stop.signal.aborted ? ', then stopped' : ''}`);
+    toast(`${PAST_TENSE[verb]} ${jobs(done)}${stop.signal.aborted ? ', then stopped' : ''}`);
     selection = NONE;
     rows = null;
   });
@@ -130,19 +130,19 @@ async function actOnMany(verb: Verb, chosen: Chosen, total: number | null, queue
 
 async function actOnOne(verb: Verb, { id }: JobDto | ListedJobDto): Promise<void> {
   if ((verb === 'cancel' || verb === 'delete') && (await ask(verb, 1)) === null) return;
-  await act(async () => {
+  await perform(async () => {
     await actOn(verb, id);
-    say(`${PAST[verb]} 1 job`);
+    toast(`${PAST_TENSE[verb]} 1 job`);
   });
 }
 
 function retryGroup(group: ErrorGroup): void {
   const { queue, type, error, jobs: total } = group;
-  const isMeant = isOfGroup(group, shown?.errors.errors ?? []);
-  void actOnMany('retry', { query: { state: 'dead', queue, type, text: error }, isMeant }, total, queue);
+  const matches = groupMatcher(group, shown?.errors.errors ?? []);
+  void actOnMany('retry', { query: { state: 'dead', queue, type, text: error }, matches }, total, queue);
 }
 
-const LIST_ACTS: ListActs = {
+const LIST_ACTIONS: ListActions = {
   search: (change) => go({ ...readAddress(location.hash), view: 'jobs', cursor: undefined, job: undefined, ...change }),
   select(ids, isSelected) {
     const chosen = new Set(selection.isAll ? (rows?.jobs.map(({ id }) => id) ?? []) : selection.ids);
@@ -162,7 +162,7 @@ const LIST_ACTS: ListActs = {
   },
   showNewer() {
     rows = null;
-    if (shown) take(shown);
+    if (shown) accept(shown);
     draw();
   },
   act(verb) {
@@ -172,7 +172,7 @@ const LIST_ACTS: ListActs = {
   },
 };
 
-/** Nothing moves between the press of a button and its release. */
+/** Rendering pauses while a pointer is down, so a button cannot move away in the middle of a click. */
 let isPressed = false;
 addEventListener('pointerdown', () => (isPressed = true));
 for (const end of ['pointerup', 'pointercancel'])
@@ -194,39 +194,39 @@ function draw(): void {
 }
 
 function page(): TemplateResult | typeof nothing {
-  if (silence !== null && shown === null)
+  if (refreshError !== null && shown === null)
     return html`<div class="page">
-      <h1>${silence}</h1>
-      <p>This page asks again every two seconds.</p>
+      <h1>${refreshError}</h1>
+      <p>This page retries every two seconds.</p>
     </div>`;
   if (isSearching) return searching();
   if (shown === null) return nothing;
   const content = view(shown);
-  if (silence === null) return content;
+  if (refreshError === null) return content;
   return html`<div class="stale row" role="alert">
-      <h1>${silence}</h1>
-      <p>What you see is ${span(Date.now() - shown.now)} old. This page asks again by itself.</p>
+      <h1>${refreshError}</h1>
+      <p>The data below is ${duration(Date.now() - shown.now)} old. This page retries automatically.</p>
       ${button('Try now', () => void refresh())}
     </div>
     <div inert>${content}</div>`;
 }
 
-function view(figures: Figures): TemplateResult {
-  const { address, job, now } = figures;
+function view(data: PageData): TemplateResult {
+  const { address, job, now } = data;
   switch (address.view) {
     case 'overview':
-      return overview(figures, minute, { setPaused, retry: retryGroup, readMinute });
+      return overview(data, minute, { setPaused, retry: retryGroup, readMinute });
     case 'workers':
-      return workers(figures, (one) => void actOnOne('cancel', one));
+      return workers(data, (one) => void actOnOne('cancel', one));
     case 'schedules':
-      return schedules(figures, (work) => void act(work));
+      return schedules(data, (work) => void perform(work));
     case 'jobs': {
       const panel =
         job === null
           ? nothing
           : jobPanel(job, linkTo({ ...address, job: undefined }), now, { act: (verb, one) => void actOnOne(verb, one), copy });
       return html`<div class="split ${job === null ? '' : 'has'}">
-        ${jobList(figures, rows ?? keepRows(null, figures.page!), selection, LIST_ACTS)} ${panel}
+        ${jobList(data, rows ?? keepRows(null, data.page!), selection, LIST_ACTIONS)} ${panel}
       </div>`;
     }
   }
@@ -239,17 +239,17 @@ function readMinute(at: number | null): void {
 }
 
 function copy(text: string): void {
-  // On plain HTTP a page has no clipboard.
-  if (!isSecureContext) return say(text);
+  // The clipboard is not available over plain HTTP.
+  if (!isSecureContext) return toast(text);
   navigator.clipboard.writeText(text).then(
-    () => say('Copied. The token is not in it: set ORCHD_TOKEN first.'),
-    () => say(text),
+    () => toast('Copied. Set ORCHD_TOKEN before you run it.'),
+    () => toast(text),
   );
 }
 
 function rail(): TemplateResult {
   const { view: current } = readAddress(location.hash);
-  const count = shown === null ? 0 : findTrouble(shown).length;
+  const count = shown === null ? 0 : findProblems(shown).length;
   document.title = count > 0 ? `(${count}) orchd` : 'orchd';
   return html`<span class="mark">orchd</span> ${VIEWS.map(
       (name) =>
@@ -264,16 +264,16 @@ function foot(): TemplateResult | typeof nothing {
   if (shown === null) return nothing;
   const { storage, uptime_s: uptime } = shown.stats;
   const leave = () => {
-    forgetToken();
+    clearToken();
     shown = null;
     void refresh();
   };
-  return html`<span>storage ${storage.kind}, ${storage.durability}</span><span>up for ${span(uptime * 1000)}</span
+  return html`<span>storage ${storage.kind}, ${storage.durability}</span><span>up for ${duration(uptime * 1000)}</span
     ><span>as of ${clock(shown.now)}</span> ${hasToken() ? button('Sign out', leave, 'bare') : nothing}`;
 }
 
 addEventListener('hashchange', () => {
-  // The panel closes and opens at once; what must be asked for comes a moment later.
+  // The navigation is redrawn immediately, and the data follows when it has loaded.
   void refresh(shown).then(() => document.querySelector<HTMLElement>('#job-h')?.focus({ preventScroll: true }));
   draw();
 });
@@ -282,9 +282,11 @@ addEventListener('keydown', (event) => {
   if (event.key === '/' && !isTyping) {
     event.preventDefault();
     const field = () => document.querySelector<HTMLInputElement>('[name=text]');
-    if (field()) return void field()!.focus();
-    go({ view: 'jobs' });
-    void refresh().then(() => field()?.focus());
+    if (field()) field()!.focus();
+    else {
+      go({ view: 'jobs' });
+      void refresh().then(() => field()?.focus());
+    }
   }
   if (event.key === 'Escape' && shown?.address.job && !document.querySelector<HTMLDialogElement>('#ask')!.open) {
     const { job } = shown.address;
@@ -293,5 +295,7 @@ addEventListener('keydown', (event) => {
   }
 });
 document.querySelector('.skip')!.addEventListener('click', () => document.querySelector<HTMLElement>('#main')!.focus());
-document.addEventListener('visibilitychange', () => void (document.hidden || refresh()));
+document.addEventListener('visibilitychange', () => {
+  if (!document.hidden) void refresh();
+});
 await refresh();

@@ -2,10 +2,12 @@ import { expect, it } from '@jest/globals';
 import type { ActivityDto, ListedJobDto, QueueDto } from '@orchd/api';
 import { mergeActivity } from './activity.js';
 import { linkTo, listWith, readAddress } from './address.js';
-import { failureBegins } from './hour.js';
+import { findFailureStart } from './charts.js';
 import { keepRows } from './job-list.js';
-import { findTrouble, isOfGroup, type ErrorGroup, type Facts } from './trouble.js';
-import { fromNow, span } from './words.js';
+import { newestFirst, type FetchPage } from './job-order.js';
+import { failureTitle } from './job-panel.js';
+import { findProblems, groupMatcher, type ErrorGroup, type Facts } from './problems.js';
+import { fromNow, duration } from './format.js';
 
 const MIN = 60_000;
 const NOW = 1000 * MIN;
@@ -20,9 +22,9 @@ it.each([
   [134 * MIN, '2 h 14 min'],
   [120 * MIN, '2 h'],
   [9 * 24 * 60 * MIN, '9 days'],
-])('says %d ms as %s', (ms, text) => expect(span(ms).replaceAll('\u00a0', ' ')).toBe(text));
+])('formats %d ms as %s', (ms, text) => expect(duration(ms).replaceAll('\u00a0', ' ')).toBe(text));
 
-it('says instants from now', () => {
+it('formats timestamps relative to now', () => {
   expect([fromNow(NOW - 400, NOW), fromNow(NOW - 1999, NOW), fromNow(NOW + 9000, NOW)].map((text) => text.replace('\u00a0', ' '))).toEqual([
     'now',
     '1 s ago',
@@ -60,15 +62,15 @@ const facts = (change: {
 }): Facts => {
   const { queues = [], errors = [], healthy = 4, writable = true, unserved = [] } = change;
   const stats = { workers: { configured: 4, healthy }, storage: { writable }, unserved } as unknown as Facts['stats'];
-  return { now: NOW, queues, stats, errors: { errors, last_hour: 0, looked_at: 0, has_more: false } };
+  return { now: NOW, overdue: [], queues, stats, errors: { errors, last_hour: 0, looked_at: 0, has_more: false } };
 };
 
-it('finds no trouble in old dead jobs, short waits and paused queues without jobs', () => {
+it('finds no problem in old dead jobs, short waits and paused queues without jobs', () => {
   const queues = [queue({ ready: 9, oldest_at: NOW - 5000 }), queue({ queue: 'off', paused: true })];
-  expect(findTrouble(facts({ queues, errors: [group({ last_hour: 0 })] }))).toEqual([]);
+  expect(findProblems(facts({ queues, errors: [group({ last_hour: 0 })] }))).toEqual([]);
 });
 
-it('names the worst first: what cannot be written, what dies most, what is silent, late or paused', () => {
+it('lists the worst problem first', () => {
   const queues = [
     queue({ queue: 'images', ready: 3, active: 1, oldest_at: NOW - 5 * MIN }),
     queue({ queue: 'reports', paused: true, ready: 12, oldest_at: NOW - 134 * MIN }),
@@ -76,51 +78,56 @@ it('names the worst first: what cannot be written, what dies most, what is silen
   const errors = [group({ type: 'rare', last_hour: 2 }), group({})];
   const unserved = [{ queue: 'old', type: 'gone', jobs: 7, has_more: false, oldest_s: 9, reason: 'no_handler' }];
   expect(
-    findTrouble(facts({ queues, errors, unserved, healthy: 3, writable: false })).map(({ title }) => title.replaceAll('\u00a0', ' ')),
+    findProblems(facts({ queues, errors, unserved, healthy: 3, writable: false })).map(({ title }) => title.replaceAll('\u00a0', ' ')),
   ).toEqual([
-    'orchd takes no jobs',
-    'mail.send fails: 50 jobs died in 10 min',
-    'rare fails: 2 jobs died in 10 min',
-    '1 of 4 workers does not work',
-    'Nothing here runs gone',
-    'images falls behind',
+    'orchd is not accepting jobs',
+    'mail.send is failing: 50 jobs died in 10 min',
+    'rare is failing: 2 jobs died in 10 min',
+    '1 of 4 workers is not responding',
+    'This process cannot run gone',
+    'images is falling behind',
     'reports is paused',
   ]);
 });
 
 it('offers to pause a queue whose jobs die, and to resume it after that', () => {
-  const dying = (paused: boolean) => findTrouble(facts({ queues: [queue({ paused })], errors: [group({})] }))[0];
+  const dying = (paused: boolean) => findProblems(facts({ queues: [queue({ paused })], errors: [group({})] }))[0];
   expect(dying(false)).toMatchObject({ queue: 'mail', isPaused: false, text: expect.stringContaining('Pause the queue') });
-  expect(dying(true)).toMatchObject({ queue: 'mail', isPaused: true, text: expect.stringContaining('No more will die') });
+  expect(dying(true)).toMatchObject({ queue: 'mail', isPaused: true, text: expect.stringContaining('No more jobs will die') });
 });
 
 it('retries the jobs of a group alone, though a search for its text finds more', () => {
   const groups = ['code 1', 'code … of …', 'code 7 of 7', ''].map((error) => group({ error }));
-  const taken = (index: number) => ['code 1', 'code 10', 'code 2 of 3\n at x', 'code 7 of 7', ''].filter(isOfGroup(groups[index]!, groups));
+  const taken = (index: number) =>
+    ['code 1', 'code 10', 'code 2 of 3\n at x', 'code 7 of 7', ''].filter(groupMatcher(groups[index]!, groups));
   expect([taken(0), taken(1), taken(2), taken(3)]).toEqual([['code 1'], ['code 2 of 3\n at x'], ['code 7 of 7'], ['']]);
 });
 
 it('leaves the jobs of a narrower pattern to their own group', () => {
   const groups = ['card … was …', 'card … was reported stolen'].map((error) => group({ error }));
-  const taken = (index: number) => ['card 1 was refused', 'card 2 was reported stolen'].filter(isOfGroup(groups[index]!, groups));
+  const taken = (index: number) => ['card 1 was refused', 'card 2 was reported stolen'].filter(groupMatcher(groups[index]!, groups));
   expect([taken(0), taken(1)]).toEqual([['card 1 was refused'], ['card 2 was reported stolen']]);
 });
 
-it('marks the minute in which jobs began to die', () => {
+it('marks the minute in which jobs started to die', () => {
   const quiet = new Array<number>(60).fill(0);
-  expect(failureBegins(quiet)).toBeNull();
-  expect(failureBegins(quiet.with(7, 3))).toBeNull();
-  expect(failureBegins(quiet.map((_, minute) => (minute >= 50 ? 500 : minute === 9 ? 1 : 0)))).toBe(50);
-  expect(failureBegins(quiet.map(() => 20))).toBeNull();
+  expect(findFailureStart(quiet)).toBeNull();
+  expect(findFailureStart(quiet.with(7, 3))).toBeNull();
+  expect(findFailureStart(quiet.map((_, minute) => (minute >= 50 ? 500 : minute === 9 ? 1 : 0)))).toBe(50);
+  expect(findFailureStart(quiet.map(() => 20))).toBeNull();
 });
 
-it('adds up what the processes behind a proxy tell, minute by minute', () => {
-  const told = (process: string, from: number, done: number[]): ActivityDto => {
+it('adds up what the processes behind a proxy report, minute by minute', () => {
+  const report = (process: string, from: number, done: number[]): ActivityDto => {
     return { process, from, done, died: done, longest_wait_ms: done };
   };
-  expect(mergeActivity(told('a', 0, [1, 2, 3]), NOW)).toMatchObject({ done: [1, 2, 3] });
-  expect(mergeActivity(told('b', MIN, [10, 20, 30]), NOW)).toMatchObject({ from: MIN, done: [12, 23, 30], longest_wait_ms: [10, 20, 30] });
-  expect(mergeActivity(told('b', MIN, [10, 20, 30]), NOW + 3 * MIN).done).toEqual([10, 20, 30]);
+  expect(mergeActivity(report('a', 0, [1, 2, 3]), NOW)).toMatchObject({ done: [1, 2, 3] });
+  expect(mergeActivity(report('b', MIN, [10, 20, 30]), NOW)).toMatchObject({
+    from: MIN,
+    done: [12, 23, 30],
+    longest_wait_ms: [10, 20, 30],
+  });
+  expect(mergeActivity(report('b', MIN, [10, 20, 30]), NOW + 3 * MIN).done).toEqual([10, 20, 30]);
 });
 
 it('moves no row under the pointer: new ones wait, changed ones change, gone ones are marked', () => {
@@ -129,4 +136,42 @@ it('moves no row under the pointer: new ones wait, changed ones change, gone one
   const first = keepRows(null, page(job('b'), job('a')));
   const later = keepRows(first, page(job('d'), job('c'), job('b', 'active')));
   expect(later).toEqual({ jobs: [job('b', 'active'), job('a')], gone: new Set(['a']), newer: 2 });
+});
+
+it('reports overdue schedules', () => {
+  const overdue = [{ name: 'nightly', type: 'report', next_at: NOW - 5 * MIN }];
+  expect(findProblems({ ...facts({}), overdue })).toMatchObject([{ title: 'The schedule nightly is overdue', shows: 'schedules' }]);
+});
+
+it('does not number a failure from before a retry', () => {
+  const title = (attempts: number) => failureTitle({ attempts, max_attempts: 2, requeues: 0 });
+  expect([title(0), title(1)]).toEqual(['An earlier attempt failed', 'Attempt 1 of 2 failed']);
+});
+
+function listById(ids: readonly string[]): FetchPage {
+  const jobs = ids.map((id, i) => ({ id, created_at: i }) as ListedJobDto).sort((a, b) => (a.id < b.id ? 1 : -1));
+  return (cursor, limit) => {
+    const rest = jobs.filter(({ id }) => cursor === undefined || id < cursor);
+    return Promise.resolve({ jobs: rest.slice(0, limit), next_cursor: rest.length > limit ? rest[limit - 1]!.id : null });
+  };
+}
+
+it('pages through generated, scheduled and custom IDs in the order in which the jobs were added', async () => {
+  const ids = Array.from({ length: 300 }, (_, i) => {
+    if (i % 23 === 0) return `${'z0s'[i % 3]}-custom-${1000 - i}`;
+    const time = new Date(Date.UTC(2030, 0, 1, i)).toISOString();
+    return [`schedule:a:${time}`, `019b${1000 + i}`, `report:b:${time}`, `019b${1000 + i}`][i % 4]!;
+  });
+  const listed: string[] = [];
+  let cursor: string | undefined;
+  do {
+    const page = await newestFirst(listById(ids), 7, cursor);
+    listed.push(...page!.jobs.map(({ id }) => id));
+    cursor = page!.next_cursor ?? undefined;
+  } while (cursor !== undefined);
+  expect(listed).toEqual(ids.toReversed());
+});
+
+it('gives up sorting by time when there are too many custom IDs', async () => {
+  expect(await newestFirst(listById(Array.from({ length: 300 }, (_, i) => `order-${i}`)), 7, undefined)).toBeNull();
 });

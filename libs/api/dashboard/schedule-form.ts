@@ -1,10 +1,11 @@
 import type { ScheduleDto } from '@orchd/api';
-import { html, nothing, render, type TemplateResult } from 'lit-html';
-import { call, Refusal } from './api.js';
-import { say } from './message.js';
-import { button, type Content } from './parts.js';
-import { draftOf, problemsOf, requestOf, timingOf, type Draft } from './schedule-draft.js';
-import { exactly } from './words.js';
+import { maskJob } from '@orchd/api/safe-text';
+import { html, nothing, render, type TemplateResult } from './html.js';
+import { call, ApiError } from './api.js';
+import { toast } from './toast.js';
+import { button, type Content } from './elements.js';
+import { draftOf, payloadText, problemsOf, requestOf, timingOf, type Draft } from './schedule-draft.js';
+import { dateTime } from './format.js';
 
 const TYPING_MS = 300;
 
@@ -12,7 +13,7 @@ export function schedulePath(name: string): string {
   return `schedules/${encodeURIComponent(name)}`;
 }
 
-/** Opens the form for a schedule, or for a new one. Resolves when it is closed. */
+/** Opens the form to edit a schedule, or to create one if it is null. Resolves when the form is closed. */
 export function editSchedule(schedule: ScheduleDto | null): Promise<void> {
   return new ScheduleForm(schedule).open();
 }
@@ -21,10 +22,12 @@ class ScheduleForm {
   readonly #dialog = document.querySelector<HTMLDialogElement>('#ask')!;
   #draft: Draft;
   #problems: Partial<Draft> = {};
-  /** A refusal that belongs to no field. */
-  #refusal: Content = nothing;
+  /** An error that does not belong to a field. */
+  #error: Content = nothing;
   #runs: readonly number[] = [];
-  #asksToDelete = false;
+  /** The payload with its credentials masked. It is null if there are none, or once the user has chosen to edit it. */
+  #maskedPayload: string | null = null;
+  #isConfirmingDelete = false;
   #isClosed = false;
   #timer = 0;
 
@@ -44,16 +47,27 @@ class ScheduleForm {
     });
   }
 
-  /** The fields are written only here, so that an answer which comes later changes nothing that is being typed. */
+  /** Only this method writes to the fields, so a late response cannot overwrite what the user is typing. */
   #fill(schedule: ScheduleDto | null): void {
     this.schedule = schedule;
     this.#draft = draftOf(schedule);
     this.#runs = schedule?.next_runs ?? [];
+    const masked = schedule && payloadText(maskJob(schedule).payload);
+    this.#maskedPayload = masked === this.#draft.payload ? null : masked;
     this.#draw();
-    for (const [name, value] of Object.entries(this.#draft)) this.#dialog.querySelector<HTMLInputElement>(`[name=${name}]`)!.value = value;
+    const values = { ...this.#draft, payload: this.#maskedPayload ?? this.#draft.payload };
+    for (const [name, value] of Object.entries(values)) this.#dialog.querySelector<HTMLInputElement>(`[name=${name}]`)!.value = value;
   }
 
-  readonly #typed = (event: Event): void => {
+  readonly #revealPayload = (): void => {
+    this.#maskedPayload = null;
+    this.#draw();
+    const field = this.#dialog.querySelector('textarea')!;
+    field.value = this.#draft.payload;
+    field.focus();
+  };
+
+  readonly #onInput = (event: Event): void => {
     const { name, value } = event.target as HTMLInputElement;
     this.#draft = { ...this.#draft, [name]: value.trim() };
     this.#problems = { ...this.#problems, [name]: undefined };
@@ -70,7 +84,7 @@ class ScheduleForm {
     try {
       if (this.#draft.when) runs = (await call<ScheduleDto>('POST', 'schedules/preview', {}, timingOf(this.#draft))).next_runs;
     } catch (error) {
-      if (error instanceof Refusal) problems = problemsOf(error);
+      if (error instanceof ApiError) problems = problemsOf(error);
     }
     if (timer !== this.#timer) return;
     this.#runs = runs;
@@ -80,39 +94,39 @@ class ScheduleForm {
 
   readonly #save = (event: Event): void => {
     event.preventDefault();
-    void this.#try(async (path) => {
+    void this.#submit(async (path) => {
       await call('PUT', path, {}, requestOf(this.#draft, this.schedule));
-      this.#end('Saved');
+      this.#finish('Saved');
     });
   };
 
   readonly #delete = (): void => {
-    this.#asksToDelete = !this.#asksToDelete;
-    if (this.#asksToDelete) return this.#draw();
-    void this.#try(async (path) => {
+    this.#isConfirmingDelete = !this.#isConfirmingDelete;
+    if (this.#isConfirmingDelete) return this.#draw();
+    void this.#submit(async (path) => {
       await call('DELETE', path, { if_version: this.schedule!.version });
-      this.#end('Deleted');
+      this.#finish('Deleted');
     });
   };
 
-  readonly #reload = (): void => void this.#try(async (path) => this.#fill(await call<ScheduleDto>('GET', path)));
+  readonly #reload = (): void => void this.#submit(async (path) => this.#fill(await call<ScheduleDto>('GET', path)));
 
-  #end(past: string): void {
-    say(`${past} ${this.#draft.name}`);
+  #finish(outcome: string): void {
+    toast(`${outcome} ${this.#draft.name}`);
     if (!this.#isClosed) this.#dialog.close();
   }
 
-  async #try(work: (path: string) => Promise<void>): Promise<void> {
+  async #submit(work: (path: string) => Promise<void>): Promise<void> {
     this.#problems = {};
-    this.#refusal = nothing;
+    this.#error = nothing;
     try {
       await work(schedulePath(this.#draft.name));
     } catch (error) {
-      if (!(error instanceof Refusal)) this.#refusal = 'orchd does not answer. It is safe to try again.';
+      if (!(error instanceof ApiError)) this.#error = 'orchd is not responding. It is safe to try again.';
       else if (Object.keys(problemsOf(error)).some((name) => name in this.#draft)) this.#problems = problemsOf(error);
       else
-        this.#refusal = html`Not done: ${error.message}.
-        ${error.code === 'conflict' ? button('Show it as it is now', this.#reload) : nothing}`;
+        this.#error = html`Nothing was changed: ${error.message}.
+        ${error.code === 'conflict' ? button('Load the current version', this.#reload) : nothing}`;
     }
     this.#draw();
     this.#dialog.querySelector<HTMLElement>('[aria-invalid=true]')?.focus();
@@ -124,30 +138,34 @@ class ScheduleForm {
 
   #form(): TemplateResult {
     const { schedule } = this;
-    const each = new Set([10, 100, ...(typeof schedule?.missed === 'number' ? [schedule.missed] : [])]);
+    const catchUpLimits = new Set([10, 100, ...(typeof schedule?.missed === 'number' ? [schedule.missed] : [])]);
     const runs =
       this.#runs.length === 0
         ? 'A cron expression such as 30 3 * * MON-FRI, or an interval such as 10m.'
-        : html`Next runs, by your clock: ${this.#runs.map((at) => html`<time>${exactly(at)}</time>`)}`;
-    const deletes = this.#asksToDelete ? button('Delete it for good', this.#delete, 'risk') : button('Delete…', this.#delete, 'bare');
-    return html`<form class="fields" autocomplete="off" spellcheck="false" @input=${this.#typed} @submit=${this.#save}>
+        : html`Next runs, in your time zone: ${this.#runs.map((at) => html`<time>${dateTime(at)}</time>`)}`;
+    const deleteButton = this.#isConfirmingDelete
+      ? button('Delete permanently', this.#delete, 'risk')
+      : button('Delete…', this.#delete, 'bare');
+    return html`<form class="fields" autocomplete="off" spellcheck="false" @input=${this.#onInput} @submit=${this.#save}>
       <h1 id="ask-h">${schedule === null ? 'New schedule' : 'Edit schedule'}</h1>
-      ${this.#field('name', 'Name', schedule === null ? 'A letter or digit, then also _ and -.' : nothing)}
-      <div class="pair">${this.#field('when', 'When', runs)} ${this.#field('time_zone', 'Time zone', 'Of a cron expression.')}</div>
-      <div class="pair">${this.#field('type', 'Job type', nothing)} ${this.#field('queue', 'Queue', 'Empty: that of its handler.')}</div>
-      ${this.#field('payload', 'Payload', 'JSON, or empty.')}
+      ${this.#field('name', 'Name', schedule === null ? 'Letters, digits, _ and -. Must start with a letter or digit.' : nothing)}
+      <div class="pair">${this.#field('when', 'When', runs)} ${this.#field('time_zone', 'Time zone', 'Applies to a cron expression.')}</div>
+      <div class="pair">
+        ${this.#field('type', 'Job type', nothing)} ${this.#field('queue', 'Queue', 'Leave empty to use the handler’s queue.')}
+      </div>
+      ${this.#field('payload', 'Payload', this.#maskedPayload === null ? 'JSON, or leave empty.' : button('Show credentials and edit', this.#revealPayload, 'bare'))}
       <div>
-        <label for="f-missed">Runs that an outage makes it miss</label>
+        <label for="f-missed">Runs missed during an outage</label>
         <select id="f-missed" name="missed">
-          <option value="one">One job makes up for them</option>
-          <option value="none">Are skipped</option>
-          ${[...each].map((most) => html`<option value=${most}>Each gets a job, the last ${most} at most</option>`)}
+          <option value="one">Run once for all of them</option>
+          <option value="none">Skip them</option>
+          ${[...catchUpLimits].map((limit) => html`<option value=${limit}>Run each of the last ${limit}</option>`)}
         </select>
       </div>
-      ${this.#refusal === nothing ? nothing : html`<p role="alert" class="wrong">${this.#refusal}</p>`}
+      ${this.#error === nothing ? nothing : html`<p role="alert" class="wrong">${this.#error}</p>`}
       <div class="head">
         <button class="b main">Save schedule</button>
-        ${button('Close', () => this.#dialog.close())} <span>${schedule === null ? nothing : deletes}</span>
+        ${button('Close', () => this.#dialog.close())} <span>${schedule === null ? nothing : deleteButton}</span>
       </div>
     </form>`;
   }
@@ -157,7 +175,14 @@ class ScheduleForm {
     const [id, about, invalid] = [`f-${name}`, `about-${name}`, String(problem !== undefined)];
     const control =
       name === 'payload'
-        ? html`<textarea id=${id} name=${name} rows="3" aria-describedby=${about} aria-invalid=${invalid}></textarea>`
+        ? html`<textarea
+            id=${id}
+            name=${name}
+            rows="3"
+            ?readonly=${this.#maskedPayload !== null}
+            aria-describedby=${about}
+            aria-invalid=${invalid}
+          ></textarea>`
         : html`<input
             id=${id}
             name=${name}

@@ -1,95 +1,125 @@
 import type { ListedScheduleDto as Schedule, ScheduleDto } from '@orchd/api';
-import { html, nothing, type TemplateResult } from 'lit-html';
 import { linkTo } from './address.js';
 import { call } from './api.js';
-import type { Figures } from './figures.js';
-import { say } from './message.js';
-import { button, mark, pauseButton, unseen, when, type Content } from './parts.js';
+import { button, mark, pauseButton, relativeTime, screenReaderText, stateMark, type Content } from './elements.js';
+import { count, dateTime, duration } from './format.js';
+import { html, nothing, type TemplateResult } from './html.js';
+import type { PageData } from './page-data.js';
 import { editSchedule, schedulePath } from './schedule-form.js';
-import { count, span } from './words.js';
+import { STATES } from './states.js';
+import { toast } from './toast.js';
 
-const MOST_SHOWN = 200;
-/** A run that is later than this waits for a process that can run it. */
-const OVERDUE_MS = 10_000;
+const MAX_SHOWN = 200;
 
-/** Does something, tells its refusal, and shows what has become of it. */
-type Act = (work: () => Promise<void>) => void;
+/** Runs an action, reports its failure and refreshes the page. */
+type Perform = (work: () => Promise<void>) => void;
+type Run = NonNullable<Schedule['recent_runs']>[number];
 
-/** By name, so that no row moves under the pointer when its schedule runs. */
-export function schedules({ schedules: answer, address, now }: Figures, act: Act): TemplateResult {
-  const all = answer?.schedules ?? [];
-  const { text = '' } = address;
-  const found = all.filter(({ name, type }) => `${name} ${type}`.toLowerCase().includes(text.toLowerCase()));
+/** Schedules are sorted by name, so no row moves under the pointer when its schedule runs. */
+export function schedules(data: PageData, perform: Perform): TemplateResult {
+  const all = data.schedules?.schedules ?? [];
+  const { text = '' } = data.address;
   const find = (event: Event) => (location.hash = linkTo({ view: 'schedules', text: (event.target as HTMLInputElement).value.trim() }));
-  const none = text ? `No schedule has “${text}” in its name or type.` : 'A schedule adds a job by a cron expression or at an interval.';
+  const none = text
+    ? `No schedule has “${text}” in its name or type.`
+    : 'A schedule enqueues a job on a cron expression or at an interval.';
   return html`<div class="page list">
     <div class="head">
-      <h1>${headline(all, now)}</h1>
+      <h1>${headline(all, data.now)}</h1>
       <div class="row">
-        ${all.length === 0 ? nothing : html`<input type="search" .value=${text} placeholder="Name or type" aria-label="Find schedules" @change=${find} />`}
-        ${button('New schedule…', () => act(() => editSchedule(null)), 'main')}
+        ${all.length === 0 && !text ? nothing : html`<input type="search" .value=${text} placeholder="Name or type" aria-label="Find schedules" @change=${find} />`}
+        ${button('New schedule…', () => perform(() => editSchedule(null)), 'main')}
       </div>
     </div>
-    ${found.length === 0 ? html`<p class="empty">${none}</p>` : table(found.slice(0, MOST_SHOWN), now, act)}
-    ${found.length > MOST_SHOWN ? html`<p><small>${MOST_SHOWN} of ${count(found.length)}. Search for the others.</small></p>` : nothing}
+    ${all.length === 0 ? html`<p class="empty">${none}</p>` : table(all.slice(0, MAX_SHOWN), data, perform)}
+    ${all.length > MAX_SHOWN ? html`<p><small>Showing ${MAX_SHOWN} of ${count(all.length)}. Search to find the others.</small></p>` : nothing}
   </div>`;
 }
 
 function headline(all: readonly Schedule[], now: number): string {
+  const overdue = all.filter((schedule) => schedule.overdue).length;
+  if (overdue > 0) return `${count(overdue)} ${overdue === 1 ? 'schedule is' : 'schedules are'} overdue`;
   const next = Math.min(...all.map(({ next_at: at }) => at ?? Infinity));
   if (next === Infinity) return all.length === 0 ? 'No schedules' : 'All schedules are paused';
-  return now - next > OVERDUE_MS ? 'A schedule is overdue: does a process have its handler and queue?' : `Next run in ${span(next - now)}`;
+  return next > now ? `Next run in ${duration(next - now)}` : 'A run is due now';
 }
 
-function table(shown: readonly Schedule[], now: number, act: Act): TemplateResult {
+function table(shown: readonly Schedule[], data: PageData, perform: Perform): TemplateResult {
   return html`<table class="stack plans" aria-label="Schedules">
     <thead>
       <tr>
         <th class="lead">Schedule</th>
         <th class="rule">When</th>
-        <th class="x">Last run</th>
+        <th class="queue">Queue</th>
+        <th class="runs">Recent runs</th>
         <th class="n when">Next run</th>
-        <th class="act">${unseen('Actions')}</th>
+        <th class="act">${screenReaderText('Actions')}</th>
       </tr>
     </thead>
-    <tbody>
-      ${shown.map((schedule) => row(schedule, now, act))}
-    </tbody>
+    ${shown.map((schedule) => rows(schedule, data, perform))}
   </table>`;
 }
 
-function row(schedule: Schedule, now: number, act: Act): TemplateResult {
-  const { name, source, type, cron, every_ms: every, time_zone: zone, last_at: last, last_job_id: job } = schedule;
-  return html`<tr>
-    <th scope="row" class="lead">
-      <a href=${linkTo({ view: 'jobs', type })}>${name}</a> <small>${source === 'code' ? 'declared in code' : type}</small>
-    </th>
-    <td class="rule">${cron === null ? `Every ${span(every ?? 0)}` : html`<code>${cron}</code> <small>${zone}</small>`}</td>
-    <td class="x">
-      ${last === null || job === null ? html`<small>–</small>` : html`<a href=${linkTo({ view: 'jobs', type, job })}>${when(last, now)}</a>`}
-    </td>
-    <td class="n when">${nextRun(schedule, now)}</td>
-    <td class="act">${actions(schedule, act)}</td>
-  </tr>`;
+function rows(schedule: Schedule, { now, queues }: PageData, perform: Perform): TemplateResult {
+  const { name, source, type, cron, every_ms: every, time_zone: zone, effective_queue: queue, warnings = [] } = schedule;
+  const isQueuePaused = queues.some((one) => one.queue === queue && one.paused);
+  return html`<tbody>
+    <tr>
+      <th scope="row" class="lead">
+        <a href=${linkTo({ view: 'jobs', type })}>${name}</a> <small>${source === 'code' ? 'declared in code' : type}</small>
+      </th>
+      <td class="rule">${cron === null ? `Every ${duration(every ?? 0)}` : html`<code>${cron}</code> <small>${zone}</small>`}</td>
+      <td class="queue">${queue ?? html`<small>Set by its handler</small>`} ${isQueuePaused ? mark('paused', 'Paused') : nothing}</td>
+      <td class="runs">${recentRuns(schedule, now)}</td>
+      <td class="n when">${nextRun(schedule, now)}</td>
+      <td class="act">${actions(schedule, perform)}</td>
+    </tr>
+    ${warnings.map(
+      (warning) =>
+        html`<tr class="warning">
+          <td colspan="6">${mark('waiting', 'Warning:')} ${warning}</td>
+        </tr>`,
+    )}
+  </tbody>`;
 }
 
-function nextRun({ paused, next_at: at }: Schedule, now: number): Content {
+/** The latest run is spelled out, and earlier ones follow as icons. */
+function recentRuns({ type, recent_runs: runs }: Schedule, now: number): Content {
+  const [latest, ...earlier] = runs ?? [];
+  if (latest === undefined) return html`<small>${runs ? 'No runs yet' : '–'}</small>`;
+  const show = (run: Run, isLatest: boolean): TemplateResult => {
+    const { at, state, job_id: job } = run;
+    const hasJob = state !== 'skipped' && state !== 'deleted';
+    const label = hasJob ? STATES[state].label : state === 'skipped' ? 'Skipped' : 'Job deleted';
+    const title = `${label}, ${dateTime(at)}`;
+    const text = isLatest ? label : screenReaderText(title);
+    return hasJob
+      ? html`<a title=${title} href=${linkTo({ view: 'jobs', type, job: job ?? undefined })}>${stateMark(state, text)}</a>`
+      : html`<span title=${title}>${mark('skipped', text)}</span>`;
+  };
+  return html`${show(latest, true)} <small>${relativeTime(latest.at, now)}</small>
+    <span class="earlier">${earlier.map((run) => show(run, false))}</span>`;
+}
+
+function nextRun({ paused, overdue, next_at: at }: Schedule, now: number): Content {
   if (at === null) return paused ? mark('paused', 'Paused') : 'never';
-  return now - at > OVERDUE_MS ? mark('waiting', `${span(now - at)} overdue`) : when(at, now);
+  if (overdue) return mark('waiting', `${duration(now - at)} overdue`);
+  return at > now ? relativeTime(at, now) : 'due now';
 }
 
-function actions({ name, source, type, paused }: Schedule, act: Act): TemplateResult {
+function actions({ name, source, type, paused }: Schedule, perform: Perform): TemplateResult {
   const path = schedulePath(name);
   const run = async () => {
     const { id } = await call<{ id: string }>('POST', `${path}/run`);
-    say(`Added a job of ${name}`, { word: 'Show', act: () => (location.hash = linkTo({ view: 'jobs', type, job: id })) });
+    toast(`Enqueued a job for ${name}`, { label: 'Show', run: () => (location.hash = linkTo({ view: 'jobs', type, job: id })) });
   };
-  const setPaused = (_: string, pauses: boolean) =>
-    act(async () => {
-      await call('POST', `${path}/${pauses ? 'pause' : 'resume'}`);
-      say(`${name} ${pauses ? 'is paused' : 'runs again'}`, { word: 'Undo', act: () => setPaused(name, !pauses) });
+  const setPaused = (_: string, pause: boolean) =>
+    perform(async () => {
+      await call('POST', `${path}/${pause ? 'pause' : 'resume'}`);
+      toast(`${pause ? 'Paused' : 'Resumed'} ${name}`, { label: 'Undo', run: () => setPaused(name, !pause) });
     });
   const edit = async () => editSchedule(await call<ScheduleDto>('GET', path));
-  const named = (word: string, work: () => Promise<void>) => button(html`${word}${unseen(` ${name}`)}`, () => act(work), 'bare');
+  const named = (label: string, work: () => Promise<void>) =>
+    button(html`${label}${screenReaderText(` ${name}`)}`, () => perform(work), 'bare');
   return html`${source === 'code' ? nothing : [pauseButton(name, paused, setPaused), named('Edit…', edit)]}${named('Run now', run)}`;
 }

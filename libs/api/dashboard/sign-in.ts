@@ -1,7 +1,7 @@
-import { html, type TemplateResult } from 'lit-html';
+import { html, type TemplateResult } from './html.js';
 
-/** @param wasRefused the token that was typed before is not the right one */
-export function signIn(wasRefused: boolean, enter: (token: string) => void): TemplateResult {
+/** @param wasRejected whether the previous token was wrong */
+export function signIn(wasRejected: boolean, enter: (token: string) => void): TemplateResult {
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     enter((event.target as HTMLFormElement).querySelector('input')!.value);
@@ -16,13 +16,13 @@ export function signIn(wasRefused: boolean, enter: (token: string) => void): Tem
         type="password"
         autocomplete="current-password"
         aria-describedby="hint"
-        aria-invalid=${String(wasRefused)}
+        aria-invalid=${String(wasRejected)}
         required
         autofocus
       />
     </label>
     <p id="hint" role="alert">
-      ${wasRefused ? html`<span class="st dead">This token is not right.</span> Check that you copied all of it.` : html`<small>It is the value of <code>ORCHD_API_TOKEN</code>; this tab keeps it until you sign out or close it. If your application has a login of its own, log in there and reload this page.</small>`}
+      ${wasRejected ? html`<span class="st dead">This token is invalid.</span> Check that you copied all of it.` : html`<small>Enter the value of <code>ORCHD_API_TOKEN</code>. This tab keeps it until you sign out or close it. If your application has its own login, log in there and reload this page.</small>`}
     </p>
     <button class="b main">Sign in</button>
   </form>`;

@@ -2,15 +2,15 @@ import type { JobDto } from '@orchd/api';
 
 export type State = JobDto['state'];
 
-/** In the order in which a job lives. `word` is what the page says, `since` what the instant beside a job in a list means. */
+/** The states in life-cycle order. `since` is the heading of the time column in that state's list. */
 export const STATES = {
-  delayed: { word: 'Scheduled', look: 'scheduled', since: 'Runs' },
-  ready: { word: 'Waiting', look: 'waiting', since: 'Waits since' },
-  active: { word: 'Running', look: 'running', since: 'Runs since' },
-  done: { word: 'Done', look: 'done', since: 'Done' },
-  dead: { word: 'Dead', look: 'dead', since: 'Died' },
-  cancelled: { word: 'Cancelled', look: 'cancelled', since: 'Cancelled' },
-} as const satisfies Record<State, { word: string; look: string; since: string }>;
+  delayed: { label: 'Scheduled', tone: 'scheduled', since: 'Runs' },
+  ready: { label: 'Waiting', tone: 'waiting', since: 'Waiting since' },
+  active: { label: 'Running', tone: 'running', since: 'Started' },
+  done: { label: 'Done', tone: 'done', since: 'Finished' },
+  dead: { label: 'Dead', tone: 'dead', since: 'Died' },
+  cancelled: { label: 'Cancelled', tone: 'cancelled', since: 'Cancelled' },
+} as const satisfies Record<State, { label: string; tone: string; since: string }>;
 
 export const STATE_NAMES = Object.keys(STATES) as State[];
 
@@ -22,8 +22,9 @@ export function isFinal(state: string | undefined): boolean {
   return state === 'done' || state === 'dead' || state === 'cancelled';
 }
 
-/** What can be done with a job in this state. */
 export type Verb = 'retry' | 'run' | 'cancel' | 'delete';
+export const VERB_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel', delete: 'Delete' };
+/** The actions that are available in each state. */
 export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   delayed: ['run', 'cancel'],
   ready: ['cancel'],
@@ -33,10 +34,10 @@ export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   cancelled: ['delete'],
 };
 
-/** When what the state means began or will begin. */
-export function sinceWhen(job: Pick<JobDto, 'state' | 'run_at' | 'started_at' | 'finished_at' | 'created_at'>, now: number): number {
+/** Returns when the job entered its state or, for a delayed job, when it will run. */
+export function stateTimestamp(job: Pick<JobDto, 'state' | 'run_at' | 'started_at' | 'finished_at' | 'created_at'>, now: number): number {
   if (job.state === 'delayed') return job.run_at;
-  // It may have been made ready before its time.
+  // After "run now", a ready job's run_at can still be in the future.
   if (job.state === 'ready') return Math.min(job.run_at, now);
   return (job.state === 'active' ? job.started_at : job.finished_at) ?? job.created_at;
 }

@@ -1,27 +1,29 @@
 import type { ListedJobDto } from '@orchd/api';
-import { html, nothing, type TemplateResult } from 'lit-html';
+import { html, nothing, type TemplateResult } from './html.js';
 import { linkTo } from './address.js';
-import type { Figures } from './figures.js';
-import { bar, button, unseen } from './parts.js';
-import { clock, count, jobs, shortId, span } from './words.js';
+import type { PageData } from './page-data.js';
+import { bar, button, screenReaderText } from './elements.js';
+import { clock, count, jobs, shortId, duration } from './format.js';
 
-/** The running jobs: by queue, the longest running job first. */
-export function workers(figures: Figures, cancel: (job: ListedJobDto) => void): TemplateResult {
-  const { active, stats, now } = figures;
+/** Shows the running jobs by queue, longest-running first. */
+export function workers(data: PageData, cancel: (job: ListedJobDto) => void): TemplateResult {
+  const { active, stats, now } = data;
   const { configured, busy, healthy } = stats.workers;
   const queues = Map.groupBy(active, ({ queue }) => queue);
   return html`<div class="page list slim">
     <div class="head">
-      <h1>${stats.active === 0 ? 'Nothing runs' : `${jobs(stats.active)} ${stats.active === 1 ? 'runs' : 'run'}`}</h1>
+      <h1>${stats.active === 0 ? 'No jobs are running' : `${jobs(stats.active)} ${stats.active === 1 ? 'is' : 'are'} running`}</h1>
       <small
-        >${busy} of ${configured} workers of this process are
-        busy${healthy < configured ? `, ${configured - healthy} give no sign of life` : ''}</small
+        >${busy} of ${configured} workers in this process are
+        busy${healthy < configured ? `, ${configured - healthy} not responding` : ''}</small
       >
     </div>
-    ${stats.active > active.length ? html`<p><small>The first ${count(active.length)} are shown.</small></p>` : nothing}
+    ${stats.active > active.length ? html`<p><small>Showing the first ${count(active.length)}.</small></p>` : nothing}
     ${
       active.length === 0
-        ? html`<p class="empty">${configured === 0 ? 'This process runs no jobs; others may.' : 'All workers wait for jobs.'}</p>`
+        ? html`<p class="empty">
+            ${configured === 0 ? 'This process has no workers. Other processes may run jobs.' : 'All workers are idle.'}
+          </p>`
         : html`<table class="stack work">
             <caption class="sr">
               Running jobs by queue, longest first
@@ -29,10 +31,10 @@ export function workers(figures: Figures, cancel: (job: ListedJobDto) => void): 
             <thead>
               <tr>
                 <th class="lead">Job</th>
-                <th class="n when">Runs for</th>
-                <th class="n x">Since</th>
+                <th class="n when">Running for</th>
+                <th class="n x">Started</th>
                 <th class="text far">Progress</th>
-                <th class="act">${unseen('Action')}</th>
+                <th class="act">${screenReaderText('Action')}</th>
               </tr>
             </thead>
             ${[...queues].map(
@@ -55,11 +57,11 @@ function row(job: ListedJobDto, now: number, cancel: (job: ListedJobDto) => void
     <td class="lead">
       <a href=${linkTo({ view: 'jobs', state: 'active', job: id })}>${type}</a> <small class="m"><bdi>${shortId(id)}</bdi></small>
     </td>
-    <td class="n when">${span(now - (started ?? now))}</td>
+    <td class="n when">${duration(now - (started ?? now))}</td>
     <td class="n x">${started === null ? nothing : clock(started)}</td>
     <td class="text far">${progress === null ? nothing : bar(progress.percent, progress.note, type)}</td>
     <td class="act">
-      ${isCancelled ? 'Asked to stop' : button(html`Cancel…${unseen(` ${type} ${shortId(id)}`)}`, () => cancel(job), 'bare')}
+      ${isCancelled ? 'Cancelling' : button(html`Cancel…${screenReaderText(` ${type} ${shortId(id)}`)}`, () => cancel(job), 'bare')}
     </td>
   </tr>`;
 }

@@ -1,9 +1,10 @@
-/** How the page says numbers, times and names. */
+import { maskText } from '@orchd/api/safe-text';
+
 const S = 1000;
 const MIN = 60 * S;
 const H = 60 * MIN;
 const DAY = 24 * H;
-const NARROW_SPACE = '\u00a0';
+const NO_BREAK_SPACE = '\u00a0';
 
 export function count(value: number): string {
   return value.toLocaleString('en-US');
@@ -13,8 +14,8 @@ export function jobs(value: number): string {
   return `${count(value)} ${value === 1 ? 'job' : 'jobs'}`;
 }
 
-/** At most two units: `4 min 10 s`. */
-export function span(ms: number): string {
+/** Formats a duration with at most two units, such as `4 min 10 s`. */
+export function duration(ms: number): string {
   if (ms > 0 && ms < 100) return join(Math.max(1, Math.round(ms)), 'ms');
   if (ms < 10 * S) return join(Math.round(Math.max(0, ms) / 100) / 10, 's');
   if (ms < MIN) return join(Math.floor(ms / S), 's');
@@ -30,16 +31,16 @@ function both(ms: number, large: number, largeName: string, small: number, small
 }
 
 function join(value: number, unit: string): string {
-  return `${value}${NARROW_SPACE}${unit}`;
+  return `${value}${NO_BREAK_SPACE}${unit}`;
 }
 
-/** `4 min ago`, `in 9 s`, `now`. */
+/** Formats a timestamp as `4 min ago`, `in 9 s` or `now`. */
 export function fromNow(at: number, now: number): string {
-  if (at > now) return `in ${span(at - now)}`;
-  return now - at < S ? 'now' : `${span(Math.floor((now - at) / S) * S)} ago`;
+  if (at > now) return `in ${duration(at - now)}`;
+  return now - at < S ? 'now' : `${duration(Math.floor((now - at) / S) * S)} ago`;
 }
 
-/** The reader's own time of day. A job may be due later than any date there is. */
+/** Formats the time of day in the user's time zone. A job can be due later than the largest valid date. */
 export function clock(at: number): string {
   const date = new Date(at);
   return Number.isNaN(date.getTime()) ? `epoch ms ${at}` : date.toLocaleTimeString('en-GB');
@@ -49,14 +50,21 @@ export function clockMinute(at: number): string {
   return clock(at).slice(0, 5);
 }
 
-export function exactly(at: number): string {
+export function dateTime(at: number): string {
   const date = new Date(at);
   return Number.isNaN(date.getTime()) ? `epoch ms ${at}` : date.toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
 }
 
-/** Ids that are made of the time begin alike; their ends differ. */
+/** Generated IDs start with a timestamp, so their last characters distinguish them best. A schedule's job shows the schedule. */
 export function shortId(id: string): string {
+  const schedule = /([\w-]{1,24}):\d{4}-\d\d-\d\dT[\d:.]+Z$/.exec(id)?.[1];
+  if (schedule !== undefined) return schedule;
   return id.length > 24 ? `…${id.slice(-8)}` : id;
+}
+
+/** Returns the first line of an error, with credentials masked. */
+export function errorSummary(message: string): string {
+  return maskText(firstLine(message));
 }
 
 export function firstLine(text: string): string {

@@ -1,7 +1,7 @@
 import type { ActivityDto } from '@orchd/api';
-import { html, nothing, type TemplateResult } from 'lit-html';
-import type { Content } from './parts.js';
-import { clockMinute, count, span } from './words.js';
+import { html, nothing, type TemplateResult } from './html.js';
+import type { Content } from './elements.js';
+import { clockMinute, count, duration } from './format.js';
 
 const MINUTE_MS = 60_000;
 const HEIGHT = 72;
@@ -9,18 +9,18 @@ const HEIGHT = 72;
 interface Chart {
   readonly series: 'done' | 'died' | 'longest_wait_ms';
   readonly name: string;
-  readonly look: string;
-  /** The chart's top is never lower: a single failure is no mountain. */
-  readonly least: number;
-  readonly say: (value: number) => string;
+  readonly tone: string;
+  /** The smallest top of the scale, so that a single failure does not look like a spike. */
+  readonly minTop: number;
+  readonly format: (value: number) => string;
 }
 const CHARTS: readonly Chart[] = [
-  { series: 'done', name: 'Done per minute', look: 'done', least: 10, say: count },
-  { series: 'died', name: 'Died per minute', look: 'dead', least: 10, say: count },
-  { series: 'longest_wait_ms', name: 'Longest wait', look: 'waiting', least: 10_000, say: span },
+  { series: 'done', name: 'Done per minute', tone: 'done', minTop: 10, format: count },
+  { series: 'died', name: 'Died per minute', tone: 'dead', minTop: 10, format: count },
+  { series: 'longest_wait_ms', name: 'Longest wait', tone: 'waiting', minTop: 10_000, format: duration },
 ];
 
-/** Three charts on one axis of time with one line through them, so that cause and effect stand above each other. */
+/** Draws three charts with a shared time axis and cursor, so that cause and effect line up. */
 export function lastHour(
   activity: ActivityDto,
   minute: number | null,
@@ -31,7 +31,7 @@ export function lastHour(
   const length = activity.done.length;
   const shown = minute ?? length - 1;
   const at = activity.from + shown * MINUTE_MS;
-  const begins = failureBegins(activity.died);
+  const failureStart = findFailureStart(activity.died);
   const move = (event: PointerEvent) => {
     const box = (event.currentTarget as Element).querySelector('.over')!.getBoundingClientRect();
     const part = (event.clientX - box.left) / box.width;
@@ -51,37 +51,37 @@ export function lastHour(
       class="hour"
       tabindex="0"
       role="group"
-      aria-label="Charts. Arrow keys read single minutes."
+      aria-label="Charts. Use the arrow keys to select a minute."
       @pointermove=${move}
       @pointerleave=${() => read(null)}
       @keydown=${step}
     >
       ${CHARTS.map((chart) => drawChart(chart, activity[chart.series], shown))}
       <div class="over">
-        ${begins === null ? nothing : markAt(begins, length, `${clockMinute(activity.from + begins * MINUTE_MS)} jobs begin to die`)}
+        ${failureStart === null ? nothing : markAt(failureStart, length, `${clockMinute(activity.from + failureStart * MINUTE_MS)} jobs start dying`)}
         ${minute === null ? nothing : html`<i class="at" .style=${`left:${((minute + 0.5) / length) * 100}%`}></i>`}
       </div>
       <div class="axis" aria-hidden="true">
         ${[0, 15, 30, 45].map((past) => html`<small>${clockMinute(activity.from + past * MINUTE_MS)}</small>`)}<small>now</small>
       </div>
     </div>
-    ${hasWorkers ? nothing : html`<p><small>This process has no workers. What is done and dies in others is in their metrics, not here.</small></p>`}
+    ${hasWorkers ? nothing : html`<p><small>This process has no workers. Jobs that other processes run appear only in their metrics.</small></p>`}
   </section>`;
 }
 
-function drawChart({ name, look, least, say }: Chart, values: readonly number[], shown: number): TemplateResult {
+function drawChart({ name, tone, minTop, format }: Chart, values: readonly number[], shown: number): TemplateResult {
   const peak = Math.max(...values);
-  const top = Math.max(peak, least) * 1.08;
+  const top = Math.max(peak, minTop) * 1.08;
   const steps = values.map((value, index) => `V${((1 - value / top) * (HEIGHT - 1)).toFixed(1)}H${index + 1}`).join('');
-  const now = say(values[shown] ?? 0);
-  const most = `peak ${say(peak)}`;
-  return html`<div class="chart ${look}">
-    <div><small>${name}</small> <b>${now}</b> <small>${most}</small></div>
+  const now = format(values[shown] ?? 0);
+  const peakText = `peak ${format(peak)}`;
+  return html`<div class="chart ${tone}">
+    <div><small>${name}</small> <b>${now}</b> <small>${peakText}</small></div>
     <svg
       viewBox="0 0 ${values.length} ${HEIGHT}"
       preserveAspectRatio="none"
       role="img"
-      aria-label="${name} in the last hour: ${now}, ${most}"
+      aria-label="${name} in the last hour: ${now}, ${peakText}"
     >
       <path d="M-1 ${HEIGHT + 1}${steps}H${values.length + 1}V${HEIGHT + 1}"></path>
     </svg>
@@ -93,12 +93,12 @@ function markAt(minute: number, length: number, text: string): TemplateResult {
   return html`<i .style=${`left:${(minute / length) * 100}%`}><span class=${side}>${text}</span></i>`;
 }
 
-/** The minute with which a stretch of deaths begins that still goes on, or has just ended; null where little dies. */
-export function failureBegins(died: readonly number[]): number | null {
+/** Returns the minute in which a burst of dead jobs started, or null if few jobs died or they died at a steady rate. */
+export function findFailureStart(died: readonly number[]): number | null {
   const total = died.reduce((sum, value) => sum + value, 0);
   if (total < 10) return null;
   const usual = total / died.length;
-  const begin = died.findIndex((value) => value > usual);
-  const before = died.slice(0, begin).reduce((sum, value) => sum + value, 0);
-  return begin > 0 && before <= total / 10 ? begin : null;
+  const start = died.findIndex((value) => value > usual);
+  const before = died.slice(0, start).reduce((sum, value) => sum + value, 0);
+  return start > 0 && before <= total / 10 ? start : null;
 }

@@ -1,0 +1,139 @@
+import type { ErrorsDto, ListedScheduleDto, QueueDto, StatsDto, UnservedJobsDto } from '@orchd/api';
+import { clockMinute, count, firstLine, jobs, duration } from './format.js';
+
+/** A queue is falling behind when a job has waited longer than this. */
+export const LATE_MS = 60_000;
+const MAX_ERRORS = 3;
+
+export type ErrorGroup = ErrorsDto['errors'][number];
+
+/** The API groups errors by this many characters of their first line. */
+const ERROR_LENGTH = 300;
+
+/** Returns a predicate that checks if an error belongs to a group. A text search is not enough, because `code 1` also finds `code 10`. */
+export function groupMatcher({ queue, type, error }: ErrorGroup, all: readonly ErrorGroup[]): (message: string) => boolean {
+  const fixedLength = (pattern: string): number => pattern.replaceAll('…', '').length;
+  const narrower = all.filter((one) => one.queue === queue && one.type === type && fixedLength(one.error) > fixedLength(error));
+  return (message) => {
+    const line = firstLine(message).slice(0, ERROR_LENGTH);
+    return fits(line, error) && !narrower.some((other) => fits(line, other.error));
+  };
+}
+
+/** In a pattern, `…` matches anything. */
+function fits(line: string, pattern: string): boolean {
+  const parts = pattern.split('…');
+  if (line === pattern || parts.length === 1) return line === pattern;
+  const [first, last] = [parts[0]!, parts.at(-1)!];
+  if (!line.startsWith(first) || !line.endsWith(last)) return false;
+  let from = first.length;
+  for (const part of parts.slice(1, -1)) {
+    const at = line.indexOf(part, from);
+    if (at < 0) return false;
+    from = at + part.length;
+  }
+  return from + last.length <= line.length;
+}
+
+/** A problem to show on the overview, with a suggested fix. */
+export interface Problem {
+  readonly tone: 'dead' | 'waiting' | 'paused';
+  readonly title: string;
+  readonly text: string;
+  /** The error message of the jobs. */
+  readonly error?: string;
+  readonly queue?: string;
+  readonly type?: string;
+  readonly isPaused?: boolean;
+  /** The dead jobs that this is about. */
+  readonly group?: ErrorGroup;
+  /** The view that has more details. */
+  readonly shows?: 'waiting' | 'workers' | 'schedules';
+}
+
+export interface Facts {
+  readonly now: number;
+  readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved'>;
+  readonly queues: readonly QueueDto[];
+  readonly errors: ErrorsDto;
+  readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
+}
+
+/** Lists the current problems, worst first. Jobs that died more than an hour ago are ignored. */
+export function findProblems({ now, stats, queues, errors, overdue }: Facts): Problem[] {
+  const { workers, storage, unserved } = stats;
+  const found: Problem[] = [];
+  if (!storage.writable)
+    found.push({
+      tone: 'dead',
+      title: 'orchd is not accepting jobs',
+      text: 'Its storage is not writable. See the service logs for the reason.',
+    });
+  const paused = new Set(queues.filter((queue) => queue.paused).map(({ queue }) => queue));
+  const fresh = errors.errors.filter(({ last_hour }) => last_hour > 0).toSorted((a, b) => b.last_hour - a.last_hour);
+  // The remaining errors appear under "Why jobs died".
+  found.push(...fresh.slice(0, MAX_ERRORS).map((group) => dying(group, paused.has(group.queue), now)));
+  const silent = workers.configured - workers.healthy;
+  if (silent > 0) {
+    const title = `${silent} of ${workers.configured} workers ${silent === 1 ? 'is' : 'are'} not responding`;
+    found.push({
+      tone: 'waiting',
+      title,
+      text: 'Their handlers have stopped sending heartbeats. orchd will replace them.',
+      shows: 'workers',
+    });
+  }
+  found.push(...unserved.map(unservedJobs));
+  if (overdue.length > 0) found.push(overdueSchedules(overdue, now));
+  for (const { queue, ready, active, paused: isPaused, oldest_at: oldest } of queues) {
+    const waited = oldest === null ? 0 : now - oldest;
+    if (isPaused && ready > 0) {
+      const text = `${jobs(ready)} ${ready === 1 ? 'is' : 'are'} waiting${waited > LATE_MS ? `, the oldest for ${duration(waited)}` : ''}.`;
+      found.push({ tone: 'paused', title: `${queue} is paused`, text, queue, isPaused });
+    } else if (!isPaused && waited > LATE_MS && !unserved.some((one) => one.queue === queue)) {
+      found.push({
+        tone: 'waiting',
+        title: `${queue} is falling behind`,
+        text: `${jobs(ready)} ${ready === 1 ? 'is' : 'are'} waiting, the oldest for ${duration(waited)}.${active === 0 ? ' None is running. Check that a process has their handler and workers for this queue.' : ''}`,
+        queue,
+        shows: 'waiting',
+      });
+    }
+  }
+  return found;
+}
+
+const REASONS: Readonly<Record<UnservedJobsDto['reason'], string>> = {
+  no_workers: 'this process has no workers for that queue',
+  no_handler: 'this process has no handler for them',
+  not_loading: 'their handler module cannot be loaded (see the logs)',
+};
+
+function unservedJobs({ queue, type, jobs: ready, has_more: hasMore, oldest_s: ageS, reason }: UnservedJobsDto): Problem {
+  const many = `${jobs(ready)}${hasMore ? ' or more' : ''}`;
+  const text = `${many} ${ready === 1 ? 'is' : 'are'} waiting in ${queue}, the oldest for ${duration(ageS * 1000)}: ${REASONS[reason]}.`;
+  return { tone: 'waiting', title: `This process cannot run ${type}`, text, queue, type, shows: 'waiting' };
+}
+
+function overdueSchedules(overdue: Facts['overdue'], now: number): Problem {
+  const { name, type, next_at: dueAt } = overdue.toSorted((a, b) => (a.next_at ?? now) - (b.next_at ?? now))[0]!;
+  const title = overdue.length === 1 ? `The schedule ${name} is overdue` : `${count(overdue.length)} schedules are overdue`;
+  const text = `${name} was due ${duration(now - (dueAt ?? now))} ago. Start a process that has a handler for ${type} and workers for its queue.`;
+  return { tone: 'waiting', title, text, type: overdue.every((one) => one.type === type) ? type : undefined, shows: 'schedules' };
+}
+
+function dying(group: ErrorGroup, isPaused: boolean, now: number): Problem {
+  const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
+  const isOngoing = now - last < 60_000;
+  const took = last - first;
+  const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
+  const title = isPaused
+    ? `${queue} is paused after ${jobs(died)} of type ${type} died`
+    : `${type} is failing: ${jobs(died)} died ${inTime}`;
+  const text = isPaused
+    ? `No more jobs will die while ${queue} is paused. Fix the cause, resume ${queue}, then retry 10 as a test.`
+    : isOngoing
+      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}Pause the queue, fix the cause, then retry.`
+      : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
+  return { tone: 'dead', title, text, error, queue, isPaused, group };
+}
