@@ -57,7 +57,7 @@ describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
     // Where it takes more than a second it tells how far it is.
     expect({ code: moved.code, stderr: moved.stderr.replace(/^orchd: \d+ of \d+ jobs\n/gm, '') }).toEqual({
       code: 0,
-      stderr: 'orchd: Redis keeps no log: a restart of it loses jobs\n',
+      stderr: 'orchd: Redis has no append-only file, so restarting it loses jobs\n',
     });
     expect(moved.stdout).toContain(`${before.size} jobs, ${before.size} moved, 0 already present; durability memory\n`);
 

@@ -52,7 +52,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
       expect(await adapter.get('dead')).toMatchObject({ state: 'ready', requeues: 1 });
     });
     expect(await adapter.get('living')).toMatchObject({ state: 'active', requeues: 0 });
-    expect(space.warnings).toContain('the clock of Redis was set');
+    expect(space.warnings).toContain('the Redis clock jumped');
   });
 
   it('forward, before a process has looked for dead workers: takes no job from a living one (R7)', async () => {
@@ -87,7 +87,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     clock.setAhead(0);
     const { adapter } = await space.opened();
     await add(adapter, { id: 'living' });
-    await take(adapter, 1, SHORT_LEASE_MS); // walks of the running jobs come twice a lease
+    await take(adapter, 1, SHORT_LEASE_MS);
     await eventually(async () => {
       await adapter.reap(100);
       expect(await adapter.get('dead')).toMatchObject({ state: 'ready', requeues: 1 });
@@ -102,7 +102,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     await gone.adapter.reap(100);
     clock.setAhead(HOUR_S);
     await gone.adapter.reap(100);
-    const last = await space.opened(); // has written while the clock was ahead, as every process does each second
+    const last = await space.opened(); // Its probe writes a timestamp while the clock is ahead.
     for (const { adapter } of [gone, last]) await adapter.close();
     clock.setAhead(0);
     const { adapter } = await space.opened();

@@ -58,6 +58,6 @@ describeWith([REDIS, command('openssl')], 'a Redis that lets in only clients wit
     const env = { ...secrets(), ORCHD_REDIS_URL: `rediss://127.0.0.1:${port}`, ORCHD_REDIS_KEY: '' };
     const service = orchd.launch({ storage: 'redis', env });
     expect((await service.exited).code).toBe(78);
-    expect(service.stderr).toBe('orchd: ORCHD_REDIS_KEY: is missing: a certificate and its key belong together\n');
+    expect(service.stderr).toBe('orchd: ORCHD_REDIS_KEY: is missing: a certificate and its key must be set together\n');
   });
 });

@@ -6,13 +6,13 @@ const JOB = { id: 'job' } as JobRecord;
 const NOTHING: ClaimReply = { jobs: [], lookAgainInMs: null };
 const REQUEST: ClaimRequest = { queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 600_000 };
 
-/** Lets everything happen that does not wait for a timer. */
+/** Runs everything that is not waiting for a timer. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('PendingClaims', () => {
   const clock = new ManualClock();
 
-  /** @param replies to one look after the other; functions are called first, errors are thrown */
+  /** @param replies the replies to successive polls. A function is called to get the reply, and an error is thrown. */
   function pending(replies: (ClaimReply | Error | (() => ClaimReply))[], options: Partial<PendingClaimsOptions> = {}): PendingClaims {
     const ask = (): Promise<ClaimReply> => {
       const reply = replies.shift() ?? NOTHING;

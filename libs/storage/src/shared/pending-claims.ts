@@ -2,25 +2,26 @@ import { hasCode, type ClaimRequest, type Clock, type JobRecord } from '../contr
 
 export interface ClaimReply {
   readonly jobs: readonly JobRecord[];
-  /** When to look again without a notification: a delayed job is due, a rate has room. Null: when something comes. */
+  /** When to poll again without a notification, because a delayed job is due or a limit allows another job. Null means no such time. */
   readonly lookAgainInMs: number | null;
 }
 
 export interface PendingClaimsOptions {
   readonly clock: Clock;
   readonly ask: (request: ClaimRequest) => Promise<ClaimReply>;
-  /** Jobs that arrived after their claim had been aborted. Resolves when others can have them. */
+  /** Releases jobs that arrived after their claim was aborted. Resolves when other claims can take them. */
   readonly giveBack: (jobs: readonly JobRecord[]) => Promise<unknown>;
-  /** Asks other processes to notify this one of new jobs of this queue for so long. Null: it looks more often instead. */
+  /** Asks other processes to notify this one of new jobs in a queue for the given time. If null, claims poll more often instead. */
   readonly announce: ((queue: string, forMs: number) => Promise<unknown>) | null;
 }
 
-/** A net under the notifications: a claim that waits looks at least so often. */
-const LOOK_MS = 1000;
-const LOOK_UNTOLD_MS = 100;
-/** Longer than until the next look, so that there is no gap. While a queue is busy it runs out, and new jobs notify no process. */
+/** A waiting claim polls at least this often, in case a notification is lost. */
+const POLL_MS = 1000;
+/** The poll interval if there are no notifications. */
+const UNNOTIFIED_POLL_MS = 100;
+/** Exceeds the poll interval, so that announcements overlap. It lapses while a queue is busy, which saves the notifications. */
 const ANNOUNCED_MS = 2500;
-/** How long an aborted claim waits for its answer, so that jobs in it are back in the queue when it ends. */
+/** How long an aborted claim waits for its reply, so that any jobs in it are back in the queue when the claim resolves. */
 const ABORT_MS = 200;
 const NOTHING: ClaimReply = { jobs: [], lookAgainInMs: null };
 
@@ -29,14 +30,14 @@ interface Waiter {
   readonly wake: () => void;
 }
 
-/** Claims that wait for a first job, in a storage that other processes share. */
+/** Implements waiting claims for a storage that is shared with other processes. */
 export class PendingClaims {
   readonly #options: PendingClaimsOptions;
   readonly #waiters = new Set<Waiter>();
-  /** Until when other processes notify this one, by queue. */
+  /** For each queue, the time until which other processes notify this one. */
   readonly #announced = new Map<string, number>();
-  /** Rises with each notification: one that comes while the answer "nothing" is on its way must not be lost. */
-  #news = 0;
+  /** Counts notifications, so that one that arrives while an empty reply is in flight is not lost. */
+  #notifications = 0;
   #open = false;
 
   constructor(options: PendingClaimsOptions) {
@@ -47,7 +48,7 @@ export class PendingClaims {
     this.#open = true;
   }
 
-  /** All that wait end with nothing. */
+  /** Makes all waiting claims resolve with no jobs. */
   close(): void {
     this.#open = false;
     this.#announced.clear();
@@ -55,12 +56,12 @@ export class PendingClaims {
   }
 
   wake(queue: string): void {
-    this.#news++;
+    this.#notifications++;
     for (const waiter of [...this.#waiters]) if (waiter.queue === queue) waiter.wake();
   }
 
   wakeAll(): void {
-    this.#news++;
+    this.#notifications++;
     for (const waiter of [...this.#waiters]) waiter.wake();
   }
 
@@ -68,66 +69,73 @@ export class PendingClaims {
     const { queue, signal, waitMs = 0 } = request;
     const { clock } = this.#options;
     const deadlineMs = clock.monoMs() + waitMs;
-    for (let asked = 0; !signal?.aborted && this.#open; asked++) {
-      const news = this.#news;
+    for (let polls = 0; !signal?.aborted && this.#open; polls++) {
+      const notifications = this.#notifications;
       const isAnnounced = (this.#announced.get(queue) ?? 0) > clock.monoMs();
-      const reply = await this.#ask(request).catch((error: unknown) => {
-        // A claim that waits already goes on waiting while the server is away.
-        if (asked > 0 && (hasCode(error, 'storage_unavailable') || hasCode(error, 'outcome_unknown'))) return NOTHING;
+      const reply = await this.#poll(request).catch((error: unknown) => {
+        // A claim that is already waiting keeps waiting during an outage.
+        if (polls > 0 && (hasCode(error, 'storage_unavailable') || hasCode(error, 'outcome_unknown'))) return NOTHING;
         throw error;
       });
       if (reply.jobs.length > 0) return [...reply.jobs];
       const restMs = deadlineMs - clock.monoMs();
       if (restMs <= 0 || signal?.aborted) break;
-      // No notification was sent before the others knew that this process waits: look once more.
-      if (news === this.#news && (await this.#announce(queue, isAnnounced))) continue;
-      const lookMs = this.#options.announce === null ? LOOK_UNTOLD_MS : LOOK_MS;
-      if (news === this.#news) await this.#wait(queue, Math.min(restMs, lookMs, reply.lookAgainInMs ?? lookMs), signal);
+      // Other processes sent no notifications before the announcement, so poll once more.
+      if (notifications === this.#notifications && (await this.#announce(queue, isAnnounced))) continue;
+      const pollMs = this.#options.announce === null ? UNNOTIFIED_POLL_MS : POLL_MS;
+      if (notifications === this.#notifications) await this.#wait(queue, Math.min(restMs, pollMs, reply.lookAgainInMs ?? pollMs), signal);
     }
     return [];
   }
 
-  /** Ends with nothing when the claim is aborted; what then still arrives is given back. */
-  #ask(request: ClaimRequest): Promise<ClaimReply> {
+  /** Resolves with no jobs if the claim is aborted, and releases any jobs that arrive afterwards. */
+  #poll(request: ClaimRequest): Promise<ClaimReply> {
     const { clock, ask, giveBack } = this.#options;
     const { signal } = request;
-    const asking = ask(request);
-    if (signal === undefined) return asking;
+    const polling = ask(request);
+    if (signal === undefined) return polling;
     return new Promise((resolve, reject) => {
       let isAborted = false;
       const abort = (): void => {
         isAborted = true;
         const cancelTimer = clock.setTimer(ABORT_MS, () => resolve(NOTHING));
-        asking
+        polling
           .then(({ jobs }) => giveBack(jobs))
           .catch(() => undefined)
-          .finally(() => (cancelTimer(), resolve(NOTHING)));
+          .finally(() => {
+            cancelTimer();
+            resolve(NOTHING);
+          });
       };
       signal.addEventListener('abort', abort, { once: true });
-      asking
+      polling
         .then(
-          (reply) => isAborted || resolve(reply),
-          (error: unknown) => isAborted || reject(error as Error),
+          (reply) => {
+            if (!isAborted) resolve(reply);
+          },
+          (error: Error) => {
+            if (!isAborted) reject(error);
+          },
         )
         .finally(() => signal.removeEventListener('abort', abort));
     });
   }
 
-  /** Resolves with true when there was a gap, in which a job may have come unheard. */
+  /** Resolves with true if there was a gap between announcements, during which a job may have arrived without a notification. */
   async #announce(queue: string, isAnnounced: boolean): Promise<boolean> {
     const { announce, clock } = this.#options;
     if (announce === null) return false;
     const nowMs = clock.monoMs();
-    if ((this.#announced.get(queue) ?? 0) > nowMs + LOOK_MS) return !isAnnounced;
-    const isDone = await announce(queue, ANNOUNCED_MS).then(
+    if ((this.#announced.get(queue) ?? 0) > nowMs + POLL_MS) return !isAnnounced;
+    const succeeded = await announce(queue, ANNOUNCED_MS).then(
       () => true,
-      () => false, // the next look is soon
+      () => false, // The next poll follows soon.
     );
-    if (isDone && this.#open) this.#announced.set(queue, nowMs + ANNOUNCED_MS);
-    return isDone && !isAnnounced;
+    if (succeeded && this.#open) this.#announced.set(queue, nowMs + ANNOUNCED_MS);
+    return succeeded && !isAnnounced;
   }
 
-  /** Resolves when it is worth asking again, or when time, signal or closing ends the wait. */
+  /** Resolves on a notification, after the given time, on an abort, or when the storage closes. */
   #wait(queue: string, ms: number, signal: AbortSignal | undefined): Promise<void> {
     if (ms <= 0 || signal?.aborted || !this.#open) return Promise.resolve();
     return new Promise((resolve) => {

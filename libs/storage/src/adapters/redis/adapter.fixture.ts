@@ -5,22 +5,22 @@ import { RedisServer } from './redis-server.fixture.js';
 import { TcpProxy } from './tcp-proxy.fixture.js';
 
 const DEADLINE_MS = 15_000;
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
-/** Looks again and again until it sees what it waits for; throws what the last look threw. */
-export async function eventually<T>(look: () => Promise<T> | T, deadlineMs = DEADLINE_MS): Promise<T> {
+/** Retries a check until it passes. At the deadline, it throws the check's last error. */
+export async function eventually<T>(check: () => Promise<T> | T, deadlineMs = DEADLINE_MS): Promise<T> {
   const endMs = performance.now() + deadlineMs;
   for (;;) {
     try {
-      return await look();
+      return await check();
     } catch (error) {
       if (performance.now() > endMs) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 
-/** How late this process was at most, in all its looks together: what a busy machine adds to a time that is measured. */
+/** Measures the total event loop delay, which is how much a busy machine adds to a measured time. */
 export class Lateness {
   static readonly #STEP_MS = 10;
   #expectedMs = performance.now() + Lateness.#STEP_MS;
@@ -37,7 +37,7 @@ export class Lateness {
   }
 }
 
-/** Adapters of one namespace, each with a wire of its own, all gone with `dispose`. */
+/** Creates adapters that share a namespace, each behind its own proxy. `dispose` closes them all. */
 export class Namespace {
   static #number = 0;
   readonly warnings: string[] = [];
@@ -45,7 +45,7 @@ export class Namespace {
   readonly #adapters: StorageAdapter[] = [];
   readonly #wires: TcpProxy[] = [];
 
-  /** @param prefix a namespace that is there already; else a new one */
+  /** @param prefix the prefix of an existing namespace. By default, a new namespace is used. */
   constructor(
     server: RedisServer,
     readonly prefix = `faults-${++Namespace.#number}`,
@@ -57,10 +57,12 @@ export class Namespace {
     return `{${this.prefix}}:${name}`;
   }
 
-  /** Not opened. */
+  /** Creates an adapter without opening it. */
   async adapter(options: RedisStorageOptions = {}): Promise<{ adapter: RedisStorageAdapter; wire: TcpProxy }> {
     const wire = await TcpProxy.before(this.#server.port);
-    const warn = (message: string): void => void this.warnings.push(message);
+    const warn = (message: string): void => {
+      this.warnings.push(message);
+    };
     const adapter = new RedisStorageAdapter({ url: wire.url, prefix: this.prefix, warn, ...options });
     this.#wires.push(wire);
     this.#adapters.push(adapter);
@@ -79,22 +81,27 @@ export class Namespace {
   }
 }
 
-/** What the tests of a suite work on: a Redis, and a namespace of its own for each test. */
+/** A Redis server, and a separate namespace for each test. */
 export interface TestRedis {
   readonly server: RedisServer;
   readonly space: Namespace;
 }
 
 /**
- * To be called in the body of `describeRedis`.
+ * Call this in the body of `describeRedis`.
  *
- * @param lifetime 'test' starts another server for each test
- * @param args as on the command line: '--appendonly', 'yes'
+ * @param lifetime 'test' starts a new server for each test
+ *
+ * @param args command-line arguments for the server, such as '--appendonly', 'yes'
  */
 export function useRedis(lifetime: 'file' | 'test' = 'file', ...args: string[]): TestRedis {
   const redis = {} as { server: RedisServer; space: Namespace };
-  (lifetime === 'file' ? beforeAll : beforeEach)(async () => void (redis.server = await RedisServer.start(...args)));
-  beforeEach(() => void (redis.space = new Namespace(redis.server)));
+  (lifetime === 'file' ? beforeAll : beforeEach)(async () => {
+    redis.server = await RedisServer.start(...args);
+  });
+  beforeEach(() => {
+    redis.space = new Namespace(redis.server);
+  });
   afterEach(() => redis.space.dispose());
   (lifetime === 'file' ? afterAll : afterEach)(() => redis.server.stop());
   return redis;
@@ -127,7 +134,7 @@ export async function all(adapter: StorageAdapter): Promise<JobRecord[]> {
   return jobs;
 }
 
-/** Claims and acks until nothing is left; resolves with the ids, in that order. */
+/** Claims and acks jobs until none is ready. Resolves with their ids in delivery order. */
 export async function drain(adapter: StorageAdapter): Promise<string[]> {
   const done: string[] = [];
   for (let jobs = await take(adapter, 100); jobs.length > 0; jobs = await take(adapter, 100)) {

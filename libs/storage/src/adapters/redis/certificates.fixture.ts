@@ -3,10 +3,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** The name in the certificates of {@link Certificates}, which no name server knows. */
+/** The server name in the certificates. It does not resolve in DNS. */
 export const SERVER_NAME = 'redis.test';
 
-/** A private certificate authority, and what it has signed: one certificate for servers and one for clients. */
+/** A private certificate authority, with one server certificate and one client certificate. */
 export class Certificates {
   readonly #dir = mkdtempSync(join(tmpdir(), 'orchd-certificates-'));
   readonly ca = join(this.#dir, 'ca.crt');
@@ -21,14 +21,14 @@ export class Certificates {
     return join(this.#dir, name);
   }
 
-  /** A file that is not of this authority. */
+  /** Writes a file with arbitrary content and returns its path. */
   other(text: string): string {
     const file = join(this.#dir, 'other');
     writeFileSync(file, text);
     return file;
   }
 
-  /** What makes a Redis, or a Sentinel, listen behind TLS, and ask its clients for a certificate. */
+  /** The settings that make a Redis or a Sentinel use TLS and require client certificates. */
   serverSettings(port: number): readonly (readonly [name: string, value: string])[] {
     return [
       ['tls-port', String(port)],

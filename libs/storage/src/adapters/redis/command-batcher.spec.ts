@@ -5,18 +5,18 @@ interface Call {
   end(error?: Error): void;
 }
 
-/** Batchers of numbers whose calls end when the test says so. */
+/** Batchers of numbers, whose calls are completed by the test. */
 class Calls {
   readonly sent: Call[] = [];
   synced = false;
-  /** Called when an answer is read. */
+  /** Called when a reply is decoded. */
   reading = (): void => undefined;
   readonly #limiter = new ConcurrencyLimiter(() => this.synced);
   readonly batcher = this.makeBatcher();
 
-  makeBatcher(patienceMs?: number): CommandBatcher<number, string> {
+  makeBatcher(maxWaitMs?: number): CommandBatcher<number, string> {
     return new CommandBatcher({
-      patienceMs,
+      maxWaitMs,
       limiter: this.#limiter,
       weigh: (op) => op,
       send: (ops) =>
@@ -31,7 +31,7 @@ class Calls {
   }
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('CommandBatcher', () => {
   it('sends what arrives in one turn as one call, in order, and answers each', async () => {

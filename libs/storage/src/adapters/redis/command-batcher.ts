@@ -1,15 +1,14 @@
 import { OrchdError } from '../../contract/index.js';
 
-/** How one kind of call is sent, many at a time. */
 export interface BatcherOptions<Op, Reply> {
   /** Shared with the other batchers of the connection. */
   readonly limiter: ConcurrencyLimiter;
-  /** Sends the ops as one script call; resolves when it is answered, with what reads the answer: one reply for each, in order. */
+  /** Sends the ops in one script call. Resolves with a function that decodes the replies, one per op and in order. */
   readonly send: (ops: readonly Op[]) => Promise<() => readonly Reply[]>;
-  /** What counts towards the size of a call: its jobs, or more where they are large. */
+  /** Returns how much an op adds to the size of a call: its number of jobs, or more if they are large. */
   readonly weigh: (op: Op) => number;
-  /** New ops are refused `storage_busy` while one has waited for longer than this to be sent; default: never. */
-  readonly patienceMs?: number | undefined;
+  /** New ops fail with `storage_busy` while an earlier one has waited this long to be sent. By default there is no limit. */
+  readonly maxWaitMs?: number | undefined;
 }
 
 interface Waiting<Op, Reply> {
@@ -20,17 +19,16 @@ interface Waiting<Op, Reply> {
 }
 
 /**
- * Jobs in one script call: long enough to be cheap, short enough not to hold Redis up for others, and for the two halves of 256 workers to
- * take turns. An op that is larger goes alone.
+ * The maximum weight of one script call. It is large enough to amortize the call, and small enough that Redis is not blocked and that two
+ * halves of 256 workers take turns. A heavier op is sent alone.
  */
 export const MAX_WEIGHT = 128;
-/** Less makes calls that cost more than what they do. */
+/** Splitting a lighter batch costs more than it gains. */
 const WORTH_HALVING = 8;
 
 /**
- * Collects what arrives in one turn of the event loop, and until there is room for a call, and sends it as one script call, or as two where
- * it is much. Invariant: ops leave in the order in which they came, and Redis runs the calls of one connection in the order in which they
- * were sent.
+ * Collects the ops that arrive in one turn of the event loop, or until the limiter admits a call, and sends them as one script call. A
+ * large batch is split in two. Ops are sent in order of arrival, and Redis runs the calls of a connection in the order they were sent.
  */
 export class CommandBatcher<Op, Reply> {
   readonly #options: BatcherOptions<Op, Reply>;
@@ -38,7 +36,7 @@ export class CommandBatcher<Op, Reply> {
   #first = 0;
   #inFlight = 0;
   #scheduled = false;
-  /** Asked for room, and not yet let in. */
+  /** True while this batcher waits for the limiter. */
   #entering = false;
   #idle: (() => void)[] = [];
 
@@ -49,8 +47,8 @@ export class CommandBatcher<Op, Reply> {
   push(op: Op): Promise<Reply> {
     const sinceMs = performance.now();
     const oldestMs = this.#waiting[this.#first]?.sinceMs ?? sinceMs;
-    if (sinceMs - oldestMs > (this.#options.patienceMs ?? Infinity)) {
-      return Promise.reject(new OrchdError('storage_busy', 'too much waits for Redis'));
+    if (sinceMs - oldestMs > (this.#options.maxWaitMs ?? Infinity)) {
+      return Promise.reject(new OrchdError('storage_busy', 'too many jobs are waiting to be sent to Redis'));
     }
     return new Promise<Reply>((resolve, reject) => {
       this.#waiting.push({ sinceMs, op, resolve, reject });
@@ -60,7 +58,7 @@ export class CommandBatcher<Op, Reply> {
     });
   }
 
-  /** Resolves when every op that came was answered. */
+  /** Resolves when every op has received its reply. */
   idle(): Promise<void> {
     if (this.#isIdle) return Promise.resolve();
     return new Promise((resolve) => this.#idle.push(resolve));
@@ -85,7 +83,7 @@ export class CommandBatcher<Op, Reply> {
     this.#entering = false;
     this.#inFlight++;
     const batch = this.#take();
-    // What waits already is sent before the answers are read, so that Redis has work meanwhile.
+    // The next batch is sent before these replies are decoded, so that Redis is busy in the meantime.
     const answered = this.#options.send(batch.map(({ op }) => op)).finally(() => this.#options.limiter.leave());
     this.#enter();
     try {
@@ -98,15 +96,15 @@ export class CommandBatcher<Op, Reply> {
     if (this.#isIdle) for (const resolve of this.#idle.splice(0)) resolve();
   };
 
-  /** What waits, or half of it, so that there are two calls on their way. */
+  /** Takes the waiting ops, or half of them if that puts two calls in flight. */
   #take(): Waiting<Op, Reply>[] {
     const { weigh, limiter } = this.#options;
     const waiting = this.#waiting.length - this.#first;
-    const most = limiter.wantsTwo && this.#isWorthHalving() ? Math.ceil(waiting / 2) : waiting;
+    const maxOps = limiter.shouldSplit && this.#isWorthHalving() ? Math.ceil(waiting / 2) : waiting;
     let end = this.#first;
     let weight = 0;
     do weight += weigh(this.#waiting[end++]!.op);
-    while (end < this.#first + most && weight + weigh(this.#waiting[end]!.op) <= MAX_WEIGHT);
+    while (end < this.#first + maxOps && weight + weigh(this.#waiting[end]!.op) <= MAX_WEIGHT);
     const batch = this.#waiting.slice(this.#first, end);
     this.#first = end;
     if (end === this.#waiting.length) {
@@ -127,39 +125,38 @@ export class CommandBatcher<Op, Reply> {
 }
 
 /**
- * Calls on their way over one connection. Redis answers all that it has read together, after the last of it: with one call under way and
- * one behind it, it has work while the answers to the one before are read, and more would only be answered later.
+ * The number of calls in flight on one connection. With two, Redis works on one while this process decodes the other. More would only add
+ * latency, because Redis replies to everything it has read at once.
  */
-const MOST = 2;
-/** Where each answer waits for a sync, what is answered together shares one. */
-const MOST_SYNCED = 6;
+const MAX_IN_FLIGHT = 2;
+/** The limit if Redis syncs before it replies. Calls that are answered together share one fsync. */
+const MAX_IN_FLIGHT_SYNCED = 6;
 
-/** Sends one call. */
 type Send = () => Promise<unknown>;
 
-/** Bounds the calls of several batchers, which get room in the order in which they ask. */
+/** Limits the calls in flight across several batchers, and admits them in order of arrival. */
 export class ConcurrencyLimiter {
   readonly #synced: () => boolean;
   readonly #waiting: Send[] = [];
   #inFlight = 0;
 
-  /** @param synced whether Redis syncs what it has done before it answers */
+  /** @param synced returns whether Redis syncs its writes before it replies */
   constructor(synced: () => boolean) {
     this.#synced = synced;
   }
 
-  /** Whether the call that is about to be sent should leave some of its work to a second one beside it. */
-  get wantsTwo(): boolean {
+  /** Whether the call that is about to be sent should leave half of its work to a second call. */
+  get shouldSplit(): boolean {
     return this.#inFlight === 1 && !this.#synced();
   }
 
-  /** `send` is called when there is room, perhaps at once; it calls `leave` when it is answered. */
+  /** Calls `send` as soon as the limit allows, possibly at once. `send` must call `leave` when its reply arrives. */
   enter(send: Send): void {
     this.#waiting.push(send);
     this.#admit();
   }
 
-  /** Makes one call when there is room. */
+  /** Makes one call as soon as the limit allows. */
   run<T>(call: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.enter(() =>
@@ -176,7 +173,7 @@ export class ConcurrencyLimiter {
   }
 
   #admit(): void {
-    while (this.#waiting.length > 0 && this.#inFlight < (this.#synced() ? MOST_SYNCED : MOST)) {
+    while (this.#waiting.length > 0 && this.#inFlight < (this.#synced() ? MAX_IN_FLIGHT_SYNCED : MAX_IN_FLIGHT)) {
       this.#inFlight++;
       void this.#waiting.shift()!();
     }

@@ -1,73 +1,67 @@
 import { createHash } from 'node:crypto';
 import { LIMITS, type ExtendRequest, type JobError, type Lease, type NackDisposition, type RequeueReason } from '../../contract/index.js';
 
-/** One thing a worker says about its delivery: a letter, the lease, and what the letter takes (see deliver.lua.ts). */
-export type DeliveryOp = readonly string[];
+/** The functions of the table `operations` in deliver.lua.ts. */
+type Operation = 'ack' | 'ack_result' | 'nack' | 'release' | 'requeue' | 'extend' | 'progress';
 
-/** What the deliver script says of an op. */
-export const LOST = 0;
-export const CANCEL_REQUESTED = 2;
+/** One operation of the deliver script. */
+export type DeliveryOp = readonly [operation: Operation, id: string, epoch: string, ...args: string[]];
 
-const BYTES_OF_AN_OP = 4096;
-/** A digest longer than this would be shorter as a hash. */
-const PLAIN_DIGEST = 20;
+/** The deliver script's reply to an operation. `held` also means that a job was settled. */
+export const DeliveryReply = { lost: 0, held: 1, cancelRequested: 2 } as const;
 
-/** Results and messages, the large part of an op, come last. */
+/** In a batch, this much text counts as one more operation. */
+const BYTES_PER_WEIGHT = 4096;
+/** Arguments up to this length are stored as they are, because their hash would be no shorter. */
+const PLAIN_DIGEST_BYTES = 20;
+
+/** Only the last argument of an operation can be large. */
 export function weighOp(op: DeliveryOp): number {
-  return 1 + Math.floor(op[op.length - 1]!.length / BYTES_OF_AN_OP);
+  return 1 + Math.floor(op[op.length - 1]!.length / BYTES_PER_WEIGHT);
 }
 
 export function extendOp(lease: Lease, leaseMs: number): DeliveryOp {
-  return ['x', lease.id, String(lease.epoch), String(leaseMs)];
+  return ['extend', lease.id, String(lease.epoch), String(leaseMs)];
 }
 
-/** Null where the worker has told nothing. */
+/** Returns null if the request has neither progress nor log lines. */
 export function progressOp({ lease, progress, log = [] }: ExtendRequest): DeliveryOp | null {
   if (progress === undefined && log.length === 0) return null;
   const { percent, note } = progress ?? { percent: '', note: null };
-  const text = note === null ? ['0'] : ['1', note];
+  const notes = note === null ? [] : [note];
   const lines = log
     .slice(-LIMITS.logLines)
     .map((line) => (line.length <= LIMITS.logLine ? line : line.slice(0, LIMITS.logLine).toWellFormed()));
-  return ['o', lease.id, String(lease.epoch), String(percent), ...text, String(lines.length), ...lines];
+  return ['progress', lease.id, String(lease.epoch), String(percent), String(notes.length), ...notes, String(lines.length), ...lines];
 }
 
 export function ackOp(lease: Lease, result: string | null): DeliveryOp {
   const epoch = String(lease.epoch);
-  return result === null ? ['a', lease.id, epoch, '-'] : ['A', lease.id, epoch, digest(result), result];
+  return result === null ? ['ack', lease.id, epoch] : ['ack_result', lease.id, epoch, digest(result), result];
 }
 
-export function nackOp(lease: Lease, error: JobError, disposition: NackDisposition): DeliveryOp {
+export function nackOp(lease: Lease, { code, message, place = '' }: JobError, disposition: NackDisposition): DeliveryOp {
   const retry = 'retryInMs' in disposition ? String(disposition.retryInMs) : 'dead';
-  return [
-    'n',
-    lease.id,
-    String(lease.epoch),
-    digest(`${error.code} ${retry} ${error.message}`),
-    retry,
-    error.code,
-    error.place ?? '',
-    error.message,
-  ];
+  return ['nack', lease.id, String(lease.epoch), digest(`${code} ${retry} ${message}`), retry, code, place, message];
 }
 
 export function releaseOp(lease: Lease, inMs: number): DeliveryOp {
-  return ['l', lease.id, String(lease.epoch), digest(String(inMs)), String(inMs)];
+  return ['release', lease.id, String(lease.epoch), digest(String(inMs)), String(inMs)];
 }
 
 /**
- * @param random uniform in [0, 1), for the jitter of the wait, if there is one
- * @param message empty for the usual one
+ * @param random a uniform number in [0, 1) for the jitter of the backoff
+ * @param message empty for the default message
  */
 export function requeueOp(lease: Lease, reason: RequeueReason, random: number, message: string): DeliveryOp {
-  return ['q', lease.id, String(lease.epoch), digest(reason), reason, String(random), message];
+  return ['requeue', lease.id, String(lease.epoch), digest(reason), reason, String(random), message];
 }
 
 /**
- * Stands for the arguments of a settle in its mark (R4). A short text stands for itself; a longer one is hashed: to 96 bits, enough against
- * a worker's mistake, for both calls come from the lease's holder.
+ * Identifies the arguments of an operation, so that a repeated call is recognized (R4). Both calls come from the holder of the lease, so a
+ * 96-bit hash is enough.
  */
 function digest(text: string): string {
-  if (text.length <= PLAIN_DIGEST && Buffer.byteLength(text) <= PLAIN_DIGEST) return `=${text}`;
+  if (text.length <= PLAIN_DIGEST_BYTES && Buffer.byteLength(text) <= PLAIN_DIGEST_BYTES) return `=${text}`;
   return `#${createHash('sha1').update(text).digest('base64url').slice(0, 16)}`;
 }

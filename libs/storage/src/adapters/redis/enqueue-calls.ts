@@ -1,125 +1,108 @@
-import { createHash } from 'node:crypto';
 import { OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from '../../contract/index.js';
-import { PIECE_BYTES } from './format.js';
 import { encodeOptions } from './format.js';
+import { hasOnlyPayload, writeRequestFields } from './job-fields.js';
 
-/** The jobs of one enqueue call; accepted whole or not at all. */
+/** The jobs of one enqueue call. Either all of them are accepted or none is. */
 export type EnqueueCall = readonly CheckedJob[];
 
-/** What a script says of one call: the same of all its jobs, or something of each, or the place of a conflict in it. */
-export type EnqueueReply = number | Made | readonly (Made | Duplicate)[];
-type Made = 'r' | 'd';
+/**
+ * A script's reply to one call: the state in which all its jobs were created, an outcome for each job, or the 1-based position of the job
+ * that conflicts.
+ */
+export type EnqueueReply = JobState | readonly (JobState | Duplicate)[] | number;
 type Duplicate = readonly [id: string, state: JobState, queue: string, type: string];
 
-/** A payload of this size weighs as much as a job. */
-const BYTES_OF_A_JOB = 4096;
+/** In a batch, this much payload counts as one more job. */
+const BYTES_PER_WEIGHT = 4096;
 
 export function weighCall(jobs: EnqueueCall): number {
-  return jobs.reduce((weight, { payload }) => weight + 1 + Math.floor(payload.length / BYTES_OF_A_JOB), 0);
+  return jobs.reduce((weight, { payload }) => weight + 1 + Math.floor(payload.length / BYTES_PER_WEIGHT), 0);
 }
 
-/**
- * The arguments of `enqueueNew` for jobs that all fit it, else null. Options are sent once for all jobs with them that follow each other; all
- * of them stay in their order.
- */
-export function encodeNew(calls: readonly EnqueueCall[]): string[] | null {
+/** Returns the arguments of the `enqueuePlain` script, or null if any job needs the general script. */
+export function encodePlain(calls: readonly EnqueueCall[]): string[] | null {
   const args: string[] = [];
-  let options = '';
+  let runOptions = '';
   let countAt = 0;
-  let last = '';
+  let lastId = '';
   for (const jobs of calls) {
     for (const job of jobs) {
-      if (!isNewAndReady(job) || job.id <= last) return null;
-      const its = encodeOptions(job);
-      if (its !== options) {
-        options = its;
+      if (!isPlain(job) || job.id <= lastId) return null;
+      const options = encodeOptions(job);
+      if (options !== runOptions) {
+        runOptions = options;
         countAt = args.push(options, '') - 1;
       }
       args.push(job.id, job.payload);
       args[countAt] = String((args.length - 1 - countAt) / 2);
-      last = job.id;
+      lastId = job.id;
     }
   }
   return args;
 }
 
-function isNewAndReady(job: CheckedJob): boolean {
-  return job.hasNewId && job.delayMs === 0 && job.runAt === null && job.dedupeKey === null && job.fingerprint === null && !job.meta;
+function isPlain(job: CheckedJob): boolean {
+  return job.hasNewId && job.delayMs === 0 && job.runAt === null && hasOnlyPayload(job);
 }
 
 /**
- * The arguments of `enqueue`, for any jobs: whether the ids ascend, the number of headers, the headers, the number of ids, the ids, then each
- * call as the number of its jobs and the jobs. A header is what many jobs have in common, sent once; a job is the number of its header, its
- * payload, and what the header announces.
+ * Returns the arguments of the `enqueue` script: 1 if the ids ascend, the number of headers, the headers, and then for each call the number
+ * of its jobs and the jobs.
+ *
+ * A header holds what many jobs have in common: the options, 1 if the id was generated, the timing (`now`, `delay` or `run_at`) and the
+ * names of the hash fields. A job is the number of its header, its id, its delay or run time if it has one, and the values of those fields.
  */
 export function encodeCalls(calls: readonly EnqueueCall[]): string[] {
-  const headers = new Map<string, string>();
-  const ids: string[] = [];
+  const headerNumbers = new Map<string, string>();
   const body: string[] = [];
+  let idsAscend = true;
+  let lastId = '';
   for (const jobs of calls) {
     body.push(String(jobs.length));
     for (const job of jobs) {
-      ids.push(job.id);
-      encodeJob(job, headers, body);
+      // Ids are ASCII, so JavaScript compares them in the same way as Redis.
+      idsAscend &&= job.id > lastId;
+      lastId = job.id;
+      encodeJob(job, headerNumbers, body);
     }
   }
-  const args = [ascend(ids) ? '1' : '0', String(headers.size)];
-  for (const header of headers.keys()) args.push(...header.split('|'));
-  args.push(String(ids.length));
-  return args.concat(ids, body);
+  const headers = [...headerNumbers.keys()].flatMap((header) => header.split('|'));
+  return [idsAscend ? '1' : '0', String(headerNumbers.size)].concat(headers, body);
 }
 
-/** As made ids do. They are ASCII, so JavaScript compares them as Redis does. */
-function ascend(ids: readonly string[]): boolean {
-  return ids.every((id, i) => i === 0 || id > ids[i - 1]!);
-}
-
-/** The outcomes of one call. Throws `conflict`. */
-export function decodeReply(jobs: EnqueueCall, reply: EnqueueReply): EnqueueOutcome[] {
-  if (typeof reply === 'number') {
-    const { id, hasNewId, dedupeKey } = jobs[reply - 1]!;
-    const what = [...(hasNewId ? [] : [`id ${id}`]), ...(dedupeKey === null ? [] : [`dedupe key ${JSON.stringify(dedupeKey)}`])].join(
-      ' or ',
-    );
-    throw new OrchdError('conflict', `a job with ${what} exists already and was requested differently`);
+function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: string[]): void {
+  const headerAt = args.push('', job.id) - 2;
+  const timing = job.runAt !== null ? 'run_at' : job.delayMs > 0 ? 'delay' : 'now';
+  if (timing !== 'now') args.push(String(job.runAt ?? job.delayMs));
+  let header = `${encodeOptions(job)}|${job.hasNewId ? 1 : 0}|${timing}|`;
+  writeRequestFields(job, (name, value) => {
+    header += ` ${name}`;
+    args.push(value);
+  });
+  let number = headerNumbers.get(header);
+  if (number === undefined) {
+    number = String(headerNumbers.size + 1);
+    headerNumbers.set(header, number);
   }
-  if (typeof reply === 'string') return jobs.map((job) => made(job, reply));
-  return reply.map((said, i) => {
-    if (typeof said === 'string') return made(jobs[i]!, said);
-    return { id: said[0], state: said[1], queue: said[2], type: said[3], created: false };
+  args[headerAt] = number;
+}
+
+/** Returns the outcomes of one call. Throws `conflict`. */
+export function decodeReply(jobs: EnqueueCall, reply: EnqueueReply): EnqueueOutcome[] {
+  if (typeof reply === 'number') throw conflict(jobs[reply - 1]!);
+  if (typeof reply === 'string') return jobs.map((job) => created(job, reply));
+  return reply.map((outcome, i) => {
+    if (typeof outcome === 'string') return created(jobs[i]!, outcome);
+    const [id, state, queue, type] = outcome;
+    return { id, state, queue, type, created: false };
   });
 }
 
-function made({ id, queue, type }: CheckedJob, said: Made): EnqueueOutcome {
-  return { id, state: said === 'r' ? 'ready' : 'delayed', queue, type, created: true };
+function created({ id, queue, type }: CheckedJob, state: JobState): EnqueueOutcome {
+  return { id, state, queue, type, created: true };
 }
 
-function encodeJob(job: CheckedJob, headers: Map<string, string>, args: string[]): void {
-  const due = dueArgument(job);
-  const extras = `${job.hasNewId ? 'n' : ''}${due === null ? '' : 'd'}${job.dedupeKey === null ? '' : 'k'}${job.fingerprint === null ? '' : 'p'}${job.meta ? 'm' : ''}`;
-  const header = headerOf(job, extras);
-  let number = headers.get(header);
-  if (number === undefined) headers.set(header, (number = String(headers.size + 1)));
-  args.push(number, job.payload);
-  if (due !== null) args.push(due);
-  if (job.dedupeKey !== null) args.push(job.dedupeKey);
-  if (job.fingerprint !== null) args.push(shortPrint(job.fingerprint));
-  if (job.meta) args.push(JSON.stringify(job.meta));
-}
-
-/** The options of the job and the extras that its arguments have; neither can hold the bar between them. */
-function headerOf(job: CheckedJob, extras: string): string {
-  return `${encodeOptions(job)}|${extras}`;
-}
-
-function dueArgument({ delayMs, runAt }: CheckedJob): string | null {
-  if (runAt !== null) return `@${runAt}`;
-  return delayMs === 0 ? null : `+${delayMs}`;
-}
-
-/** Only compared, never shown: a long one is kept as its digest, so that a job's hash stays small. */
-export function shortPrint(fingerprint: string): string {
-  if (fingerprint.length <= PIECE_BYTES && !fingerprint.startsWith('#') && Buffer.byteLength(fingerprint) <= PIECE_BYTES)
-    return fingerprint;
-  return `#${createHash('sha256').update(fingerprint).digest('base64url')}`;
+function conflict({ id, hasNewId, dedupeKey }: CheckedJob): OrchdError {
+  const identifiers = [...(hasNewId ? [] : [`id ${id}`]), ...(dedupeKey === null ? [] : [`dedupe key ${JSON.stringify(dedupeKey)}`])];
+  return new OrchdError('conflict', `a job with ${identifiers.join(' or ')} already exists and was created by a different request`);
 }

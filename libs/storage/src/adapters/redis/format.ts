@@ -1,21 +1,25 @@
 import type { BackoffBounds } from '../../contract/index.js';
 
-/** What stands in Redis and therefore never changes without a new version; KEYS.md describes it. */
+/** The version of the stored format, which KEYS.md describes. Nothing in this file can change without a new version. */
 export const FORMAT_VERSION = '4';
 
-/** What a job's options leave out. Not the contract's defaults: those may change, stored jobs do not. */
+/** The options that a stored job omits. They are separate from the contract's defaults, which may change while stored jobs do not. */
 export const IMPLIED = { priority: 5, maxAttempts: 5, maxRequeues: 10, timeoutMs: 0, baseMs: 10, capMs: 60_000 } as const;
 
-/** The largest value that leaves a hash a listpack (`hash-max-listpack-value`), and how many of them hold one text. */
+/** The longest value with which Redis still stores a hash as a listpack (`hash-max-listpack-value`). */
 export const PIECE_BYTES = 64;
-export const PIECES = 4;
-/** What fits into the pieces even if each ends three bytes early, before a character. */
+/** The longest text that fits into four pieces, even if each piece ends three bytes early at a character boundary. */
 export const INLINE_BYTES = 240;
 
-/** Messages the control stream keeps, about: more than a notifier can miss while it reconnects. */
-export const CTL_LENGTH = 1000;
+/** Returns the names of the hash fields that hold the pieces of a string field. */
+export function pieceNames(name: string): readonly string[] {
+  return [1, 2, 3, 4].map((piece) => `${name}${piece}`);
+}
 
-/** What a job shares with many others, kept in one field of its hash. */
+/** The approximate length of the control stream. It exceeds what a notifier can miss while it reconnects. */
+export const CONTROL_LENGTH = 1000;
+
+/** The options that many jobs have in common. They are stored together in the field `new`. */
 export interface JobOptions {
   readonly queue: string;
   readonly type: string;
@@ -26,27 +30,26 @@ export interface JobOptions {
   readonly backoff: BackoffBounds;
 }
 
-/** With more different ones there is nothing to be gained. */
-const MAX_KNOWN = 10_000;
+const MAX_CACHED = 10_000;
 const IMPLIED_TEXT = Object.values(IMPLIED).join(' ');
 const IMPLIED_BACKOFF: BackoffBounds = Object.freeze({ baseMs: IMPLIED.baseMs, capMs: IMPLIED.capMs });
-const known = new Map<string, JobOptions>();
+const cache = new Map<string, JobOptions>();
 
-/** `queue type`, and where one of them is not implied, all six numbers. The alphabets of queue and type have no space. */
+/** Returns the queue and the type, followed by all six numbers unless they are all implied. Queues and types cannot contain spaces. */
 export function encodeOptions({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff }: JobOptions): string {
   const numbers = `${priority} ${maxAttempts} ${maxRequeues} ${timeoutMs} ${backoff.baseMs} ${backoff.capMs}`;
   return numbers === IMPLIED_TEXT ? `${queue} ${type}` : `${queue} ${type} ${numbers}`;
 }
 
 export function decodeOptions(text: string): JobOptions {
-  let options = known.get(text);
+  let options = cache.get(string);
   if (options !== undefined) return options;
   const [queue = '', type = '', ...numbers] = text.split(' ');
   const [priority, maxAttempts, maxRequeues, timeoutMs, baseMs, capMs] =
     numbers.length === 0 ? Object.values(IMPLIED) : numbers.map(Number);
   const backoff = numbers.length === 0 ? IMPLIED_BACKOFF : Object.freeze({ baseMs: baseMs!, capMs: capMs! });
   options = { queue, type, priority: priority!, maxAttempts: maxAttempts!, maxRequeues: maxRequeues!, timeoutMs: timeoutMs!, backoff };
-  if (known.size >= MAX_KNOWN) known.clear();
-  known.set(text, options);
+  if (cache.size >= MAX_CACHED) cache.clear();
+  cache.set(text, options);
   return options;
 }

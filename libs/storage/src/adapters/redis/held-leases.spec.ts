@@ -11,7 +11,7 @@ function held(): { clock: ManualClock; leases: HeldLeases } {
 }
 
 describe('HeldLeases', () => {
-  it('knows a lease by its epoch, until it ends', () => {
+  it('identifies a lease by its epoch until it is settled', () => {
     const { leases } = held();
     expect([leases.has(LEASE), leases.has({ id: 'job', epoch: 6 }), leases.has({ id: 'other', epoch: 7 })]).toEqual([true, false, false]);
     leases.ended({ id: 'job', epoch: 6 });
@@ -20,7 +20,7 @@ describe('HeldLeases', () => {
     expect(leases.has(LEASE)).toBe(false);
   });
 
-  it('forgets a lease that was neither ended nor prolonged, long after its end', () => {
+  it('drops a lease that was neither settled nor extended long after it expired', () => {
     const { clock, leases } = held();
     clock.advance(1999);
     leases.sweep();
@@ -34,7 +34,7 @@ describe('HeldLeases', () => {
     expect(leases.has(LEASE)).toBe(false);
   });
 
-  it('tells the longest lease that was asked for', () => {
+  it('reports the longest requested lease duration', () => {
     const { clock, leases } = held();
     expect(leases.leaseMs).toBe(1000);
     leases.add({ id: 'long', epoch: 1 }, 5000, clock.monoMs());

@@ -2,19 +2,16 @@ import type { Clock, Lease } from '../../contract/index.js';
 
 interface HeldLease {
   readonly epoch: number;
-  /** This process's monotonic clock: until then the storage keeps the lease, unless it is ended before. */
+  /** The storage keeps the lease at least until this time on the process's monotonic clock, unless the job is settled. */
   untilMs: number;
 }
 
-/** As long as no lease was asked for. */
+/** The lease duration to assume before the first claim. */
 const DEFAULT_LEASE_MS = 10_000;
-/** A lease is forgotten when it has been over for as long as it lasted; by then a reaper has taken its job away. */
+/** A lease is dropped after this many lease durations without an extension. By then, a reaper has requeued its job. */
 const FORGET_AFTER_LEASES = 2;
 
-/**
- * The leases that this process has handed out and that have not ended yet, as far as it knows. What Redis says this process runs and does
- * not stand here was claimed by a call whose answer got lost.
- */
+/** The leases that this process knows it holds. If Redis assigns any other job to this process, the reply to that job's claim was lost. */
 export class HeldLeases {
   readonly #leases = new Map<string, HeldLease>();
   readonly #clock: Clock;
@@ -24,12 +21,12 @@ export class HeldLeases {
     this.#clock = clock;
   }
 
-  /** The longest lease that was asked for. */
+  /** The longest lease duration that this process has requested. */
   get leaseMs(): number {
     return this.#longestMs || DEFAULT_LEASE_MS;
   }
 
-  /** @param sentAtMs when it was asked for: the storage's lease begins later, so it ends later too */
+  /** @param sentAtMs when the claim was sent. The storage's lease starts later, so it also expires later. */
   add(lease: Lease, leaseMs: number, sentAtMs: number): void {
     this.#longestMs = Math.max(this.#longestMs, leaseMs);
     this.#leases.set(lease.id, { epoch: lease.epoch, untilMs: sentAtMs + leaseMs });
@@ -48,7 +45,7 @@ export class HeldLeases {
     if (this.has(lease)) this.#leases.delete(lease.id);
   }
 
-  /** Forgets leases that were neither ended nor prolonged: their workers are gone. */
+  /** Drops leases that were neither settled nor extended, because their workers are gone. */
   sweep(): void {
     const longAgoMs = this.#clock.monoMs() - (FORGET_AFTER_LEASES - 1) * this.leaseMs;
     for (const [id, { untilMs }] of this.#leases) if (untilMs < longAgoMs) this.#leases.delete(id);

@@ -1,44 +1,45 @@
 import type { Clock } from '../../contract/index.js';
 import type { ReconnectingClient } from './connection/reconnecting-client.js';
 import type { HeldLeases } from './held-leases.js';
+import { InterruptibleSleep } from './interruptible-sleep.js';
 import type { KeyNames } from './key-names.js';
 import { dropOrphans, dropStaleEntries, mayRepair, repair, tidy } from './lua/repair.lua.js';
-import { Pause } from './pause.js';
 
-/** Jobs or entries in one script call, which holds up all other calls. */
+/** The number of jobs or entries per script call. A script blocks all other calls while it runs. */
 const STEP = 200;
 const SCAN_COUNT = 1000;
-/** A scan takes this share of the time of Redis. */
+/** The share of Redis's time that a repair may use. */
 const SHARE = 0.1;
-/** Of all processes together, one scan begins so long after another; at a start, where nothing is known to be wrong, there may be more time. */
-const NEXT_MS = 2000;
+/** The minimum interval between the starts of two repairs, across all processes. */
+const MIN_INTERVAL_MS = 2000;
+/** The longer interval that applies when a process starts and no damage is known. */
 const ROUTINE_MS = 300_000;
-/** A consumer or a stream that was not used for so long is dropped. */
+/** A consumer or stream is deleted after it has been unused for this long. */
 const UNUSED_MS = 3_600_000;
 
 export interface RepairParts {
   readonly client: ReconnectingClient;
   readonly names: KeyNames;
-  /** This process, as Redis knows it. */
+  /** The name of this process in the consumer groups. */
   readonly processId: string;
   readonly held: HeldLeases;
   readonly clock: Clock;
 }
 
 /**
- * Makes the indexes what the hashes of the jobs say, in one scan: when a process starts, and when something is found to be missing. Any number
- * of processes may do it at any time, for a sound job is only looked at.
+ * Rebuilds the indexes from the job hashes in one scan. It runs when a process starts and when damage is detected. Any number of processes
+ * can run it at any time, because it does not change a job whose indexes are intact.
  */
 export class IndexRepair {
   readonly #parts: RepairParts;
   #needed = false;
   #stopped = false;
   #working: Promise<void> | null = null;
-  readonly #pause: Pause;
+  readonly #sleep: InterruptibleSleep;
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
-    this.#pause = new Pause(parts.clock);
+    this.#sleep = new InterruptibleSleep(parts.clock);
   }
 
   start(): void {
@@ -46,16 +47,16 @@ export class IndexRepair {
     this.#work(ROUTINE_MS);
   }
 
-  /** Something is missing. */
+  /** Starts a repair soon, because an index may be incomplete. */
   request(): void {
     this.#needed = true;
-    this.#work(NEXT_MS);
+    this.#work(MIN_INTERVAL_MS);
   }
 
-  /** The clock of Redis was set back: whatever waits for the end of a delay would wait that much longer. At once, however many jobs there are. */
+  /** Corrects the due times after the Redis clock was set back, which would otherwise prolong every delay. This scan is not paced. */
   async shortenDelays(): Promise<void> {
     const { client, names } = this.#parts;
-    if (!(await this.#mayBegin(NEXT_MS))) return;
+    if (!(await this.#mayStart(MIN_INTERVAL_MS))) return;
     await this.#repair(false, async (cursor) => {
       const [next, flat] = (await client.call('zscan', names.delayed, cursor, 'COUNT', String(STEP))) as [string, string[]];
       return [next, flat.filter((_, at) => at % 2 === 0)];
@@ -64,7 +65,7 @@ export class IndexRepair {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#pause.end();
+    this.#sleep.wake();
     await this.#working;
     await this.#tidy('leave').catch(() => undefined);
   }
@@ -74,36 +75,36 @@ export class IndexRepair {
   }
 
   async #run(afterMs: number): Promise<void> {
-    for (let pauseMs = afterMs; !this.#stopped; pauseMs = NEXT_MS) {
+    for (let pauseMs = afterMs; !this.#stopped; pauseMs = MIN_INTERVAL_MS) {
       try {
-        if (await this.#mayBegin(pauseMs)) {
+        if (await this.#mayStart(pauseMs)) {
           this.#needed = false;
           await this.#scan();
         }
       } catch {
-        this.#needed = true; // the connection was lost before the end
+        this.#needed = true; // The connection was lost during the scan.
       }
       if (!this.#needed) return;
-      await this.#pause.wait(NEXT_MS);
+      await this.#sleep.wait(MIN_INTERVAL_MS);
     }
   }
 
-  async #mayBegin(afterMs: number): Promise<boolean> {
+  async #mayStart(afterMs: number): Promise<boolean> {
     return (await this.#parts.client.run(mayRepair, [String(afterMs)])) === 1;
   }
 
   async #scan(): Promise<void> {
     const { client, names } = this.#parts;
-    // What is no hash is no job, and would end the script that reads it.
+    // A key of another type is not a job, and would make the script fail.
     const filter = ['MATCH', names.jobPattern, 'COUNT', String(SCAN_COUNT), 'TYPE', 'hash'];
     await this.#repair(true, async (cursor) => {
       const [next, keys] = (await client.call('scan', cursor, ...filter)) as [string, string[]];
       return [next, keys.map((key) => names.idOf(key))];
     });
-    let place: readonly (string | number)[] = [1, ''];
-    while (place[0] !== 0 && !this.#stopped) {
-      const args = [...place.map(String), String(STEP)];
-      place = (await this.#paced(() => client.run(dropStaleEntries, args))) as [number, string];
+    let position: readonly (string | number)[] = [1, ''];
+    while (position[0] !== 0 && !this.#stopped) {
+      const args = [...position.map(String), String(STEP)];
+      position = (await this.#paced(() => client.run(dropStaleEntries, args))) as [number, string];
     }
     let after: string | null = '';
     while (after !== null && !this.#stopped) {
@@ -132,9 +133,9 @@ export class IndexRepair {
 
   async #paced<T>(work: () => Promise<T>): Promise<T> {
     const { clock } = this.#parts;
-    const beganMs = clock.monoMs();
+    const startedMs = clock.monoMs();
     const result = await work();
-    if (!this.#stopped) await this.#pause.wait((clock.monoMs() - beganMs) * (1 / SHARE - 1));
+    if (!this.#stopped) await this.#sleep.wait((clock.monoMs() - startedMs) * (1 / SHARE - 1));
     return result;
   }
 }

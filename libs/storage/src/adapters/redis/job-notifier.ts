@@ -2,57 +2,57 @@ import type { Clock, Lease } from '../../contract/index.js';
 import type { KeyNames } from './key-names.js';
 import type { ReconnectingClient } from './connection/reconnecting-client.js';
 import type { Connection } from './connection/connection.js';
-import { Pause } from './pause.js';
+import { InterruptibleSleep } from './interruptible-sleep.js';
 
-/** Where the streams of a queue end: entries behind that are news. Priority and entry id. */
+/** The last entry of each stream of a queue. Any later entry is a new job. */
 export type StreamEnds = readonly (readonly [priority: string, entry: string])[];
 
 export interface NotifierOptions {
-  /** A connection of its own: XREAD blocks it. */
+  /** A dedicated connection, because XREAD blocks it. */
   readonly blocking: ReconnectingClient;
   readonly commands: ReconnectingClient;
   readonly names: KeyNames;
   readonly clock: Clock;
-  readonly jobsCame: (queue: string) => void;
-  /** To any queue. */
-  readonly jobsMayHaveCome: () => void;
-  readonly cancelRequested: (lease: Lease) => void;
+  readonly onJobs: (queue: string) => void;
+  /** Called when any queue may have new jobs. */
+  readonly onAnyQueue: () => void;
+  readonly onCancelRequested: (lease: Lease) => void;
 }
 
-/** One look at the streams; then the next one, so that a connection that died silently is found out. */
+/** How long one XREAD blocks. Repeating it detects a connection that has died silently. */
 const BLOCK_MS = 1000;
-/** Where CLIENT UNBLOCK is forbidden. */
+/** The blocking time if CLIENT UNBLOCK is forbidden. */
 const SHORT_BLOCK_MS = 100;
-/** Claims that were notified ask again and find nothing within this time, or they have found something. */
+/** The time that notified claims get to poll and, if they find nothing, to watch their streams again. */
 const SETTLE_MS = 5;
-/** How often, and after which pauses, an XREAD is unblocked that may not have arrived at Redis yet. */
+/** CLIENT UNBLOCK is retried because the XREAD may not have reached Redis yet. */
 const UNBLOCK = { tries: 10, pauseMs: 2 };
-/** Entries of a stream that one look brings along. */
+/** The number of entries that one XREAD returns per stream. */
 const COUNT = 16;
 
 type Entries = readonly (readonly [id: string, fields: readonly string[]])[];
-type Look = readonly (readonly [key: string, entries: Entries])[] | null;
+type ReadReply = readonly (readonly [key: string, entries: Entries])[] | null;
 
 /**
- * Says when a queue may have something to claim: plain XREAD on the streams of the queues that claims wait for, and on the control stream. It
- * takes nothing. A notification only makes a claim ask again: one too many is a question too many, one too few a second's delay.
+ * Reports when a queue may have jobs to claim. It runs a plain XREAD, which consumes nothing, on the control stream and on the streams that
+ * claims are waiting for. A notification only makes a claim poll again, so a spurious one costs a poll and a missed one costs a second.
  */
 export class JobNotifier {
   readonly #options: NotifierOptions;
-  /** Streams to look at, by key: their queue, and the entry behind which news begins. */
+  /** The watched streams by key, each with its queue and the last entry that is already known. */
   readonly #watched = new Map<string, { queue: string; after: string }>();
   #controlAfter = '0-0';
   #clientId = '';
-  #looks = 0;
-  #looking: Set<string> | null = null;
+  #readNumber = 0;
+  #keysBeingRead: Set<string> | null = null;
   #mayUnblock = true;
-  readonly #pause: Pause;
+  readonly #sleep: InterruptibleSleep;
   #running = false;
   #loop: Promise<void> = Promise.resolve();
 
   constructor(options: NotifierOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.clock);
+    this.#sleep = new InterruptibleSleep(options.clock);
   }
 
   start(): void {
@@ -63,27 +63,27 @@ export class JobNotifier {
 
   async stop(): Promise<void> {
     this.#running = false;
-    this.#pause.end();
+    this.#sleep.wake();
     await this.#options.blocking.close();
     await this.#loop;
     this.#watched.clear();
   }
 
-  /** The control stream ends here: what comes later is news. Called when nothing is known yet, and when Redis has lost its streams. */
-  controlEnds(at: string): void {
+  /** Sets the position in the control stream. It takes effect on the first call, and after Redis has lost its streams. */
+  setControlPosition(at: string): void {
     if (this.#controlAfter === '0-0' || isBefore(at, this.#controlAfter)) this.#controlAfter = at;
   }
 
-  /** Notifies of what comes behind these ends. */
+  /** Watches the streams of a queue for entries after the given ones. */
   watch(queue: string, ends: StreamEnds): void {
     let unseen = false;
     for (const [priority, after] of ends) {
       const key = this.#options.names.stream(queue, priority);
       this.#watched.set(key, { queue, after });
-      unseen ||= this.#looking !== null && !this.#looking.has(key);
+      unseen ||= this.#keysBeingRead !== null && !this.#keysBeingRead.has(key);
     }
-    this.#pause.end();
-    if (unseen && this.#mayUnblock) void this.#unblock(this.#looks);
+    this.#sleep.wake();
+    if (unseen && this.#mayUnblock) void this.#unblock(this.#readNumber);
   }
 
   async #run(): Promise<void> {
@@ -92,22 +92,22 @@ export class JobNotifier {
       if (connection === null) return;
       try {
         this.#clientId = await this.#idOf(connection);
-        // For what came while there was no connection.
-        this.#options.jobsMayHaveCome();
-        // The pause gives claims the time to come back, so that the next look has their queues too.
-        while (this.#running) if (this.#hear(await this.#look(connection))) await this.#pause.wait(SETTLE_MS);
+        // Jobs may have arrived while there was no connection.
+        this.#options.onAnyQueue();
+        // The sleep lets notified claims return, so that the next XREAD includes their queues.
+        while (this.#running) if (this.#dispatch(await this.#read(connection))) await this.#sleep.wait(SETTLE_MS);
       } catch {
-        // The connection is lost or stuck, and what is watched may be no stream any more; claims that ask again say where theirs end.
+        // The connection is lost or stuck, or a watched key is not a stream. Claims register their streams again when they next poll.
         this.#watched.clear();
-        // Redis refuses, as while a slot is moved: the next connection would be told the same at once.
-        if (connection.isUsable) await this.#pause.wait(BLOCK_MS);
+        // Redis rejected the command, as it does while a slot migrates. An immediate reconnect would get the same reply.
+        if (connection.isUsable) await this.#sleep.wait(BLOCK_MS);
         connection.drop();
         await connection.ended;
       }
     }
   }
 
-  /** Where CLIENT is forbidden all works, but XREAD cannot be unblocked. */
+  /** If CLIENT is forbidden, everything still works, except that XREAD cannot be unblocked. */
   async #idOf(connection: Connection): Promise<string> {
     try {
       return String(await connection.call('client', 'id'));
@@ -118,61 +118,61 @@ export class JobNotifier {
     }
   }
 
-  async #look(connection: Connection): Promise<Look> {
+  async #read(connection: Connection): Promise<ReadReply> {
     const keys = [...this.#watched.keys()];
     const afters = [...this.#watched.values()].map(({ after }) => after);
-    this.#looks++;
-    this.#looking = new Set(keys);
+    this.#readNumber++;
+    this.#keysBeingRead = new Set(keys);
     try {
       const block = String(this.#mayUnblock ? BLOCK_MS : SHORT_BLOCK_MS);
       const streams = [this.#options.names.control, ...keys, this.#controlAfter, ...afters];
-      return (await connection.call('xread', 'COUNT', String(COUNT), 'BLOCK', block, 'STREAMS', ...streams)) as Look;
+      return (await connection.call('xread', 'COUNT', String(COUNT), 'BLOCK', block, 'STREAMS', ...streams)) as ReadReply;
     } finally {
-      this.#looking = null;
+      this.#keysBeingRead = null;
     }
   }
 
-  /** A stream with news is watched again when a claim has found it empty. */
-  #hear(look: Look): boolean {
+  /** Notifies the queues with new entries, and stops watching them until a claim finds them empty. Returns whether there were any. */
+  #dispatch(reply: ReadReply): boolean {
     const queues = new Set<string>();
-    for (const [key, entries] of look ?? []) {
+    for (const [key, entries] of reply ?? []) {
       if (key === this.#options.names.control) {
-        for (const [id, fields] of entries) this.#obey(id, fields);
+        for (const [id, fields] of entries) this.#handleControl(id, fields);
         continue;
       }
       const watched = this.#watched.get(key);
       if (watched !== undefined) queues.add(watched.queue);
     }
     for (const [key, { queue }] of this.#watched) if (queues.has(queue)) this.#watched.delete(key);
-    for (const queue of queues) this.#options.jobsCame(queue);
+    for (const queue of queues) this.#options.onJobs(queue);
     return queues.size > 0;
   }
 
-  #obey(id: string, [kind, of = '', , epoch = '']: readonly string[]): void {
+  #handleControl(id: string, [kind, subject = '', , epoch = '']: readonly string[]): void {
     this.#controlAfter = id;
-    if (kind === 'cancel') this.#options.cancelRequested({ id: of, epoch: Number(epoch) });
-    else if (kind === 'lane') this.#options.jobsCame(of);
-    else if (kind === 'due') this.#options.jobsMayHaveCome();
+    if (kind === 'cancel') this.#options.onCancelRequested({ id: subject, epoch: Number(epoch) });
+    else if (kind === 'lane') this.#options.onJobs(subject);
+    else if (kind === 'due') this.#options.onAnyQueue();
   }
 
-  /** Ends the blocked XREAD, so that the next one has the new streams. It may not have arrived yet: then again, a little later. */
-  async #unblock(look: number): Promise<void> {
-    for (let i = 0; i < UNBLOCK.tries && this.#running && this.#looking !== null && this.#looks === look; i++) {
+  /** Interrupts the blocked XREAD, so that the next one includes the newly watched streams. */
+  async #unblock(readNumber: number): Promise<void> {
+    for (let i = 0; i < UNBLOCK.tries && this.#running && this.#keysBeingRead !== null && this.#readNumber === readNumber; i++) {
       try {
         if ((await this.#options.commands.call('client', 'unblock', this.#clientId)) === 1) return;
       } catch (error) {
-        // Forbidden, or the connection is lost; in both cases XREAD ends by itself.
+        // The command is forbidden or the connection is lost. In both cases the XREAD returns by itself.
         this.#mayUnblock = !isForbidden(error);
         return;
       }
-      await new Promise<void>((resolve) => void this.#options.clock.setTimer(UNBLOCK.pauseMs, resolve));
+      await new Promise<void>((resolve) => this.#options.clock.setTimer(UNBLOCK.pauseMs, resolve));
     }
   }
 }
 
-/** Entry ids are two numbers, milliseconds and a count. */
-function isBefore(one: string, other: string): boolean {
-  const [ms = 0, count = 0] = one.split('-').map(Number);
+/** An entry id consists of milliseconds and a sequence number. */
+function isBefore(entry: string, other: string): boolean {
+  const [ms = 0, count = 0] = entry.split('-').map(Number);
   const [otherMs = 0, otherCount = 0] = other.split('-').map(Number);
   return ms < otherMs || (ms === otherMs && count < otherCount);
 }

@@ -3,8 +3,8 @@ import { InvalidArgumentError } from '../../contract/index.js';
 const PREFIX_PATTERN = /^[A-Za-z0-9_.-]{1,64}$/;
 
 /**
- * The keys that are named outside Lua. All keys of a namespace share the hash tag `{prefix}`, so that a Cluster keeps them in one slot.
- * Throws `invalid_argument` for a prefix that could not be a hash tag or would be a pattern to SCAN.
+ * The key names that are needed outside of Lua. All keys of a namespace share the hash tag `{prefix}`, so a Cluster keeps them in one slot.
+ * The constructor throws `invalid_argument` for a prefix that is not a valid hash tag or that SCAN would treat as a pattern.
  */
 export class KeyNames {
   /** The one key that every script declares. */
@@ -28,7 +28,7 @@ export class KeyNames {
     return `${this.#ns}s:${queue}:${priority}`;
   }
 
-  /** The id in the key of a job's hash. */
+  /** Extracts the job id from the key of a job's hash. */
   idOf(jobKey: string): string {
     return jobKey.slice(this.#ns.length + 2);
   }

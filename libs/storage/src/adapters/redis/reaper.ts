@@ -1,16 +1,16 @@
 import type { Clock } from '../../contract/index.js';
 import type { HeldLeases } from './held-leases.js';
-import type { Reaping, ScriptCalls } from './script-calls.js';
+import type { ReapResult, ScriptCalls } from './script-calls.js';
 
-/** Jobs that one script call goes through. */
+/** The number of jobs that one script call requeues. */
 const STEP = 100;
 
-/** What Redis said about its clock in the last call, and when that was sent and answered by the clock of this process. */
-interface Sight {
+/** The Redis clock at the last call, and when that call was sent and answered on this process's monotonic clock. */
+interface ClockReading {
   readonly redisMs: number;
   readonly jumps: string;
   readonly sentAtMs: number;
-  readonly answeredAtMs: number;
+  readonly repliedAtMs: number;
 }
 
 export interface ReaperParts {
@@ -18,25 +18,24 @@ export interface ReaperParts {
   readonly held: HeldLeases;
   readonly clock: Clock;
   readonly random: () => number;
-  /** The clock of Redis was set. */
-  readonly clockWasSet: (byMs: number) => void;
+  readonly onClockJump: (byMs: number) => void;
 }
 
 /**
- * Takes away the jobs whose lease has ended by the clock of Redis, unless that clock was set since the last look: a step forward would end the
- * leases of all living workers at once (R7), one back would keep the jobs of dead ones (R9). It shows beside the monotonic clock of this
- * process. Then the leases move with the clock, and nothing is reaped before the next call.
+ * Requeues jobs whose lease has expired on the Redis clock. A forward jump of that clock would expire the leases of all healthy workers at
+ * once (R7), and a backward jump would delay the recovery of lost jobs (R9). The reaper detects jumps by comparing the Redis clock with
+ * this process's monotonic clock. After a jump, it shifts the leases and requeues nothing until the next call.
  */
 export class Reaper {
   readonly #parts: ReaperParts;
-  #seen: Sight | null = null;
+  #lastReading: ClockReading | null = null;
 
   constructor(parts: ReaperParts) {
     this.#parts = parts;
   }
 
-  /** Looks at the clock of Redis and takes nothing away: from now on a step of it shows, also before the first `reap`. */
-  async begin(): Promise<void> {
+  /** Reads the Redis clock without requeueing anything, so that a jump before the first `reap` is detected too. */
+  async observeClock(): Promise<void> {
     await this.#step(0, 0).catch(() => undefined);
   }
 
@@ -44,30 +43,30 @@ export class Reaper {
     let total = 0;
     for (let rest = limit; rest > 0;) {
       const step = Math.min(rest, STEP);
-      const { reaped, ended } = await this.#step(step, this.#parts.held.leaseMs);
+      const { reaped, expiredLeases } = await this.#step(step, this.#parts.held.leaseMs);
       total += reaped;
       rest -= reaped;
-      if (ended < step) break;
+      if (expiredLeases < step) break;
     }
     return total;
   }
 
-  async #step(limit: number, leaseMs: number): Promise<Reaping> {
-    const { calls, clock, random, clockWasSet } = this.#parts;
+  async #step(limit: number, leaseMs: number): Promise<ReapResult> {
+    const { calls, clock, random, onClockJump } = this.#parts;
     const sentAtMs = clock.monoMs();
-    const reaping = await calls.reap(this.#expected(sentAtMs), leaseMs, Array.from({ length: limit }, random));
-    const answeredAtMs = clock.monoMs();
-    const { redisMs, jumps, jumpMs } = reaping;
-    this.#seen = { redisMs, jumps, sentAtMs, answeredAtMs };
-    // A Redis that stood still looks the same to the script.
-    if (jumpMs < 0 || jumpMs > answeredAtMs - sentAtMs) clockWasSet(jumpMs);
-    return reaping;
+    const result = await calls.reap(this.#expected(sentAtMs), leaseMs, Array.from({ length: limit }, random));
+    const repliedAtMs = clock.monoMs();
+    const { redisMs, jumps, jumpMs } = result;
+    this.#lastReading = { redisMs, jumps, sentAtMs, repliedAtMs };
+    // To the script, a slow call is indistinguishable from a forward jump.
+    if (jumpMs < 0 || jumpMs > repliedAtMs - sentAtMs) onClockJump(jumpMs);
+    return result;
   }
 
-  /** Between which instants Redis must be if its clock was not set; it was read somewhere between call and answer. */
+  /** Returns the range that the Redis clock is in unless it has jumped. Redis read its clock at some point between request and reply. */
   #expected(nowMs: number): readonly string[] {
-    if (this.#seen === null) return ['', '', ''];
-    const { redisMs, jumps, sentAtMs, answeredAtMs } = this.#seen;
-    return [redisMs + nowMs - answeredAtMs, redisMs + nowMs - sentAtMs].map((ms) => ms.toFixed(0)).concat(jumps);
+    if (this.#lastReading === null) return ['', '', ''];
+    const { redisMs, jumps, sentAtMs, repliedAtMs } = this.#lastReading;
+    return [redisMs + nowMs - repliedAtMs, redisMs + nowMs - sentAtMs].map((ms) => ms.toFixed(0)).concat(jumps);
   }
 }

@@ -1,56 +1,63 @@
-import type { JobErrorCode, JobMeta, JobProgress, JobRecord, JobState, RecordedError } from '../../contract/index.js';
-import { decodeOptions, type JobOptions } from './format.js';
+import type { JobRecord, JobState } from '../../contract/index.js';
+import { decodeOptions, pieceNames } from './format.js';
+import { readFields, TEXT_FIELDS, type JobHash, type TextField } from './job-fields.js';
 
-/** A job as scripts show it: its hash as names and values, and what stands beside the hash, the same way. */
-export type ShownJob = readonly [id: string, hash: readonly string[], beside: readonly Beside[] | null];
-type Beside = string | readonly string[] | null;
-/** A job as it was before a claim, and what the claim made of it; a new one as a text, see claim.lua.ts. */
-export type ClaimedJob = string | readonly [hash: readonly string[], id: string, epoch: string, starts: string, beside: ShownJob[2]];
+/** The names and values of the fields that have their own keys: long values and the log. */
+type ExternalFields = readonly (string | readonly string[] | null)[] | null;
 
-type Hash = Map<string, string>;
-type Text = 'p' | 'r' | 'e' | 'n' | 'k' | 'm';
+/** A job as the scripts return it. The hash is a flat list of names and values. */
+export type JobReply = readonly [id: string, hash: readonly string[], external: ExternalFields];
+
+/**
+ * A job as the claim script returns it: its hash before the claim, and what the claim changed. A job that has only a short payload and was
+ * never delivered is one string, which is the fastest to read: `<epoch> <id> <the field new>`, a line feed, and the payload.
+ */
+export type ClaimedJob = string | readonly [hash: readonly string[], id: string, epoch: string, starts: string, external: ExternalFields];
 
 const NO_LINES: readonly string[] = Object.freeze([]);
-const NEW = ['new', 'new2', 'new3', 'new4', 'new5'];
-const PIECES: Readonly<Record<Text, readonly string[]>> = {
-  p: ['p1', 'p2', 'p3', 'p4'],
-  r: ['r1', 'r2', 'r3', 'r4'],
-  e: ['e1', 'e2', 'e3', 'e4'],
-  n: ['n1', 'n2', 'n3', 'n4'],
-  k: ['k1', 'k2', 'k3', 'k4'],
-  m: ['m1', 'm2', 'm3', 'm4'],
-};
+const NEW_PIECES = ['new', 'new2', 'new3', 'new4', 'new5'];
+const PIECES = Object.fromEntries(TEXT_FIELDS.map((name) => [name, pieceNames(name)]));
 
-/** The record of the contract; KEYS.md says what each field of the hash is. */
-export function decodeRecord([id, flat, beside]: ShownJob): JobRecord {
-  return toRecord(id, toHash(flat), beside);
+export function decodeRecord([id, hash, external]: JobReply): JobRecord {
+  return new StoredJob(hash, external).toRecord(id);
 }
 
-/** @param at the time of the claim, by the storage's clock */
-export function decodeClaimed(job: ClaimedJob, at: string): JobRecord {
-  if (typeof job === 'string') return decodeNew(job, Number(at));
-  const [flat, id, epoch, starts, beside] = job;
-  const hash = toHash(flat);
-  hash.set('is', 'active').set('epoch', epoch).set('starts', starts).set('run', at).delete('percent');
-  return toRecord(id, hash, beside);
+/** @param claimedAt the time of the claim on the storage's clock */
+export function decodeClaimed(job: ClaimedJob, claimedAt: string): JobRecord {
+  if (typeof job === 'string') return decodeFirstDelivery(job, Number(claimedAt));
+  const [hash, id, epoch, starts, external] = job;
+  const stored = new StoredJob(hash, external);
+  stored.fields.set('is', 'active').set('epoch', epoch).set('starts', starts).set('run', claimedAt).delete('percent');
+  return stored.toRecord(id);
 }
 
-function decodeNew(job: string, startedAt: number): JobRecord {
+function decodeFirstDelivery(job: string, startedAt: number): JobRecord {
   const headEnd = job.indexOf('\n');
   const idStart = job.indexOf(' ') + 1;
   const newStart = job.indexOf(' ', idStart) + 1;
-  const { enteredAt: createdAt, options } = parseNew(job.slice(newStart, headEnd));
-  const { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = options;
+  const record = newRecord(job.slice(idStart, newStart - 1), job.slice(newStart, headEnd));
+  record.state = 'active';
+  record.epoch = Number(job.slice(0, idStart - 1));
+  record.starts = 1;
+  record.startedAt = startedAt;
+  record.payload = job.slice(headEnd + 1);
+  return record;
+}
+
+/** Returns the record of a job whose hash has only the field `new`. */
+function newRecord(id: string, newField: string): { -readonly [Name in keyof JobRecord]: JobRecord[Name] } {
+  const createdAt = Number.parseInt(newField, 10) || 0;
+  const { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = decodeOptions(newField.slice(newField.indexOf(' ') + 1));
   return {
-    id: job.slice(idStart, newStart - 1),
-    epoch: Number(job.slice(0, idStart - 1)),
+    id,
+    epoch: 0,
     queue,
     type,
-    payload: job.slice(headEnd + 1),
-    state: 'active',
+    payload: '',
+    state: 'ready',
     priority,
     dedupeKey: null,
-    starts: 1,
+    starts: 0,
     attempts: 0,
     maxAttempts,
     requeues: 0,
@@ -61,7 +68,7 @@ function decodeNew(job: string, startedAt: number): JobRecord {
     cancelRequested: false,
     createdAt,
     runAt: createdAt,
-    startedAt,
+    startedAt: null,
     finishedAt: null,
     progress: null,
     log: NO_LINES,
@@ -70,94 +77,46 @@ function decodeNew(job: string, startedAt: number): JobRecord {
   };
 }
 
-/** The first entry or the instant, then the options. */
-function parseNew(text: string): { enteredAt: number; options: JobOptions } {
-  return { enteredAt: Number.parseInt(text, 10) || 0, options: decodeOptions(text.slice(text.indexOf(' ') + 1)) };
-}
+class StoredJob implements JobHash {
+  readonly fields = new Map<string, string>();
+  readonly #external: ExternalFields;
 
-function toHash(flat: readonly string[]): Hash {
-  const hash: Hash = new Map();
-  for (let i = 0; i + 1 < flat.length; i += 2) hash.set(flat[i]!, flat[i + 1]!);
-  return hash;
-}
-
-function toRecord(id: string, hash: Hash, beside: ShownJob[2]): JobRecord {
-  const { enteredAt, options } = parseNew(joined(hash, NEW) ?? '');
-  const meta = text(hash, beside, 'm');
-  const createdAt = hash.has('at') ? count(hash, 'at') : enteredAt;
-  const { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = options;
-  return {
-    id,
-    epoch: count(hash, 'epoch'),
-    queue,
-    type,
-    payload: text(hash, beside, 'p') ?? '',
-    state: (hash.get('is') ?? 'ready') as JobState,
-    priority,
-    dedupeKey: text(hash, beside, 'k'),
-    starts: count(hash, 'starts'),
-    attempts: count(hash, 'tries'),
-    maxAttempts,
-    requeues: count(hash, 'requeues'),
-    maxRequeues,
-    releases: count(hash, 'releases'),
-    timeoutMs,
-    backoff,
-    cancelRequested: hash.has('cancel'),
-    createdAt,
-    runAt: hash.has('due') ? count(hash, 'due') : createdAt,
-    startedAt: hash.has('run') ? Number.parseInt(hash.get('run')!, 10) : null,
-    finishedAt: hash.has('ended') ? count(hash, 'ended') : null,
-    progress: progress(hash, beside),
-    log: (besides(beside, 'log') as readonly string[] | null) ?? NO_LINES,
-    result: text(hash, beside, 'r'),
-    error: lastError(hash, beside),
-    ...(meta !== null && { meta: JSON.parse(meta) as JobMeta }),
-    ...(hash.has('f1') && { earlierErrors: earlierErrors(hash) }),
-  };
-}
-
-function earlierErrors(hash: Hash): RecordedError[] {
-  const errors: RecordedError[] = [];
-  for (let n = 1; hash.has(`f${n}`); n++) {
-    const line = `${hash.get(`f${n}`)}${hash.get(`g${n}`) ?? ''}`;
-    const [at, code] = line.split(' ', 2) as [string, JobErrorCode];
-    const place = hash.get(`w${n}`);
-    errors.unshift({ code, message: line.slice(at.length + code.length + 2), at: Number(at), ...(place && { place }) });
+  constructor(hash: readonly string[], external: ExternalFields) {
+    for (let i = 0; i + 1 < hash.length; i += 2) this.fields.set(hash[i]!, hash[i + 1]!);
+    this.#external = external;
   }
-  return errors;
-}
 
-function progress(hash: Hash, beside: ShownJob[2]): JobProgress | null {
-  return hash.has('percent') ? { percent: count(hash, 'percent'), note: text(hash, beside, 'n') } : null;
-}
+  toRecord(id: string): JobRecord {
+    const record = newRecord(id, this.#join(NEW_PIECES) ?? '');
+    record.state = (this.get('is') ?? 'ready') as JobState;
+    record.createdAt = Number(this.get('at') ?? record.createdAt);
+    record.runAt = Number(this.get('due') ?? record.createdAt);
+    return readFields(this, record);
+  }
 
-function lastError(hash: Hash, beside: ShownJob[2]): RecordedError | null {
-  const code = hash.get('err') as JobErrorCode | undefined;
-  if (code === undefined) return null;
-  const place = hash.get('w_at') === hash.get('err_at') && hash.get('w');
-  return { code, message: text(hash, beside, 'e') ?? '', at: count(hash, 'err_at'), ...(place && { place }) };
-}
+  get(name: string): string | undefined {
+    return this.fields.get(name);
+  }
 
-function count(hash: Hash, name: string): number {
-  return Number(hash.get(name) ?? 0);
-}
+  text(name: TextField): string | undefined {
+    return this.#join(PIECES[name]!) ?? (this.#externalValue(name) as string | undefined);
+  }
 
-/** In pieces in the hash, or whole beside it. */
-function text(hash: Hash, beside: ShownJob[2], slot: Text): string | null {
-  return joined(hash, PIECES[slot]) ?? (besides(beside, slot) as string | null);
-}
+  logLines(): readonly string[] | undefined {
+    return this.#externalValue('log') as readonly string[] | undefined;
+  }
 
-function joined(hash: Hash, pieces: readonly string[]): string | null {
-  const first = hash.get(pieces[0]!);
-  if (first === undefined) return null;
-  let whole = first;
-  for (let i = 1; hash.has(pieces[i]!); i++) whole += hash.get(pieces[i]!)!;
-  return whole;
-}
+  #join(pieces: readonly string[]): string | undefined {
+    let whole = this.get(pieces[0]!);
+    if (whole === undefined) return undefined;
+    for (let i = 1; this.fields.has(pieces[i]!); i++) whole += this.get(pieces[i]!)!;
+    return whole;
+  }
 
-function besides(beside: ShownJob[2], name: string): Beside {
-  if (beside === null) return null;
-  for (let i = 0; i + 1 < beside.length; i += 2) if (beside[i] === name) return beside[i + 1]!;
-  return null;
+  #externalValue(name: string): string | readonly string[] | undefined {
+    const external = this.#external;
+    if (external === null) return undefined;
+    for (let i = 0; i + 1 < external.length; i += 2) if (external[i] === name) return external[i + 1] ?? undefined;
+    return undefined;
+  }
 }

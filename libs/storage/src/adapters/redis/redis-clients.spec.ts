@@ -2,7 +2,7 @@ import { add, all, eventually, Lateness, take, useRedis } from './adapter.fixtur
 import { describeRedis } from './redis-server.fixture.js';
 
 const LEASE_MS = 1500;
-/** As the worker pool does it. */
+/** Behaves like the worker pool. */
 const REAP_MS = 500;
 
 describeRedis('Redis with two clients', () => {
@@ -54,12 +54,12 @@ describeRedis('Redis with two clients', () => {
     const acked = new Map<string, number>();
     let running = true;
     const work = async ({ adapter }: (typeof clients)[number]): Promise<void> => {
-      // Leases that end before the first acks, and are long enough later, however slow the machine is.
+      // The first leases expire before their acks. Later ones are long enough even on a slow machine.
       for (let leaseMs = 1; running; leaseMs += 10) {
         await adapter.reap(100);
         for (const job of await take(adapter, 4, leaseMs)) {
           epochs.set(job.id, [...(epochs.get(job.id) ?? []), job.epoch]);
-          if (job.starts < 5) continue; // as a worker that has vanished
+          if (job.starts < 5) continue; // Simulates a worker that has died.
           await adapter.ack(job).then(
             () => {
               expect(acked.has(job.id)).toBe(false);
@@ -128,7 +128,7 @@ describeRedis('Redis with two clients', () => {
     await eventually(async () => expect(await redis.server.do('client', 'list')).toMatch(/cmd=xread user=narrow/));
     await add(adapter, { id: 'job' });
     expect((await waiting).map(({ id }) => id)).toEqual(['job']);
-    // Those of this test itself are among them.
+    // This includes the test's own.
     expect((await connections()) - before).toBeLessThan(20);
   });
 });

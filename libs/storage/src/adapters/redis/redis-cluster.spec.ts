@@ -70,7 +70,7 @@ describeRedis('Redis Cluster', () => {
     expect(await take(adapter)).toHaveLength(1);
   });
 
-  /** Which server has the slot of a namespace. */
+  /** Returns the index of the server that owns the slot of a namespace. */
   async function ownerOf(prefix: string): Promise<number> {
     const asked = await Promise.allSettled(servers.map((server) => server.do('exists', `{${prefix}}:fmt`)));
     return asked.findIndex(({ status }) => status === 'fulfilled');
@@ -82,7 +82,7 @@ describeRedis('Redis Cluster', () => {
     const prefix = prefixes[owners.findIndex((owner) => owner !== 0)]!;
     servers[0]!.freeze(true);
     try {
-      // Longer than this test may take: an adapter that waits for an answer for so long does not open.
+      // This exceeds the test's timeout, so the test fails if the adapter waits for a reply.
       const hosts = servers.map(({ port }) => `127.0.0.1:${port}`);
       const adapter = await opened(`redis://${hosts.join(',')}`, prefix, 3_600_000);
       await add(adapter);

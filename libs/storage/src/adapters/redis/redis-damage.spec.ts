@@ -7,7 +7,7 @@ const SHORT_LEASE_MS = 1000;
 describeRedis('Redis whose keys were changed by hand', () => {
   const redis = useRedis();
 
-  /** As KEYS.md says that it is asked for. */
+  /** Requests a repair in the way that KEYS.md documents. */
   async function askForRepair(): Promise<void> {
     await redis.server.do('hdel', redis.space.key('fmt'), 'audited');
   }
@@ -101,9 +101,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     const [lost] = await take(adapter);
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS, waitMs: 60_000 });
     await redis.server.do('flushall');
-    await eventually(() =>
-      expect(redis.space.warnings).toContain('Redis has lost the jobs of this namespace, and which queues were paused'),
-    );
+    await eventually(() => expect(redis.space.warnings).toContain('Redis has lost the jobs and the paused queues of this namespace'));
     await expect(adapter.ack(lost!)).rejects.toMatchObject({ code: 'lease_lost' });
     const id = await add(adapter);
     expect((await waiting).map((job) => job.id)).toEqual([id]);

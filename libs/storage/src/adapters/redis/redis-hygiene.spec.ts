@@ -1,10 +1,10 @@
 import { add, drain, eventually, FAILED, newJob, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 
-/** What a process itself sends; what its scripts call is not counted. */
+/** Matches the commands that a process sends. Commands inside scripts are not counted. */
 const SENT = /cmdstat_(evalsha|eval|xread|scan|client\|\w+|info|config\|get|exists):calls=(\d+)/g;
 
-/** A node of a stream, and what the allocator adds. */
+/** The size of a stream node, plus allocator overhead. */
 const NODE_BYTES = 4096 + 1024;
 
 describeRedis('Redis after many jobs', () => {

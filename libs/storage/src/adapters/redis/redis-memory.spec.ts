@@ -7,7 +7,7 @@ const LARGE = 'x'.repeat(10_000);
 describeRedis('Redis that is full', () => {
   const redis = useRedis('test', '--maxmemory', '3mb', '--maxmemory-policy', 'noeviction');
 
-  /** Enqueues until it is refused; resolves with the ids that were taken. */
+  /** Enqueues until a job is rejected, and resolves with the accepted ids. */
   async function fill(adapter: Parameters<typeof add>[0]): Promise<string[]> {
     const ids: string[] = [];
     try {
@@ -27,7 +27,7 @@ describeRedis('Redis that is full', () => {
     ];
     const [acked, nacked, cancelled] = await take(adapter, 3);
     const ids = await fill(adapter);
-    await redis.server.do('config', 'set', 'maxmemory', '2mb'); // nor is there room for anything smaller
+    await redis.server.do('config', 'set', 'maxmemory', '2mb'); // Now smaller jobs do not fit either.
     await eventually(() => expect(adapter.health()).toMatchObject({ state: 'full', writable: false }));
     await expect(adapter.enqueue([newJob(), newJob()])).rejects.toMatchObject({ code: 'storage_full' });
     expect(await adapter.extend([{ lease: acked!, progress: { percent: 5, note: null }, log: ['still here'] }], LEASE_MS)).toEqual([
@@ -103,6 +103,10 @@ describeRedis('Redis that is full', () => {
     await redis.server.do('config', 'set', 'maxmemory-policy', 'noeviction');
     await eventually(() => expect(adapter.health().writable).toBe(true));
     await add(adapter);
-    expect(redis.space.warnings).toEqual(['Redis keeps no log: a restart of it loses jobs', 'Redis is lost', 'Redis is found again']);
+    expect(redis.space.warnings).toEqual([
+      'Redis has no append-only file, so restarting it loses jobs',
+      'lost the connection to Redis',
+      'reconnected to Redis',
+    ]);
   });
 });

@@ -1,11 +1,11 @@
 /**
- * Without the watch for leaks: ioredis leaves timers behind a connection that came by a Sentinel, which run out within two seconds.
+ * Leak detection is off, because ioredis leaves timers running for up to two seconds after a connection through a Sentinel.
  *
  * @jest-environment node
  */
 import { jest } from '@jest/globals';
 
-/** The older end of the peer range. */
+/** The oldest version in the peer dependency range. */
 jest.unstable_mockModule('ioredis', () => import('ioredis-5'));
 const { describeRedis, RedisServer } = await import('./redis-server.fixture.js');
 const { add, take, useRedis } = await import('./adapter.fixture.js');

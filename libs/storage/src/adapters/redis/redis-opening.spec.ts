@@ -5,7 +5,7 @@ import { eventually } from './adapter.fixture.js';
 import { describeRedis, RedisServer } from './redis-server.fixture.js';
 import { RedisStorageAdapter } from './redis.adapter.js';
 
-/** Answers every command as a server of that version would answer INFO. */
+/** Replies to INFO with the given text, and to every other command with OK. */
 class FakeRedis {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -67,7 +67,7 @@ describe('opening a Redis', () => {
     silent.listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;
-    // Longer than this test may take: an adapter that waits for an answer for so long does not end.
+    // This exceeds the test's timeout, so the test fails if the adapter waits for a reply.
     const adapter = new RedisStorageAdapter({ url: `rediss://127.0.0.1:${port}`, commandTimeoutMs: 3_600_000 });
     const opening = expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     await eventually(() => expect(sockets.size).toBe(1));

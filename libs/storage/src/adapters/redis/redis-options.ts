@@ -1,22 +1,24 @@
 import type { RedisOptions } from 'ioredis';
 import { InvalidArgumentError, type Clock } from '../../contract/index.js';
 
+/** Options of the Redis storage. The adapter's constructor throws `invalid_argument` for an invalid value. */
 export interface RedisStorageOptions {
   /**
-   * Where Redis is: `redis://[user:password@]host[:port][/db]`, `rediss://` for TLS, several hosts of one Cluster with commas between,
-   * `redis+sentinel://host[:port],.../master-name`. Default `redis://127.0.0.1:6379`.
+   * The server's URL: `redis://[user:password@]host[:port][/db]`, or `rediss://` for TLS. For a Cluster, separate several hosts with
+   * commas. For Sentinel, use `redis+sentinel://host[:port],.../master-name`. Defaults to `redis://127.0.0.1:6379`.
    */
   readonly url?: string;
-  /** The namespace: processes with the same one share their jobs. Default `orchd`. */
+  /** The namespace. Processes with the same prefix share their jobs. Defaults to `orchd`. */
   readonly prefix?: string;
-  /** A call that Redis has not answered by then has an unknown outcome, and its connection is given up; default 3000 ms. */
+  /** How long to wait for a reply. After that, a write fails with `outcome_unknown` and the adapter reconnects. Defaults to 3000. */
   readonly commandTimeoutMs?: number;
-  /** What a URL cannot say: TLS certificates, the family of addresses. A function is asked anew for every connection. */
+  /** Additional ioredis options, such as TLS certificates or the address family. A function is called for every new connection. */
   readonly ioredis?: RedisOptions | (() => RedisOptions);
-  /** Told when Redis is lost and found, when it promises less than it did, and when jobs were lost in it. */
+  /** Receives warnings: the connection was lost or restored, the server's durability changed, or the server lost its jobs. */
   readonly warn?: (message: string, details: object) => void;
+  /** The source of timers and monotonic time. Job timestamps always come from Redis. Defaults to the system clock. */
   readonly clock?: Clock;
-  /** Uniform in [0, 1), for jitter. */
+  /** Returns a uniform number in [0, 1) for jitter. Defaults to `Math.random`. */
   readonly random?: () => number;
 }
 

@@ -34,7 +34,7 @@ describeRedis('Redis that goes away', () => {
     const { adapter } = await redis.space.opened();
     await redis.server.do('config', 'set', 'appendonly', 'no');
     await eventually(() => expect(adapter.capabilities.durability).toBe('memory'));
-    expect(redis.space.warnings).toEqual(['Redis was set to another durability']);
+    expect(redis.space.warnings).toEqual(['the durability of Redis changed']);
   });
 
   it('waits for a Redis that is not there yet, and says so', async () => {
@@ -65,7 +65,7 @@ describeRedis('Redis that goes away', () => {
     const [held] = await take(adapter);
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS, waitMs: 60_000 });
     await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
-    await adapter.counts(); // on the same connection: the claim has been answered, and waits
+    await adapter.counts(); // This uses the same connection, so the claim has now received its reply and is waiting.
     await redis.server.kill();
     await eventually(() => expect(adapter.health().writable).toBe(false));
     const downUntilMs = performance.now() + 5000;
@@ -82,11 +82,11 @@ describeRedis('Redis that goes away', () => {
     await adapter.ack(held!);
     const id = await add(adapter);
     expect((await waiting).map((job) => job.id)).toEqual([id]);
-    expect(redis.space.warnings).toEqual(['Redis is lost', 'Redis is found again']);
+    expect(redis.space.warnings).toEqual(['lost the connection to Redis', 'reconnected to Redis']);
   });
 
   it('closes although Redis is gone, without waiting for any answer', async () => {
-    // Longer than this test may take: what waits for an answer of Redis does not end.
+    // This exceeds the test's timeout, so the test fails if anything waits for a reply.
     const { adapter } = await redis.space.opened({ commandTimeoutMs: 3_600_000 });
     await add(adapter);
     await take(adapter);

@@ -1,5 +1,5 @@
 /**
- * Without the watch for leaks: ioredis leaves timers behind a connection that a Sentinel has ended, which run out within two seconds.
+ * Leak detection is off, because ioredis leaves timers running for up to two seconds after a Sentinel closes a connection.
  *
  * @jest-environment node
  */
@@ -7,7 +7,7 @@ import { add, eventually } from './adapter.fixture.js';
 import { describeRedis, RedisServer } from './redis-server.fixture.js';
 import { RedisStorageAdapter } from './redis.adapter.js';
 
-/** Longer than a test may take: an adapter that waits for an answer for so long does not end. */
+/** This exceeds a test's timeout, so the test fails if the adapter waits for a reply. */
 const FOR_EVER_MS = 3_600_000;
 
 describeRedis('Redis behind Sentinels', () => {
@@ -18,7 +18,7 @@ describeRedis('Redis behind Sentinels', () => {
 
   beforeEach(async () => {
     adapter = null;
-    // Else the Sentinel ends its days as a master after ten seconds.
+    // Otherwise the Sentinel demotes it from master after ten seconds.
     master = await RedisServer.start('--rename-command', 'REPLICAOF', '', '--rename-command', 'SLAVEOF', '');
     replica = await RedisServer.start('--replicaof', `127.0.0.1 ${master.port}`);
     const monitor = `sentinel monitor jobs 127.0.0.1 ${master.port} 1`;
@@ -36,7 +36,7 @@ describeRedis('Redis behind Sentinels', () => {
     return adapter;
   }
 
-  /** Enqueues until a job arrives at the replica, which is the master then. */
+  /** Enqueues until a job arrives at the former replica, which shows that it has become the master. */
   async function goesToNewMaster(): Promise<void> {
     await eventually(async () => expect(await replica.do('ROLE')).toEqual(expect.arrayContaining(['master'])));
     let tries = 0;
@@ -51,7 +51,7 @@ describeRedis('Redis behind Sentinels', () => {
     await connect().open();
     await add(adapter!, { id: 'before' });
     await eventually(async () => expect(await replica.do('EXISTS', '{orchd}:j:before')).toBe(1));
-    // Refused until the Sentinel knows the replica.
+    // The command is rejected until the Sentinel has discovered the replica.
     await eventually(() => sentinels[0]!.do('SENTINEL', 'FAILOVER', 'jobs'));
     await goesToNewMaster();
   });

@@ -6,18 +6,18 @@ import { Redis } from 'ioredis';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Another server that speaks the protocol: a newer Redis, or Valkey. */
+/** The variable selects another compatible server, such as a newer Redis or Valkey. */
 const BINARY = process.env.ORCHD_TEST_REDIS_SERVER ?? 'redis-server';
 const READY = /Ready to accept connections|Sentinel ID is/;
-/** A port may be taken meanwhile, or be too high for a Cluster, whose bus is 10,000 above it. */
+/** A free port can be taken in the meantime, or be too high for a Cluster, whose bus uses the port plus 10,000. */
 const TRIES = 10;
 
-/** No Redis on this machine: its suites are skipped by name, and in CI that is a failure. */
+/** Without a Redis binary, the suites are skipped on a developer's machine and fail in CI. */
 const missing = spawnSync(BINARY, ['--version']).error !== undefined;
 
 export function describeRedis(title: string, body: () => void): void {
   if (!missing) return describe(title, body);
-  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no ${BINARY} here)`, body); // a laptop may lack it, CI may not
+  if (process.env.CI !== 'true') return describe.skip(`${title} (there is no ${BINARY} here)`, body);
   describe(title, () => {
     it(`finds ${BINARY}, which CI must have`, () => {
       throw new Error(`there is no ${BINARY}; apt-get install redis-server`);
@@ -25,7 +25,7 @@ export function describeRedis(title: string, body: () => void): void {
   });
 }
 
-/** A Redis of the test's own: a free port of 127.0.0.1, a folder that goes with it, no configuration but what is given. */
+/** A private Redis server on a free loopback port, with a temporary directory and no configuration file. */
 export class RedisServer {
   readonly #dir: string;
   readonly #args: readonly string[];
@@ -43,12 +43,12 @@ export class RedisServer {
     this.#env = env;
   }
 
-  /** @param args as on the command line: '--appendonly', 'yes' */
+  /** @param args command-line arguments, such as '--appendonly', 'yes' */
   static start(...args: string[]): Promise<RedisServer> {
     return RedisServer.startWith({}, ...args);
   }
 
-  /** @param env besides that of this process */
+  /** @param env variables to add to this process's environment */
   static async startWith(env: NodeJS.ProcessEnv, ...args: string[]): Promise<RedisServer> {
     for (let i = 1; ; i++) {
       const server = new RedisServer(await freePort(), await mkdtemp(join(tmpdir(), 'orchd-redis-')), args, env);
@@ -62,7 +62,7 @@ export class RedisServer {
     }
   }
 
-  /** A Sentinel. @param config lines of its file: 'sentinel monitor jobs 127.0.0.1 6379 1' */
+  /** Starts a Sentinel with these configuration lines, such as 'sentinel monitor jobs 127.0.0.1 6379 1'. */
   static async startSentinel(...config: string[]): Promise<RedisServer> {
     const dir = await mkdtemp(join(tmpdir(), 'orchd-sentinel-'));
     const file = join(dir, 'sentinel.conf');
@@ -82,12 +82,12 @@ export class RedisServer {
     return `redis://127.0.0.1:${this.port}`;
   }
 
-  /** Where its AOF is. */
+  /** The directory that contains the append-only file. */
   get dir(): string {
     return this.#dir;
   }
 
-  /** Starts it again, on the same port and data. */
+  /** Starts or restarts the server, with the same port and data. */
   async begin(): Promise<void> {
     const fixed = ['--port', String(this.port), '--bind', '127.0.0.1', '--dir', this.#dir, '--save', '', '--daemonize', 'no'];
     const args = this.#args.includes('--sentinel') ? this.#args : [...fixed, ...this.#args];
@@ -103,11 +103,11 @@ export class RedisServer {
     });
   }
 
-  /** An operator's command, or a saboteur's. */
+  /** Runs one command on a new connection. */
   async do(...command: readonly (string | number)[]): Promise<unknown> {
     const redis = new Redis(this.port, '127.0.0.1', { lazyConnect: true, retryStrategy: null, protocol: 2, enableReadyCheck: false });
     redis.on('error', () => undefined);
-    // From the start on: a replica that becomes a master ends the connections of its clients.
+    // Listen from the start, because a replica that is promoted disconnects its clients.
     const ended = new Promise<void>((resolve) => redis.once('end', resolve));
     await redis.connect();
     try {
@@ -118,12 +118,12 @@ export class RedisServer {
     }
   }
 
-  /** kill -9: what it had not written is lost. */
+  /** Kills the server with SIGKILL, so it loses whatever it has not written. */
   async kill(): Promise<void> {
     await this.#end('SIGKILL');
   }
 
-  /** SIGSTOP and SIGCONT: it is there and does not answer. */
+  /** Suspends or resumes the server. A suspended server accepts connections but does not reply. */
   freeze(frozen: boolean): void {
     this.#process?.kill(frozen ? 'SIGSTOP' : 'SIGCONT');
   }

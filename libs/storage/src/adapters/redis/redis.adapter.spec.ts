@@ -5,7 +5,7 @@ import { describeRedis } from './redis-server.fixture.js';
 describeRedis('Redis', () => {
   const redis = useRedis();
 
-  /** A namespace for every case. */
+  /** Each case gets its own namespace. */
   async function create(): Promise<StorageFixture> {
     const space = new Namespace(redis.server);
     let last = await space.adapter();

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
+import { checkJobSupported, hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
 import type {
   Backlog,
   CheckedJob,
@@ -14,6 +14,7 @@ import type {
   JobImporter,
   JobPage,
   JobRecord,
+  JobState,
   Lease,
   ListQuery,
   MovedJob,
@@ -29,64 +30,57 @@ import type {
   StorageHealth,
 } from '../../contract/index.js';
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
+import type { ClaimStep, ClaimStepReply } from './claim-calls.js';
 import { CommandBatcher, ConcurrencyLimiter, MAX_WEIGHT } from './command-batcher.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
-import {
-  ackOp,
-  CANCEL_REQUESTED,
-  extendOp,
-  LOST,
-  nackOp,
-  progressOp,
-  releaseOp,
-  requeueOp,
-  weighOp,
-  type DeliveryOp,
-} from './delivery-ops.js';
+import { ackOp, DeliveryReply, extendOp, nackOp, progressOp, releaseOp, requeueOp, weighOp, type DeliveryOp } from './delivery-ops.js';
 import { decodeReply, weighCall, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
 import { HeldLeases } from './held-leases.js';
 import { IndexRepair } from './index-repair.js';
 import { listJobs } from './job-lister.js';
 import { JobNotifier } from './job-notifier.js';
 import { KeyNames } from './key-names.js';
+import { LastKnown } from './last-known.js';
+import { ReadCalls } from './read-calls.js';
 import { Reaper } from './reaper.js';
-import { RecentAnswer } from './recent-answer.js';
 import { DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
 import { applyScheduleChange, findSchedules } from './schedule-calls.js';
-import { ScriptCalls, type HandOut, type HandOutReply, type Operated } from './script-calls.js';
+import { ScriptCalls, type JobAction } from './script-calls.js';
 
-/** New jobs are refused while others have waited for longer to be sent; a dozen large batches at a time are no reason to. */
-const ENQUEUE_PATIENCE_MS = 5000;
-/** A read that Redis has not answered by then is refused: a look at jobs does not wait longer (R14). */
-const READ_PATIENCE_MS = 1000;
-/** Jobs that one script call goes through. */
+/** New jobs are rejected while earlier ones have waited this long to be sent. A dozen concurrent large batches stay below it. */
+const MAX_ENQUEUE_WAIT_MS = 5000;
+/** A read fails with `storage_slow` if Redis has not replied within this time (R14). */
+const READ_TIMEOUT_MS = 1000;
+/** The number of jobs that one script call deletes. */
 const PRUNE_STEP = 250;
 
 /**
- * Jobs in Redis Streams, shared by any number of processes: the rules are Lua scripts, each transition is one of them, and the hash of a
- * job is the only truth about it. KEYS.md describes what stands in Redis; `docs/storage.md` what it promises.
+ * Stores jobs in Redis, where any number of processes can share them. Every state transition is one atomic Lua script. `docs/storage.md`
+ * describes the guarantees, and KEYS.md the stored format.
  *
- * open() waits for a Redis that is not there, until close(); it rejects `storage_unavailable` for one that is unfit (too old, evicting).
+ * If Redis is unreachable, `open()` waits for it until `close()` is called. It rejects with `storage_unavailable` if the server is too old
+ * or evicts keys.
  */
 export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
   readonly #random: () => number;
   readonly #connections: RedisConnections;
   readonly #calls: ScriptCalls;
-  /** For lists, few at a time: their answers may be long, and all others wait behind them. */
-  readonly #listCalls: ScriptCalls;
+  readonly #reads: ReadCalls;
+  /** Limits concurrent listings, because their replies can be large and all other replies queue behind them. */
+  readonly #largeReads: ReadCalls;
   readonly #enqueues: CommandBatcher<EnqueueCall, EnqueueReply>;
-  readonly #handOuts: CommandBatcher<HandOut, HandOutReply>;
+  readonly #claims: CommandBatcher<ClaimStep, ClaimStepReply>;
   readonly #deliveries: CommandBatcher<DeliveryOp, number>;
   readonly #pending: PendingClaims;
   readonly #notifier: JobNotifier;
   readonly #held: HeldLeases;
   readonly #repair: IndexRepair;
   readonly #reaper: Reaper;
-  readonly #counts: RecentAnswer<JobCounts>;
-  readonly #queues: RecentAnswer<QueueCounts[]>;
-  readonly #backlog: RecentAnswer<Backlog[]>;
+  readonly #counts: LastKnown<JobCounts>;
+  readonly #queues: LastKnown<QueueCounts[]>;
+  readonly #backlog: LastKnown<Backlog[]>;
 
   constructor(options: RedisStorageOptions = {}) {
     super();
@@ -106,58 +100,59 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       held,
       warn,
       repair,
-      ready: () => this.#pending.wakeAll(),
-      controlEnds: (at) => this.#notifier.controlEnds(at),
+      onReady: () => this.#pending.wakeAll(),
+      onControlPosition: (entry) => this.#notifier.setControlPosition(entry),
     });
     const { commands, blocking } = this.#connections;
     this.#repair = new IndexRepair({ client: commands, names, processId, held, clock });
 
     const run: typeof commands.run = (script, args) =>
       commands.run(script, args).catch((error: unknown) => {
-        // A script that ended in the middle may have left a job out of its indexes.
+        // A script that failed partway may have left a job out of its indexes.
         if (hasCode(error, 'outcome_unknown') && replyCode(error.cause) !== '') repair();
-        if (hasCode(error, 'storage_unavailable')) this.#connections.refused();
+        if (hasCode(error, 'storage_unavailable')) this.#connections.probeNow();
         throw error;
       });
     this.#calls = new ScriptCalls({ run }, processId);
+    this.#reads = new ReadCalls({ run });
     const lists = new ConcurrencyLimiter(() => false);
-    this.#listCalls = new ScriptCalls({ run: (script, args) => lists.run(() => commands.run(script, args)) }, processId);
-    this.#counts = new RecentAnswer(clock, () => this.#patiently(this.#calls.counts()));
-    this.#queues = new RecentAnswer(clock, () => this.#patiently(this.#calls.queues()));
-    this.#backlog = new RecentAnswer(clock, () => this.#patiently(this.#listCalls.backlog()));
+    this.#largeReads = new ReadCalls({ run: (script, args) => lists.run(() => commands.run(script, args)) });
+    this.#counts = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.counts()));
+    this.#queues = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.queues()));
+    this.#backlog = new LastKnown(clock, () => this.#withReadTimeout(this.#largeReads.backlog()));
 
     const limiter = new ConcurrencyLimiter(() => this.#connections.durability === 'fsync');
     this.#enqueues = new CommandBatcher({
       limiter,
       send: (calls) => this.#calls.enqueue(calls),
       weigh: weighCall,
-      patienceMs: ENQUEUE_PATIENCE_MS,
+      maxWaitMs: MAX_ENQUEUE_WAIT_MS,
     });
     this.#deliveries = new CommandBatcher({ limiter, send: (ops) => this.#calls.deliver(ops), weigh: weighOp });
-    this.#handOuts = new CommandBatcher({ limiter, send: (ops) => this.#calls.claim(ops, repair), weigh: ({ limit }) => limit });
+    this.#claims = new CommandBatcher({ limiter, send: (ops) => this.#calls.claim(ops, repair), weigh: ({ limit }) => limit });
     this.#pending = new PendingClaims({
       clock,
-      ask: (request) => this.#ask(request),
-      // Where that fails the job is given back when Redis is found again, or reaped.
+      ask: (request) => this.#claimNow(request),
+      // If the release fails, the job is released after the next reconnect, or reaped.
       giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0).catch(() => held.ended(job)))),
-      announce: () => Promise.resolve(), // every process is told of all new jobs
+      announce: () => Promise.resolve(), // Every process already watches the streams.
     });
     this.#notifier = new JobNotifier({
       blocking,
       commands,
       names,
       clock,
-      jobsCame: (queue) => this.#pending.wake(queue),
-      jobsMayHaveCome: () => this.#pending.wakeAll(),
-      cancelRequested: (lease) => held.has(lease) && this.emit({ type: 'cancel_requested', lease }),
+      onJobs: (queue) => this.#pending.wake(queue),
+      onAnyQueue: () => this.#pending.wakeAll(),
+      onCancelRequested: (lease) => held.has(lease) && this.emit({ type: 'cancel_requested', lease }),
     });
     this.#reaper = new Reaper({
       calls: this.#calls,
       held,
       clock,
       random,
-      clockWasSet: (byMs) => {
-        warn('the clock of Redis was set', { by_ms: byMs });
+      onClockJump: (byMs) => {
+        warn('the Redis clock jumped', { by_ms: byMs });
         if (byMs < 0) this.#repair.shortenDelays().catch(() => undefined);
       },
     });
@@ -182,17 +177,20 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   health(): StorageHealth {
     const { lifecycle } = this;
     const rest = { replay: null, figures: {} };
-    if (lifecycle === 'opening') return { state: lifecycle, writable: false, reason: this.#connections.waitsFor, ...rest };
+    if (lifecycle === 'opening') return { state: lifecycle, writable: false, reason: this.#connections.openingStatus, ...rest };
     if (lifecycle !== 'open') return { state: lifecycle, writable: false, reason: `the storage is ${lifecycle}`, ...rest };
     const unwritable = this.#connections.unwritable();
     return { state: unwritable?.full ? 'full' : 'open', writable: unwritable === null, reason: unwritable?.reason ?? null, ...rest };
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
-    return this.call(() => this.#calls.importJobs(jobs, epochFloor));
+    return this.call(() => {
+      for (const job of jobs) checkJobSupported(this.capabilities, job);
+      return this.#calls.importJobs(jobs, epochFloor);
+    });
   }
 
-  /** Ends a wait for Redis too; then open() rejects. */
+  /** Closes the storage. If `open()` is still waiting for Redis, it rejects. */
   override close(): Promise<void> {
     this.#connections.stopWaiting();
     return super.close();
@@ -200,7 +198,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override async doOpen(): Promise<void> {
     await this.#connections.open();
-    await this.#reaper.begin();
+    await this.#reaper.observeClock();
     this.#repair.start();
     this.#pending.open();
     this.#notifier.start();
@@ -208,7 +206,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override async doClose(): Promise<void> {
     this.#pending.close();
-    await Promise.all([this.#enqueues.idle(), this.#handOuts.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
+    await Promise.all([this.#enqueues.idle(), this.#claims.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
     await this.#repair.stop();
     await this.#connections.close();
     this.#held.clear();
@@ -222,15 +220,15 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#pending.claim(request);
   }
 
-  /** A large claim is several hand-outs, so that none holds Redis up; it ends with the first that finds less than it asked for. */
-  async #ask(request: ClaimRequest): Promise<ClaimReply> {
+  /** Splits a large claim into steps so that no script blocks Redis. It stops at the first step that finds fewer jobs than requested. */
+  async #claimNow(request: ClaimRequest): Promise<ClaimReply> {
     const jobs: JobRecord[] = [];
     for (;;) {
       const limit = Math.min(MAX_WEIGHT, request.limit - jobs.length);
       const sentAtMs = this.#clock.monoMs();
-      let reply: HandOutReply;
+      let reply: ClaimStepReply;
       try {
-        reply = await this.#handOuts.push({ ...request, limit, promote: jobs.length === 0 });
+        reply = await this.#claims.push({ ...request, limit, promote: jobs.length === 0 });
       } catch (error) {
         if (jobs.length > 0) return { jobs, lookAgainInMs: null };
         throw error;
@@ -247,18 +245,18 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const sentAtMs = this.#clock.monoMs();
     const replies = requests.map((request) => {
       const progress = progressOp(request);
-      if (progress !== null) this.#deliveries.push(progress).catch(() => undefined); // it goes with the extend, which tells what went wrong
+      if (progress !== null) this.#deliveries.push(progress).catch(() => undefined); // The extend in the same batch reports any failure.
       return this.#deliveries.push(extendOp(request.lease, leaseMs));
     });
     const outcomes = await Promise.all(replies);
     return outcomes.map((outcome, i) => {
       const { lease } = requests[i]!;
-      if (outcome === LOST) {
+      if (outcome === DeliveryReply.lost) {
         this.#held.ended(lease);
         return 'lost';
       }
       this.#held.extended(lease, leaseMs, sentAtMs);
-      return outcome === CANCEL_REQUESTED ? 'cancel_requested' : 'held';
+      return outcome === DeliveryReply.cancelRequested ? 'cancel_requested' : 'held';
     });
   }
 
@@ -284,12 +282,12 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doGet(id: string): Promise<JobRecord | null> {
-    const [job] = await this.#patiently(this.#calls.get([id]));
+    const [job] = await this.#withReadTimeout(this.#reads.get([id]));
     return job!;
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#listCalls, query, this.#clock);
+    return listJobs(this.#largeReads, query, this.#clock);
   }
 
   protected override doCounts(): Promise<JobCounts> {
@@ -301,7 +299,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doQueueStates(): Promise<QueueStates> {
-    return this.#listCalls.queueStates();
+    return this.#largeReads.queueStates();
   }
 
   protected override doBacklog(): Promise<Backlog[]> {
@@ -309,83 +307,78 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doPause(queue: string, paused: boolean): Promise<void> {
-    const isDone = await this.#calls.pause(queue, paused);
-    this.#queues.forget();
-    if (isDone) return;
-    throw new InvalidArgumentError('queue', `cannot be paused: ${LIMITS.pausedQueues} queues are paused already, which is the limit`);
+    const succeeded = await this.#calls.pause(queue, paused);
+    this.#queues.invalidate();
+    if (succeeded) return;
+    throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);
   }
 
-  protected override async doCancel(id: string): Promise<JobRecord> {
-    const job = this.#ended(id, await this.#calls.cancel(id));
-    if (typeof job === 'object') return job;
-    throw new OrchdError('already_finished', `job ${id} is already ${job}`);
+  protected override doCancel(id: string): Promise<JobRecord> {
+    return this.#act('cancel', id);
   }
 
-  protected override async doPromote(id: string): Promise<JobRecord> {
-    const job = found(id, await this.#calls.promote(id));
-    if (typeof job === 'object') return job;
-    throw new OrchdError('already_finished', `job ${id} is already ${job}`);
+  protected override doPromote(id: string): Promise<JobRecord> {
+    return this.#act('promote', id);
   }
 
-  protected override async doRedrive(id: string): Promise<JobRecord> {
-    const job = found(id, await this.#calls.redrive(id));
-    if (typeof job === 'object') return job;
-    throw new OrchdError('not_dead', `job ${id} is ${job}, not dead`);
+  protected override doRedrive(id: string): Promise<JobRecord> {
+    return this.#act('redrive', id);
   }
 
-  protected override async doForget(id: string): Promise<JobRecord> {
-    const job = this.#ended(id, await this.#calls.forget(id));
-    if (typeof job === 'object') return job;
-    throw new OrchdError('not_finished', `job ${id} is ${job}`);
+  protected override doForget(id: string): Promise<JobRecord> {
+    return this.#act('forget', id);
   }
 
   protected override async doPrune(policy: PrunePolicy): Promise<number> {
     let total = 0;
     while (total < LIMITS.prune) {
       const step = Math.min(PRUNE_STEP, LIMITS.prune - total);
-      const gone = await this.#calls.prune(policy, step);
-      total += gone;
-      if (gone < step) break;
+      const deleted = await this.#calls.prune(policy, step);
+      total += deleted;
+      if (deleted < step) break;
     }
     return total;
   }
 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
-    return findSchedules({ run: (script, args) => this.#patiently(this.#connections.commands.run(script, args)) }, query);
+    return findSchedules({ run: (script, args) => this.#withReadTimeout(this.#connections.commands.run(script, args)) }, query);
   }
 
   protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
     return applyScheduleChange(this.#connections.commands, change);
   }
 
-  #ended(id: string, operated: Operated): Exclude<Operated, 'missing'> {
-    this.emit({ type: 'ended', id });
-    return found(id, operated);
+  async #act(action: JobAction, id: string): Promise<JobRecord> {
+    const reply = await this.#calls.act(action, id);
+    if (action === 'cancel' || action === 'forget') this.emit({ type: 'ended', id });
+    if (typeof reply === 'object') return reply;
+    throw reply === 'missing' ? new OrchdError('not_found', `there is no job ${id}`) : wrongState(action, id, reply);
   }
 
   async #settle(lease: Lease, op: DeliveryOp): Promise<void> {
     const reply = await this.#deliveries.push(op);
     this.#held.ended(lease);
     this.emit({ type: 'ended', id: lease.id });
-    if (reply === LOST) throw new OrchdError('lease_lost', `the lease of job ${lease.id} with epoch ${lease.epoch} has ended`);
+    if (reply === DeliveryReply.lost) throw new OrchdError('lease_lost', `job ${lease.id} is not leased with epoch ${lease.epoch}`);
   }
 
-  #patiently<T>(reading: Promise<T>): Promise<T> {
+  #withReadTimeout<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const slow = (): void => reject(new OrchdError('storage_slow', `Redis needed more than ${READ_PATIENCE_MS} ms for an answer`));
-      // Where this process was late itself, the answer may be there and is read first.
-      const cancel = this.#clock.setTimer(READ_PATIENCE_MS, () => void setImmediate(slow));
+      const slow = (): void => reject(new OrchdError('storage_slow', `Redis did not reply within ${READ_TIMEOUT_MS} ms`));
+      // If this process was blocked, the reply may already have arrived. setImmediate lets it be read first.
+      const cancel = this.#clock.setTimer(READ_TIMEOUT_MS, () => setImmediate(slow));
       reading.then(resolve, reject).finally(cancel);
     });
   }
 }
 
-function found(id: string, operated: Operated): Exclude<Operated, 'missing'> {
-  if (operated === 'missing') throw new OrchdError('not_found', `there is no job ${id}`);
-  return operated;
+function wrongState(action: JobAction, id: string, state: JobState): OrchdError {
+  if (action === 'redrive') return new OrchdError('not_dead', `job ${id} is ${state}, not dead`);
+  if (action === 'forget') return new OrchdError('not_finished', `job ${id} is ${state}`);
+  return new OrchdError('already_finished', `job ${id} is already ${state}`);
 }
 
-/** The adapter in one word, for `StorageModule.forRoot({ adapter: redisStreams({ url }) })`. Not opened. */
+/** Creates an unopened Redis storage, for use as `StorageModule.forRoot({ adapter: redisStreams({ url }) })`. */
 export function redisStreams(options: RedisStorageOptions = {}): RedisStorageAdapter {
   return new RedisStorageAdapter(options);
 }

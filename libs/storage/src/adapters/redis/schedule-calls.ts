@@ -1,8 +1,8 @@
 import { tooManySchedules, type ScheduleChange, type ScheduleQuery, type ScheduleRecord } from '../../contract/index.js';
 import { changeSchedule, readSchedules, scheduleNames } from './lua/schedules.lua.js';
-import type { ScriptRunner } from './script-calls.js';
+import type { ScriptRunner } from './script.js';
 
-/** Schedules in one reply: other calls wait behind it. */
+/** The number of schedules per reply. It is limited because other replies queue behind it. */
 const STEP = 100;
 
 export async function findSchedules(runner: ScriptRunner, query: ScheduleQuery): Promise<ScheduleRecord[]> {

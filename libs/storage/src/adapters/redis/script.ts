@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
 
 /**
- * What a script may do: `read`; `write`, refused as a whole when Redis is over maxmemory; or `drain`, which runs then too, because it
- * leads to less memory in the end: a full Redis can be worked off.
+ * How a script behaves when Redis has reached `maxmemory`. A `read` script always runs, and a `write` script is rejected as a whole. A
+ * `drain` script writes but still runs, because it eventually frees memory.
  */
 export type ScriptMode = 'read' | 'write' | 'drain';
 
 const FLAGS: Record<ScriptMode, string> = { read: ' flags=no-writes', write: '', drain: ' flags=allow-oom' };
 
-/** A Lua script as it is sent: by its SHA-1, in full only where the server has lost it. */
+/** A Lua script. It is called by its SHA-1, and its source is sent only if the server does not have it. */
 export interface Script {
   readonly name: string;
   readonly mode: ScriptMode;
@@ -16,7 +16,11 @@ export interface Script {
   readonly sha: string;
 }
 
-/** Puts a script together from shared parts, which come first, and its own body. The first line makes Redis check the mode before it runs. */
+export interface ScriptRunner {
+  run(script: Script, args: readonly string[]): Promise<unknown>;
+}
+
+/** Assembles a script from shared parts and its own body. The first line makes Redis check the mode before the script starts. */
 export function script(name: string, mode: ScriptMode, parts: readonly string[], body: string): Script {
   const source = `#!lua${FLAGS[mode]}\n${[...parts, body].join('')}`;
   return { name, mode, source, sha: createHash('sha1').update(source).digest('hex') };

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
-/** A wire between an adapter and Redis that a test can cut, or leave hanging. */
+/** A proxy between an adapter and Redis, with which a test can cut or stall the connections. */
 export class TcpProxy {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -24,23 +24,23 @@ export class TcpProxy {
     return `redis://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Ends all connections and every new one at once. */
+  /** Closes all connections, and closes new ones immediately. */
   cut(): void {
     this.#cut = true;
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Keeps all connections open and swallows what is said on them, in both directions; new ones too. */
+  /** Keeps existing and new connections open, but discards their traffic in both directions. */
   blackhole(): void {
     this.#deaf = true;
   }
 
-  /** Redis hears everything, and none of its answers arrives. */
+  /** Forwards commands to Redis, but discards its replies. */
   mute(): void {
     this.#mute = true;
   }
 
-  /** New connections work again; those that hung go on hanging. */
+  /** Makes new connections work again. Stalled connections stay stalled. */
   heal(): void {
     this.#cut = this.#deaf = this.#mute = false;
   }
@@ -52,8 +52,12 @@ export class TcpProxy {
 
   #accept(client: Socket): void {
     this.#keep(client);
-    if (this.#cut) return void client.destroy();
-    if (this.#deaf) return void client.resume();
+    if (this.#cut) client.destroy();
+    else if (this.#deaf) client.resume();
+    else this.#connect(client);
+  }
+
+  #connect(client: Socket): void {
     const server = connect(this.targetPort, '127.0.0.1');
     this.#keep(server);
     let silent = false;

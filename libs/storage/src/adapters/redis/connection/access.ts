@@ -6,22 +6,22 @@ import type { PemSetting, RedisAccess } from '../../../storage.settings.js';
 import { parseRedisUrl } from './redis-url.js';
 
 /**
- * The options of ioredis for each new connection, so that a renewed certificate is taken without a restart. Throws `invalid_argument`, also
- * where the URL leaves a setting without effect.
+ * Returns a function that builds the ioredis options for each new connection, so that a renewed certificate is picked up without a restart.
+ * Throws `invalid_argument` for an invalid setting, and for one that would have no effect with this URL.
  */
 export function accessOptions(url: string, access: RedisAccess): () => RedisOptions {
   const { sentinelName, tls } = parseRedisUrl(url);
   const { redisCa, redisCert, redisKey, redisTlsName, redisSentinelUser, redisSentinelPassword, redisSentinelTls } = access;
   if ((redisSentinelUser || redisSentinelPassword || redisSentinelTls) && sentinelName === null) {
-    throw new InvalidArgumentError('ORCHD_REDIS_SENTINEL_*', 'needs a URL that begins with redis+sentinel:// or rediss+sentinel://');
+    throw new InvalidArgumentError('ORCHD_REDIS_SENTINEL_*', 'requires a URL that starts with redis+sentinel:// or rediss+sentinel://');
   }
   if ((redisCa || redisCert || redisKey || redisTlsName) && !tls && !redisSentinelTls) {
-    throw new InvalidArgumentError('ORCHD_REDIS_URL', 'must begin with rediss:// where certificates are set');
+    throw new InvalidArgumentError('ORCHD_REDIS_URL', 'must start with rediss:// when certificates are configured');
   }
   if (!redisCert !== !redisKey) {
     throw new InvalidArgumentError(
       redisKey ? 'ORCHD_REDIS_CERT' : 'ORCHD_REDIS_KEY',
-      'is missing: a certificate and its key belong together',
+      'is missing: a certificate and its key must be set together',
     );
   }
   const options = (): RedisOptions => {
@@ -44,12 +44,15 @@ export function accessOptions(url: string, access: RedisAccess): () => RedisOpti
 function identity(redisCert: string, redisKey: string): { cert: string; key: string } {
   const [cert, key] = [pemOf('ORCHD_REDIS_CERT', redisCert), pemOf('ORCHD_REDIS_KEY', redisKey)];
   if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return { cert, key };
-  throw new InvalidArgumentError('ORCHD_REDIS_KEY', 'is not the key of ORCHD_REDIS_CERT');
+  throw new InvalidArgumentError('ORCHD_REDIS_KEY', 'does not match ORCHD_REDIS_CERT');
 }
 
-/** The PEM itself. Throws `invalid_argument` for what is none; the message shows neither text nor file name, either may be the secret. */
+/**
+ * Returns the PEM that a setting contains or refers to. Throws `invalid_argument` if it is not valid PEM. The message omits the setting's
+ * value, which may be a secret.
+ */
 export function pemOf(setting: PemSetting, textOrFile: string): string {
-  // An env file has room for one line only.
+  // A value in an env file must fit on one line.
   const text = textOrFile.includes('-----BEGIN') ? textOrFile.replaceAll('\\n', '\n') : fileText(setting, textOrFile);
   const parse: (pem: string) => X509Certificate | KeyObject =
     setting === 'ORCHD_REDIS_KEY' ? createPrivateKey : (pem) => new X509Certificate(pem);
@@ -66,6 +69,6 @@ function fileText(setting: string, file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    throw new InvalidArgumentError(setting, `must be PEM, or a file that can be read (${(error as NodeJS.ErrnoException).code})`);
+    throw new InvalidArgumentError(setting, `must be PEM or the path of a readable file (${(error as NodeJS.ErrnoException).code})`);
   }
 }

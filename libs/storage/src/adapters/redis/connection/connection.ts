@@ -1,30 +1,30 @@
 import type { Redis } from 'ioredis';
 import { OrchdError } from '../../../contract/index.js';
 import type { Script } from '../script.js';
-import { endsConnection, replyCode, translate } from './reply-errors.js';
+import { requiresReconnect, replyCode, translate } from './reply-errors.js';
 import type { ServerFacts } from './server-facts.js';
 
-/** One connection to Redis, from handshake to its end; it never reconnects. Every failure is translated (see `translate`). */
+/** A single connection to Redis, which never reconnects. All its errors are converted with `translate`. */
 export class Connection {
-  /** Resolves when the connection has ended, from either side. */
+  /** Resolves when either side has closed the connection. */
   readonly ended: Promise<void>;
   readonly #redis: Redis;
-  /** How many keys each script declares, and which. */
+  /** The number of keys that every script declares, followed by those keys. */
   readonly #keys: readonly string[];
   #dropped = false;
 
-  /** @param key one of the namespace, which every script declares: its slot decides which node runs it */
+  /** @param key a key of the namespace. Every script declares it, and its slot determines which node runs the script. */
   constructor(
     redis: Redis,
     readonly facts: ServerFacts,
     key: string,
   ) {
     this.#redis = redis;
-    // The second key never exists. So while the slot is being moved, Redis refuses a script (TRYAGAIN) before it begins, instead of ending
-    // it at the first job that has moved already, perhaps with half of its changes made.
+    // The second key never exists. While the slot migrates, Redis therefore rejects a script with TRYAGAIN before it starts. Otherwise the
+    // script would fail partway, at the first job that has already moved.
     this.#keys = facts.cluster ? ['2', key, `${key}:absent`] : ['1', key];
     this.ended = redis.status === 'end' ? Promise.resolve() : new Promise((resolve) => redis.once('end', () => resolve()));
-    // ioredis goes on listening to the Sentinels for a connection that was lost.
+    // Otherwise ioredis would keep listening to the Sentinels after the connection was lost.
     if (redis.options.sentinels) void this.ended.then(() => this.drop());
   }
 
@@ -32,7 +32,7 @@ export class Connection {
     return !this.#dropped && this.#redis.status === 'ready';
   }
 
-  /** Runs a script by its hash; a server that has lost it (restart, SCRIPT FLUSH) gets it in full. */
+  /** Runs a script by its hash, and sends the source if the server does not have it (after a restart or SCRIPT FLUSH). */
   async run(script: Script, args: readonly string[]): Promise<unknown> {
     try {
       return await this.#send('evalsha', [script.sha, ...this.#keys, ...args]);
@@ -46,7 +46,7 @@ export class Connection {
     }
   }
 
-  /** A command that reads, or changes nothing that is kept. */
+  /** Runs a command that changes no stored data. */
   async call(command: string, ...args: readonly string[]): Promise<unknown> {
     try {
       return await this.#send(command, args);
@@ -55,7 +55,7 @@ export class Connection {
     }
   }
 
-  /** Ends the connection at once. What was sent and not answered is rejected. */
+  /** Closes the connection immediately. Commands that are awaiting a reply are rejected. */
   drop(): void {
     if (this.#dropped) return;
     this.#dropped = true;
@@ -63,12 +63,12 @@ export class Connection {
   }
 
   async #send(command: string, args: readonly string[]): Promise<unknown> {
-    // Nothing waits for a better connection: what was refused is never done later.
+    // Commands are not queued for a later connection, because a rejected command must never run afterwards.
     if (!this.isUsable) throw new OrchdError('storage_unavailable', 'the connection to Redis is lost');
     try {
       return await this.#redis.call(command, args as string[]);
     } catch (error) {
-      if (endsConnection(error)) this.drop();
+      if (requiresReconnect(error)) this.drop();
       throw error;
     }
   }

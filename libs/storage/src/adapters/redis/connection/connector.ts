@@ -7,13 +7,13 @@ import { assertVersion, parseInfo, UnfitServerError, type ServerFacts } from './
 
 export interface ConnectorOptions {
   readonly target: RedisTarget;
-  /** A key of the namespace: in a Cluster, its slot decides which node is right. */
+  /** A key of the namespace. In a Cluster, its slot determines the node to connect to. */
   readonly key: string;
-  /** As CLIENT LIST shows it. */
+  /** The connection name that CLIENT LIST shows. */
   readonly name: string;
-  /** How long a server may take to answer. */
+  /** How long to wait for a reply. */
   readonly timeoutMs: number;
-  /** For what a URL cannot say (TLS certificates, a family of addresses). */
+  /** Additional ioredis options, such as TLS certificates or the address family. */
   readonly ioredis?: RedisOptions | (() => RedisOptions);
 }
 
@@ -22,17 +22,17 @@ export interface Connected {
   readonly facts: ServerFacts;
 }
 
-/** A Cluster names another node for a slot that moves at most a few times. */
+/** The number of MOVED redirections to follow. */
 const MAX_HOPS = 5;
-/** A Sentinel, or a node of a Cluster, that has not answered by then is left, and the next one is asked. */
-const NEXT_MS = 1000;
-/** A connection that does not answer its end is cut. */
+/** How long to wait for a Sentinel or a Cluster node before trying the next one. */
+const NODE_TIMEOUT_MS = 1000;
+/** How long to wait for a graceful disconnect before destroying the socket. */
 const DISCONNECT_MS = 100;
 
 /**
- * Makes connections to the master that has the namespace: the server itself, the one that Sentinels name, or the owner of the slot in a
- * Cluster, found by asking and following MOVED. Remembers the nodes of a Cluster, so that one can be asked after another died; those that did
- * not answer, nodes and Sentinels alike, are asked last.
+ * Connects to the master that holds the namespace: the given server, the master that the Sentinels report, or the Cluster node that owns
+ * the slot. It remembers all nodes of a Cluster, so it can try another one when a node dies. Nodes and Sentinels that did not reply are
+ * tried last.
  */
 export class Connector {
   readonly #options: ConnectorOptions;
@@ -44,7 +44,7 @@ export class Connector {
     this.#nodes = [...options.target.seeds];
   }
 
-  /** Rejects `storage_unavailable`, also when it is aborted; an UnfitServerError where trying again is no use. */
+  /** Rejects with `storage_unavailable`, including when it is aborted. An `UnfitServerError` means that retrying cannot help. */
   async connect(signal: AbortSignal): Promise<Connected> {
     if (this.#options.target.sentinelName !== null) return this.#openBehindSentinels(signal);
     let failure: unknown;
@@ -60,7 +60,7 @@ export class Connector {
     throw failure;
   }
 
-  /** Sentinels that want a password and were given none get that of their master, as many set-ups have one for both. */
+  /** If the Sentinels require a password and none is configured, tries the master's, because many setups use the same one for both. */
   async #openBehindSentinels(signal: AbortSignal): Promise<Connected> {
     try {
       return await this.#open(null, signal);
@@ -84,27 +84,30 @@ export class Connector {
       connected.redis.disconnect();
       node = owner;
     }
-    throw new OrchdError('storage_unavailable', 'the nodes of the Redis Cluster do not agree which of them has the slot of the namespace');
+    throw new OrchdError(
+      'storage_unavailable',
+      'the nodes of the Redis Cluster disagree about which of them owns the slot of the namespace',
+    );
   }
 
   async #open(node: Address | null, signal: AbortSignal): Promise<Connected> {
-    if (signal.aborted) throw new OrchdError('storage_unavailable', 'the connection to Redis is not wanted any more');
+    if (signal.aborted) throw new OrchdError('storage_unavailable', 'the attempt to connect to Redis was aborted');
     const redis = new Redis(this.#redisOptions(node));
     let cause: unknown;
     redis.on('error', (error: unknown) => (cause = error));
     redis.on('sentinelError', () => this.#putLast(this.#nodes[0]!));
     const abort = (): void => redis.disconnect();
     signal.addEventListener('abort', abort, { once: true });
-    const patienceMs = this.#patienceMs(node);
-    const silence = setTimeout(() => {
-      cause = new Error(`no answer within ${patienceMs} ms`);
+    const timeoutMs = this.#connectTimeoutMs(node);
+    const timer = setTimeout(() => {
+      cause = new Error(`no reply within ${timeoutMs} ms`);
       redis.disconnect();
-    }, patienceMs);
+    }, timeoutMs);
     try {
       await redis.connect();
       const facts = parseInfo(await redis.info());
       assertVersion(facts);
-      // ioredis goes on where the server refused the user or the number of the database: without a user, or in database 0.
+      // If the server rejects the user or the database number, ioredis would continue without a user, or in database 0.
       if (replyCode(cause) !== '') throw cause;
       if (facts.loading) throw new Error('LOADING Redis is loading its data');
       return { redis, facts };
@@ -115,21 +118,23 @@ export class Connector {
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
       const why = cause instanceof Error ? cause.message || cause.name : error instanceof Error ? error.message : String(error);
       const last = why.replace(/^All sentinels are unreachable.* Last error: /, '');
-      // ioredis keeps to itself why a connection to a Sentinel has ended.
+      // ioredis does not report why a connection to a Sentinel was closed.
       const hint =
-        node === null && last.includes('Connection is closed') ? ' If they use TLS, check its settings: CA, certificate, name' : '';
-      throw new OrchdError('storage_unavailable', `no Redis ${where}: ${last}${hint}`, { cause: cause ?? error });
+        node === null && last.includes('Connection is closed')
+          ? ' If the Sentinels use TLS, check the CA, the certificate and the server name.'
+          : '';
+      throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${last}${hint}`, { cause: cause ?? error });
     } finally {
-      clearTimeout(silence);
+      clearTimeout(timer);
       signal.removeEventListener('abort', abort);
     }
   }
 
-  /** For a node of a Cluster that may not answer, when there are others to ask; the Sentinels are asked within the time for their master. */
-  #patienceMs(node: Address | null): number {
+  /** The timeout is short if there are other Cluster nodes to try. With Sentinels, it includes the time to query each of them. */
+  #connectTimeoutMs(node: Address | null): number {
     const { timeoutMs } = this.#options;
-    if (node === null) return timeoutMs + this.#nodes.length * NEXT_MS;
-    return this.#nodes.length > 1 ? Math.min(NEXT_MS, timeoutMs) : timeoutMs;
+    if (node === null) return timeoutMs + this.#nodes.length * NODE_TIMEOUT_MS;
+    return this.#nodes.length > 1 ? Math.min(NODE_TIMEOUT_MS, timeoutMs) : timeoutMs;
   }
 
   #redisOptions(node: Address | null): RedisOptions {
@@ -140,15 +145,15 @@ export class Connector {
       sentinels: [...this.#nodes],
       name: target.sentinelName!,
       sentinelRetryStrategy: () => null,
-      sentinelCommandTimeout: NEXT_MS,
-      // Sentinel tells of a new master seconds before the old one knows, and what that one still takes is lost.
+      sentinelCommandTimeout: NODE_TIMEOUT_MS,
+      // Sentinel announces a new master seconds before the old one knows, and writes to the old one in that time are lost.
       failoverDetector: true,
       enableTLSForSentinelMode: tls,
       ...(this.#sentinelsShareThePassword && { sentinelPassword: password! }),
     };
     return {
       ...ioredis,
-      // The name a proxy needs to know which server is meant; Node sends it by itself only over HTTPS.
+      // A proxy needs the server name (SNI) for routing, and Node sends it automatically only for HTTPS.
       ...((tls || ioredis?.tls) && { tls: { ...(node !== null && !isIP(node.host) && { servername: node.host }), ...ioredis?.tls } }),
       ...(node === null ? sentinel : { host: node.host, port: node.port }),
       ...(username !== null && { username }),
@@ -157,7 +162,7 @@ export class Connector {
       connectionName: name,
       protocol: 2,
       lazyConnect: true,
-      // Nothing is sent later or twice behind the caller's back, and a lost connection stays lost: its user makes a new one.
+      // ioredis must never delay or repeat a command, and must not reconnect. ReconnectingClient creates a new connection instead.
       enableOfflineQueue: false,
       autoResendUnfulfilledCommands: false,
       retryStrategy: null,
@@ -170,7 +175,7 @@ export class Connector {
     };
   }
 
-  /** Null where this node has the slot itself. */
+  /** Resolves with null if this node owns the slot. */
   async #slotOwner(redis: Redis, asked: Address): Promise<Address | null> {
     try {
       await redis.exists(this.#options.key);
@@ -194,7 +199,7 @@ export class Connector {
   }
 }
 
-/** "MOVED 3999 127.0.0.1:6381"; a node that does not know its own name leaves it out. */
+/** Parses `MOVED 3999 127.0.0.1:6381`. The host is empty if the node does not know its own name. */
 function movedTo(error: Error, asked: Address): Address {
   const [, , where = ''] = error.message.split(' ');
   const colon = where.lastIndexOf(':');

@@ -1,5 +1,5 @@
 import { backoffDelayMs, OrchdError, type Clock } from '../../../contract/index.js';
-import { Pause } from '../pause.js';
+import { InterruptibleSleep } from '../interruptible-sleep.js';
 import type { Script } from '../script.js';
 import { Connection } from './connection.js';
 import type { Connector } from './connector.js';
@@ -8,57 +8,57 @@ export interface ClientOptions {
   readonly connector: Connector;
   readonly key: string;
   readonly clock: Clock;
-  /** Uniform in [0, 1). */
+  /** Returns a uniform number in [0, 1). */
   readonly random: () => number;
-  /** Makes a new connection ready for others; what it throws ends the connection, and the next one is tried. */
+  /** Prepares a new connection before it is used. If it throws, the connection is closed and another one is attempted. */
   readonly prepare: (connection: Connection) => Promise<void>;
   readonly onReady?: () => void;
-  /** Told once for each time that the connection is lost or cannot be had. */
+  /** Called once per outage, when the connection is lost or cannot be established. */
   readonly onLost?: (error: OrchdError) => void;
 }
 
-/** Of the time between two tries, jitter included at most 1.5 s. */
+/** The backoff between connection attempts. With jitter, it is at most 1.5 s. */
 const RETRY = { baseMs: 25, capMs: 1000 };
 
-/** Keeps one connection with Redis, and makes the next one when it ends, until it is closed. */
+/** Maintains one connection to Redis, and reconnects until it is closed. */
 export class ReconnectingClient {
   readonly #options: ClientOptions;
   #connection: Connection | null = null;
   #failure: OrchdError | null = null;
   #failures = 0;
   #closed = false;
-  /** Ends the attempt that is going on to have a connection. */
+  /** Aborts the current connection attempt. */
   #attempt = new AbortController();
-  readonly #pause: Pause;
+  readonly #sleep: InterruptibleSleep;
   #waiters: (() => void)[] = [];
   #loop: Promise<void> = Promise.resolve();
 
   constructor(options: ClientOptions) {
     this.#options = options;
-    this.#pause = new Pause(options.clock);
+    this.#sleep = new InterruptibleSleep(options.clock);
   }
 
   get isReady(): boolean {
     return this.#connection?.isUsable ?? false;
   }
 
-  /** Why there is no connection. */
+  /** The reason that there is no connection, or null if there is one. */
   get failure(): OrchdError | null {
     return this.isReady ? null : this.#failure;
   }
 
   start(): void {
     this.#closed = false;
-    this.#loop = this.#keep();
+    this.#loop = this.#stayConnected();
   }
 
-  /** Resolves with the connection; waits for one if need be, null when the client is closed meanwhile. */
+  /** Waits for a connection. Resolves with null if the client is closed first. */
   async connection(): Promise<Connection | null> {
     while (!this.isReady && !this.#closed) await new Promise<void>((resolve) => this.#waiters.push(resolve));
     return this.#closed ? null : this.#connection;
   }
 
-  /** Rejects `storage_unavailable` at once where there is no connection. */
+  /** Rejects immediately with `storage_unavailable` if there is no connection. */
   run(script: Script, args: readonly string[]): Promise<unknown> {
     if (this.isReady) return this.#connection!.run(script, args);
     return Promise.reject(new OrchdError('storage_unavailable', this.#reason(), { cause: this.#failure }));
@@ -69,13 +69,13 @@ export class ReconnectingClient {
     return Promise.reject(new OrchdError('storage_unavailable', this.#reason(), { cause: this.#failure }));
   }
 
-  /** Ends the connection because of what was found out about its server; the next one is prepared like any other, and so judged again. */
+  /** Closes the connection because its server has become unusable. The server is checked again when the next connection is prepared. */
   drop(reason: OrchdError): void {
     this.#failure = reason;
     this.#connection?.drop();
   }
 
-  /** An attempt to connect that is going on fails now, not when its time is up. */
+  /** Makes the current connection attempt fail now rather than at its timeout. */
   interrupt(): void {
     this.#attempt.abort();
   }
@@ -84,14 +84,14 @@ export class ReconnectingClient {
     this.#closed = true;
     this.interrupt();
     this.#connection?.drop();
-    this.#pause.end();
+    this.#sleep.wake();
     await this.#loop;
     this.#notify();
   }
 
-  async #keep(): Promise<void> {
+  async #stayConnected(): Promise<void> {
     while (!this.#closed) {
-      const connection = await this.#begin();
+      const connection = await this.#connect();
       if (connection !== null) {
         this.#connection = connection;
         this.#failures = 0;
@@ -102,11 +102,11 @@ export class ReconnectingClient {
         this.#connection = null;
         if (!this.#closed) this.#lost(this.#failure ?? new OrchdError('storage_unavailable', 'the connection to Redis was lost'));
       }
-      if (!this.#closed) await this.#pause.wait(backoffDelayMs(RETRY, this.#failures, this.#options.random));
+      if (!this.#closed) await this.#sleep.wait(backoffDelayMs(RETRY, this.#failures, this.#options.random));
     }
   }
 
-  async #begin(): Promise<Connection | null> {
+  async #connect(): Promise<Connection | null> {
     let connection: Connection | null = null;
     const { signal } = (this.#attempt = new AbortController());
     try {

@@ -5,36 +5,36 @@ import type { HeldLeases } from '../held-leases.js';
 import type { KeyNames } from '../key-names.js';
 import { running } from '../lua/repair.lua.js';
 import { commandTimeout, DEFAULT_URL, type RedisStorageOptions } from '../redis-options.js';
-import { ScriptCalls, type Beginning } from '../script-calls.js';
+import { ScriptCalls, type NamespaceStatus } from '../script-calls.js';
 import type { Connection } from './connection.js';
 import { Connector } from './connector.js';
 import { ReconnectingClient } from './reconnecting-client.js';
 import { parseRedisUrl } from './redis-url.js';
-import { assertKeeps, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
+import { assertNoEviction, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
 import { WriteProbe, type Unwritable } from './write-probe.js';
 
 export interface ConnectionParts {
   readonly options: RedisStorageOptions;
   readonly names: KeyNames;
-  /** This process, as Redis knows it. */
+  /** The name of this process in the consumer groups. */
   readonly processId: string;
   readonly clock: Clock;
   readonly random: () => number;
   readonly held: HeldLeases;
   readonly warn: (message: string, details: object) => void;
-  /** A connection is ready: claims that wait may ask again. */
-  readonly ready: () => void;
-  /** Indexes may be incomplete. */
+  /** Called when a connection is ready, so that waiting claims can poll again. */
+  readonly onReady: () => void;
+  /** Called when the indexes may be incomplete. */
   readonly repair: () => void;
-  readonly controlEnds: (at: string) => void;
+  readonly onControlPosition: (entry: string) => void;
 }
 
-/** Longer than XREAD blocks. */
+/** Added to the timeout of the blocking connection, to cover the time that XREAD blocks. */
 const BLOCKING_EXTRA_MS = 1000;
 
 /**
- * The two connections of an adapter, one for commands and one that XREAD blocks; what the server promises, and whether it takes writes. Each
- * new connection is prepared before it is used.
+ * An adapter's two connections: one for commands and one for the blocking XREAD. It checks the server on every new connection, and tracks
+ * its durability and whether it accepts writes.
  */
 export class RedisConnections {
   readonly commands: ReconnectingClient;
@@ -44,9 +44,9 @@ export class RedisConnections {
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
   #mayUseConfig = true;
-  /** Of the server at the last connection; another one means that it was restarted, or that it is another server. */
+  /** The server's run id at the last connection. A different one means that the server was restarted or replaced. */
   #runId: string | null = null;
-  /** While it opens: ends the wait for Redis. */
+  /** Aborts the wait for Redis. It is set only during `open`. */
   #giveUp: ((error: OrchdError) => void) | null = null;
   #closing = false;
 
@@ -63,7 +63,7 @@ export class RedisConnections {
       ...base,
       connector: connector('commands', timeoutMs),
       prepare: (connection) => this.#prepare(connection),
-      onReady: parts.ready,
+      onReady: parts.onReady,
       onLost: (error) => this.#lost(error),
     });
     this.blocking = new ReconnectingClient({
@@ -71,28 +71,26 @@ export class RedisConnections {
       connector: connector('blocking', timeoutMs + BLOCKING_EXTRA_MS),
       prepare: () => Promise.resolve(),
     });
-    this.#probe = new WriteProbe(new ScriptCalls(this.commands, processId), this.commands, clock, (beginning) =>
-      this.#lookAgain(beginning),
-    );
+    this.#probe = new WriteProbe(new ScriptCalls(this.commands, processId), this.commands, clock, (status) => this.#recheckServer(status));
   }
 
-  /** What the server's settings promise, as of the last look at them. */
+  /** The durability that the server's settings guaranteed when they were last read. */
   get durability(): Durability {
     return this.#durability;
   }
 
-  /** What an opening waits for, in a sentence. */
-  get waitsFor(): string {
+  /** Describes what `open` is waiting for. */
+  get openingStatus(): string {
     const { failure } = this.commands;
     return failure === null ? 'connecting to Redis' : `waiting for Redis: ${failure.message}`;
   }
 
-  /** Null while an enqueue would be taken. */
+  /** Returns null if an enqueue would be accepted. */
   unwritable(): Unwritable | null {
-    return this.#probe.verdict();
+    return this.#probe.unwritable();
   }
 
-  /** Resolves when Redis is there; rejects when it is unfit, or when `stopWaiting` was called and it is not. */
+  /** Resolves when Redis is connected. Rejects if the server is unusable, or if `stopWaiting` is called before it connects. */
   async open(): Promise<void> {
     this.#closing = false;
     const givenUp = new Promise<never>((_, reject) => (this.#giveUp = reject));
@@ -105,13 +103,13 @@ export class RedisConnections {
     } finally {
       this.#giveUp = null;
     }
-    await this.#probe.look();
+    await this.#probe.probe();
     this.#probe.start();
   }
 
-  /** A call was refused: whether Redis takes writes is found out now, not at the next look. */
-  refused(): void {
-    if (this.#probe.verdict() === null) this.#probe.hurry();
+  /** Checks right away whether Redis still accepts writes. The adapter calls this after a rejected command. */
+  probeNow(): void {
+    if (this.#probe.unwritable() === null) this.#probe.hurry();
   }
 
   stopWaiting(): void {
@@ -126,27 +124,28 @@ export class RedisConnections {
     this.#runId = null;
   }
 
-  /** Waiting helps against a Redis that is not there, not against one that is unfit. */
+  /** `open` waits for an unreachable server, but not for an unusable one. */
   #lost(error: OrchdError): void {
-    if (this.#giveUp !== null && (isHopeless(error) || this.#closing)) return this.#giveUp(error);
-    this.#parts.warn(this.#giveUp === null ? 'Redis is lost' : 'waiting for Redis', { reason: error.message });
+    if (this.#giveUp !== null && (isPermanent(error) || this.#closing)) return this.#giveUp(error);
+    this.#parts.warn(this.#giveUp === null ? 'lost the connection to Redis' : 'waiting for Redis', { reason: error.message });
   }
 
   async #prepare(connection: Connection): Promise<void> {
     const settings = await this.#readSettings(connection, true);
-    assertKeeps(settings);
+    assertNoEviction(settings);
     this.#durability = durabilityOf(settings);
-    this.#check(await new ScriptCalls(connection, this.#parts.processId).begin());
-    if (this.#runId !== null) await this.#giveBackUnknown(connection);
-    else if (this.#durability === 'memory') this.#parts.warn('Redis keeps no log: a restart of it loses jobs', { appendonly: 'no' });
+    this.#check(await new ScriptCalls(connection, this.#parts.processId).handshake());
+    if (this.#runId !== null) await this.#releaseUnknownJobs(connection);
+    else if (this.#durability === 'memory')
+      this.#parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });
     this.#runId = connection.facts.runId;
   }
 
   /**
-   * No claim is on its way now: a job that runs in this process according to Redis alone was claimed by a call whose answer got lost. It is
-   * given back.
+   * Releases the jobs that Redis assigns to this process but that the process does not know about. No claim is in flight at this point, so
+   * the replies to their claims must have been lost.
    */
-  async #giveBackUnknown(connection: Connection): Promise<void> {
+  async #releaseUnknownJobs(connection: Connection): Promise<void> {
     const { held, processId, warn, repair } = this.#parts;
     const restarted = connection.facts.runId !== this.#runId;
     const [flat, missing] = (await connection.run(running, [processId])) as [string[], number];
@@ -157,23 +156,23 @@ export class RedisConnections {
     }
     if (unknown.length > 0) await new ScriptCalls(connection, processId).deliver(unknown.map((lease) => releaseOp(lease, 0)));
     if (restarted || missing > 0) repair();
-    warn('Redis is found again', { restarted, durability: this.#durability, jobs_given_back: unknown.length });
+    warn('reconnected to Redis', { restarted, durability: this.#durability, jobs_given_back: unknown.length });
   }
 
   /**
-   * The settings of a server that runs may be changed, so that jobs would vanish from then on; its jobs may be replaced by those of another
-   * format. Then the connection ends, and the next one is refused until that is set right.
+   * A running server can be reconfigured to evict keys, or its data can be replaced with another format. In either case the connection is
+   * closed, and new connections fail until the problem is fixed.
    */
-  async #lookAgain(beginning: Beginning): Promise<void> {
+  async #recheckServer(status: NamespaceStatus): Promise<void> {
     try {
-      this.#check(beginning);
+      this.#check(status);
       const before = this.#durability;
       const settings = await this.#readSettings(this.commands, this.#mayUseConfig);
-      assertKeeps(settings);
+      assertNoEviction(settings);
       this.#durability = durabilityOf(settings);
-      if (this.#durability !== before) this.#parts.warn('Redis was set to another durability', { before, durability: this.#durability });
+      if (this.#durability !== before) this.#parts.warn('the durability of Redis changed', { before, durability: this.#durability });
     } catch (error) {
-      if (isHopeless(error)) this.commands.drop(error);
+      if (isPermanent(error)) this.commands.drop(error);
       throw error;
     }
   }
@@ -184,19 +183,21 @@ export class RedisConnections {
     return found.settings;
   }
 
-  #check({ version, fresh, controlEnds, repairIsDue }: Beginning): void {
+  #check({ version, wasEmpty, lastControlEntry, repairIsDue }: NamespaceStatus): void {
     const { warn, repair } = this.#parts;
     if (version !== FORMAT_VERSION) {
-      throw new OrchdError('storage_damaged', `Redis holds jobs of format ${version}; this is format ${FORMAT_VERSION}`);
+      throw new OrchdError(
+        'storage_damaged',
+        `Redis holds jobs in format ${version}, but this version of orchd reads format ${FORMAT_VERSION}`,
+      );
     }
-    this.#parts.controlEnds(controlEnds);
+    this.#parts.onControlPosition(lastControlEntry);
     if (this.#runId === null) return;
-    if (fresh) warn('Redis has lost the jobs of this namespace, and which queues were paused', { run_id: this.#runId });
+    if (wasEmpty) warn('Redis has lost the jobs and the paused queues of this namespace', { run_id: this.#runId });
     if (repairIsDue) repair();
   }
 }
 
-/** Waiting does not help. */
-function isHopeless(error: unknown): error is OrchdError {
+function isPermanent(error: unknown): error is OrchdError {
   return error instanceof UnfitServerError || hasCode(error, 'storage_damaged');
 }

@@ -5,11 +5,11 @@ export interface Address {
   readonly port: number;
 }
 
-/** Where Redis is, and how to get in. */
+/** The addresses and credentials in a Redis URL. */
 export interface RedisTarget {
-  /** Servers to ask: one, or some nodes of a Cluster, or the Sentinels. */
+  /** A single server, some nodes of a Cluster, or the Sentinels. */
   readonly seeds: readonly Address[];
-  /** The name of the master, where the seeds are Sentinels. */
+  /** The name of the master, if the seeds are Sentinels. */
   readonly sentinelName: string | null;
   readonly tls: boolean;
   readonly username: string | null;
@@ -21,12 +21,13 @@ const SCHEMES = ['redis:', 'rediss:', 'redis+sentinel:', 'rediss+sentinel:'];
 const DEFAULT_PORT = { server: 6379, sentinel: 26_379 };
 
 /**
- * `redis://[user:password@]host[:port][,host[:port]...][/db]`, `rediss://` for TLS. Several hosts are nodes of one Cluster. With
- * `redis+sentinel://...hosts.../master-name[/db]` they are Sentinels. Throws `invalid_argument`; the message never shows the password.
+ * Parses `redis://[user:password@]host[:port][,host[:port]...][/db]`, or `rediss://` for TLS. Several hosts are nodes of one Cluster. In
+ * `redis+sentinel://hosts/master-name[/db]`, they are Sentinels. Throws `invalid_argument`, with a message that never contains the
+ * password.
  */
 export function parseRedisUrl(url: string): RedisTarget {
   const scheme = SCHEMES.find((known) => url.startsWith(`${known}//`));
-  if (scheme === undefined) throw bad(`must begin with ${SCHEMES.map((known) => `${known}//`).join(', ')}`);
+  if (scheme === undefined) throw invalidUrl(`must start with ${SCHEMES.map((known) => `${known}//`).join(', ')}`);
   const sentinel = scheme.endsWith('+sentinel:');
   const rest = url.slice(scheme.length + 2);
   const slash = rest.indexOf('/');
@@ -35,9 +36,9 @@ export function parseRedisUrl(url: string): RedisTarget {
   const sign = authority.lastIndexOf('@');
   const [username, password] = sign === -1 ? [null, null] : credentials(authority.slice(0, sign));
   const sentinelName = sentinel ? (path.shift() ?? '') : null;
-  if (sentinelName === '') throw bad('must name the master behind the Sentinels: redis+sentinel://host:26379/name');
-  // The parts of a password with a slash in it would pass as port and name, which are no secrets.
-  if (sentinelName?.includes('@')) throw bad('must have a password with / as %2F');
+  if (sentinelName === '') throw invalidUrl('must include the name of the master, as in redis+sentinel://host:26379/name');
+  // Otherwise the parts of a password that contains a slash would be taken for a port and a master name, which appear in messages.
+  if (sentinelName?.includes('@')) throw invalidUrl('must encode a / in the password as %2F');
   const port = sentinel ? DEFAULT_PORT.sentinel : DEFAULT_PORT.server;
   return {
     seeds: authority
@@ -58,7 +59,7 @@ function credentials(text: string): [string | null, string | null] {
   try {
     return [user === '' ? null : decodeURIComponent(user), colon === -1 ? null : decodeURIComponent(text.slice(colon + 1))];
   } catch {
-    throw bad('must have its user and password percent-encoded');
+    throw invalidUrl('must have a percent-encoded user and password');
   }
 }
 
@@ -66,17 +67,18 @@ function address(text: string, defaultPort: number): Address {
   const match = /^(?:\[([0-9A-Fa-f:.]+)\]|([^\s:[\]]+))(?::(\d+))?$/.exec(text);
   const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
   const host = match?.[1] ?? match?.[2];
-  // The text is not shown: where a password has a slash in it, its beginning stands here.
-  if (host === undefined || port < 1 || port > 65_535) throw bad('must have hosts as name[:port], and a password with / as %2F');
+  // The message omits the host, because it would be the start of a password that contains a slash.
+  if (host === undefined || port < 1 || port > 65_535)
+    throw invalidUrl('must list hosts as name[:port], and encode a / in the password as %2F');
   return { host, port };
 }
 
 function database(path: readonly string[]): number {
   const [text = ''] = path;
-  if (path.length > 1 || !/^\d*$/.test(text)) throw bad('must end with the number of a database, if with anything');
+  if (path.length > 1 || !/^\d*$/.test(text)) throw invalidUrl('can only have a database number as its path');
   return Number(text);
 }
 
-function bad(problem: string): InvalidArgumentError {
+function invalidUrl(problem: string): InvalidArgumentError {
   return new InvalidArgumentError('redisUrl', problem);
 }

@@ -1,19 +1,19 @@
 import { OrchdError } from '../../../contract/index.js';
 import type { ScriptMode } from '../script.js';
 
-/** Replies while the slot of the namespace is being moved to another node of a Cluster: the command was not run. */
+/** The namespace's slot is migrating to another Cluster node, and the command did not run. */
 const MOVING = new Set(['ASK', 'TRYAGAIN']);
 
-/** Replies with which Redis says that it did not run the command at all. */
-const REFUSALS = new Set([
+/** Redis did not run the command at all. */
+const NOT_RUN = new Set([
   ...['READONLY', 'MOVED', 'CLUSTERDOWN', 'CROSSSLOT', 'MASTERDOWN', 'LOADING', 'BUSY', 'UNBLOCKED'],
   ...['MISCONF', 'NOREPLICAS', 'NOAUTH', 'WRONGPASS', 'NOPERM', 'NOSCRIPT'],
 ]);
 
-/** Replies after which this connection will not get better: it leads to the wrong server, or to one that is not ready. */
-const HOPELESS = new Set(['READONLY', 'MOVED', 'CLUSTERDOWN', 'MASTERDOWN', 'LOADING', 'UNBLOCKED', 'NOAUTH', 'WRONGPASS']);
+/** The connection leads to the wrong server or to one that is not ready, so it must be replaced. */
+const WRONG_SERVER = new Set(['READONLY', 'MOVED', 'CLUSTERDOWN', 'MASTERDOWN', 'LOADING', 'UNBLOCKED', 'NOAUTH', 'WRONGPASS']);
 
-/** The first word of an error reply, its code; '' for what is none. */
+/** Returns the code of an error reply, which is its first word, or an empty string for any other error. */
 export function replyCode(error: unknown): string {
   return error instanceof Error && error.name === 'ReplyError' ? (/^[A-Z]+/.exec(error.message)?.[0] ?? '') : '';
 }
@@ -22,26 +22,26 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof Error && error.message === 'Command timed out';
 }
 
-/** The connection must be made anew: it is lost, silent (half open) or leads nowhere. */
-export function endsConnection(error: unknown): boolean {
-  return isTimeout(error) || HOPELESS.has(replyCode(error));
+/** Checks whether the connection must be replaced, because it is unresponsive or leads to an unusable server. */
+export function requiresReconnect(error: unknown): boolean {
+  return isTimeout(error) || WRONG_SERVER.has(replyCode(error));
 }
 
 /**
- * What a caller is told (R15). A command that was refused was not done. One whose answer is missing may have been, so the outcome is
- * unknown; a read has no outcome.
+ * Converts an error into what the caller needs to know (R15). A rejected command had no effect. A write without a reply may have taken
+ * effect, so its outcome is unknown.
  */
 export function translate(error: unknown, mode: ScriptMode): OrchdError {
   if (error instanceof OrchdError) return error;
   const code = replyCode(error);
   const message = error instanceof Error ? error.message : String(error);
-  if (code === 'OOM') return new OrchdError('storage_full', 'Redis is over its maxmemory', { cause: error });
+  if (code === 'OOM') return new OrchdError('storage_full', 'Redis has reached its maxmemory limit', { cause: error });
   if (MOVING.has(code)) {
     return new OrchdError('storage_unavailable', 'the jobs are being moved to another node of the Redis Cluster', { cause: error });
   }
-  if (mode === 'read' || REFUSALS.has(code) || message.startsWith("Stream isn't writeable")) {
-    return new OrchdError('storage_unavailable', `Redis does not serve: ${message}`, { cause: error });
+  if (mode === 'read' || NOT_RUN.has(code) || message.startsWith("Stream isn't writeable")) {
+    return new OrchdError('storage_unavailable', `Redis is unavailable: ${message}`, { cause: error });
   }
-  const what = code === '' ? 'Redis was asked and did not answer' : 'Redis ended the call with an error, perhaps in the middle';
+  const what = code === '' ? 'Redis did not reply to the command' : 'the command failed in Redis and may have been partly applied';
   return new OrchdError('outcome_unknown', `${what}: ${message}`, { cause: error });
 }

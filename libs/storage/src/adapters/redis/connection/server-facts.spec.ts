@@ -1,5 +1,5 @@
 import { OrchdError } from '../../../contract/index.js';
-import { assertKeeps, durabilityOf, readSettings, UnfitServerError } from './server-facts.js';
+import { assertNoEviction, durabilityOf, readSettings, UnfitServerError } from './server-facts.js';
 
 const CONFIG = ['appendonly', 'yes', 'appendfsync', 'always', 'no-appendfsync-on-rewrite', 'no', 'maxmemory-policy', 'noeviction'];
 
@@ -8,7 +8,7 @@ function refusal(message: string): OrchdError {
   return new OrchdError('storage_unavailable', message, { cause });
 }
 
-/** A server with these answers; null where CONFIG is refused. */
+/** A server with these replies. Null means that CONFIG is denied. */
 function server(config: readonly string[] | null, info = ''): { asked: string[]; call(command: string): Promise<unknown> } {
   const asked: string[] = [];
   return {
@@ -48,7 +48,7 @@ describe('the settings of a Redis', () => {
     const redis = server(null, '# Memory\r\nmaxmemory_policy:allkeys-lru\r\n# Persistence\r\naof_enabled:1\r\n');
     const { settings, mayUseConfig } = await readSettings(redis, true);
     expect([durabilityOf(settings), mayUseConfig]).toEqual(['unknown', false]);
-    expect(() => assertKeeps(settings)).toThrow(UnfitServerError);
+    expect(() => assertNoEviction(settings)).toThrow(UnfitServerError);
     await readSettings(redis, mayUseConfig);
     expect(redis.asked).toEqual(['config', 'info', 'info']);
   });
@@ -56,12 +56,12 @@ describe('the settings of a Redis', () => {
   it('come from INFO where CONFIG leaves them out', async () => {
     const { settings } = await readSettings(server(CONFIG.slice(0, 6), 'maxmemory_policy:allkeys-lfu\r\naof_enabled:0\r\n'), true);
     expect(durabilityOf(settings)).toBe('fsync');
-    expect(() => assertKeeps(settings)).toThrow(/allkeys-lfu/);
+    expect(() => assertNoEviction(settings)).toThrow(/allkeys-lfu/);
   });
 
   it('may stay unknown', async () => {
     const { settings } = await readSettings(server(null), true);
     expect(durabilityOf(settings)).toBe('unknown');
-    assertKeeps(settings);
+    assertNoEviction(settings);
   });
 });

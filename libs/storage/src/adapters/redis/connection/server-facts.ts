@@ -1,24 +1,24 @@
 import { OrchdError, type Durability } from '../../../contract/index.js';
 import { replyCode } from './reply-errors.js';
 
-/** What a server says about itself. */
+/** What a server reports about itself in INFO. */
 export interface ServerFacts {
-  /** Of Redis, or of the Redis that a fork is compatible with. */
+  /** The Redis version. A fork reports the version that it is compatible with. */
   readonly version: string;
-  /** Another one after every restart. */
+  /** Changes with every restart. */
   readonly runId: string;
   readonly cluster: boolean;
   readonly loading: boolean;
 }
 
-/** A server on which jobs would not be safe, or not possible: waiting does not help, a setting must change. */
+/** The server cannot store jobs safely. Retrying does not help until its version or configuration changes. */
 export class UnfitServerError extends OrchdError {
   constructor(problem: string, remedy: string) {
     super('storage_unavailable', `${problem}: ${remedy}`);
   }
 }
 
-/** Scripts declare whether they may run on a full Redis; the first that understands this is 7.0. Valkey says 7.2.4. */
+/** Redis 7.0 introduced the script flags that decide whether a script runs on a full server. Valkey reports 7.2.4. */
 const OLDEST = { text: '7.0', major: 7 };
 
 function infoFields(info: string): (name: string) => string {
@@ -36,27 +36,26 @@ export function parseInfo(info: string): ServerFacts {
   };
 }
 
-/** Throws {@link UnfitServerError}, naming the version, for a server that is too old. */
+/** Throws {@link UnfitServerError} if the server is too old. */
 export function assertVersion({ version }: ServerFacts): void {
   if (version !== '' && Number.parseInt(version, 10) < OLDEST.major) {
-    throw new UnfitServerError(`Redis ${version} is too old`, `use Redis ${OLDEST.text} or Valkey 7.2, or a newer one`);
+    throw new UnfitServerError(`Redis ${version} is too old`, `use Redis ${OLDEST.text} or later, or Valkey 7.2 or later`);
   }
 }
 
-/** A connection that runs one command. */
 export interface CommandCaller {
   call(command: string, ...args: readonly string[]): Promise<unknown>;
 }
 
-/** The settings of a server that decide what it can promise, by their names in CONFIG; what may not be known is left out. */
+/** The settings that determine a server's guarantees, by their CONFIG names. Settings that cannot be read are omitted. */
 export type ServerSettings = ReadonlyMap<string, string>;
 
 const SETTING_NAMES = ['appendonly', 'appendfsync', 'no-appendfsync-on-rewrite', 'maxmemory-policy'] as const;
 
 /**
- * Reads the settings from CONFIG, and what CONFIG does not tell from INFO: many managed servers forbid CONFIG, and evict all the same.
+ * Reads the settings with CONFIG and falls back to INFO, because many managed servers forbid CONFIG but still evict keys.
  *
- * @param mayUseConfig false once CONFIG was refused: asked again and again it would fill the server's ACL LOG
+ * @param mayUseConfig false once CONFIG has been denied, because repeated attempts would fill the server's ACL LOG
  */
 export async function readSettings(
   server: CommandCaller,
@@ -65,15 +64,15 @@ export async function readSettings(
   const config = mayUseConfig ? await readConfig(server) : null;
   if (config?.size === SETTING_NAMES.length) return { settings: config, mayUseConfig };
   const field = infoFields(String(await server.call('info', 'memory', 'persistence')));
-  const told = new Map([
+  const fromInfo = new Map([
     ['maxmemory-policy', field('maxmemory_policy')],
     ['appendonly', { '0': 'no', '1': 'yes' }[field('aof_enabled')] ?? ''],
   ]);
-  const settings = new Map([...told, ...(config ?? [])].filter(([, value]) => value !== ''));
+  const settings = new Map([...fromInfo, ...(config ?? [])].filter(([, value]) => value !== ''));
   return { settings, mayUseConfig: config !== null };
 }
 
-/** Null where CONFIG is forbidden to this user, or was renamed. */
+/** Resolves with null if CONFIG is forbidden for this user or has been renamed. */
 async function readConfig(server: CommandCaller): Promise<ServerSettings | null> {
   try {
     const flat = (await server.call('config', 'get', ...SETTING_NAMES)) as string[];
@@ -86,17 +85,17 @@ async function readConfig(server: CommandCaller): Promise<ServerSettings | null>
   }
 }
 
-/** Throws {@link UnfitServerError} for a server that throws away any key when it is full. Jobs do not expire, so volatile-* spares them. */
-export function assertKeeps(settings: ServerSettings): void {
+/** Throws {@link UnfitServerError} if the server may evict any key. The `volatile-*` policies are safe, because jobs do not expire. */
+export function assertNoEviction(settings: ServerSettings): void {
   const policy = settings.get('maxmemory-policy');
   if (policy?.startsWith('allkeys')) {
-    throw new UnfitServerError(`Redis throws jobs away when it is full (maxmemory-policy ${policy})`, 'set maxmemory-policy to noeviction');
+    throw new UnfitServerError(`Redis evicts jobs when it is full (maxmemory-policy ${policy})`, 'set maxmemory-policy to noeviction');
   }
 }
 
 /**
- * The durability class, never a better one than the settings prove. While a server rewrites its log with `no-appendfsync-on-rewrite yes`, it
- * does not sync at all, for as long as that takes.
+ * Returns the best durability class that the settings guarantee. With `no-appendfsync-on-rewrite yes`, a server does not sync at all while
+ * it rewrites its append-only file.
  */
 export function durabilityOf(settings: ServerSettings): Durability {
   if (settings.get('appendonly') === 'no') return 'memory';

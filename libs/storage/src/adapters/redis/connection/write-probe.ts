@@ -1,37 +1,37 @@
 import { hasCode, OrchdError, type Clock } from '../../../contract/index.js';
-import { Pause } from '../pause.js';
-import type { Beginning, ScriptCalls } from '../script-calls.js';
+import { InterruptibleSleep } from '../interruptible-sleep.js';
+import type { NamespaceStatus, ScriptCalls } from '../script-calls.js';
 import type { ReconnectingClient } from './reconnecting-client.js';
 
-/** A proof of writing is made so often, and is believed so long. */
 const INTERVAL_MS = 1000;
-const BELIEVED_MS = 3000;
+/** How long a successful probe stays valid. */
+const VALID_MS = 3000;
 
-/** Why an enqueue would not be taken now; `full` where only memory is missing. */
+/** The reason that an enqueue would be rejected now. `full` is true if Redis is only out of memory. */
 export interface Unwritable {
   readonly full: boolean;
   readonly reason: string;
 }
 
-/** Proves every second, by a write that is refused where an enqueue is, that Redis takes jobs; so that health() is a look, not a call. */
+/** Checks every second whether Redis accepts writes, so that `health()` can answer without a call to Redis. */
 export class WriteProbe {
   readonly #calls: ScriptCalls;
   readonly #client: ReconnectingClient;
   readonly #clock: Clock;
-  readonly #found: (beginning: Beginning) => Promise<void>;
-  #provenAtMs = -Infinity;
+  readonly #onStatus: (status: NamespaceStatus) => Promise<void>;
+  #succeededAtMs = -Infinity;
   #failure: OrchdError | null = null;
   #running = false;
   #loop: Promise<void> = Promise.resolve();
-  readonly #pause: Pause;
+  readonly #sleep: InterruptibleSleep;
 
-  /** @param found is told how each probe finds the namespace; rejects where nothing may be written in spite of it */
-  constructor(calls: ScriptCalls, client: ReconnectingClient, clock: Clock, found: (beginning: Beginning) => Promise<void>) {
+  /** @param onStatus receives the result of each probe, and rejects if the namespace must not be written to */
+  constructor(calls: ScriptCalls, client: ReconnectingClient, clock: Clock, onStatus: (status: NamespaceStatus) => Promise<void>) {
     this.#calls = calls;
     this.#client = client;
     this.#clock = clock;
-    this.#pause = new Pause(clock);
-    this.#found = found;
+    this.#sleep = new InterruptibleSleep(clock);
+    this.#onStatus = onStatus;
   }
 
   start(): void {
@@ -45,34 +45,34 @@ export class WriteProbe {
     await this.#loop;
   }
 
-  /** The next look is made now. */
+  /** Runs the next probe now. */
   hurry(): void {
-    this.#pause.end();
+    this.#sleep.wake();
   }
 
-  async look(): Promise<void> {
+  async probe(): Promise<void> {
     try {
-      const beginning = await this.#calls.probe();
-      this.#provenAtMs = this.#clock.monoMs();
+      const status = await this.#calls.probe();
+      this.#succeededAtMs = this.#clock.monoMs();
       this.#failure = null;
-      await this.#found(beginning);
+      await this.#onStatus(status);
     } catch (error) {
       this.#failure = error instanceof OrchdError ? error : new OrchdError('storage_unavailable', String(error), { cause: error });
     }
   }
 
-  /** Null while an enqueue would be taken. */
-  verdict(): Unwritable | null {
+  /** Returns null if an enqueue would be accepted. */
+  unwritable(): Unwritable | null {
     if (!this.#client.isReady) return { full: false, reason: this.#client.failure?.message ?? 'there is no connection to Redis' };
     if (this.#failure !== null) return { full: hasCode(this.#failure, 'storage_full'), reason: this.#failure.message };
-    const silentMs = this.#clock.monoMs() - this.#provenAtMs;
-    return silentMs > BELIEVED_MS ? { full: false, reason: `Redis has not taken a write for ${Math.round(silentMs)} ms` } : null;
+    const silentMs = this.#clock.monoMs() - this.#succeededAtMs;
+    return silentMs > VALID_MS ? { full: false, reason: `Redis has not accepted a write for ${Math.round(silentMs)} ms` } : null;
   }
 
   async #run(): Promise<void> {
     while (this.#running) {
-      await this.#pause.wait(INTERVAL_MS);
-      if (this.#running) await this.look();
+      await this.#sleep.wait(INTERVAL_MS);
+      if (this.#running) await this.probe();
     }
   }
 }

@@ -1,126 +1,121 @@
 import { LIMITS } from '../../../contract/index.js';
 import { script } from '../script.js';
-import { CLOCK, EPOCHS, MANY, NAMES } from './prelude.lua.js';
-import { HAND_OUT } from './hand-out.lua.js';
-import { FIELDS, JOB, ROOM, WRITE } from './job.lua.js';
-import { STREAMS } from './streams.lua.js';
+import { REPLY_BUDGET } from './job.lua.js';
+import { STATE_MACHINE } from './parts.js';
+import { ARGUMENTS, EPOCHS } from './prelude.lua.js';
+import { TAKE_READY } from './take-ready.lua.js';
+
+/** A due job whose stream has been replaced by a key of another type is tried again after this time. */
+const BROKEN_STREAM_RETRY_MS = 10_000;
 
 /**
- * Hands out ready jobs, for several claims one after the other. There is no gap between hand-out and state: the stream's entry and the
- * job's hash change in this one script. ARGV: this process, then for each claim queue, limit, leaseMs, owner, promote (1 or 0),
- * its rate (jobs and ms, 0 for none), and the types it is for, each between spaces ('' for all).
+ * Serves several claims, in order. The stream entry and the hash of a job change in the same script, so they always agree.
  *
- * Replies: the time; 1 if a stream or its group had vanished; then for each claim
- * - the jobs;
- * - if there are none, ms until the next job is due, '' for never;
- * - if there are none, and the queue is neither paused nor at its rate, where each of its streams ends;
- * - if the queue is at its rate, ms until that has room, else '';
- * or nil for a claim that has to ask again: the jobs of those before it have filled the reply, or too many of other types were in the way.
- *
- * A job is its hash as it was, id, new epoch, starts, and what stands beside the hash. One that was never delivered before, and has nothing
- * but a payload in pieces, is a text, which is read fastest: epoch, id and the field `new`, with spaces between them, a line feed, and the
- * payload.
+ * - Arguments: the process id, then the arguments of each claim (see `encodeClaims` in claim-calls.ts).
+ * - Reads: `paused`, `lanes`, `delayed`, the streams and the job hashes.
+ * - Writes: the job hashes, the streams, `delayed`, `lease`, the rate log `begun:...` and the scan positions `past:...`.
+ * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim.
  */
 export const claim = script(
   'claim',
   'drain',
-  [NAMES, MANY, CLOCK, EPOCHS, FIELDS, JOB, WRITE, STREAMS, ROOM, HAND_OUT],
+  [...STATE_MACHINE, ARGUMENTS, EPOCHS, REPLY_BUDGET, TAKE_READY],
   `
-local empty = {}
-local due_left = true
+-- Records the combinations of queue and types that an earlier claim of this call has drained.
+local drained = {}
+local may_have_due_jobs = true
 
--- R10: at most ${LIMITS.promote} a claim, in due order, each to the end of its class.
-local function promote()
-  if not due_left then return end
+-- Makes due jobs ready, in order of their due time (R10).
+local function promote_due()
+  if not may_have_due_jobs then return end
   local ids = redis.call('ZRANGEBYSCORE', DELAYED, '-inf', NOW, 'LIMIT', 0, ${LIMITS.promote})
-  due_left = #ids == ${LIMITS.promote}
+  may_have_due_jobs = #ids == ${LIMITS.promote}
   if #ids == 0 then return end
-  many('ZREM', DELAYED, ids)
+  call_in_slices('ZREM', DELAYED, ids)
   for _, id in ipairs(ids) do
     local found = redis.call('HMGET', JOB .. id, 'is', 'new')
     local options = found[1] == 'delayed' and options_of(JOB .. id, found[2])
     if options and type(redis.pcall('XLEN', options.stream)) == 'table' then
-      -- Another key has taken the place of its stream: looked at again in ten seconds.
-      redis.call('ZADD', DELAYED, int(now + 10000), id)
+      redis.call('ZADD', DELAYED, int(now + ${BROKEN_STREAM_RETRY_MS}), id)
     elseif options then
-      redis.call('HSET', JOB .. id, 'is', 'ready', 'entry', enter(options, id))
+      redis.call('HSET', JOB .. id, 'is', 'ready', 'entry', push_ready(options, id))
     end
   end
-  empty = {}
+  drained = {}
 end
 
--- Of a rate: how many jobs there is room for, and if none, ms until there is.
-local function room_at(key, jobs, per)
-  -- Instants that the clock of Redis has gone back behind would hold up the queue until it has caught up with them.
-  local gone = redis.pcall('ZREMRANGEBYSCORE', key, '(' .. int(now + per), '+inf')
-  if type(gone) == 'table' then redis.call('DEL', key) end -- a key of another program
-  local begun = redis.call('ZCOUNT', key, '(' .. int(now - per), '+inf')
-  if begun < jobs then return jobs - begun end
-  local oldest = redis.call('ZREVRANGE', key, jobs - 1, jobs - 1, 'WITHSCORES')[2]
-  return 0, int(math.max(1, oldest + per - now))
+-- Returns how many jobs the rate limit allows now. If that is 0, it also returns the time until it allows the next one.
+local function rate_allowance(key, rate_jobs, rate_per_ms)
+  -- After the clock was set back, timestamps in the future would block the queue until the clock caught up.
+  local removed = redis.pcall('ZREMRANGEBYSCORE', key, '(' .. int(now + rate_per_ms), '+inf')
+  local has_wrong_type = type(removed) == 'table'
+  if has_wrong_type then redis.call('DEL', key) end
+  local started = redis.call('ZCOUNT', key, '(' .. int(now - rate_per_ms), '+inf')
+  if started < rate_jobs then return rate_jobs - started end
+  local oldest = redis.call('ZREVRANGE', key, rate_jobs - 1, rate_jobs - 1, 'WITHSCORES')[2]
+  return 0, int(math.max(1, oldest + rate_per_ms - now))
 end
 
--- Kept for the longest stretch and the highest number that any rate may have: others may claim with another one.
-local begun_here = 0
-local function count_begun(key, jobs)
+-- Other processes may claim with a different rate, so the log covers the longest period and the highest count that any rate can have.
+local logged_starts = 0
+local function log_starts(key, count)
   local members = {}
-  for _ = 1, jobs do
-    members[#members + 1] = NOW
-    begun_here = begun_here + 1
-    members[#members + 1] = int(now_us) .. '-' .. begun_here
+  for _ = 1, count do
+    logged_starts = logged_starts + 1
+    put(members, NOW, NOW_US .. '-' .. logged_starts)
   end
-  many('ZADD', key, members)
+  call_in_slices('ZADD', key, members)
   redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now - ${LIMITS.ratePerMs}))
   redis.call('ZREMRANGEBYRANK', key, 0, ${-1 - LIMITS.rateJobs})
   redis.call('PEXPIRE', key, ${LIMITS.ratePerMs})
 end
 
-local function until_due()
+local function ms_until_due()
   local head = redis.call('ZRANGE', DELAYED, 0, 0, 'WITHSCORES')
   return head[2] and int(head[2] - now) or ''
 end
 
-local function ends_of(queue)
-  local ends = {}
-  for priority in string.gmatch(priorities(queue), '%d') do
+local function last_entries(queue)
+  local entries = {}
+  for priority in string.gmatch(priorities_of(queue), '%d') do
     local last = redis.pcall('XREVRANGE', STREAM .. queue .. ':' .. priority, '+', '-', 'COUNT', 1)
-    if not last.err then
-      ends[#ends + 1] = priority
-      ends[#ends + 1] = last[1] and last[1][1] or '0-0'
-    end
+    if not last.err then put(entries, priority, last[1] and last[1][1] or '0-0') end
   end
-  return ends
+  return entries
+end
+
+local function serve_claim(queue)
+  local limit, lease_ms, owner, promotes = tonumber(next_arg()), next_arg(), next_arg(), next_arg() == '1'
+  local rate_jobs, rate_per_ms, type_names = tonumber(next_arg()), tonumber(next_arg()), next_arg()
+  if reply_bytes_left <= 0 or type_names ~= '' and scans_left <= 0 then return false end
+
+  if promotes then promote_due() end
+  local is_paused = redis.pcall('SISMEMBER', PAUSED, queue) == 1
+  local ms_until_allowed = nil
+  if rate_per_ms > 0 then
+    local allowed
+    allowed, ms_until_allowed = rate_allowance(RATE_LOG .. queue, rate_jobs, rate_per_ms)
+    limit = math.min(limit, allowed)
+  end
+
+  local jobs, is_complete = {}, true
+  if not is_paused and limit > 0 and not drained[queue .. type_names] then
+    select_types(type_names ~= '' and type_names or nil)
+    jobs, is_complete = take_ready(queue, limit, lease_ms, owner)
+  end
+  if #jobs < limit and reply_bytes_left > 0 and is_complete then drained[queue .. type_names] = true end
+
+  if #jobs > 0 then
+    if rate_per_ms > 0 then log_starts(RATE_LOG .. queue, #jobs) end
+    return { jobs, '', {}, '' }
+  end
+  local is_blocked = is_paused or ms_until_allowed
+  return is_complete and { jobs, ms_until_due(), is_blocked and {} or last_entries(queue), ms_until_allowed or '' }
 end
 
 local replies = { NOW, 0 }
-for at = 2, #ARGV, 8 do
-  local queue, limit, names = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 7]
-  if room <= 0 or names ~= '' and looks <= 0 then
-    replies[#replies + 1] = false
-  else
-    if ARGV[at + 4] == '1' then promote() end
-    local paused = redis.pcall('SISMEMBER', PAUSED, queue) == 1
-    local begun_key, rate_jobs, rate_per = BEGUN .. queue, tonumber(ARGV[at + 5]), tonumber(ARGV[at + 6])
-    local until_room
-    if rate_per > 0 then
-      local most
-      most, until_room = room_at(begun_key, rate_jobs, rate_per)
-      limit = math.min(limit, most)
-    end
-    local jobs, complete = {}, true
-    if not paused and limit > 0 and not empty[queue .. names] then
-      want(names ~= '' and names or nil)
-      jobs, complete = take(queue, limit, ARGV[at + 2], ARGV[at + 3])
-    end
-    if #jobs < limit and room > 0 and complete then empty[queue .. names] = true end
-    local found = #jobs > 0
-    if found and rate_per > 0 then count_begun(begun_key, #jobs) end
-    local ends = found or paused or until_room or not complete
-    local reply = { jobs, found and '' or until_due(), ends and {} or ends_of(queue), until_room or '' }
-    replies[#replies + 1] = (found or complete) and reply
-  end
-end
-replies[2] = vanished
+for queue in next_arg do replies[#replies + 1] = serve_claim(queue) end
+replies[2] = stream_was_missing
 return replies
 `,
 );

@@ -1,142 +1,151 @@
 import { LIMITS } from '../../../contract/index.js';
+import { DeliveryReply } from '../delivery-ops.js';
 import { script } from '../script.js';
-import { CLOCK, EPOCHS, MANY, NAMES } from './prelude.lua.js';
-import { DELIVERY } from './transitions.lua.js';
-import { FIELDS, JOB, WRITE } from './job.lua.js';
-import { STREAMS } from './streams.lua.js';
+import { STATE_MACHINE } from './parts.js';
+import { ARGUMENTS, EPOCHS } from './prelude.lua.js';
+import { FAILURES } from './transitions.lua.js';
 
 /**
- * All that a worker says about its delivery: prolonged, its progress told, ended. Each acts only while the job is active with exactly this epoch (R3);
- * the same end again is success while nothing happened since (R4). ARGV: for each op a letter, the job, its epoch, and what the letter
- * takes; see delivery-ops.ts. Replies for each op 1 (done, held), 2 (held, and its cancellation is requested) or 0 (lost).
+ * Applies what workers report about their deliveries. An operation acts only on an active job with exactly the given epoch (R3). Repeating
+ * the operation that settled a job succeeds as long as nothing else has happened to the job (R4).
+ *
+ * - Arguments: for each operation, its name, the job id, the epoch and its own arguments (see delivery-ops.ts).
+ * - Reads: the job hashes.
+ * - Writes: the job hashes, long values and logs, the streams, `lease`, `delayed` and the sets of finished jobs.
+ * - Reply: a `DeliveryReply` for each operation.
  */
 export const deliver = script(
   'deliver',
   'drain',
-  [NAMES, MANY, CLOCK, EPOCHS, FIELDS, JOB, WRITE, STREAMS, DELIVERY],
+  [...STATE_MACHINE, ARGUMENTS, EPOCHS, FAILURES],
   `
-local LOST, HELD, CANCEL = 0, 1, 2
-local leases = {}
+local LOST, HELD, CANCEL_REQUESTED = ${DeliveryReply.lost}, ${DeliveryReply.held}, ${DeliveryReply.cancelRequested}
+-- The field "mark" records how the last delivery was settled: one of these letters, followed by a digest of the arguments.
+local ACKED, NACKED, RELEASED, REQUEUED = 'a', 'n', 'l', 'q'
+local extended_leases = {}
 
--- R4. A requeue raises the epoch, so its mark has the one that ended; all others end the epoch that the job still has.
-local function mark_of(letter, epoch, digest)
-  return letter == 'q' and letter .. digest .. ' ' .. epoch or letter .. digest
+-- A requeue raises the epoch, so its mark includes the epoch that it settled. After any other operation, the job still has that epoch.
+local function mark_of(kind, epoch, digest)
+  return kind == REQUEUED and kind .. digest .. ' ' .. epoch or kind .. digest
 end
 
-local function repeated(key, letter, epoch, digest)
-  local found = redis.call('HMGET', key, 'epoch', 'mark')
-  local same = found[2] == mark_of(letter, epoch, digest) and (letter == 'q' or found[1] == epoch)
-  return same and HELD or LOST
+local function reply_to_repeat(kind, id, epoch, digest)
+  local found = redis.call('HMGET', JOB .. id, 'epoch', 'mark')
+  local is_same = found[2] == mark_of(kind, epoch, digest) and (kind == REQUEUED or found[1] == epoch)
+  return is_same and HELD or LOST
 end
 
--- The common end, and the shortest.
+local function read_leased(id, epoch)
+  local job = read_job(id)
+  return job and job.is == 'active' and job.epoch == epoch and job.options and job
+end
+
+local function settle(kind, id, epoch, digest, change)
+  local job = read_leased(id, epoch)
+  if not job then return reply_to_repeat(kind, id, epoch, digest) end
+  local fields = { 'mark', mark_of(kind, epoch, digest) }
+  change(job, fields)
+  write_job(job.key, fields)
+  return HELD
+end
+
+-- This is the hot path, so it reads only the fields that it needs.
 local function ack(id, epoch, digest, result)
   local key = JOB .. id
-  local job = redis.call('HMGET', key, 'is', 'epoch', 'entry', 'new', 'cancel')
-  local options, first = options_of(key, job[4])
-  if job[1] ~= 'active' or job[2] ~= epoch or not options then return repeated(key, 'a', epoch, digest) end
-  leave(id, options, job[3] or first)
-  if job[5] then
-    put(finished.cancelled, NOW_US, id)
+  local found = redis.call('HMGET', key, 'is', 'epoch', 'entry', 'new', 'cancel')
+  local state, job_epoch, entry, new, cancel_requested = found[1], found[2], found[3], found[4], found[5]
+  local options, origin = options_of(key, new)
+  if state ~= 'active' or job_epoch ~= epoch or not options then return reply_to_repeat(ACKED, id, epoch, digest) end
+  end_delivery(id, options, entry or origin)
+  if cancel_requested then
+    put(newly_finished.cancelled, NOW_US, id)
     redis.call('HSET', key, 'is', 'cancelled', 'ended', NOW)
     return LOST
   end
-  put(finished.done, NOW_US, id)
+  put(newly_finished.done, NOW_US, id)
   if not result then
-    redis.call('HSET', key, 'is', 'done', 'ended', NOW, 'mark', 'a' .. digest)
+    redis.call('HSET', key, 'is', 'done', 'ended', NOW, 'mark', ACKED .. digest)
     return HELD
   end
-  local fields = { 'is', 'done', 'ended', NOW, 'mark', 'a' .. digest }
-  put_text(fields, id, 'r', result)
-  save(key, fields)
+  local fields = { 'is', 'done', 'ended', NOW, 'mark', ACKED .. digest }
+  put_field(fields, id, 'r', result)
+  write_job(key, fields)
   return HELD
 end
 
--- What each other end makes of a job that is not to be cancelled.
-local ends = {}
+local operations = {}
 
-function ends.n(job, fields, retry)
-  local tries = count(job, fields, 'tries')
-  if retry == 'dead' or tries >= job.options.max_tries then finish(job.id, fields, 'dead') else wait(job, fields, tonumber(retry)) end
+function operations.ack(id, epoch)
+  return ack(id, epoch, '-')
 end
 
-function ends.l(job, fields, delay_ms)
-  count(job, fields, 'releases')
-  wait(job, fields, tonumber(delay_ms))
+function operations.ack_result(id, epoch)
+  local digest, result = next_arg(), next_arg()
+  return ack(id, epoch, digest, result)
 end
 
-local function settle(letter, id, epoch, digest, one, two, three, four)
-  local job = read(id)
-  if not job or job.is ~= 'active' or job.epoch ~= epoch or not job.options then return repeated(JOB .. id, letter, epoch, digest) end
-  local fields = { 'mark', mark_of(letter, epoch, digest) }
-  if letter == 'q' then
-    take_away(job, fields, one, two, three)
-  else
-    leave(id, job.options, job.entry)
-    if letter == 'n' then fail(job, fields, two, four, three) end
-    if job.cancel then finish(id, fields, 'cancelled') else ends[letter](job, fields, one) end
-  end
-  save(job.key, fields)
-  return HELD
+function operations.nack(id, epoch)
+  local digest, retry_in_ms, code, location, message = next_arg(), next_arg(), next_arg(), next_arg(), next_arg()
+  return settle(NACKED, id, epoch, digest, function(job, fields)
+    end_delivery(id, job.options, job.entry)
+    record_error(job, fields, code, message, location)
+    if job.cancel then return finish(job, fields, 'cancelled') end
+    local attempts = increment(job, fields, 'tries')
+    if retry_in_ms == 'dead' or attempts >= job.options.max_attempts then return finish(job, fields, 'dead') end
+    run_again(job, fields, tonumber(retry_in_ms))
+  end)
 end
 
-local function extend(id, epoch, lease_ms)
-  local job = redis.call('HMGET', JOB .. id, 'is', 'epoch', 'cancel')
-  if job[1] ~= 'active' or job[2] ~= epoch then return LOST end
-  put(leases, int(now + lease_ms), id)
-  return job[3] and CANCEL or HELD
+function operations.release(id, epoch)
+  local digest, delay_ms = next_arg(), tonumber(next_arg())
+  return settle(RELEASED, id, epoch, digest, function(job, fields)
+    end_delivery(id, job.options, job.entry)
+    if job.cancel then return finish(job, fields, 'cancelled') end
+    increment(job, fields, 'releases')
+    run_again(job, fields, delay_ms)
+  end)
 end
 
-local function tell_progress(id, epoch, percent, text, lines)
-  local job = read(id)
-  if not job or job.is ~= 'active' or job.epoch ~= epoch then return LOST end
+function operations.requeue(id, epoch)
+  local digest, reason, random, message = next_arg(), next_arg(), next_arg(), next_arg()
+  return settle(REQUEUED, id, epoch, digest, function(job, fields) requeue(job, fields, reason, random, message) end)
+end
+
+function operations.extend(id, epoch)
+  local lease_ms = next_arg()
+  local found = redis.call('HMGET', JOB .. id, 'is', 'epoch', 'cancel')
+  local state, job_epoch, cancel_requested = found[1], found[2], found[3]
+  if state ~= 'active' or job_epoch ~= epoch then return LOST end
+  put(extended_leases, int(now + lease_ms), id)
+  return cancel_requested and CANCEL_REQUESTED or HELD
+end
+
+function operations.progress(id, epoch)
+  local percent, note, lines = next_arg(), next_list()[1], next_list()
+  local job = read_leased(id, epoch)
+  if not job then return LOST end
   local fields = {}
-  if percent then
+  if percent ~= '' then
     clear_text(job, 'n')
     put(fields, 'percent', percent)
-    if text then put_text(fields, id, 'n', text) end
+    if note then put_field(fields, id, 'n', note) end
   end
   if #lines > 0 then
-    many('RPUSH', LOG .. id, lines)
+    call_in_slices('RPUSH', LOG .. id, lines)
     redis.call('LTRIM', LOG .. id, -${LIMITS.logLines}, -1)
     put(fields, 'log', '1')
   end
-  if #fields > 0 then save(job.key, fields) end
+  if #fields > 0 then write_job(job.key, fields) end
   return HELD
 end
 
-local function take_progress(at)
-  local percent, has_text = ARGV[at + 3], ARGV[at + 4] == '1'
-  local first = at + (has_text and 7 or 6)
-  local lines = {}
-  for line = 1, tonumber(ARGV[first - 1]) do lines[line] = ARGV[first + line - 1] end
-  return tell_progress(ARGV[at + 1], ARGV[at + 2], percent ~= '' and percent or nil, has_text and ARGV[at + 5] or nil, lines), first + #lines
-end
-
 local replies = {}
-local at, size = 1, #ARGV
-while at <= size do
-  local letter, id, epoch, digest = ARGV[at], ARGV[at + 1], ARGV[at + 2], ARGV[at + 3]
-  local reply
-  if letter == 'a' then
-    reply, at = ack(id, epoch, digest), at + 4
-  elseif letter == 'A' then
-    reply, at = ack(id, epoch, digest, ARGV[at + 4]), at + 5
-  elseif letter == 'x' then
-    reply, at = extend(id, epoch, ARGV[at + 3]), at + 4
-  elseif letter == 'n' then
-    reply, at = settle(letter, id, epoch, digest, ARGV[at + 4], ARGV[at + 5], ARGV[at + 6], ARGV[at + 7]), at + 8
-  elseif letter == 'l' then
-    reply, at = settle(letter, id, epoch, digest, ARGV[at + 4]), at + 5
-  elseif letter == 'q' then
-    reply, at = settle(letter, id, epoch, digest, ARGV[at + 4], ARGV[at + 5], ARGV[at + 6]), at + 7
-  else
-    reply, at = take_progress(at)
-  end
-  replies[#replies + 1] = reply
+for name in next_arg do
+  local id, epoch = next_arg(), next_arg()
+  replies[#replies + 1] = operations[name](id, epoch)
 end
-many('ZADD', LEASES, leases)
-file_away()
+call_in_slices('ZADD', LEASES, extended_leases)
+flush_indexes()
 return replies
 `,
 );

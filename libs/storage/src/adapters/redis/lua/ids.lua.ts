@@ -1,23 +1,25 @@
-/** Ids in one chunk: enough that the chunk itself costs little, few enough that one in the middle of it is quickly found. */
+/** The number of ids in a chunk: enough to amortize the cost of its key, and few enough to search it quickly. */
 const CHUNK = 32;
 
 /**
- * All ids, ascending, for lists: a directory of chunks, each a list of at most ${CHUNK} ids from its start on. One sorted set of all ids
- * would do the same, take three times the memory, and look for the place of each. Ids that come in order fill one chunk after the other;
- * others split chunks. Invariant: an id stands in the chunk with the greatest start that is not above it. The first chunk starts at ''.
+ * The index of all job ids in ascending order, which lists use. It is a directory of chunks, and each chunk is a Redis list. A single
+ * sorted set would take three times the memory and need a search for every insert. Ids that arrive in order fill one chunk after another,
+ * and other ids split chunks.
+ *
+ * Invariant: an id is in the chunk with the greatest start that is not above the id. The first chunk starts at the empty string.
  */
 export const IDS = `
 local CHUNK = ${CHUNK}
 
--- Not Lua's <, which goes by the locale of the server. Made ids begin alike: larger steps lead to where they differ.
-local function is_below(one, other)
+-- Compares bytes, because Lua's < depends on the server's locale. Generated ids share a long prefix, which is skipped 8 bytes at a time.
+local function is_below(left, right)
   local from = 1
-  while from <= #one and string.sub(one, from, from + 7) == string.sub(other, from, from + 7) do from = from + 8 end
-  for at = from, math.min(#one, #other) do
-    local byte, other_byte = string.byte(one, at), string.byte(other, at)
-    if byte ~= other_byte then return byte < other_byte end
+  while from <= #left and string.sub(left, from, from + 7) == string.sub(right, from, from + 7) do from = from + 8 end
+  for at = from, math.min(#left, #right) do
+    local left_byte, right_byte = string.byte(left, at), string.byte(right, at)
+    if left_byte ~= right_byte then return left_byte < right_byte end
   end
-  return #one < #other
+  return #left < #right
 end
 
 local function chunk_key(start) return NS .. 'i:' .. start end
@@ -36,7 +38,7 @@ local function has_id(id)
   return redis.call('LPOS', chunk_key(start_below(id)), id) ~= false
 end
 
--- Down from below the cursor, from the last one for ''.
+-- Returns ids below the cursor in descending order. An empty cursor starts at the highest id.
 local function ids_before(cursor, count)
   local ids = {}
   local start = cursor == '' and (redis.call('ZREVRANGEBYLEX', CHUNKS, '+', '-', 'LIMIT', 0, 1)[1] or '') or start_below(cursor)
@@ -63,24 +65,24 @@ local function ids_after(cursor, count)
 end
 `;
 
-/** Changing the index; `ids` are such as are not there yet, or are there. */
+/** Adds ids that are not in the index yet, and removes ids that are. */
 export const CHANGE_IDS = `
 local function belongs(id, start, following)
   return not is_below(id, start) and (not following or is_below(id, following))
 end
 
--- What stands under this name is left over from a directory that was deleted.
-local function begin_chunk(start)
+-- An existing list with this name is left over from a deleted directory.
+local function create_chunk(start)
   redis.call('UNLINK', chunk_key(start))
   redis.call('ZADD', CHUNKS, 0, start)
 end
 
--- Where nothing is above the chunk of that start, which holds so many: \`ids\` from the one at \`from\` on.
+-- Appends ids[from] and all later ids to a chunk that holds "size" ids, and creates further chunks as needed.
 local function append(start, size, ids, from)
   while ids[from] do
     if size >= CHUNK then
       start, size = ids[from], 0
-      begin_chunk(start)
+      create_chunk(start)
     end
     local last = math.min(from + CHUNK - size, #ids + 1) - 1
     redis.call('RPUSH', chunk_key(start), unpack(ids, from, last))
@@ -88,7 +90,8 @@ local function append(start, size, ids, from)
   end
 end
 
--- Puts ids where others stand above them; says from which one on nothing does. Its parts are made only when it is called: hardly any call needs it.
+-- Inserts the ids that are not above the highest stored id, and returns the position of the first remaining one. Few calls get here, so
+-- the helpers are nested to avoid creating their closures on every call.
 local function insert_ids(ids, highest)
   local function insert_one(start, id)
     local all = ids_of(start)
@@ -102,11 +105,11 @@ local function insert_ids(ids, highest)
     if #all < CHUNK then return end
     local upper = redis.call('LRANGE', chunk_key(start), CHUNK / 2, -1)
     redis.call('LTRIM', chunk_key(start), 0, CHUNK / 2 - 1)
-    begin_chunk(upper[1])
+    create_chunk(upper[1])
     append(upper[1], 0, upper, 1)
   end
 
-  -- Those from \`from\` to \`last\`, which all belong to the chunk.
+  -- Merges ids[from] to ids[last], which all belong in this chunk.
   local function insert(start, ids, from, last)
     if from == last then return insert_one(start, ids[from]) end
     local merged = {}
@@ -134,14 +137,14 @@ local function insert_ids(ids, highest)
   return from
 end
 
--- \`ids\` that do not ascend are put in order. Made ones do, and to compare them here would take as long as all the rest.
+-- The caller reports whether the ids are sorted, as generated ids are. Checking that here would double the cost.
 local function add_ids(ids, ascending)
   if not ids[1] then return end
   if not ascending then table.sort(ids, is_below) end
   local start = redis.call('ZREVRANGE', CHUNKS, 0, 0)[1]
   if not start then
     start = ''
-    begin_chunk(start)
+    create_chunk(start)
   end
   local highest, from = redis.call('LINDEX', chunk_key(start), -1) or start, 1
   if not is_below(highest, ids[1]) then
@@ -153,17 +156,17 @@ end
 
 local function remove_ids(ids)
   local start, following = nil, nil
-  local function left()
+  local function drop_if_empty()
     if start and start ~= '' and redis.call('EXISTS', chunk_key(start)) == 0 then redis.call('ZREM', CHUNKS, start) end
   end
   for _, id in ipairs(ids) do
     if not start or not belongs(id, start, following) then
-      left()
+      drop_if_empty()
       start = start_below(id)
       following = start_above(start)
     end
     redis.call('LREM', chunk_key(start), 1, id)
   end
-  left()
+  drop_if_empty()
 end
 `;

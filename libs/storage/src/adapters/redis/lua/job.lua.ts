@@ -1,37 +1,36 @@
-import { IMPLIED, INLINE_BYTES, PIECE_BYTES, PIECES } from '../format.js';
+import { IMPLIED, INLINE_BYTES, PIECE_BYTES, pieceNames } from '../format.js';
+import { TEXT_FIELDS } from '../job-fields.js';
 
-const TEXTS = ['p', 'r', 'e', 'n', 'k', 'm'];
-
-function slotOf(slot: string): string {
-  const names = Array.from({ length: PIECES }, (_, piece) => `'${slot}${piece + 1}'`);
-  return `${slot} = { ${names.join(', ')} }`;
+function piecesOf(name: string): string {
+  return `${name} = { '${pieceNames(name).join("', '")}' }`;
 }
 
 /**
- * How a job is written down: its hash holds no value above ${PIECE_BYTES} bytes, so that Redis keeps it as a listpack. Texts are cut into pieces
- * (\`p1\`, \`p2\` ...), and one of more than ${INLINE_BYTES} bytes has a key of its own and the mark \`@\` in the hash. Texts are opaque here.
+ * Encodes the fields of a job's hash. No value exceeds 64 bytes, so that Redis stores the hash as a compact listpack. A string field such as
+ * the payload `p` is split into pieces (`p1`, `p2`, ...). If it is too long for that, it gets its own key, and the hash contains `@`.
  *
- * A job's options, which it shares with many others, are one text that is parsed once a script: queue, type, and, unless all are implied,
- * priority, most attempts, most requeues, time-out, base and cap of the backoff.
+ * `fields` is always the argument list of one HSET. The hot paths reuse a single table for it, so some functions take its current size and
+ * return the new one.
  */
 export const FIELDS = `
-local PIECE, PIECES, INLINE = ${PIECE_BYTES}, ${PIECES}, ${INLINE_BYTES}
--- Written out: made anew by every call, they would be a third of what a small one costs.
-local SLOTS = { ${TEXTS.map(slotOf).join(', ')} }
-local NEW = { 'new', 'new2', 'new3', 'new4', 'new5' }
+local PIECE_BYTES, INLINE_BYTES = ${PIECE_BYTES}, ${INLINE_BYTES}
+-- These names are literals because concatenating them would be a third of the cost of a small call.
+local PIECES = { ${TEXT_FIELDS.map(piecesOf).join(', ')} }
+local NEW_PIECES = { 'new', 'new2', 'new3', 'new4', 'new5' }
 
+-- Many jobs have the same options (see encodeOptions in format.ts), so each distinct string is parsed once per script.
 local known_options = {}
-local function parse_options(text)
-  local queue, type_name, numbers = string.match(text, '^(%S+) (%S+) ?(.*)$')
+local function parse_options(string)
+  local queue, type_name, rest = string.match(text, '^(%S+) (%S+) ?(.*)$')
   if not queue then return nil end
-  local limits = {}
-  for number in string.gmatch(numbers, '%d+') do limits[#limits + 1] = tonumber(number) end
+  local numbers = {}
+  for number in string.gmatch(rest, '%d+') do numbers[#numbers + 1] = tonumber(number) end
   local options = {
-    queue = queue, type = type_name, prio = string.format('%d', limits[1] or ${IMPLIED.priority}),
-    max_tries = limits[2] or ${IMPLIED.maxAttempts}, max_requeues = limits[3] or ${IMPLIED.maxRequeues},
-    base = limits[5] or ${IMPLIED.baseMs}, cap = limits[6] or ${IMPLIED.capMs},
+    queue = queue, type = type_name, priority = string.format('%d', numbers[1] or ${IMPLIED.priority}),
+    max_attempts = numbers[2] or ${IMPLIED.maxAttempts}, max_requeues = numbers[3] or ${IMPLIED.maxRequeues},
+    backoff_base = numbers[5] or ${IMPLIED.baseMs}, backoff_cap = numbers[6] or ${IMPLIED.capMs},
   }
-  options.stream = STREAM .. queue .. ':' .. options.prio
+  options.stream = STREAM .. queue .. ':' .. options.priority
   known_options[text] = options
   return options
 end
@@ -41,119 +40,139 @@ local function put(fields, name, value)
   fields[#fields + 1] = value
 end
 
--- As what a job was enqueued: its first entry, or the instant where it has none, and its options. Written behind the first \`last\` fields; how
--- many there are then. All of it is ASCII.
-local function put_new(fields, first, options, last)
-  local text, piece = first .. ' ' .. options, 1
-  while #text > PIECE do
-    fields[last + 1], fields[last + 2] = NEW[piece], string.sub(text, 1, PIECE)
-    text, last, piece = string.sub(text, PIECE + 1), last + 2, piece + 1
+-- Adds the field "new", which is ASCII. Its origin is the job's first stream entry, or the creation time if the job did not start as ready.
+local function put_new(fields, origin, options_text, size)
+  local text, piece = origin .. ' ' .. options_text, 1
+  while #text > PIECE_BYTES do
+    fields[size + 1], fields[size + 2] = NEW_PIECES[piece], string.sub(text, 1, PIECE_BYTES)
+    text, size, piece = string.sub(text, PIECE_BYTES + 1), size + 2, piece + 1
   end
-  fields[last + 1], fields[last + 2] = NEW[piece], text
-  return last + 2
+  fields[size + 1], fields[size + 2] = NEW_PIECES[piece], text
+  return size + 2
 end
 
--- Pieces end between characters, for each is decoded by itself. Written behind the first \`size\` fields, else behind all; how many there are then.
-local function put_text(fields, id, slot, value, size)
-  local last = size or #fields
-  local length = #value
-  if length > INLINE then
-    fields[last + 1], fields[last + 2] = slot, '@'
-    redis.call('SET', text_key(slot, id), value)
-    return last + 2
+-- Returns the position of the last byte of a piece. The client decodes each piece separately, so a UTF-8 character must not be split.
+local function piece_end(value, from)
+  local to = from + PIECE_BYTES - 1
+  local following = string.byte(value, to + 1)
+  while following and following >= 128 and following < 192 do
+    to = to - 1
+    following = string.byte(value, to + 1)
   end
-  local names, piece, from = SLOTS[slot], 1, 1
+  return to
+end
+
+-- Adds any field, and splits it if it is a string field.
+local function put_field(fields, id, name, value, size)
+  size = size or #fields
+  local names = PIECES[name]
+  if not names then
+    fields[size + 1], fields[size + 2] = name, value
+    return size + 2
+  end
+  local length = #value
+  if length <= PIECE_BYTES then
+    fields[size + 1], fields[size + 2] = names[1], value
+    return size + 2
+  end
+  if length > INLINE_BYTES then
+    fields[size + 1], fields[size + 2] = name, '@'
+    redis.call('SET', text_key(name, id), value)
+    return size + 2
+  end
+  local piece, from = 1, 1
   repeat
-    local to = from + PIECE - 1
-    local following = string.byte(value, to + 1)
-    while following and following >= 128 and following < 192 do
-      to = to - 1
-      following = string.byte(value, to + 1)
-    end
-    fields[last + 1], fields[last + 2] = names[piece], string.sub(value, from, to)
-    last, piece, from = last + 2, piece + 1, to + 1
+    local to = piece_end(value, from)
+    fields[size + 1], fields[size + 2] = names[piece], string.sub(value, from, to)
+    size, piece, from = size + 2, piece + 1, to + 1
   until from > length
-  return last
+  return size
 end
 `;
 
-/** Reading a job. */
-export const JOB = `
-local BESIDE = { log = true, ${TEXTS.map((slot) => `${slot} = true`).join(', ')} }
-
--- From the field \`new\`, which may go on in others where it is full: the options, and what stands before it. Nil where any
--- of it was deleted: a job without options is passed over, so that it holds up no other job.
-local function options_of(key, text)
-  if not text then return nil end
-  if #text == PIECE then
-    for _, piece in ipairs(redis.call('HMGET', key, unpack(NEW, 2))) do text = text .. (piece or '') end
+/** Reads a job. */
+export const READ_JOB = `
+-- Returns the options and the origin in the field "new". Returns nil if the field was deleted. Callers skip such a job, so that it cannot
+-- block other jobs.
+local function options_of(key, new)
+  if not new then return nil end
+  if #new == PIECE_BYTES then
+    for _, piece in ipairs(redis.call('HMGET', key, unpack(NEW_PIECES, 2))) do new = new .. (piece or '') end
   end
-  local space = string.find(text, ' ', 1, true)
-  local options = string.sub(text, space + 1)
-  return known_options[options] or parse_options(options), string.sub(text, 1, space - 1)
+  local space = string.find(new, ' ', 1, true)
+  local text = string.sub(new, space + 1)
+  return known_options[text] or parse_options(string), string.sub(new, 1, space - 1)
 end
 
-local function read(id)
-  local flat = redis.call('HGETALL', JOB .. id)
-  if #flat == 0 then return nil end
-  local job = { id = id, key = JOB .. id, flat = flat }
-  for at = 1, #flat, 2 do job[flat[at]] = flat[at + 1] end
+-- Returns the fields of the hash by name, plus id, key, options and origin.
+local function read_job(id)
+  local key = JOB .. id
+  local hash = redis.call('HGETALL', key)
+  if #hash == 0 then return nil end
+  local job = { id = id, key = key }
+  for at = 1, #hash, 2 do job[hash[at]] = hash[at + 1] end
   job.is = job.is or not job.ended and 'ready'
-  job.options, job.first = options_of(job.key, job.new)
-  if not job.entry and job.first and string.find(job.first, '-', 1, true) then job.entry = job.first end
+  job.options, job.origin = options_of(key, job.new)
+  if not job.entry and job.origin and string.find(job.origin, '-', 1, true) then job.entry = job.origin end
   return job
 end
 
-local function text(job, slot)
-  local names = SLOTS[slot]
-  if not job[names[1]] then return job[slot] and redis.call('GET', text_key(slot, job.id)) end
+local function created_at(job) return job.at or string.match(job.origin or '', '^%d+') end
+
+local function is_finished(state) return state == 'done' or state == 'dead' or state == 'cancelled' end
+
+local function read_text(job, name)
+  local names = PIECES[name]
+  if not job[names[1]] then return job[name] and redis.call('GET', text_key(name, job.id)) end
+  if not job[names[2]] then return job[names[1]] end
   local pieces = {}
-  for piece = 1, PIECES do pieces[piece] = job[names[piece]] end
+  for index, piece in ipairs(names) do pieces[index] = job[piece] end
   return table.concat(pieces)
 end
 
--- What stands beside the hash, as names and values; payload and result only where they are wanted.
-local function beside(id, flat, brief)
-  local found = false
-  for at = 1, #flat, 2 do
-    local name = flat[at]
-    if BESIDE[name] and not (brief and (name == 'p' or name == 'r')) then
-      found = found or {}
-      found[#found + 1] = name
-      found[#found + 1] = name == 'log' and redis.call('LRANGE', LOG .. id, 0, -1) or redis.call('GET', text_key(name, id))
+-- Returns the names and values of the fields that have their own keys, or false if there are none. A brief read omits payload and result.
+local function read_external(id, hash, brief)
+  local external = false
+  for at = 1, #hash, 2 do
+    local name = hash[at]
+    if (PIECES[name] or name == 'log') and not (brief and (name == 'p' or name == 'r')) then
+      external = external or {}
+      external[#external + 1] = name
+      external[#external + 1] = name == 'log' and redis.call('LRANGE', LOG .. id, 0, -1) or redis.call('GET', text_key(name, id))
     end
   end
-  return found
+  return external
 end
 
-local function show(id, brief)
-  local flat = redis.call('HGETALL', JOB .. id)
-  return #flat > 0 and { id, flat, beside(id, flat, brief) }
+-- Returns a JobReply (see record-codec.ts), or false if the job does not exist.
+local function job_reply(id, brief)
+  local hash = redis.call('HGETALL', JOB .. id)
+  return #hash > 0 and { id, hash, read_external(id, hash, brief) }
 end
 `;
 
-/** A reply ends behind the job with which it has so much text: it must arrive in time over a slow line too, and others wait behind it. */
+/** A reply stops growing at this size, because it must arrive in time on a slow network and other replies queue behind it. */
 const REPLY_BYTES = 2 ** 19;
 
-/** Room for the texts of a reply. What stands beside the hashes is counted; in a hash there is never much. */
-export const ROOM = `
-local room = ${REPLY_BYTES}
-local function fill(texts)
-  for _, text in ipairs(texts or {}) do
-    room = room - #(type(text) == 'table' and table.concat(text) or text or '')
+/** Tracks the size of a reply. Only external fields count, because a hash is always small. */
+export const REPLY_BUDGET = `
+local reply_bytes_left = ${REPLY_BYTES}
+local function charge_reply(values)
+  for _, value in ipairs(values or {}) do
+    reply_bytes_left = reply_bytes_left - #(type(value) == 'table' and table.concat(value) or value or '')
   end
-  return texts
+  return values
 end
 `;
 
-/** Changing a job. `fields` collects the arguments of one HSET. */
-export const WRITE = `
-local function clear_text(job, slot)
-  if job[slot] then redis.call('UNLINK', text_key(slot, job.id)) end
-  if job[slot] or job[SLOTS[slot][1]] then redis.call('HDEL', job.key, slot, unpack(SLOTS[slot])) end
+/** Changes a job that was read with `read_job`. */
+export const WRITE_JOB = `
+local function clear_text(job, name)
+  if job[name] then redis.call('UNLINK', text_key(name, job.id)) end
+  if job[name] or job[PIECES[name][1]] then redis.call('HDEL', job.key, name, unpack(PIECES[name])) end
 end
 
-local function save(key, fields)
+local function write_job(key, fields)
   redis.call('HSET', key, unpack(fields))
 end
 `;

@@ -1,90 +1,105 @@
 import { LIMITS } from '../../../contract/index.js';
 import { script } from '../script.js';
-import { CLOCK, MANY, NAMES } from './prelude.lua.js';
-import { FIELDS, JOB, WRITE } from './job.lua.js';
-import { STREAMS } from './streams.lua.js';
+import { STATE_MACHINE } from './parts.js';
+import { CLOCK, NAMES } from './prelude.lua.js';
 
-const PARTS = [NAMES, MANY, CLOCK, FIELDS, JOB, WRITE, STREAMS];
+/** Builds a script that changes the job with the given id. The body can return the job's state to reject the change. */
+function changeJob(body: string): string {
+  return `
+local job = read_job(ARGV[1])
+if not job then return 'missing' end
+local fields = {}
+${body}
+if #fields > 0 then write_job(job.key, fields) end
+flush_indexes()
+return job_reply(job.id)
+`;
+}
 
 /**
- * Cancels a job that waits, at once; asks for the cancellation of one that runs, and notifies every process, for one of them runs it.
- * Replies with the job as it is now, or with the state that refuses ('missing' for no job).
+ * Cancels a waiting job immediately. For an active job, it records the request and notifies all processes, one of which runs the job.
+ *
+ * - Arguments: the job id.
+ * - Reads: the job.
+ * - Writes: the job hash, its stream or `delayed`, `cancelled` and `ctl`.
+ * - Reply: the updated job, its state if it has already finished, or `missing`.
  */
 export const cancel = script(
   'cancel',
   'drain',
-  PARTS,
-  `
-local job = read(ARGV[1])
-if not job then return 'missing' end
-if job.is == 'done' or job.is == 'dead' or job.is == 'cancelled' then return job.is end
-if job.is == 'active' then
-  if not job.cancel then
-    save(job.key, { 'cancel', '1' })
-    tell('cancel', job.id, 'epoch', job.epoch)
-  end
-  return show(job.id)
-end
-if job.is == 'delayed' then
-  redis.call('ZREM', DELAYED, job.id)
-else
-  redis.call('XDEL', job.options.stream, job.entry)
-end
-if job.mark then redis.call('HDEL', job.key, 'mark') end
-redis.call('ZADD', CANCELLED, int(now_us), job.id)
-save(job.key, { 'is', 'cancelled', 'ended', NOW })
-return show(job.id)
-`,
-);
-
-/** Makes a delayed job ready before its time. Replies like cancel; a job that is ready or active already is shown. */
-export const promoteOne = script(
-  'promote',
-  'write',
-  PARTS,
-  `
-local job = read(ARGV[1])
-if not job then return 'missing' end
-if job.is == 'done' or job.is == 'dead' or job.is == 'cancelled' then return job.is end
-if job.is == 'delayed' then
-  redis.call('ZREM', DELAYED, job.id)
-  save(job.key, { 'is', 'ready', 'entry', enter(job.options, job.id) })
-end
-return show(job.id)
-`,
-);
-
-/** Makes a dead job ready, counters at 0. Replies like cancel. */
-export const redrive = script(
-  'redrive',
-  'write',
-  PARTS,
-  `
-local job = read(ARGV[1])
-if not job then return 'missing' end
-if job.is ~= 'dead' then return job.is end
-redis.call('ZREM', DEAD, job.id)
-redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark')
-save(job.key, { 'is', 'ready', 'due', NOW, 'entry', enter(job.options, job.id) })
-return show(job.id)
-`,
+  STATE_MACHINE,
+  changeJob(`
+if is_finished(job.is) then return job.is end
+if job.is ~= 'active' then
+  if job.is == 'delayed' then redis.call('ZREM', DELAYED, job.id) else redis.call('XDEL', job.options.stream, job.entry) end
+  if job.mark then redis.call('HDEL', job.key, 'mark') end
+  finish(job, fields, 'cancelled')
+elseif not job.cancel then
+  put(fields, 'cancel', '1')
+  notify('cancel', job.id, 'epoch', job.epoch)
+end`),
 );
 
 /**
- * ARGV: queue, 1 to pause it or 0 to resume it. A resume notifies claims that wait for its jobs, also where nothing was paused: the key may
- * have been deleted. A key that is no set is not ours, and goes. Replies with 1, or 0 where too many are paused.
+ * Makes a delayed job ready before it is due. A ready or active job is left unchanged.
+ *
+ * - Arguments: the job id.
+ * - Reads: the job.
+ * - Writes: the job hash, `delayed` and the job's stream.
+ * - Reply: the updated job, its state if it has already finished, or `missing`.
+ */
+export const promote = script(
+  'promote',
+  'write',
+  STATE_MACHINE,
+  changeJob(`
+if is_finished(job.is) then return job.is end
+if job.is == 'delayed' then
+  redis.call('ZREM', DELAYED, job.id)
+  make_ready(job, fields)
+end`),
+);
+
+/**
+ * Makes a dead job ready and resets its counters.
+ *
+ * - Arguments: the job id.
+ * - Reads: the job.
+ * - Writes: the job hash, `dead` and the job's stream.
+ * - Reply: the updated job, its state if it is not dead, or `missing`.
+ */
+export const redrive = script(
+  'redrive',
+  'write',
+  STATE_MACHINE,
+  changeJob(`
+if job.is ~= 'dead' then return job.is end
+redis.call('ZREM', DEAD, job.id)
+redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark')
+put(fields, 'due', NOW)
+make_ready(job, fields)`),
+);
+
+/**
+ * Pauses or resumes a queue.
+ *
+ * - Arguments: the queue, and `pause` or `resume`.
+ * - Reads: `paused`.
+ * - Writes: `paused`, which is replaced if it is not a set, and `ctl`.
+ * - Reply: 1, or 0 if too many queues are paused.
  */
 export const pause = script(
   'pause',
   'drain',
   [NAMES, CLOCK],
   `
-local queue = ARGV[1]
-local found = redis.call('TYPE', PAUSED).ok
-if found ~= 'set' and found ~= 'none' then redis.call('DEL', PAUSED) end
-if ARGV[2] == '0' then
+local queue, action = ARGV[1], ARGV[2]
+local key_type = redis.call('TYPE', PAUSED).ok
+if key_type ~= 'set' and key_type ~= 'none' then redis.call('DEL', PAUSED) end
+if action == 'resume' then
   redis.call('SREM', PAUSED, queue)
-  tell('lane', queue)
+  -- Waiting claims are notified even if the queue was not in the set, because the set may have been deleted.
+  notify('lane', queue)
 elseif redis.call('SADD', PAUSED, queue) == 1 and redis.call('SCARD', PAUSED) > ${LIMITS.pausedQueues} then
   redis.call('SREM', PAUSED, queue)
   return 0

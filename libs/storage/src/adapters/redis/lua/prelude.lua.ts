@@ -1,8 +1,8 @@
-import { CTL_LENGTH } from '../format.js';
+import { CONTROL_LENGTH } from '../format.js';
 
 /**
- * The first part of every script: how keys are called (see KEYS.md). The one declared key is `{ns}:fmt`; all others have its hash tag, so
- * they live in the same slot, and a Cluster runs the script where they are.
+ * The key names, which KEYS.md describes. Scripts declare only `{prefix}:fmt`. All other keys have the same hash tag, so a Cluster keeps
+ * them on the node that runs the script.
  */
 export const NAMES = `
 local FORMAT = KEYS[1]
@@ -10,51 +10,67 @@ local NS = string.sub(FORMAT, 1, -4)
 local JOB, DEDUPE, LOG, STREAM = NS .. 'j:', NS .. 'd:', NS .. 'l:', NS .. 's:'
 local LEASES, DELAYED, CHUNKS, PRIORITIES, CONTROL = NS .. 'lease', NS .. 'delayed', NS .. 'ids', NS .. 'lanes', NS .. 'ctl'
 local DONE, DEAD, CANCELLED = NS .. 'done', NS .. 'dead', NS .. 'cancelled'
-local PAUSED, BEGUN, PAST = NS .. 'paused', NS .. 'begun:', NS .. 'past:'
-local GROUP = 'orchd'
+local PAUSED, RATE_LOG, SCANNED = NS .. 'paused', NS .. 'begun:', NS .. 'past:'
+local CONSUMER_GROUP = 'orchd'
 
-local function text_key(slot, id) return NS .. slot .. ':' .. id end
+local function text_key(name, id) return NS .. name .. ':' .. id end
 
--- The entry that the hash of a job names: the latest, else the first, with which \`new\` begins.
-local function entry_of(latest, new) return latest or new and string.match(new, '^%S+') end
+-- Returns a job's current stream entry, given its fields "entry" and "new". The first entry is the first word of "new".
+local function current_entry(entry, new) return entry or new and string.match(new, '^%S+') end
 `;
 
-/** One command with many arguments, in pieces that the stack of Lua can hold. The size is even: pairs stay together. */
-export const MANY = `
-local function many(command, key, args)
+/** Sequential access to ARGV, for scripts that take a variable number of arguments. */
+export const ARGUMENTS = `
+local args_read = 0
+
+-- Returns nil after the last argument, so it also works as the iterator of a for loop.
+local function next_arg()
+  args_read = args_read + 1
+  return ARGV[args_read]
+end
+
+-- A list is sent as its length, followed by its items.
+local function next_list()
+  local list = {}
+  for index = 1, tonumber(next_arg()) do list[index] = next_arg() end
+  return list
+end
+`;
+
+/** Runs a command with more arguments than the Lua stack can hold. The slice size is even, so pairs stay together. */
+export const SLICES = `
+local function call_in_slices(command, key, args)
   for first = 1, #args, 500 do
     redis.call(command, key, unpack(args, first, math.min(first + 499, #args)))
   end
 end
 `;
 
-/**
- * The storage's clock: Redis TIME, read once and first. Numbers leave Lua through `int`, for \`tostring\` would write large ones
- * as 1.8e+15. \`tell\` notifies every process.
- */
+/** The storage's clock, which is read once per script, and notifications to all processes. */
 export const CLOCK = `
 local clock = redis.call('TIME')
 local now_us = clock[1] * 1000000 + clock[2]
 local now = math.floor(now_us / 1000)
 
+-- Every number is formatted with this function, because Lua would write a large one as 1.8e+15.
 local function int(number) return string.format('%.0f', number) end
 local NOW = int(now)
 
-local function tell(...)
-  redis.call('XADD', CONTROL, 'MAXLEN', '~', ${CTL_LENGTH}, '*', ...)
+local function notify(...)
+  redis.call('XADD', CONTROL, 'MAXLEN', '~', ${CONTROL_LENGTH}, '*', ...)
 end
 `;
 
-/** Fencing tokens (R3): above everything this job had, above the clock, above what a forgotten job of the same id may have had. */
+/** Fencing tokens (R3). A new epoch exceeds the job's last one and every epoch of a deleted job, and it keeps up with the clock. */
 export const EPOCHS = `
-local lowest, LOWEST = nil, nil
+local min_epoch, min_epoch_text = nil, nil
 local function next_epoch(epoch)
-  if not lowest then
-    -- ADR 0010: a clock beyond 2109 is not followed.
+  if not min_epoch then
+    -- A clock beyond the year 2109 is ignored (ADR 0010).
     local by_clock = now * 1024 <= 2 ^ 52 and now * 1024 or 0
-    lowest = math.max(by_clock, tonumber(redis.call('HGET', FORMAT, 'floor') or 0))
-    LOWEST = int(lowest)
+    min_epoch = math.max(by_clock, tonumber(redis.call('HGET', FORMAT, 'floor') or 0))
+    min_epoch_text = int(min_epoch)
   end
-  return epoch and epoch + 1 > lowest and int(epoch + 1) or LOWEST
+  return epoch and epoch + 1 > min_epoch and int(epoch + 1) or min_epoch_text
 end
 `;

@@ -1,99 +1,113 @@
 import { script } from '../script.js';
-import { CLOCK, MANY, NAMES } from './prelude.lua.js';
 import { CHANGE_IDS, IDS } from './ids.lua.js';
-import { FIELDS, JOB } from './job.lua.js';
+import { FIELDS, READ_JOB } from './job.lua.js';
+import { CLOCK, NAMES, SLICES } from './prelude.lua.js';
 
-/**
- * A job leaves with all that is its own. `end_forgetting` takes the ids out of their index, and keeps the highest epoch of what is forgotten, so
- * that a job which takes such an id later hands out none that a late worker holds.
- */
-const FORGET = `
-local floor = tonumber(redis.call('HGET', FORMAT, 'floor') or 0)
-local ids = {}
-local function forget(id, job)
-  ids[#ids + 1] = id
+/** Deletes jobs with all their keys. A script calls `delete_job` for each job, and then `flush_deletions` once. */
+const DELETE_JOB = `
+local epoch_floor = tonumber(redis.call('HGET', FORMAT, 'floor') or 0)
+local deleted_ids = {}
+
+-- The job is nil if its hash is already gone.
+local function delete_job(id, job)
+  deleted_ids[#deleted_ids + 1] = id
   if job then
-    floor = math.max(floor, (job.epoch or 0) + 1)
-    local key = text(job, 'k')
-    if key and redis.call('GET', DEDUPE .. key) == id then redis.call('UNLINK', DEDUPE .. key) end
+    epoch_floor = math.max(epoch_floor, (job.epoch or 0) + 1)
+    local dedupe_key = read_text(job, 'k')
+    if dedupe_key and redis.call('GET', DEDUPE .. dedupe_key) == id then redis.call('UNLINK', DEDUPE .. dedupe_key) end
   end
   local keys = { JOB .. id, LOG .. id }
-  for slot in pairs(SLOTS) do keys[#keys + 1] = text_key(slot, id) end
+  for name in pairs(PIECES) do
+    if not job or job[name] then keys[#keys + 1] = text_key(name, id) end
+  end
   redis.call('UNLINK', unpack(keys))
 end
 
-local function end_forgetting()
-  remove_ids(ids)
-  if #ids > 0 then redis.call('HSET', FORMAT, 'floor', string.format('%.0f', floor)) end
+-- Raising the floor ensures that a later job with the same id never gets an epoch that a late worker still holds.
+local function flush_deletions()
+  remove_ids(deleted_ids)
+  if #deleted_ids > 0 then redis.call('HSET', FORMAT, 'floor', string.format('%.0f', epoch_floor)) end
 end
 `;
 
-/** Forgets a job that is over. Replies with the job as it was, or with the state that refuses ('missing' for no job). */
+/**
+ * Deletes a finished job.
+ *
+ * - Arguments: the job id.
+ * - Reads: the job.
+ * - Writes: deletes the job's keys and removes it from the indexes. Raises the epoch floor in `fmt`.
+ * - Reply: the deleted job, its state if it has not finished, or `missing`.
+ */
 export const forget = script(
   'forget',
   'drain',
-  [NAMES, MANY, FIELDS, JOB, IDS, CHANGE_IDS, FORGET],
+  [NAMES, FIELDS, READ_JOB, IDS, CHANGE_IDS, DELETE_JOB],
   `
-local job = read(ARGV[1])
+local job = read_job(ARGV[1])
 if not job then return 'missing' end
-if job.is ~= 'done' and job.is ~= 'dead' and job.is ~= 'cancelled' then return job.is end
-local shown = show(job.id)
+if not is_finished(job.is) then return job.is end
+local reply = job_reply(job.id)
 redis.call('ZREM', NS .. job.is, job.id)
-forget(job.id, job)
-end_forgetting()
-return shown
+delete_job(job.id, job)
+flush_deletions()
+return reply
 `,
 );
 
 /**
- * Forgets the oldest jobs that the policy gives up (R16). ARGV: keepFinishedMs, keepFinished, keepDeadMs, how many at most.
+ * Deletes the oldest finished jobs that the retention policy does not keep (R16).
+ *
+ * - Arguments: keepFinishedMs, keepFinished, keepDeadMs, and the maximum number of jobs to delete.
+ * - Reads: the sets of finished jobs, and the job hashes.
+ * - Writes: the same as `forget`.
+ * - Reply: the number of deleted jobs.
  */
 export const prune = script(
   'prune',
   'drain',
-  [NAMES, MANY, CLOCK, FIELDS, JOB, IDS, CHANGE_IDS, FORGET],
+  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, DELETE_JOB],
   `
-local keep_ms, keep, keep_dead_ms, limit = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
+local keep_ms, keep_count, keep_dead_ms, limit = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 
 local function oldest(state)
-  local flat = redis.call('ZRANGE', NS .. state, 0, limit - 1, 'WITHSCORES')
+  local members = redis.call('ZRANGE', NS .. state, 0, limit - 1, 'WITHSCORES')
   local jobs = {}
-  for at = 1, #flat, 2 do jobs[#jobs + 1] = { id = flat[at], ended_us = tonumber(flat[at + 1]), index = NS .. state } end
+  for at = 1, #members, 2 do jobs[#jobs + 1] = { id = members[at], ended_us = tonumber(members[at + 1]), index = NS .. state } end
   return jobs
 end
 
-local function too_old(job, ms) return ms > 0 and now_us - job.ended_us > ms * 1000 end
+local function is_older_than(job, ms) return ms > 0 and now_us - job.ended_us > ms * 1000 end
 
-local given_up = {}
-local surplus = keep > 0 and redis.call('ZCARD', DONE) + redis.call('ZCARD', CANCELLED) - keep or 0
-local finished = {}
+local candidates = {}
 for _, state in ipairs({ 'done', 'cancelled' }) do
-  for _, job in ipairs(oldest(state)) do finished[#finished + 1] = job end
+  for _, job in ipairs(oldest(state)) do candidates[#candidates + 1] = job end
 end
-table.sort(finished, function(one, other)
-  return one.ended_us < other.ended_us or one.ended_us == other.ended_us and one.id < other.id
+table.sort(candidates, function(left, right)
+  return left.ended_us < right.ended_us or left.ended_us == right.ended_us and left.id < right.id
 end)
-for _, job in ipairs(finished) do
-  if #given_up == limit or not (surplus > 0 or too_old(job, keep_ms)) then break end
+
+local expired = {}
+local surplus = keep_count > 0 and redis.call('ZCARD', DONE) + redis.call('ZCARD', CANCELLED) - keep_count or 0
+for _, job in ipairs(candidates) do
+  if #expired == limit or not (surplus > 0 or is_older_than(job, keep_ms)) then break end
   surplus = surplus - 1
-  given_up[#given_up + 1] = job
+  expired[#expired + 1] = job
 end
 for _, job in ipairs(oldest('dead')) do
-  if #given_up == limit or not too_old(job, keep_dead_ms) then break end
-  given_up[#given_up + 1] = job
+  if #expired == limit or not is_older_than(job, keep_dead_ms) then break end
+  expired[#expired + 1] = job
 end
 
-local gone = {}
-for _, forgotten in ipairs(given_up) do
-  local id, index = forgotten.id, forgotten.index
-  gone[index] = gone[index] or {}
-  gone[index][#gone[index] + 1] = id
-  local job = read(id)
-  -- Without an end it is another one: the finished one was deleted by hand, and its id was used again.
-  if not job or job.ended then forget(id, job) end
+local ids_by_index = {}
+for _, member in ipairs(expired) do
+  ids_by_index[member.index] = ids_by_index[member.index] or {}
+  table.insert(ids_by_index[member.index], member.id)
+  local job = read_job(member.id)
+  -- An unfinished job with this id is a new job. The finished one was deleted manually, and its id was reused.
+  if not job or job.ended then delete_job(member.id, job) end
 end
-for key, members in pairs(gone) do many('ZREM', key, members) end
-end_forgetting()
-return #ids
+for index, ids in pairs(ids_by_index) do call_in_slices('ZREM', index, ids) end
+flush_deletions()
+return #deleted_ids
 `,
 );

@@ -1,67 +1,71 @@
 import { script } from '../script.js';
-import { CLOCK, EPOCHS, MANY, NAMES } from './prelude.lua.js';
-import { DELIVERY } from './transitions.lua.js';
-import { FIELDS, JOB, WRITE } from './job.lua.js';
-import { STREAMS } from './streams.lua.js';
+import { STATE_MACHINE } from './parts.js';
+import { ARGUMENTS, EPOCHS } from './prelude.lua.js';
+import { FAILURES } from './transitions.lua.js';
 
-/** More than a call and its answer take, and less than a living worker has left of its lease. */
+/** A larger deviation counts as a clock jump. This is longer than a round trip and shorter than the rest of a healthy worker's lease. */
 const JUMP_MS = 2000;
 
 /**
- * Takes away the jobs whose lease has ended, the earliest first. ARGV: the earliest and the latest that the caller expects the time to be,
- * and how many jumps of the clock it knows of ('' for what it has not seen yet), its lease, how many jobs at most, then a random number in
- * [0, 1) for each. Any number of processes may do it at once: the second one finds nothing.
+ * Requeues jobs whose lease has expired, oldest first. Any number of processes can run it concurrently. After a clock jump it requeues
+ * nothing, and the first process that notices the jump shifts all leases.
  *
- * Replies with the number of jobs, and of leases looked at, the time, how many jumps there were, and by how much the clock has jumped.
- * After a jump nothing is reaped: the first process that sees it moves the leases, and the others let them be.
+ * - Arguments: the earliest and latest time that the caller expects and the number of jumps it knows about (all empty on its first call),
+ *   its lease duration, and a list with one random number in [0, 1) for each job that may be requeued.
+ * - Reads: `fmt`, `lease` and the job hashes.
+ * - Writes: `fmt`, `lease`, the job hashes, the streams, `delayed` and the sets of finished jobs.
+ * - Reply: the number of requeued jobs, the number of expired leases, the time, the number of jumps so far, and the size of this jump.
  */
 export const reap = script(
   'reap',
   'drain',
-  [NAMES, MANY, CLOCK, EPOCHS, FIELDS, JOB, WRITE, STREAMS, DELIVERY],
+  [...STATE_MACHINE, ARGUMENTS, EPOCHS, FAILURES],
   `
-local earliest, latest, lease_ms = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[4])
-local kept = redis.call('HMGET', FORMAT, 'jumps', 'lease')
-local jumps = kept[1] or '0'
-if lease_ms > tonumber(kept[2] or 0) then redis.call('HSET', FORMAT, 'lease', int(lease_ms)) end
-lease_ms = math.max(lease_ms, tonumber(kept[2] or 0))
-local jump = 0
-if latest and now > latest + ${JUMP_MS} then jump = now - latest end
-if earliest and now < earliest - ${JUMP_MS} then jump = now - earliest end
+local earliest, latest, known_jumps = tonumber(next_arg()), tonumber(next_arg()), next_arg()
+local lease_ms, randoms = tonumber(next_arg()), next_list()
 
--- Some leases may have been given since the clock was set: they neither end before the longest would, nor last for the whole jump. And it may
--- have been the caller's clock that stood still, with its machine.
-local function moved(ends)
-  if jump < 0 then return math.min(ends, math.max(ends + jump, now + lease_ms)) end
-  if ends > now then return ends + math.min(jump, lease_ms) end
-  return math.min(ends + jump, now + lease_ms)
+local format = redis.call('HMGET', FORMAT, 'jumps', 'lease')
+local jumps, longest_lease_ms = format[1] or '0', tonumber(format[2] or 0)
+if lease_ms > longest_lease_ms then redis.call('HSET', FORMAT, 'lease', int(lease_ms)) end
+lease_ms = math.max(lease_ms, longest_lease_ms)
+
+local jump_ms = 0
+if latest and now > latest + ${JUMP_MS} then jump_ms = now - latest end
+if earliest and now < earliest - ${JUMP_MS} then jump_ms = now - earliest end
+
+-- Some leases may have been granted after the jump, and the jump may really be a suspension of the caller's machine. The shift is limited
+-- so that such a lease neither expires early nor lasts for the whole jump.
+local function shifted(expires_at)
+  if jump_ms < 0 then return math.min(expires_at, math.max(expires_at + jump_ms, now + lease_ms)) end
+  if expires_at > now then return expires_at + math.min(jump_ms, lease_ms) end
+  return math.min(expires_at + jump_ms, now + lease_ms)
 end
 
-if jump ~= 0 then
-  if jumps == ARGV[3] then
+if jump_ms ~= 0 then
+  if jumps == known_jumps then
     local leases = redis.call('ZRANGE', LEASES, 0, -1, 'WITHSCORES')
-    for at = 1, #leases, 2 do leases[at], leases[at + 1] = int(moved(tonumber(leases[at + 1]))), leases[at] end
-    many('ZADD', LEASES, leases)
+    for at = 1, #leases, 2 do leases[at], leases[at + 1] = int(shifted(tonumber(leases[at + 1]))), leases[at] end
+    call_in_slices('ZADD', LEASES, leases)
     jumps = int(jumps + 1)
     redis.call('HSET', FORMAT, 'jumps', jumps)
   end
-  return { 0, 0, NOW, jumps, int(jump) }
+  return { 0, 0, NOW, jumps, int(jump_ms) }
 end
 
 local reaped = 0
-local ids = redis.call('ZRANGEBYSCORE', LEASES, '-inf', '(' .. NOW, 'LIMIT', 0, ARGV[5])
-for index, id in ipairs(ids) do
-  local job = read(id)
+local expired = redis.call('ZRANGEBYSCORE', LEASES, '-inf', '(' .. NOW, 'LIMIT', 0, #randoms)
+for index, id in ipairs(expired) do
+  local job = read_job(id)
   if job and job.is == 'active' and job.options then
     local fields = {}
-    take_away(job, fields, 'lease_expired', ARGV[index + 5])
-    save(job.key, fields)
+    requeue(job, fields, 'lease_expired', randoms[index])
+    write_job(job.key, fields)
     reaped = reaped + 1
   else
-    freed[#freed + 1] = id
+    ended_leases[#ended_leases + 1] = id
   end
 end
-file_away()
-return { reaped, #ids, NOW, jumps, '0' }
+flush_indexes()
+return { reaped, #expired, NOW, jumps, '0' }
 `,
 );

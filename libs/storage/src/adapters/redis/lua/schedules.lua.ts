@@ -2,26 +2,39 @@ import { LIMITS } from '../../../contract/index.js';
 import { script } from '../script.js';
 import { NAMES } from './prelude.lua.js';
 
-const KEYS = `
+const SCHEDULE_KEYS = `
 local SCHEDULES, DUE = NS .. 'schedules', NS .. 'schedules-due'
 `;
 
-/** ARGV: an instant, '' for all. Replies with the names of the schedules that are due by then. */
+/**
+ * Lists the names of schedules.
+ *
+ * - Arguments: a timestamp, or an empty string for all schedules.
+ * - Reads: `schedules` or `schedules-due`.
+ * - Reply: the names of the schedules that are due by then.
+ */
 export const scheduleNames = script(
   'schedule-names',
   'read',
-  [NAMES, KEYS],
+  [NAMES, SCHEDULE_KEYS],
   `
-if ARGV[1] == '' then return redis.call('HKEYS', SCHEDULES) end
-return redis.call('ZRANGEBYSCORE', DUE, '-inf', ARGV[1])
+local due_by = ARGV[1]
+if due_by == '' then return redis.call('HKEYS', SCHEDULES) end
+return redis.call('ZRANGEBYSCORE', DUE, '-inf', due_by)
 `,
 );
 
-/** ARGV: names. Replies with name, text and due time ('' for none) of those that are there. */
+/**
+ * Reads schedules by name.
+ *
+ * - Arguments: the names.
+ * - Reads: `schedules`, `schedules-due`.
+ * - Reply: the name, text and due time (empty if there is none) of each schedule that exists.
+ */
 export const readSchedules = script(
   'read-schedules',
   'read',
-  [NAMES, KEYS],
+  [NAMES, SCHEDULE_KEYS],
   `
 local found = {}
 for _, name in ipairs(ARGV) do
@@ -33,13 +46,16 @@ return found
 );
 
 /**
- * ARGV: name, expected text, next text, due time; '' for none. Replies `changed`, `differs` or `too many`. It runs on a full Redis too, where
- * schedules must be paused and deleted.
+ * Compares and sets a schedule. It also runs on a full Redis, where operators need to pause and delete schedules.
+ *
+ * - Arguments: the name, the expected text, the new text and the due time. An empty string means none.
+ * - Reads and writes: `schedules`, `schedules-due`.
+ * - Reply: `changed`, `differs` or `too many`.
  */
 export const changeSchedule = script(
   'change-schedule',
   'drain',
-  [NAMES, KEYS],
+  [NAMES, SCHEDULE_KEYS],
   `
 local name, expected, text, due = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
 if (redis.call('HGET', SCHEDULES, name) or '') ~= expected then return 'differs' end

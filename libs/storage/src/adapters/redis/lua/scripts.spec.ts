@@ -1,19 +1,51 @@
 import type { Script } from '../script.js';
 import { claim } from './claim.lua.js';
 import { deliver } from './deliver.lua.js';
-import { enqueue, enqueueNew } from './enqueue.lua.js';
+import { enqueue, enqueuePlain } from './enqueue.lua.js';
 import { importJobs } from './import.lua.js';
-import { backlog, byQueue, counts, few, get, list } from './look.lua.js';
-import { cancel, redrive } from './operate.lua.js';
+import { backlog, byQueue, counts, idsInState, get, list, queues } from './read.lua.js';
+import { cancel, pause, promote, redrive } from './operate.lua.js';
 import { forget, prune } from './prune.lua.js';
 import { reap } from './reap.lua.js';
 import { dropOrphans, dropStaleEntries, mayRepair, repair, running, tidy } from './repair.lua.js';
 import { changeSchedule, readSchedules, scheduleNames } from './schedules.lua.js';
-import { begin, probe } from './session.lua.js';
+import { handshake, probe } from './session.lua.js';
 
 const SCRIPTS: readonly Script[] = [
-  ...[enqueue, enqueueNew, importJobs, claim, deliver, reap, cancel, redrive, forget, prune, get, list, few, counts, backlog, begin, probe],
-  ...[running, repair, dropStaleEntries, dropOrphans, mayRepair, tidy, byQueue, scheduleNames, readSchedules, changeSchedule],
+  ...[
+    enqueue,
+    enqueuePlain,
+    importJobs,
+    claim,
+    deliver,
+    reap,
+    cancel,
+    redrive,
+    forget,
+    prune,
+    get,
+    list,
+    idsInState,
+    counts,
+    backlog,
+    handshake,
+    probe,
+  ],
+  ...[
+    running,
+    repair,
+    dropStaleEntries,
+    dropOrphans,
+    mayRepair,
+    tidy,
+    byQueue,
+    queues,
+    pause,
+    promote,
+    scheduleNames,
+    readSchedules,
+    changeSchedule,
+  ],
 ];
 const CALL = /redis\.p?call\('(\w+)'/g;
 const named = SCRIPTS.map((script) => [script.name, script] as const);
@@ -32,31 +64,31 @@ describe('the scripts', () => {
 
   it.each(named)('%s unpacks nothing that could be long', (_, { source }) => {
     const unpacked = [...source.matchAll(/unpack\(([^)]*)\)/g)].map(([, what]) => what!);
-    const short = ['SLOTS[slot]', 'NEW, 2', 'fields', 'fields, 1, size', 'args, 1, size', 'start', 'keys'];
+    const short = ['PIECES[name]', 'NEW_PIECES, 2', 'fields', 'fields, 1, size', 'keys'];
     for (const what of unpacked) if (!short.includes(what)) expect(what).toMatch(/, (first|last)|first \+ 499/);
   });
 
-  it.each(named)('%s lets no number out as Lua writes it', (_, { source }) => {
-    expect(source).not.toMatch(/tostring\((?!index)/);
+  it.each(named)('%s never formats a number with tostring', (_, { source }) => {
+    expect(source).not.toMatch(/tostring\(/);
   });
 
-  it.each(named)('%s takes nothing through JSON', (_, { source }) => {
+  it.each(named)('%s does not parse or produce JSON', (_, { source }) => {
     expect(source).not.toMatch(/cjson|cmsgpack/);
   });
 
-  it('refuse on a full Redis what makes jobs, and nothing else', () => {
+  it('are rejected by a full Redis only if they add work', () => {
     const refused = SCRIPTS.filter(({ mode }) => mode === 'write').map(({ name }) => name);
-    expect(refused.sort()).toEqual(['enqueue', 'enqueue-new', 'import', 'probe', 'redrive']);
+    expect(refused.sort()).toEqual(['enqueue', 'enqueue-plain', 'import', 'probe', 'promote', 'redrive']);
     for (const { mode, source } of SCRIPTS) expect(source.startsWith('#!lua flags=allow-oom\n')).toBe(mode === 'drain');
   });
 
-  it('have names and hashes of their own', () => {
+  it('have unique names and hashes', () => {
     expect(new Set(SCRIPTS.map(({ name }) => name)).size).toBe(SCRIPTS.length);
     expect(new Set(SCRIPTS.map(({ sha }) => sha)).size).toBe(SCRIPTS.length);
   });
 });
 
-/** The place of the first call outside a function: indented code runs later. */
+/** Returns the position of the first call outside a function. Indented code runs later. */
 function firstRun(source: string): number {
   let place = 0;
   for (const line of source.split('\n')) {

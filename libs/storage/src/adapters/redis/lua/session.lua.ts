@@ -2,36 +2,46 @@ import { FORMAT_VERSION } from '../format.js';
 import { script } from '../script.js';
 import { CLOCK, NAMES } from './prelude.lua.js';
 
-const FOUND = `
-local fresh = redis.call('HSETNX', FORMAT, 'version', '${FORMAT_VERSION}')
+const REPLY_WITH_STATUS = `
+local was_empty = redis.call('HSETNX', FORMAT, 'version', '${FORMAT_VERSION}')
 local last = redis.call('XREVRANGE', CONTROL, '+', '-', 'COUNT', 1)
-return { redis.call('HGET', FORMAT, 'version'), fresh, last[1] and last[1][1] or '0-0', redis.call('HEXISTS', FORMAT, 'audited') }
+return { redis.call('HGET', FORMAT, 'version'), was_empty, last[1] and last[1][1] or '0-0', redis.call('HEXISTS', FORMAT, 'audited') }
 `;
 
 /**
- * Begins a connection: marks an empty namespace as ours. Replies with the version of what stands there, whether the mark was missing,
- * where the control stream ends, and 0 if the indexes are to be made again. Runs on a full Redis too: a process may start to work it off.
+ * Prepares the namespace for a new connection. It also runs on a full Redis, so that a process can start and work off the jobs.
+ *
+ * - Reads: `fmt`, `ctl`, `lease`.
+ * - Writes: the version in `fmt` if it is missing, and `lease` if the clock was set back.
+ * - Reply: the format version, 1 if the version was missing, the last entry of `ctl`, and 0 if an index repair is due.
  */
-export const begin = script(
-  'begin',
+export const handshake = script(
+  'handshake',
   'drain',
   [NAMES, CLOCK],
   `
--- Proven in the future: the clock was set back while no process was there to move the leases. None lasts longer than the longest that is given.
-local kept = redis.call('HMGET', FORMAT, 'probed', 'lease')
-if kept[2] and tonumber(kept[1] or 0) > now + 2000 then
-  local latest = int(now + kept[2])
+-- A probe in the future means that the clock was set back while no process was running. Cap every lease at the longest lease duration.
+local format = redis.call('HMGET', FORMAT, 'probed', 'lease')
+local probed_at, longest_lease_ms = tonumber(format[1] or 0), format[2]
+if longest_lease_ms and probed_at > now + 2000 then
+  local latest = int(now + longest_lease_ms)
   for _, id in ipairs(redis.call('ZRANGEBYSCORE', LEASES, '(' .. latest, '+inf')) do redis.call('ZADD', LEASES, latest, id) end
 end
-${FOUND}`,
+${REPLY_WITH_STATUS}`,
 );
 
-/** Proves that an enqueue would be taken: a small write that is refused where an enqueue is. Replies as \`begin\` does. */
+/**
+ * Makes a small write that Redis rejects whenever it would reject an enqueue.
+ *
+ * - Reads: `fmt`, `ctl`.
+ * - Writes: `fmt`.
+ * - Reply: the same as `handshake`.
+ */
 export const probe = script(
   'probe',
   'write',
   [NAMES, CLOCK],
   `
 redis.call('HSET', FORMAT, 'probed', NOW)
-${FOUND}`,
+${REPLY_WITH_STATUS}`,
 );

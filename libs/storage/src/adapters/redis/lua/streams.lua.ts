@@ -1,46 +1,46 @@
 /**
- * Ready jobs: one stream for each queue and priority that was ever used, with one consumer group. An entry above the group's last id waits;
- * one that was handed out stays pending until its delivery ends. `{ns}:lanes` says which priorities a queue has, highest first.
+ * The ready queue: one stream per queue and priority, each with one consumer group. Entries after the group's last id are ready. A claimed
+ * entry stays pending until its delivery finishes. The hash `lanes` lists the priorities of each queue, highest first.
  */
 export const STREAMS = `
-local opened = {}
-local known = {}
+local opened_streams = {}
+local known_priorities = {}
 
-local function priorities(queue)
-  known[queue] = known[queue] or redis.call('HGET', PRIORITIES, queue) or ''
-  return known[queue]
+local function priorities_of(queue)
+  known_priorities[queue] = known_priorities[queue] or redis.call('HGET', PRIORITIES, queue) or ''
+  return known_priorities[queue]
 end
 
--- At 0, never at $: whatever stands in the stream already is to be handed out.
-local function make_group(key)
-  local made = redis.pcall('XGROUP', 'CREATE', key, GROUP, '0', 'MKSTREAM')
-  if type(made) == 'table' and made.err and not string.find(made.err, 'BUSYGROUP', 1, true) then error(made.err) end
+-- The group starts at 0 rather than at $, so that existing entries are delivered too.
+local function create_consumer_group(stream)
+  local reply = redis.pcall('XGROUP', 'CREATE', stream, CONSUMER_GROUP, '0', 'MKSTREAM')
+  if type(reply) == 'table' and reply.err and not string.find(reply.err, 'BUSYGROUP', 1, true) then error(reply.err) end
 end
 
 local function open_stream(options)
-  opened[options.stream] = true
-  local digits = priorities(options.queue)
-  if string.find(digits, options.prio, 1, true) then return end
-  make_group(options.stream)
-  local all = { options.prio }
+  opened_streams[options.stream] = true
+  local digits = priorities_of(options.queue)
+  if string.find(digits, options.priority, 1, true) then return end
+  create_consumer_group(options.stream)
+  local all = { options.priority }
   for digit in string.gmatch(digits, '%d') do all[#all + 1] = digit end
-  table.sort(all, function(one, other) return tonumber(one) > tonumber(other) end)
-  known[options.queue] = table.concat(all)
-  redis.call('HSET', PRIORITIES, options.queue, known[options.queue])
-  tell('lane', options.queue)
+  table.sort(all, function(left, right) return tonumber(left) > tonumber(right) end)
+  known_priorities[options.queue] = table.concat(all)
+  redis.call('HSET', PRIORITIES, options.queue, known_priorities[options.queue])
+  notify('lane', options.queue)
 end
 
--- To the end of its class (R10); the entry's id.
-local function enter(options, id)
-  if not opened[options.stream] then open_stream(options) end
+-- Appends a job to the stream of its priority (R10) and returns the id of the entry.
+local function push_ready(options, id)
+  if not opened_streams[options.stream] then open_stream(options) end
   return redis.call('XADD', options.stream, '*', 'j', id)
 end
 `;
 
-/** More than lies between the begin of a script and its first entry; where it was more all the same, nothing is lost by saying it. */
-const SOON_MS = 5;
+/** A script normally writes its first entry within this time. If it takes longer, the only cost is a redundant field. */
+const TOLERANCE_MS = 5;
 
-/** When a new job came, its first entry says; but where the clock was set back, entries go on from where they were. */
-export const AHEAD = `
-local function is_ahead(entry) return string.match(entry, '^%d+') - now > ${SOON_MS} end
+/** A job's first entry doubles as its creation time, except after the clock was set back, when entry ids run ahead of the clock. */
+export const ENTRY_TIME = `
+local function is_ahead_of_clock(entry) return string.match(entry, '^%d+') - now > ${TOLERANCE_MS} end
 `;

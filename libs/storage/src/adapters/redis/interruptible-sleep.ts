@@ -1,9 +1,9 @@
 import type { Clock } from '../../contract/index.js';
 
-/** A wait that can be ended early. */
-export class Pause {
+/** A timer that can be cut short, for loops that must stop promptly. */
+export class InterruptibleSleep {
   readonly #clock: Clock;
-  #end = (): void => undefined;
+  #wake = (): void => undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -12,14 +12,14 @@ export class Pause {
   wait(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.setTimer(ms, resolve);
-      this.#end = () => {
+      this.#wake = () => {
         cancel();
         resolve();
       };
     });
   }
 
-  end(): void {
-    this.#end();
+  wake(): void {
+    this.#wake();
   }
 }

@@ -1,0 +1,54 @@
+import type { ClaimRequest, JobRecord } from '../../contract/index.js';
+import type { StreamEnds } from './job-notifier.js';
+import { decodeClaimed, type ClaimedJob } from './record-codec.js';
+
+/** One request to the claim script. A large or waiting claim consists of several. */
+export interface ClaimStep extends ClaimRequest {
+  /** Whether to promote due jobs first. Only the first step of a large claim does. */
+  readonly promote: boolean;
+}
+
+/** Null means that the step must be repeated, because earlier steps filled the reply or too many jobs of other types were in the way. */
+export type ClaimStepReply = {
+  readonly jobs: readonly JobRecord[];
+  /** The time until a delayed job is due or the rate limit allows another job, or null if neither applies. */
+  readonly lookAgainInMs: number | null;
+  /** Empty unless the step found no job in a queue that is neither paused nor at a limit. */
+  readonly ends: StreamEnds;
+} | null;
+
+/** The claim script's reply to one step. An empty duration means never. */
+export type RawClaimReply = readonly [jobs: readonly ClaimedJob[], untilDue: string, ends: readonly string[], untilAllowed: string] | null;
+
+/** With this limit, the start time, the process id and the owner fit into one hash value. */
+const OWNER_LENGTH = 32;
+
+export function encodeClaims(processId: string, steps: readonly ClaimStep[]): string[] {
+  const args = [processId];
+  for (const { queue, limit, leaseMs, owner, promote, rate, types } of steps) {
+    args.push(
+      queue,
+      String(limit),
+      String(leaseMs),
+      owner.replace(/[^!-~]/g, '_').slice(0, OWNER_LENGTH),
+      promote ? '1' : '0',
+      String(rate?.jobs ?? 0),
+      String(rate?.perMs ?? 0),
+      types === undefined ? '' : ` ${types.toSorted().join(' ')} `,
+    );
+  }
+  return args;
+}
+
+export function decodeClaimReply(reply: RawClaimReply, claimedAt: string): ClaimStepReply {
+  if (reply === null) return null;
+  const [jobs, untilDue, flatEnds, untilAllowed] = reply;
+  const ends: [string, string][] = [];
+  for (let i = 0; i + 1 < flatEnds.length; i += 2) ends.push([flatEnds[i]!, flatEnds[i + 1]!]);
+  const waits = [untilDue, untilAllowed].filter((wait) => wait !== '');
+  return {
+    jobs: jobs.map((job) => decodeClaimed(job, claimedAt)),
+    lookAgainInMs: waits.length === 0 ? null : Math.min(...waits.map(Number)),
+    ends,
+  };
+}
