@@ -156,7 +156,7 @@ it('a schedule is made, paused, run and deleted from a shell', async () => {
   const set = (...flags: string[]) => run('schedules', 'set', 'new-year', 'simulated', '{"work_ms":1}', '--meta', 'tenant=acme', ...flags);
   expect(await set('--cron', '0 25 * * *')).toMatchObject({ code: 78, stderr: expect.stringContaining('cron: ') });
   expect((await set('--cron', '0 9 1 1 *', '--zone', 'Asia/Tokyo')).stdout.match(/-01-01T00:00:00/g)).toHaveLength(3);
-  expect(await set('--every', '5m', '--if-version', '0')).toMatchObject({ code: 1, stderr: expect.stringContaining('exists already') });
+  expect(await set('--every', '5m', '--if-version', '0')).toMatchObject({ code: 1, stderr: expect.stringContaining('already exists') });
   expect(await set('--every', '5m', '--meta', 'a=b')).toMatchObject({
     code: 78,
     stderr: expect.stringContaining('--meta can be given only once'),
