@@ -140,7 +140,7 @@ function table(
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
       </td>
       <td class="x">${job.queue}</td>
-      <td class="text">${gone.has(job.id) ? 'No longer in this list' : summary(job, paused)}</td>
+      <td class="text">${gone.has(job.id) ? 'Has left this list' : summary(job, paused)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
       <td class="n when">${relativeTime(at, now)} <small class="x">${clock(at)}</small></td>
     </tr>`;

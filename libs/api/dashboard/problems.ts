@@ -10,7 +10,7 @@ export type ErrorGroup = ErrorsDto['errors'][number];
 /** The API groups errors by this many characters of their first line. */
 const ERROR_LENGTH = 300;
 
-/** Returns a predicate that checks if an error belongs to a group. A text search is not enough, because `code 1` also finds `code 10`. */
+/** Returns a predicate that matches the errors of a group. A text search is not enough, because `code 1` also finds `code 10`. */
 export function groupMatcher({ queue, type, error }: ErrorGroup, all: readonly ErrorGroup[]): (message: string) => boolean {
   const fixedLength = (pattern: string): number => pattern.replaceAll('…', '').length;
   const narrower = all.filter((one) => one.queue === queue && one.type === type && fixedLength(one.error) > fixedLength(error));

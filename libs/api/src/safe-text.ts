@@ -37,7 +37,7 @@ export function maskText(text: string, mask = MASK): string {
     .replace(AUTH_SCHEME, `$1 ${mask}`);
 }
 
-/** Returns a function that masks the credentials of an HTTP request wherever a text repeats them, as servers do in error responses. */
+/** Returns a function that masks the credentials of an HTTP request in any string that repeats them, as servers do in error responses. */
 export function maskerFor(request: unknown): (text: string) => string {
   const secrets = [...new Set(findSecrets(request).flatMap((secret) => [secret, decoded(secret)]))]
     .filter((secret) => secret.length >= MIN_SECRET_LENGTH && !/^(bearer|basic|token)$/i.test(secret))

@@ -38,7 +38,7 @@ export interface Schedule {
 export interface ScheduleRun {
   /** The scheduled time, in epoch ms. It is in the future if the job was cancelled or run ahead of time. */
   readonly at: number;
-  /** The state of its job, `skipped` if the run got no job, or `deleted` if the job is no longer stored. */
+  /** The state of its job, `skipped` if the run got no job, or `deleted` if the job has been deleted. */
   readonly state: JobState | 'skipped' | 'deleted';
   /** Null for a skipped run. */
   readonly jobId: string | null;

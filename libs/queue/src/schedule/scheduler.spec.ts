@@ -16,7 +16,7 @@ const NIGHTLY = { nightly: { cron: '0 3 * * *', payload: { full: true } } } sati
 const FIRST = 'report:nightly:2030-01-01T03:00:00.000Z';
 const SECOND = 'report:nightly:2030-01-02T03:00:00.000Z';
 
-describe('The schedules of handlers', () => {
+describe('Declared schedules', () => {
   let fixture: PoolFixture;
   const others: WorkerPool[] = [];
 
@@ -48,7 +48,7 @@ describe('The schedules of handlers', () => {
   const jobs = async (): Promise<readonly JobRecord[]> => (await fixture.storage.list()).jobs;
   const ids = async (): Promise<string[]> => (await jobs()).map(({ id }) => id);
 
-  it('keep the next job in the queue, delayed until its time, and with that the one after it', async () => {
+  it('keep the next job in the queue, and enqueue the following one when it is due', async () => {
     fixture.handle('report', { schedules: NIGHTLY, maxAttempts: 7 });
     await start();
     expect(await jobs()).toMatchObject([
@@ -65,14 +65,14 @@ describe('The schedules of handlers', () => {
     await until(async () => (await ids()).includes(SECOND), 'the second night');
   });
 
-  it('take effect also when their handlers are registered after the start', async () => {
+  it('take effect even when their handlers are registered after the start', async () => {
     await start();
     for (const type of ['report', 'bill']) fixture.handle(type, { schedules: NIGHTLY });
     await turns();
     expect(await ids()).toEqual([FIRST.replace('report', 'bill'), FIRST]);
   });
 
-  it('are those of a time zone, with its summer and winter', async () => {
+  it('follow the daylight saving time of their zone', async () => {
     fixture.handle('report', { schedules: { early: { cron: '30 5 * * *', timeZone: 'Europe/Berlin' } } });
     await start();
     expect(await ids()).toEqual(['report:early:2030-01-01T04:30:00.000Z']);
@@ -81,21 +81,21 @@ describe('The schedules of handlers', () => {
     await until(async () => (await ids()).includes('report:early:2030-06-30T03:30:00.000Z'), 'a summer day');
   });
 
-  it('may be lengths of time, whose instants are the same for all processes', async () => {
+  it('can be intervals, which are aligned across processes', async () => {
     fixture.handle('report', { schedules: { often: { everyMs: 90_000 } } });
     fixture.clock.advance(100_000);
     await start();
     expect(await ids()).toEqual(['report:often:2030-01-01T00:03:00.000Z']);
   });
 
-  it('make one job of what several processes ask for', async () => {
+  it('enqueue one job even with several processes', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
     await start(another(NIGHTLY));
     expect(await ids()).toEqual([FIRST]);
   });
 
-  it('make up for what fell into a time in which nobody was there by one job', async () => {
+  it('make up for an outage with one job', async () => {
     await start(another(NIGHTLY));
     await Promise.all(others.splice(0).map((pool) => pool.stop()));
     fixture.clock.advance(5 * DAY);
@@ -109,7 +109,7 @@ describe('The schedules of handlers', () => {
     ]);
   });
 
-  it('do not pile up while their queue is paused, and go on with it', async () => {
+  it('do not pile up while their queue is paused, and continue when it is resumed', async () => {
     fixture.handle('report', { schedules: { often: { everyMs: 1000 } } });
     await start();
     await fixture.queue.pause('default');
@@ -144,7 +144,7 @@ describe('The schedules of handlers', () => {
     }
     expect((await ids()).length).toBeLessThanOrEqual(3);
     await fixture.queue.resume('default');
-    fixture.handle('report', { schedules: often }); // it never ends
+    fixture.handle('report', { schedules: often }); // This job never finishes.
     await start();
     await fixture.entry(1);
     await seconds(20);
@@ -153,9 +153,9 @@ describe('The schedules of handlers', () => {
   });
 
   it.each<[string, JobSchedules, string]>([
-    ['other instants', { nightly: { ...NIGHTLY.nightly, cron: '0 4 * * *' } }, 'report:nightly:2030-01-01T04:00:00.000Z'],
+    ['other times', { nightly: { ...NIGHTLY.nightly, cron: '0 4 * * *' } }, 'report:nightly:2030-01-01T04:00:00.000Z'],
     ['another payload', { nightly: { ...NIGHTLY.nightly, payload: { full: false } } }, FIRST],
-  ])('take the place of what an earlier version had planned: %s', async (_, changed, planned) => {
+  ])('replace the job of an earlier version: %s', async (_, changed, planned) => {
     await start(another({ ...NIGHTLY, weekly: { cron: '0 3 * * *' } }));
     fixture.handle('report', { schedules: changed });
     await start();
@@ -173,7 +173,7 @@ describe('The schedules of handlers', () => {
     expect(await ids()).toEqual([FIRST]);
   });
 
-  it('touch no job of others whose id begins like theirs', async () => {
+  it('leave other jobs with a similar ID alone', async () => {
     const neighbour = await fixture.enqueueRaw({ id: 'report:nightly:zebra', delayMs: DAY });
     const foreign = new HandlerRegistry();
     foreign.register('report:nightly', () => null, { schedules: { weekly: { cron: '0 4 * * 0' } } });
@@ -188,7 +188,7 @@ describe('The schedules of handlers', () => {
     expect(before).toEqual(['report:nightly:weekly:2030-01-06T04:00:00.000Z', neighbour]);
   });
 
-  it('plan anew when the clock was ahead and is set right', async () => {
+  it('plan again when a fast clock is corrected', async () => {
     fixture.clock.jumpWall(10 * DAY);
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
@@ -203,7 +203,7 @@ describe('The schedules of handlers', () => {
     await until(async () => (await ids()).includes(SECOND), 'that of the next');
   });
 
-  it('put their job back within a minute when a process of an old version has taken it away', async () => {
+  it('put their job back within a minute when a process of an old version has removed it', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
     await start(another({ nightly: { cron: '0 4 * * *' } }));
@@ -212,7 +212,7 @@ describe('The schedules of handlers', () => {
     await until(async () => (await ids()).includes(FIRST), 'the job');
   });
 
-  it('leave a job of an earlier version alone that is about to begin', async () => {
+  it('keep the job of an earlier version if it is about to start', async () => {
     await start(another(NIGHTLY));
     fixture.clock.advance(3 * HOUR - 1000);
     fixture.handle('report', { schedules: { nightly: { cron: '0 3 * * *', payload: 'new' } } });
@@ -243,7 +243,7 @@ describe('The schedules of handlers', () => {
     await until(async () => (await ids()).length === 1, 'the job');
   });
 
-  it('are left to others where the queue is not served, or the pool is told so', async () => {
+  it('are left to other processes if the queue is not served or schedules are off', async () => {
     const warn = jest.fn();
     await start(another(NIGHTLY, { queue: 'reports' }, { log: { ...silentLog, warn } }));
     expect(warn.mock.calls).toEqual([
@@ -258,7 +258,7 @@ describe('The schedules of handlers', () => {
     await idle.close();
   });
 
-  it('need a queue to go into', () => {
+  it('require a QueueService', () => {
     const registry = new HandlerRegistry();
     registry.register('report', () => null, { schedules: NIGHTLY });
     const pool = new WorkerPool(fixture.storage, registry);
@@ -267,22 +267,22 @@ describe('The schedules of handlers', () => {
 
   it.each<[string, unknown, string]>([
     ['a list', [NIGHTLY.nightly], 'schedules'],
-    ['a text', { nightly: '0 3 * * *' }, 'schedules.nightly'],
+    ['a string', { nightly: '0 3 * * *' }, 'schedules.nightly'],
     ['a name with a colon', { 'a:b': NIGHTLY.nightly }, 'schedules.a:b'],
     ['a name too long for an id', { ['n'.repeat(100)]: NIGHTLY.nightly }, `schedules.${'n'.repeat(100)}`],
     ['neither cron nor everyMs', { nightly: {} }, 'schedules.nightly'],
     ['both', { nightly: { cron: '0 3 * * *', everyMs: 1000 } }, 'schedules.nightly'],
     ['an unknown field', { nightly: { cron: '0 3 * * *', tz: 'UTC' } }, 'schedules.nightly.tz'],
-    ['a pattern that is none', { nightly: { cron: '0 25 * * *' } }, 'schedules.nightly.cron'],
+    ['an invalid pattern', { nightly: { cron: '0 25 * * *' } }, 'schedules.nightly.cron'],
     ['a date', { nightly: { cron: '2031-01-01T03:00:00' } }, 'schedules.nightly.cron'],
     ['a year', { nightly: { cron: '0 0 3 * * * 2031' } }, 'schedules.nightly.cron'],
     ['a day that never comes', { nightly: { cron: '0 3 30 2 *' } }, 'schedules.nightly.cron'],
-    ['no time zone', { nightly: { cron: '0 3 * * *', timeZone: 'Mars/Base' } }, 'schedules.nightly.timeZone'],
-    ['a time zone for a length', { nightly: { everyMs: 1000, timeZone: 'UTC' } }, 'schedules.nightly.timeZone'],
+    ['an unknown time zone', { nightly: { cron: '0 3 * * *', timeZone: 'Mars/Base' } }, 'schedules.nightly.timeZone'],
+    ['a time zone for an interval', { nightly: { everyMs: 1000, timeZone: 'UTC' } }, 'schedules.nightly.timeZone'],
     ['less than a second', { nightly: { everyMs: 999 } }, 'schedules.nightly.everyMs'],
     ['a fraction', { nightly: { everyMs: 1000.5 } }, 'schedules.nightly.everyMs'],
-    ['a payload that is no JSON', { nightly: { everyMs: 1000, payload: 1n } }, 'schedules.nightly.payload'],
-  ])('are refused at registration by their field: %s', (_, schedules, field) => {
+    ['a payload that is not JSON', { nightly: { everyMs: 1000, payload: 1n } }, 'schedules.nightly.payload'],
+  ])('are rejected at registration, with the field: %s', (_, schedules, field) => {
     expect(() => fixture.handle('report', { schedules: schedules as JobSchedules })).toThrow(
       expect.objectContaining({ code: 'invalid_argument', field }),
     );

@@ -55,7 +55,7 @@ describe('Stored schedules', () => {
     await turns();
   }
 
-  it('make one job for each run, on time, however many processes there are', async () => {
+  it('enqueue one job per run, on time, however many processes there are', async () => {
     const schedules = await start({ maxAttempts: 7 });
     await start({ maxAttempts: 7 });
     expect(await schedules.put('hourly', { ...HOURLY, meta: { tenant: 'acme' } })).toMatchObject({ created: true, nextAt: at(1) });
@@ -84,7 +84,7 @@ describe('Stored schedules', () => {
   });
 
   it.each(['enqueue', 'changeSchedule'] as const)(
-    'lose no run and double none when %s fails, and the payload is changed then',
+    'neither lose nor repeat a run when %s fails and the payload then changes',
     async (call) => {
       const schedules = await start();
       await schedules.put('hourly', HOURLY);
@@ -97,7 +97,7 @@ describe('Stored schedules', () => {
     },
   );
 
-  it('lose no run to a process that is busy for some seconds; those of an outage as long are missed', async () => {
+  it('catch up after a few busy seconds, but not after an equally long outage', async () => {
     await (await start()).put('often', { type: 'report', everyMs: 1000 });
     await pass(5000);
     expect(await ids()).toHaveLength(5);
@@ -129,7 +129,7 @@ describe('Stored schedules', () => {
     expect(await ids()).toEqual([idAt(2)]);
   });
 
-  it('stay paused when they are replaced, make up nothing afterwards, and end when they are deleted', async () => {
+  it('stay paused when they are replaced, make up nothing afterwards, and stop when they are deleted', async () => {
     const schedules = await start();
     await schedules.put('hourly', HOURLY);
     await schedules.pause('hourly');
@@ -144,7 +144,7 @@ describe('Stored schedules', () => {
       await expect(schedules[verb]('hourly')).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('tell the later of two editors of the change; a run and a repeated request are none', async () => {
+  it('reject a concurrent edit, and do not count a run or a repeated request as one', async () => {
     const schedules = await start();
     const { version: ifVersion } = await schedules.put('hourly', HOURLY, { ifVersion: 0 });
     await pass(HOUR);
@@ -157,7 +157,7 @@ describe('Stored schedules', () => {
     await expect(schedules.delete('hourly', { ifVersion })).rejects.toMatchObject({ code: 'conflict' });
   });
 
-  it('stand beside declared ones of the same name, which can be run and not changed', async () => {
+  it('coexist with declared ones of the same name, which can be run but not changed', async () => {
     const stored = await (await start()).put('hourly', HOURLY);
     const schedules = await start({ schedules: { hourly: { everyMs: HOUR, payload: 'declared' } } });
     expect(await schedules.list()).toMatchObject([
@@ -239,7 +239,7 @@ describe('Stored schedules', () => {
     ['payload', { payload: 'x'.repeat(20_000) }],
     ['meta.tenant', { meta: { tenant: 7 } }],
     ['timezone', { timezone: 'UTC' }],
-  ])('refuse a wrong %s by its name', async (field, wrong) => {
+  ])('reject an invalid %s and report the field', async (field, wrong) => {
     const schedules = await start();
     await expect(schedules.put('hourly', { ...HOURLY, ...wrong } as ScheduleRequest)).rejects.toMatchObject({ field });
     expect(await schedules.list()).toEqual([]);

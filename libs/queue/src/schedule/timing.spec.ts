@@ -10,10 +10,10 @@ describe('The runs of a schedule', () => {
     ['America/New_York', '2030-11-03T06:00Z'],
   ] as const;
 
-  describe.each(changes)('in %s, where the clocks are changed at %s', (timeZone, change) => {
+  describe.each(changes)('in %s, with a clock change at %s', (timeZone, change) => {
     const [from, until] = [Date.parse(change) - 3 * HOUR, Date.parse(change) + 3 * HOUR];
 
-    it.each(['30 2 * * *', '30 1 * * *', '*/20 * * * *', '0 * * * *'])('%s are the same from whenever they are asked for', (cron) => {
+    it.each(['30 2 * * *', '30 1 * * *', '*/20 * * * *', '0 * * * *'])('%s has the same runs from any starting point', (cron) => {
       const next = readTiming({ cron, timeZone });
       const all = firstRuns(next, 30, from);
       expect(all).toEqual([...new Set(all)].sort((a, b) => a - b));
@@ -22,12 +22,12 @@ describe('The runs of a schedule', () => {
       for (const run of all) expect(next(run - 1)).toBe(run);
     });
 
-    it.each(['30 2 * * *', '30 1 * * *'])('%s comes once in that night', (cron) => {
+    it.each(['30 2 * * *', '30 1 * * *'])('%s runs once that night', (cron) => {
       expect(firstRuns(readTiming({ cron, timeZone }), 5, from, until)).toHaveLength(1);
     });
   });
 
-  it.each([1, 2, 7, 100])('are found from the end as from the beginning: the last %i', (count) => {
+  it.each([1, 2, 7, 100])('are the same when the last %i are searched backwards', (count) => {
     const [from, until] = [Date.UTC(2030, 0, 1), Date.UTC(2030, 0, 9)];
     for (const timing of [{ cron: '* 3 * * MON-FRI' }, { cron: '@weekly' }, { cron: '@yearly' }, { everyMs: HOUR }]) {
       const next = readTiming(timing);
@@ -35,7 +35,7 @@ describe('The runs of a schedule', () => {
     }
   });
 
-  it('are not walked through after a long outage', () => {
+  it('are not enumerated after a long outage', () => {
     const next = readTiming({ everyMs: 1000 });
     let calls = 0;
     const counted = (after: number): number => {
