@@ -20,7 +20,7 @@ local NEW_PIECES = { 'new', 'new2', 'new3', 'new4', 'new5' }
 
 -- Many jobs have the same options (see encodeOptions in format.ts), so each distinct string is parsed once per script.
 local known_options = {}
-local function parse_options(string)
+local function parse_options(text)
   local queue, type_name, rest = string.match(text, '^(%S+) (%S+) ?(.*)$')
   if not queue then return nil end
   local numbers = {}
@@ -101,7 +101,7 @@ local function options_of(key, new)
   end
   local space = string.find(new, ' ', 1, true)
   local text = string.sub(new, space + 1)
-  return known_options[text] or parse_options(string), string.sub(new, 1, space - 1)
+  return known_options[text] or parse_options(text), string.sub(new, 1, space - 1)
 end
 
 -- Returns the fields of the hash by name, plus id, key, options and origin.
