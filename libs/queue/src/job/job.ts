@@ -21,17 +21,6 @@ const parse = JSON.parse.bind(JSON);
 
 type OptionalField = { [Field in keyof JobRecord]-?: undefined extends JobRecord[Field] ? Field : never }[keyof JobRecord];
 
-/** A job has these fields only if its record does. The type makes the compiler report a new one that is missing here. */
-const OPTIONAL_FIELDS = Object.keys({
-  meta: true,
-  earlierErrors: true,
-  group: true,
-  unique: true,
-  parent: true,
-  waitsFor: true,
-  children: true,
-} satisfies Record<OptionalField, true>) as OptionalField[];
-
 /** Copies field by field, because an adapter's records may have getters, which a spread would lose. */
 export function jobWith<P>(record: JobRecord, payload: P, result = record.result === null ? null : parsed(record.result)): Job<P> {
   const job: Job<P> = {
@@ -61,9 +50,19 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     result,
     error: record.error,
   };
-  for (const field of OPTIONAL_FIELDS) {
-    const value = record[field];
-    if (value != null) (job as Record<OptionalField, unknown>)[field] = value;
+  // A job has these fields only if its record does. The type makes the compiler report a new one that is missing here.
+  const optional: Record<OptionalField, unknown> = {
+    meta: record.meta,
+    earlierErrors: record.earlierErrors,
+    group: record.group,
+    unique: record.unique,
+    parent: record.parent,
+    waitsFor: record.waitsFor,
+    children: record.children,
+  };
+  for (const field in optional) {
+    const value = optional[field as OptionalField];
+    if (value != null) Object.assign(job, { [field]: value });
   }
   return job;
 }

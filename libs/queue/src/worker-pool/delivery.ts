@@ -44,6 +44,8 @@ export class Delivery implements ContextPort {
   onSignal: ((signal: DeliverySignal) => void) | null = null;
   /** Silence counts from here if this is later than the last heartbeat. The monitor sets it when it was delayed itself (R8). */
   graceFromMs = -Infinity;
+  /** The position in the worker loop's list of active deliveries. */
+  slot = 0;
   cancelRequested = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;

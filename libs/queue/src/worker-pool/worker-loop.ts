@@ -30,7 +30,8 @@ interface Lane {
 export class WorkerLoop implements Capacity, DeliveryHost {
   readonly calls: DeliveryHost['calls'];
   readonly #lanes = new Map<string, Lane>();
-  readonly #active = new Set<Delivery>();
+  /** Indexed by `Delivery.slot`. With a Set here, constant rehashing measurably slowed down short jobs. */
+  readonly #active: Delivery[] = [];
   #isStopped = false;
 
   constructor(
@@ -132,7 +133,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
 
   /** The deliveries that occupy a worker. */
   active(): Delivery[] {
-    return Array.from(this.#active);
+    return this.#active.slice();
   }
 
   get hasOpenClaims(): boolean {
@@ -167,13 +168,17 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
     const delivery = new Delivery(job, handler, limits, leaseUntilMs, settings.clock, this);
     lane.idle--;
-    this.#active.add(delivery);
+    delivery.slot = this.#active.push(delivery) - 1;
     return delivery;
   }
 
   #free(delivery: Delivery): void {
     const lane = this.#lanes.get(delivery.job.queue)!;
-    this.#active.delete(delivery);
+    const last = this.#active.pop()!;
+    if (last !== delivery) {
+      last.slot = delivery.slot;
+      this.#active[last.slot] = last;
+    }
     lane.idle++;
     lane.pacer.wake();
   }
