@@ -162,7 +162,7 @@ it('a schedule is made, paused, run and deleted from a shell', async () => {
     stderr: expect.stringContaining('--meta can be given only once'),
   });
   await run('schedules', 'pause', 'new-year');
-  expect((await run('schedules')).stdout).toMatch(/^new-year +stored +simulated +0 9 1 1 \* Asia.Tokyo +paused$/m);
+  expect((await run('schedules')).stdout).toMatch(/^new-year +stored +simulated +default +0 9 1 1 \* Asia.Tokyo +none +paused$/m);
   const id = (await run('schedules', 'run', 'new-year')).stdout.trim();
   expect((await run('jobs', 'show', id)).stdout).toMatch(/^meta +tenant=acme$/m);
   await run('schedules', 'delete', 'new-year');
