@@ -42,7 +42,7 @@ export function encodeOptions({ queue, type, priority, maxAttempts, maxRequeues,
 }
 
 export function decodeOptions(text: string): JobOptions {
-  let options = cache.get(string);
+  let options = cache.get(text);
   if (options !== undefined) return options;
   const [queue = '', type = '', ...numbers] = text.split(' ');
   const [priority, maxAttempts, maxRequeues, timeoutMs, baseMs, capMs] =
