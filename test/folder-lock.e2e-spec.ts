@@ -84,6 +84,6 @@ describe('orchd without the addon', () => {
   it('says what is missing where the program flock is not there either', async () => {
     const service = orchd.launch({ nodeFlags: NO_ADDON, env: { PATH: '/nowhere' } });
     expect(await service.exited).toMatchObject({ code: 74 });
-    expect(service.stderr).toMatch(/^orchd: Cannot lock .*: neither the package fs-native-extensions nor the program flock .* is there\n$/);
+    expect(service.stderr).toMatch(/^orchd: Cannot lock .*: install either the fs-native-extensions package or the flock program .*\n$/);
   });
 });

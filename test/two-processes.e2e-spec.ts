@@ -13,7 +13,7 @@ const orchd = new ServiceFixture();
 async function expectOccupied(service: ServiceProcess, holder = /pid \d+/): Promise<void> {
   expect(await service.exited).toEqual(OCCUPIED);
   expect(service.stderr).toMatch(
-    new RegExp(`^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. Several processes at once need Redis or PostgreSQL\\.\n$`),
+    new RegExp(`^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. To run several processes, use Redis or PostgreSQL\\.\n$`),
   );
 }
 
@@ -33,7 +33,7 @@ describe('a second process on a folder', () => {
     const { service: first, id } = await stoodStill(dataDir);
     const before = digests(dataDir);
     const second = await orchd.launch({ dataDir }).listening();
-    const message = `waiting for the folder, held by pid ${first.pid}`;
+    const message = `waiting for the data directory, held by pid ${first.pid}`;
     await eventually('the wait', async () => JSON.stringify(await second.call('GET', '/readyz')).includes(message));
     expect(await second.call('GET', '/readyz')).toMatchObject({
       status: 503,

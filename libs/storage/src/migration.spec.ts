@@ -9,13 +9,13 @@ import { migrate, type PlaceSettings } from './migration.js';
 import type { StorageSettings } from './storage.settings.js';
 import { createStorage } from './storage.factory.js';
 
-/** Real disks, and other tests run beside. */
+/** These tests use real disks, while other tests are running. */
 jest.setTimeout(30_000);
 
 const LEASE = { queue: 'default', owner: 'spec', leaseMs: 60_000 };
 const JOBS = 600;
 const NO = { code: 'failed', message: 'no' } as const;
-/** Fails when the target has taken so many. */
+/** Fails once the target has accepted this many. */
 const FAULT = new Error('the process ended here');
 
 let root: string;
@@ -40,7 +40,7 @@ async function opened(settings: StorageSettings): Promise<StorageAdapter> {
   return storage;
 }
 
-/** A log with jobs in every state, one of them running, and many that wait. */
+/** Creates a log with jobs in every state, including one active job and many waiting ones. */
 async function fill(dataDir: string): Promise<void> {
   const storage = await opened({ storage: 'wal', dataDir });
   const job = (id: string, more: object = {}) => ({
@@ -84,7 +84,7 @@ async function drained(storage: StorageAdapter): Promise<string[]> {
   }
 }
 
-/** What the log itself shows when it is opened again. */
+/** Returns what the source shows when it is reopened. */
 async function seenIn(dataDir: string): Promise<{ jobs: JobRecord[]; order: string[] }> {
   const storage = await opened({ storage: 'wal', dataDir, force: true });
   const jobs = await jobsOf(storage);
@@ -93,7 +93,7 @@ async function seenIn(dataDir: string): Promise<{ jobs: JobRecord[]; order: stri
   return { jobs, order };
 }
 
-/** Resolves with the promise; meanwhile each turn of the event loop is a second for every timer. */
+/** Awaits the promise, advancing all timers by a second in each turn of the event loop. */
 async function inSlowMotion<T>(action: () => Promise<T>): Promise<T> {
   jest.useFakeTimers({ doNotFake: ['Date', 'performance', 'nextTick', 'queueMicrotask', 'setImmediate'] });
   let isOver = false;
@@ -113,7 +113,7 @@ function marker(dataDir: string): unknown {
   return JSON.parse(readFileSync(join(dataDir, 'MIGRATED'), 'utf8'));
 }
 
-/** The claims that hold whatever the target is. */
+/** The tests that apply to every target. */
 function describeMoves(target: () => PlaceSettings): void {
   it('keeps every job as a start would have found it, and the order in which they are handed out', async () => {
     const report = await migrate({ from, to: target() });

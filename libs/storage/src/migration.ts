@@ -1,5 +1,6 @@
 /*
- * Moves all jobs and stored schedules of a log to another storage while no orchd runs on it. Not exported by `index.ts`, which loads Nest.
+ * Moves all jobs and stored schedules from a write-ahead log to another storage, while no orchd process is using the log. This is a
+ * separate entry point, because `index.ts` loads Nest.
  */
 import path from 'node:path';
 import { assertApart, assertHoldsLog, readMarker, writeMarker } from './adapters/wal/wal-tools.js';
@@ -21,43 +22,43 @@ export { migratePostgres, OrchdError };
 export type { PlaceSettings };
 
 export interface Migration {
-  /** Folder of the log whose jobs are moved. It must not be open. */
+  /** The data directory whose jobs are moved. It must not be in use. */
   readonly from: string;
-  /** The target: `wal`, `redis` or `postgres`, with its settings. Redis and PostgreSQL may be in use meanwhile. */
+  /** The target (`wal`, `redis` or `postgres`) and its settings. A Redis or PostgreSQL target may be in use during the migration. */
   readonly to: PlaceSettings;
-  /** Move them even if the folder is marked as moved to another place. */
+  /** Moves the jobs even if the directory is marked as migrated to a different target. */
   readonly force?: boolean;
-  /** Called after every step with the number of jobs. */
+  /** Called after every step with the number of jobs processed so far. */
   readonly onProgress?: (done: number, total: number) => void;
   readonly warn?: (message: string, details: object) => void;
 }
 
 export interface MigrationReport {
-  /** The target, for people: without password. */
+  /** A readable description of the target, without its password. */
   readonly to: string;
-  /** Of the target, as it declares itself. */
+  /** The durability class that the target declares. */
   readonly durability: Durability;
   readonly total: number;
-  /** Moved now. */
+  /** How many jobs this run moved. */
   readonly imported: number;
-  /** Moved by an earlier run, and left as they are. */
+  /** How many jobs an earlier run had moved. They are left unchanged. */
   readonly present: number;
-  /** Could not be moved: the target has other jobs with their id or dedupe key. */
+  /** The ids of jobs that could not be moved, because other jobs in the target have the same id or key. */
   readonly taken: readonly string[];
 }
 
-/** Opening Redis or PostgreSQL waits for a server that is not there; a person at a terminal does not. */
-const PATIENCE_MS = 5000;
-/** What one call moves: little enough that it holds up no other client of the target. */
+/** Opening Redis or PostgreSQL would wait indefinitely for an unreachable server, which does not suit an interactive command. */
+const CONNECT_TIMEOUT_MS = 5000;
+/** One call moves little enough that it does not delay the target's other clients. */
 const STEP_JOBS = 250;
 const STEP_CHARACTERS = 1024 * 1024;
 
 /**
- * Resolves when every job that could be moved is durable in the target. Active jobs are requeued first, as at every
- * start (R6). The folder is marked MIGRATED before the first job is moved, so that no orchd starts on it; its jobs stay. Interrupted or
- * repeated, it moves what is missing and changes nothing else.
+ * Resolves when every job that could be moved is durable in the target. Active jobs are requeued first, as on every start (R6). The
+ * directory keeps its jobs, but is marked MIGRATED before the first one is moved, so that orchd does not start on it. Running the migration
+ * again moves only what is missing.
  *
- * Rejects like `open` and `enqueue`, and with `storage_migrated` if the folder was moved to another place.
+ * Rejects with the errors of `open` and `enqueue`, and with `storage_migrated` if the jobs were moved to a different target.
  */
 export async function migrate({ from, to, force = false, onProgress = () => undefined, warn }: Migration): Promise<MigrationReport> {
   const settings = resolveStorageSettings(to);
@@ -68,26 +69,29 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
   const target = await createStorage({ ...to, lockWaitMs: 0, ...hooks });
   if (!isJobExporter(source) || !isJobImporter(target) || !target.capabilities.persistent)
     throw new InvalidArgumentError('to', `jobs cannot be moved to ${settings.storage}`);
-  const place = placeOf(settings);
+  const place = describeTarget(settings);
   try {
     await source.open();
     const marked = await readMarker(from);
     if (marked !== null && marked.to !== place && !force)
-      throw new OrchdError('storage_migrated', `the jobs of ${from} were moved to ${marked.to} before: --force moves them to ${place} too`);
-    // A log is replayed for as long as that takes.
-    await (settings.storage === 'wal' ? target.open() : openPatiently(target));
-    const begunAt = instant();
+      throw new OrchdError(
+        'storage_migrated',
+        `the jobs of ${from} were already moved to ${marked.to}; use --force to also move them to ${place}`,
+      );
+    // A write-ahead log gets as long as its replay needs.
+    await (settings.storage === 'wal' ? target.open() : openWithTimeout(target));
+    const begunAt = timestamp();
     const exported = source.exportJobs();
-    const held = new HeldQueues(exported.pausedQueues, target);
-    // First, so that no worker there runs what was held back here.
+    const held = new PausedQueues(exported.pausedQueues, target);
+    // Pause first, so that the target's workers never run jobs that were paused in the source.
     if (marked?.to !== place) await held.pauseAll();
-    // A finished move stays marked as finished while it is checked again.
+    // A finished migration stays marked as finished while it is checked again.
     const ended = marked?.to === place && marked.finishedAt !== null;
     if (!ended) await writeMarker(from, { to: place, begunAt, finishedAt: null });
     const report = await copy(exported, target, held, onProgress);
-    // Not after a finished move: a schedule that was deleted on the target since then stays deleted.
+    // After a finished migration, a schedule that was since deleted from the target must stay deleted.
     if (!ended) await copySchedules(source, target, warn);
-    if (!ended && report.taken.length === 0) await writeMarker(from, { to: place, begunAt, finishedAt: instant() });
+    if (!ended && report.taken.length === 0) await writeMarker(from, { to: place, begunAt, finishedAt: timestamp() });
     return { to: place, durability: target.capabilities.durability, ...report };
   } finally {
     await target.close();
@@ -95,52 +99,52 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
   }
 }
 
-/** The queues that are paused in the log. One that was resumed on the target stays so, unless held jobs come. */
-class HeldQueues {
+/** The queues that are paused in the source. A queue that was resumed in the target is paused again only if more of its jobs arrive. */
+class PausedQueues {
   constructor(
     private readonly queues: readonly string[],
     private readonly target: StorageAdapter,
   ) {}
 
   async pauseAll(): Promise<void> {
-    const paused = await this.#pausedThere();
+    const paused = await this.#pausedInTarget();
     if (new Set([...paused, ...this.queues]).size > LIMITS.pausedQueues) {
-      const problem = `has ${paused.size} paused queues, and ${this.queues.length} of the log would come to them: resume some, ${LIMITS.pausedQueues} are the most`;
+      const problem = `has ${paused.size} paused queues and the source has ${this.queues.length}, but the limit is ${LIMITS.pausedQueues}: resume some first`;
       throw new InvalidArgumentError('to', problem);
     }
     for (const queue of this.queues) await this.target.pause(queue);
   }
 
-  /** Pauses the queues in which these jobs are to wait. Resolves with those that were not paused. */
+  /** Pauses the queues in which these jobs will wait. Resolves with the queues that were not already paused. */
   async pauseFor(jobs: readonly MovedJob[]): Promise<readonly string[]> {
-    const coming = queuesWaitedIn(jobs);
+    const coming = queuesWithWaitingJobs(jobs);
     const held = this.queues.filter((queue) => coming.has(queue));
     if (held.length === 0) return [];
-    const paused = await this.#pausedThere();
+    const paused = await this.#pausedInTarget();
     const added = held.filter((queue) => !paused.has(queue));
     for (const queue of added) await this.target.pause(queue);
     return added;
   }
 
-  /** @param added what `pauseFor` has paused for jobs of which only these came */
+  /** Resumes the queues that `pauseFor` added if none of their jobs was imported after all. */
   async resumeUnneeded(added: readonly string[], imported: readonly MovedJob[]): Promise<void> {
-    const needed = queuesWaitedIn(imported);
+    const needed = queuesWithWaitingJobs(imported);
     for (const queue of added) if (!needed.has(queue)) await this.target.resume(queue);
   }
 
-  async #pausedThere(): Promise<ReadonlySet<string>> {
+  async #pausedInTarget(): Promise<ReadonlySet<string>> {
     return new Set((await this.target.queues()).flatMap(({ queue, paused }) => (paused ? [queue] : [])));
   }
 }
 
-function queuesWaitedIn(jobs: readonly MovedJob[]): ReadonlySet<string> {
+function queuesWithWaitingJobs(jobs: readonly MovedJob[]): ReadonlySet<string> {
   return new Set(jobs.flatMap(({ queue, state }) => (state === 'ready' || state === 'delayed' ? [queue] : [])));
 }
 
 async function copy(
   { jobs, total, epochFloor }: JobExport,
   target: JobImporter,
-  held: HeldQueues,
+  held: PausedQueues,
   onProgress: (done: number, total: number) => void,
 ) {
   const taken: string[] = [];
@@ -168,11 +172,11 @@ async function copy(
 async function copySchedules(source: StorageAdapter, target: StorageAdapter, warn: Migration['warn']): Promise<void> {
   for (const { name, ...next } of await source.schedules()) {
     const isMoved = await target.changeSchedule({ name, expected: null, next });
-    if (!isMoved) warn?.(`the target has a schedule ${name} already, which stays as it is`, { schedule: name });
+    if (!isMoved) warn?.(`the target already has a schedule ${name}, which was left unchanged`, { schedule: name });
   }
 }
 
-/** At least one step: the epoch floor is moved even without jobs. */
+/** Yields at least one step, because the epoch floor is moved even if there are no jobs. */
 function* steps(jobs: Iterable<MovedJob>): Generator<MovedJob[]> {
   let step: MovedJob[] = [];
   let characters = 0;
@@ -187,18 +191,18 @@ function* steps(jobs: Iterable<MovedJob>): Generator<MovedJob[]> {
   yield step;
 }
 
-async function openPatiently(target: StorageAdapter): Promise<void> {
-  // This timer also keeps the process alive while the server is away.
-  const patience = setTimeout(() => void target.close(), PATIENCE_MS);
+async function openWithTimeout(target: StorageAdapter): Promise<void> {
+  // This timer also keeps the process alive while the server is unreachable.
+  const timer = setTimeout(() => void target.close(), CONNECT_TIMEOUT_MS);
   try {
     await target.open();
   } finally {
-    clearTimeout(patience);
+    clearTimeout(timer);
   }
 }
 
-/** The target as people write it, and as the marker keeps it. */
-function placeOf({ storage, dataDir, redisUrl, redisPrefix, postgresUrl, postgresSchema }: ResolvedStorageSettings): string {
+/** Describes the target, both for messages and for the marker. */
+function describeTarget({ storage, dataDir, redisUrl, redisPrefix, postgresUrl, postgresSchema }: ResolvedStorageSettings): string {
   if (storage === 'redis') return `${withoutPassword(redisUrl)} (prefix ${redisPrefix})`;
   if (storage === 'postgres') return withoutPassword(postgresUrl) + (postgresSchema === 'orchd' ? '' : ` (schema ${postgresSchema})`);
   return `${storage}:${path.resolve(dataDir)}`;
@@ -208,6 +212,6 @@ function withoutPassword(url: string): string {
   return url.replace(/^([a-z+]+:\/\/)[^/]*@/i, '$1').replace(/([?&]password=)[^&]*/gi, '$1***');
 }
 
-function instant(): string {
+function timestamp(): string {
   return new Date(systemClock.wallMs()).toISOString();
 }

@@ -2,15 +2,15 @@ import type { CheckedJob, EnqueueOutcome, ImportOutcome } from '../contract/inde
 import { JobEntry, keysOf, type JobOptions } from './job-entry.js';
 import type { Now } from './job-event.js';
 
-/** An enqueue call that is decided, its ids and keys reserved, but not stored. */
+/** An enqueue call that has been checked and has reserved its ids and keys, but is not stored yet. */
 export interface EnqueuePlan {
-  /** One per job of the call, in order; equal requests share an entry. */
+  /** One entry per job of the call, in order. Equal requests share an entry. */
   readonly entries: readonly JobEntry[];
-  /** The new ones among them. */
+  /** The entries that this call creates. */
   readonly fresh: readonly JobEntry[];
 }
 
-/** The same for an import. */
+/** The equivalent of an {@link EnqueuePlan} for an import. */
 export interface ImportPlan {
   readonly outcomes: readonly ImportOutcome[];
   readonly fresh: readonly JobEntry[];
@@ -27,11 +27,11 @@ export function newEntry(job: CheckedJob, options: JobOptions, now: Now): JobEnt
   return entry;
 }
 
-/** The answer once the jobs are stored. */
+/** Returns the result of the call. Call it once the jobs are stored. */
 export function outcomesOf({ entries, fresh }: EnqueuePlan): EnqueueOutcome[] {
-  const made = fresh.length === entries.length ? null : new Set(fresh);
+  const created = fresh.length === entries.length ? null : new Set(fresh);
   return entries.map((entry) => {
     const { id, state, queue, type } = entry;
-    return { id, state, queue, type, created: made === null || made.delete(entry) };
+    return { id, state, queue, type, created: created === null || created.delete(entry) };
   });
 }

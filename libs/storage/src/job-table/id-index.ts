@@ -3,29 +3,29 @@ import type { JobEntry } from './job-entry.js';
 const CHUNK = 512;
 
 interface Chunk {
-  /** The lowest id that belongs here. */
+  /** The lowest id that belongs in this chunk. */
   from: string;
-  /** The highest id that was here. */
+  /** The highest id that this chunk has held. */
   last: string;
   entries: Map<string, JobEntry>;
-  /** `entries` are in the order of their ids. */
+  /** True if `entries` is ordered by id. */
   isSorted: boolean;
 }
 
 /**
- * All jobs by id, in chunks of at most 512, so that a page of a list can start anywhere. New ids (UUIDv7) go to the last chunk, and jobs that came
- * together are close in memory. One Map would stop the event loop for 100 ms when it doubles its size at a million jobs.
+ * All jobs by id, in chunks of at most 512, so that a page of a list can start anywhere. New ids (UUIDv7) go into the last chunk, so jobs
+ * that arrived together are close in memory. A single Map would block the event loop for 100 ms when it grows at a million jobs.
  */
 export class IdIndex {
   readonly #chunks: Chunk[] = [];
-  /** Where the last search ended. */
+  /** The chunk that the last search found. */
   #recent = 0;
 
   get(id: string): JobEntry | undefined {
     return this.#chunks[this.#chunkOf(id)]?.entries.get(id);
   }
 
-  /** The id must be new. */
+  /** The id must not be in the index yet. */
   add(entry: JobEntry): void {
     const { id } = entry;
     const at = this.#chunkOf(id);
@@ -50,36 +50,39 @@ export class IdIndex {
     if (at === 0 && this.#chunks[0]) this.#chunks[0].from = '';
   }
 
-  /** In no order: chunks are put in order only for a walk. */
+  /** Returns the entries in no particular order. Chunks are sorted only for a walk. */
   all(): JobEntry[] {
     const entries: JobEntry[] = [];
     for (const chunk of this.#chunks) for (const entry of chunk.entries.values()) entries.push(entry);
     return entries;
   }
 
-  /** Visits entries with an id greater than `after` (all, for null), ascending, until `visit` returns false. It must not add or remove any. */
+  /**
+   * Visits the entries after the id `after` (or all, if it is null) in ascending order, until `visit` returns false. `visit` must not add
+   * or remove entries.
+   */
   walk(after: string | null, visit: (entry: JobEntry) => boolean): void {
-    const begin = after === null ? 0 : this.#chunkOf(after);
-    for (let at = Math.max(0, begin); at < this.#chunks.length; at++) {
+    const start = after === null ? 0 : this.#chunkOf(after);
+    for (let at = Math.max(0, start); at < this.#chunks.length; at++) {
       for (const entry of sorted(this.#chunks[at]!)) {
-        const isBehind = after === null || at > begin || entry.id > after;
-        if (isBehind && !visit(entry)) return;
+        const isAfter = after === null || at > start || entry.id > after;
+        if (isAfter && !visit(entry)) return;
       }
     }
   }
 
-  /** As `walk`, but descending from `before` (from the last, for null). */
+  /** Like `walk`, but in descending order from the id `before` (or from the last entry, if it is null). */
   walkDown(before: string | null, visit: (entry: JobEntry) => boolean): void {
-    const begin = before === null ? this.#chunks.length - 1 : this.#chunkOf(before);
-    for (let at = begin; at >= 0; at--) {
+    const start = before === null ? this.#chunks.length - 1 : this.#chunkOf(before);
+    for (let at = start; at >= 0; at--) {
       for (const entry of [...sorted(this.#chunks[at]!)].reverse()) {
-        const isBelow = before === null || at < begin || entry.id < before;
-        if (isBelow && !visit(entry)) return;
+        const isBefore = before === null || at < start || entry.id < before;
+        if (isBefore && !visit(entry)) return;
       }
     }
   }
 
-  /** The last chunk that does not begin above `id`; -1 if there is none. */
+  /** Returns the index of the last chunk that starts at or below `id`, or -1 if there is none. */
   #chunkOf(id: string): number {
     const chunks = this.#chunks;
     const end = chunks.length - 1;
@@ -103,7 +106,7 @@ export class IdIndex {
   }
 }
 
-/** @param entries by id, ascending, one at least */
+/** @param entries At least one entry, in ascending order of ids. */
 function newChunk(from: string, entries: readonly JobEntry[]): Chunk {
   return { from, last: entries.at(-1)!.id, entries: new Map(entries.map((entry) => [entry.id, entry])), isSorted: true };
 }

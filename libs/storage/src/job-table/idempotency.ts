@@ -2,11 +2,11 @@ import { OrchdError, type CheckedJob } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 
 /**
- * The ids and dedupe keys in use. They are reserved before their job is durable, so that two equal requests at the same time make one job
- * (R11, R14), and free again when it was refused or forgotten.
+ * The ids and dedupe keys in use. They are reserved before the job is durable, so that two concurrent equal requests create one job (R11,
+ * R14). They are released when the job is rejected or deleted.
  */
 export class IdempotencyIndex {
-  /** Jobs being written, by id. Ids made by the storage are left out: no other request can have them. */
+  /** The jobs that are being written. Generated ids are left out, because no other request can use them. */
   readonly #pending = new Map<string, JobEntry>();
   readonly #keys = new Map<string, JobEntry>();
 
@@ -20,7 +20,7 @@ export class IdempotencyIndex {
     return dedupeKey === null ? undefined : this.#keys.get(dedupeKey);
   }
 
-  /** The job of an earlier, equal request. Throws `conflict` if its id or key was used by a different request (R12). */
+  /** Returns the job of an earlier, equal request. Throws `conflict` if a different request used the id or key (R12). */
   duplicateOf(job: CheckedJob): JobEntry | undefined {
     const byId = job.hasNewId ? undefined : this.byId(job.id);
     const byKey = this.byKey(job.dedupeKey);
@@ -30,7 +30,7 @@ export class IdempotencyIndex {
     const isEqual = fingerprint !== null && fingerprint === job.fingerprint && (byKey ?? duplicate) === duplicate;
     if (isEqual) return duplicate;
     const what = byId === undefined ? `dedupe key ${JSON.stringify(job.dedupeKey)}` : `id ${job.id}`;
-    throw new OrchdError('conflict', `a job with ${what} exists already and was requested differently`);
+    throw new OrchdError('conflict', `a job with ${what} already exists and was created by a different request`);
   }
 
   reserve(entry: JobEntry, hasNewId: boolean): void {
@@ -38,12 +38,12 @@ export class IdempotencyIndex {
     this.addKey(entry);
   }
 
-  /** The job is stored now. */
+  /** Call this once the job is stored. */
   confirm(entry: JobEntry): void {
     if (this.#pending.size > 0) this.#pending.delete(entry.id);
   }
 
-  /** The job was refused or forgotten. */
+  /** Call this when the job was rejected or deleted. */
   release(entry: JobEntry): void {
     this.confirm(entry);
     const key = entry.keys?.dedupeKey;
@@ -56,12 +56,12 @@ export class IdempotencyIndex {
   }
 }
 
-/** Looked up once: in Jest a global costs a hundred times as much as one step of the loop. */
+/** Looked up once, because accessing a global in Jest costs as much as a hundred iterations of the loop. */
 const { imul } = Math;
 
 /**
- * A 53-bit digest of the arguments of a settle, kept instead of them (R4). FNV-1a in two halves of
- * 32 bits, mixed at the end. It guards against a worker's mistake, not against an attack: both calls come from the holder of the lease.
+ * Returns a 53-bit digest of the arguments of a settle, which is stored instead of them (R4). It is FNV-1a in two 32-bit halves that are
+ * mixed at the end. It only has to detect a worker's mistake, not an attack, because both calls come from the lease holder.
  */
 export function argumentDigest(text: string | null): number {
   if (text === null) return 0;

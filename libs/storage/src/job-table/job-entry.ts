@@ -1,6 +1,6 @@
 import type { BackoffBounds, JobMeta, JobProgress, JobRecord, JobState, RecordedError } from '../contract/index.js';
 
-/** What a job has in common with many others: one object for all of them, so that a waiting job stays small. */
+/** The settings that many jobs have in common. Those jobs share one object, which keeps a waiting job small. */
 export interface JobOptions {
   readonly queue: string;
   readonly type: string;
@@ -25,14 +25,14 @@ export function keysOf({ dedupeKey, fingerprint, meta }: JobKeys): JobKeys | nul
 
 export type SettleVerb = 'ack' | 'nack' | 'release' | 'requeue';
 
-/** The last settle, so that its repetition is recognised (R4). */
+/** Identifies the last settle, so that a repeated call is recognized (R4). */
 export interface SettleMark {
   readonly epoch: number;
   readonly verb: SettleVerb;
   readonly digest: number;
 }
 
-/** What a job has from its first delivery on. */
+/** The fields that a job has from its first delivery on. */
 export interface JobDetail {
   starts: number;
   attempts: number;
@@ -41,36 +41,36 @@ export interface JobDetail {
   cancelRequested: boolean;
   startedAt: number | null;
   finishedAt: number | null;
-  /** Storage clock (see `Now`), for prune. */
+  /** When the job finished, on the storage's monotonic clock (see `Now`). Pruning uses it. */
   finishedMono: number;
   progress: JobProgress | null;
   log: readonly string[];
   result: string | null;
   error: RecordedError | null;
-  /** Failures before `error`, the oldest first; null for none. */
+  /** The failures before `error`, oldest first, or null if there were none. */
   earlierErrors: readonly RecordedError[] | null;
   mark: SettleMark | null;
 }
 
-/** Of a delayed job: when it is due, and its place in the heap. */
+/** The due time of a delayed job, and its position in the heap. */
 export interface JobTimer {
   readonly entry: JobEntry;
-  /** By the wall clock for an instant (`runAt`), by the storage clock after a duration. */
+  /** On the wall clock for a timestamp (`runAt`), and on the storage's monotonic clock for a delay. */
   dueAt: number;
   readonly isInstant: boolean;
-  /** The whole length of the delay, ms; on reopening the rest is never longer (R9). */
+  /** The full length of the delay. After a restart, the remaining time is never longer than this (R9). */
   readonly delayMs: number;
-  /** Breaks ties: first come, first due. */
+  /** Jobs with the same due time become ready in order of arrival. */
   order: number;
   index: number;
 }
 
-/** What a waiting job takes beside its texts, bytes (measured: 285), and what is added with its first delivery. */
+/** The size of a waiting job without its strings (measured: 285 bytes), and of the parts that can be added to it. */
 const JOB_BYTES = 290;
 const DETAIL_BYTES = 272;
 const ERROR_BYTES = 60;
 const META_ENTRY_BYTES = 32;
-/** Of a job that was never delivered. */
+/** The detail of a job that was never delivered. */
 const NO_DETAIL: Readonly<JobDetail> = {
   starts: 0,
   attempts: 0,
@@ -88,19 +88,19 @@ const NO_DETAIL: Readonly<JobDetail> = {
   mark: null,
 };
 
-/** One job as the table keeps it. Mutable, and never shown outside: readers get `toRecord()`. */
+/** One job in the table. It is mutable and never exposed: readers get `toRecord()`. */
 export class JobEntry {
   state: JobState = 'ready';
   epoch = 0;
-  /** Its place among the ready; 0 until it was ready once. */
+  /** The job's position in the ready queue, or 0 if it has never been ready. */
   turn = 0;
-  /** Kept for the journal: the segment with the job's newest full record (0 while it is being written), and the length of that record. */
+  /** Maintained by the journal: the segment and size of the job's latest full record. `segment` is 0 while it is being written. */
   segment = 0;
   recordBytes = 0;
-  /** Kept for `JobStore`: what `measure` said last; 0 while the job is not in the table. */
+  /** Maintained by `JobStore`: the last result of `measure`, or 0 while the job is not in the table. */
   memoryBytes = 0;
   timer: JobTimer | null = null;
-  /** Neighbours in a `JobList`. */
+  /** The neighbors in a `JobList`. */
   previous: JobEntry | null = null;
   next: JobEntry | null = null;
   detail: JobDetail | null = null;
@@ -130,7 +130,7 @@ export class JobEntry {
     return this.options.backoff;
   }
 
-  /** For the state `delayed`. */
+  /** Every delayed job needs a timer. */
   setTimer(dueAt: number, delayMs: number, isInstant: boolean): void {
     this.timer = { entry: this, dueAt, isInstant, delayMs, order: 0, index: 0 };
   }
@@ -139,7 +139,7 @@ export class JobEntry {
     return (this.detail ??= { ...NO_DETAIL });
   }
 
-  /** About what it takes in memory, in bytes. */
+  /** Estimates the job's memory use, in bytes. */
   measure(): number {
     const { payload, keys, detail } = this;
     let bytes = JOB_BYTES + sizeOf(payload);
@@ -189,20 +189,20 @@ export class JobEntry {
   }
 }
 
-/** V8 takes two bytes for each character of a text with any beyond Latin-1. */
+/** V8 uses two bytes per character if a string has any character outside Latin-1. */
 function sizeOf(text: string | null | undefined): number {
   if (text == null) return 0;
   return /[^\0-\xff]/.test(text) ? 2 * text.length : text.length;
 }
 
-/** By priority. */
+/** Indexed by priority. */
 type LastOptions = (JobOptions | undefined)[];
 
 const MOST_TYPES = 1000;
 
 /**
- * Remembers the last options of each queue, type and priority, and gives them to the next job that has the same. To look them up by one text
- * would make a large enqueue a fifth slower, and a replay too.
+ * Caches the latest options of each queue, type and priority, so that the next job with equal options can share them. A lookup by a single
+ * string key would make large enqueues and replays a fifth slower.
  */
 export class KnownOptions {
   readonly #queues = new Map<string, Map<string, LastOptions>>();

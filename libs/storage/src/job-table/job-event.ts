@@ -1,16 +1,20 @@
 import type { JobError, JobProgress, JobState, Lease, ScheduleChange } from '../contract/index.js';
 import type { JobEntry, SettleVerb } from './job-entry.js';
 
-/** One moment by two clocks: the wall clock for instants, and for durations the storage's monotonic clock, which stops while it is closed. */
+/**
+ * The current time on two clocks. Timestamps use the wall clock. Durations use the monotonic clock, which stops while the storage is
+ * closed.
+ */
 export interface Now {
   readonly wall: number;
   readonly mono: number;
 }
 
 /**
- * All that ever changes a table: replaying the events in order leads to the same table. Invariant: an event holds every outcome (epochs,
- * delays, jitter, turns among the ready), so that applying it needs neither a clock nor chance; and the epoch in which it was decided, so
- * that it changes nothing when it is applied again to a later copy of the job.
+ * Every change to a table is an event, and replaying the events in order rebuilds the table. Two invariants make this work:
+ *
+ * - An event contains every decision (epochs, delays, jitter, turns), so applying it needs no clock and no randomness.
+ * - An event contains the epoch in which it was decided, so applying it to a later copy of the job changes nothing.
  */
 export type JobEvent =
   | PutEvent
@@ -25,10 +29,10 @@ export type JobEvent =
   | ScheduleEvent
   | ClockEvent;
 
-/** Changes one job; ignored when the job has another epoch by now. */
+/** An event that changes one job. It is ignored if the job's epoch has changed. */
 export type EventOfJob = SettleEvent | CancelEvent | RedriveEvent | ProgressEvent;
 
-/** A whole job: as enqueued, or a copy that replaces all events before it. */
+/** A whole job, either as it was enqueued or as a copy that replaces all of its earlier events. */
 export interface PutEvent {
   readonly kind: 'put';
   readonly entry: JobEntry;
@@ -40,28 +44,28 @@ export interface ClaimEvent {
   readonly leases: readonly Lease[];
 }
 
-/** As `JobTable.claim` returns it: a claimed job is its own lease. */
+/** The result of `JobTable.claim`. Each claimed entry serves as its own lease. */
 export interface Claimed extends ClaimEvent {
   readonly leases: readonly JobEntry[];
 }
 
-/** Delayed jobs are ready; the epochs tell which of their delays has ended. */
+/** Delayed jobs became ready. The epochs identify which delay of each job has ended. */
 export interface PromoteEvent {
   readonly kind: 'promote';
   readonly leases: readonly Lease[];
-  /** The first job's place among the ready; the others follow it. */
+  /** The first job's position in the ready queue. The other jobs follow it. */
   readonly turn: number;
 }
 
-/** The end of a delivery. */
+/** A delivery has finished. */
 export interface SettleEvent {
   readonly kind: 'settle';
   readonly verb: SettleVerb;
   readonly id: string;
-  /** The epoch of the lease that ends, and the job's from now on: a requeue raises it. */
+  /** The epoch of the lease. `nextEpoch` is the job's epoch from now on, which a requeue raises. */
   readonly epoch: number;
   readonly nextEpoch: number;
-  /** `cancelled` if that was requested, whatever the verb; an ack is refused then. */
+  /** This is `cancelled` for every verb if cancellation was requested. An ack is then rejected. */
   readonly to: JobState;
   readonly at: number;
   readonly mono: number;
@@ -69,9 +73,9 @@ export interface SettleEvent {
   readonly delayMs: number;
   readonly result: string | null;
   readonly error: JobError | null;
-  /** Of the arguments, to recognise a repeated call (R4); null if no worker made it. */
+  /** A digest of the arguments, to recognize a repeated call (R4). It is null if no worker made the call. */
   readonly digest: number | null;
-  /** The job's place among the ready; 0 unless `to` is `ready`. */
+  /** The job's position in the ready queue, or 0 unless `to` is `ready`. */
   readonly turn: number;
 }
 
@@ -91,7 +95,7 @@ export interface RedriveEvent {
   readonly turn: number;
 }
 
-/** All progress and log lines of a job; replaces those it had. */
+/** Replaces the progress and all log lines of a job. */
 export interface ProgressEvent {
   readonly kind: 'progress';
   readonly id: string;
@@ -105,22 +109,22 @@ export interface PruneEvent {
   readonly ids: readonly string[];
 }
 
-/** All queues that are paused from now on. */
+/** Replaces the set of paused queues. */
 export interface PauseEvent {
   readonly kind: 'pause';
   readonly queues: readonly string[];
 }
 
-/** A whole schedule as it is from now on, or its deletion. */
+/** Replaces or deletes a schedule. */
 export interface ScheduleEvent extends Omit<ScheduleChange, 'expected'> {
   readonly kind: 'schedule';
 }
 
-/** What belongs to no job, for a log whose beginning was removed: the monotonic clock, the last turn, the epoch floor. */
+/** Carries the monotonic clock, the last turn and the epoch floor forward when the start of a log is removed. */
 export interface ClockEvent {
   readonly kind: 'clock';
   readonly mono: number;
   readonly turn: number;
-  /** No later epoch is below it. */
+  /** No later epoch is below this value. */
   readonly floor: number;
 }

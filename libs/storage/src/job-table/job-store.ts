@@ -7,12 +7,12 @@ import { ScheduleTable } from './schedule-table.js';
 import { StateIndex } from './state-index.js';
 import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart, isFinal } from './transitions.js';
 
-/** All jobs, by id, state and request. Applies events, new ones and those of a replay; JobTable decides them. */
+/** Holds all jobs, indexed by id, state and request. It applies both new and replayed events. JobTable decides what the events are. */
 export class JobStore {
   readonly states = new StateIndex();
   readonly requests = new IdempotencyIndex((id) => this.get(id));
   readonly schedules = new ScheduleTable();
-  /** Queues of which no job is claimed. */
+  /** No jobs are claimed from these queues. */
   readonly paused = new Set<string>();
   /** Called for every job that is removed. */
   onForget: (entry: JobEntry) => void = () => undefined;
@@ -23,22 +23,22 @@ export class JobStore {
   #epochFloor = 0;
   #latestMono = 0;
 
-  /** About what the jobs take in memory. */
+  /** The approximate memory that the jobs use. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
 
-  /** The part of it that could be freed: done and cancelled jobs. */
+  /** The part of `memoryBytes` that could be freed by deleting done and cancelled jobs. */
   get finishedBytes(): number {
     return this.#finishedBytes;
   }
 
-  /** The latest monotonic time in any event: the storage clock goes on from it after a replay. */
+  /** The latest monotonic time in any event. The storage clock continues from it after a replay. */
   get latestMono(): number {
     return this.#latestMono;
   }
 
-  /** Above every epoch of a forgotten job. */
+  /** A value above every epoch of every deleted job. */
   get epochFloor(): number {
     return this.#epochFloor;
   }
@@ -47,12 +47,12 @@ export class JobStore {
     this.#epochFloor = Math.max(this.#epochFloor, floor);
   }
 
-  /** The clocks and counters that belong to no job. */
+  /** Returns the clock and the counters that belong to no job. */
   clock(mono: number): JobEvent {
     return { kind: 'clock', mono, turn: this.states.lastTurn, floor: this.#epochFloor };
   }
 
-  /** All that belongs to no job, for a log whose beginning is removed. Without pauses, which an older orchd cannot read, until there was one. */
+  /** Returns the state that belongs to no job, for the start of a segment. Pauses are left out until used, for older versions. */
   preamble(mono: number): JobEvent[] {
     return this.#wasPaused ? [this.clock(mono), { kind: 'pause', queues: [...this.paused] }] : [this.clock(mono)];
   }
@@ -61,17 +61,17 @@ export class JobStore {
     return this.#ids.get(id);
   }
 
-  /** All jobs, in no order. */
+  /** Returns all jobs, in no particular order. */
   all(): JobEntry[] {
     return this.#ids.all();
   }
 
-  /** Visits jobs whose id is greater than `after` (all, for null), by id, until `visit` returns false. It must not insert or remove any. */
+  /** Visits the jobs after the id `after` (or all, if it is null) by id, until `visit` returns false. It must not add or remove jobs. */
   walk(after: string | null, visit: (entry: JobEntry) => boolean): void {
     this.#ids.walk(after, visit);
   }
 
-  /** Looks at up to `budget` jobs behind `cursor` for up to `limit` matches; `rest` is the next cursor, null at the end. */
+  /** Examines up to `budget` jobs after `cursor` to find up to `limit` matches. `rest` is the next cursor, or null at the end. */
   scan(query: ListQuery, cursor: string | null, limit: number, budget: number): { matches: JobEntry[]; rest: string | null } {
     const matches: JobEntry[] = [];
     let rest: string | null = null;
@@ -87,9 +87,9 @@ export class JobStore {
       while (entry !== null && visit(entry)) entry = entry.previous;
       return { matches, rest };
     }
-    // A dashboard asks for the running jobs every two seconds, among a million others: `npm run bench -- dashboard`.
+    // A dashboard lists the active jobs every two seconds, possibly among a million others. See `npm run bench -- dashboard`.
     const few = this.states.few(query.state, budget);
-    if (few !== null) behind(few, cursor, query.order === 'newest').every(visit);
+    if (few !== null) afterCursor(few, cursor, query.order === 'newest').every(visit);
     else if (query.order === 'newest') this.#ids.walkDown(cursor, visit);
     else this.#ids.walk(cursor, visit);
     return { matches, rest };
@@ -98,24 +98,24 @@ export class JobStore {
   insert(entry: JobEntry): void {
     this.#ids.add(entry);
     this.states.add(entry);
-    this.#weigh(entry);
+    this.#remeasure(entry);
   }
 
-  /** Raises the epoch floor, so that a new job with the same id repeats no epoch. */
+  /** Deletes a job. It raises the epoch floor, so that a new job with the same id never repeats an epoch. */
   forget(entry: JobEntry): void {
     this.#remove(entry);
     this.raiseEpochFloor(entry.epoch + 1);
   }
 
-  /** Applies an event that was decided on a job as it is now, and returns it. */
+  /** Applies an event that was just decided for this job, and returns it. */
   decided<T extends EventOfJob>(entry: JobEntry, event: T): T {
     this.#applyTo(entry, event);
     return event;
   }
 
   /**
-   * Applies an event of a replay. Ignores events of missing jobs: compaction may have removed the job's record, after the job was pruned or
-   * copied to a later place. Ignores events that are older than the job's record too: on a full disk the copy may overtake them.
+   * Applies a replayed event. Events of missing jobs are ignored, because compaction may have removed the record of a job that was pruned
+   * or copied. Events that are older than the job's record are ignored too, because a copy can overtake them on a full disk.
    */
   apply(event: JobEvent): void {
     switch (event.kind) {
@@ -143,7 +143,7 @@ export class JobStore {
       case 'clock':
         this.states.sawTurn(event.turn);
         this.raiseEpochFloor(event.floor);
-        return this.#sawMono(event.mono);
+        return this.#advanceMono(event.mono);
       default: {
         if ('turn' in event) this.states.sawTurn(event.turn);
         const entry = this.get(event.id);
@@ -152,21 +152,21 @@ export class JobStore {
     }
   }
 
-  /** Where a list in the order `ended` goes on. */
+  /** Returns the job at which a list in the order `ended` continues. */
   #endedBefore(state: JobState, cursor: string | null): JobEntry | null {
     let entry = this.states.lastEnded(state);
     if (cursor === null) return entry;
     const { position, id } = readEndCursor(cursor);
     const last = this.get(id);
     const isInPlace =
-      last !== undefined && isFinal(last.state) && isForgettable(last) === (state !== 'dead') && endPosition(last) === position;
+      last !== undefined && isFinal(last.state) && isPrunable(last) === (state !== 'dead') && endPosition(last) === position;
     if (isInPlace) return last.previous;
     while (entry !== null && endPosition(entry) >= position) entry = entry.previous;
     return entry;
   }
 
   #applyTo(entry: JobEntry, event: EventOfJob): void {
-    if ('mono' in event) this.#sawMono(event.mono);
+    if ('mono' in event) this.#advanceMono(event.mono);
     switch (event.kind) {
       case 'settle':
         if (entry.state !== 'active') return;
@@ -187,7 +187,7 @@ export class JobStore {
         if (isFinal(entry.state)) return;
         applyProgress(entry, event);
     }
-    this.#weigh(entry);
+    this.#remeasure(entry);
   }
 
   #replayStart(lease: Lease, at: number): void {
@@ -207,7 +207,7 @@ export class JobStore {
     const older = this.get(entry.id);
     if (older !== undefined) this.#remove(older);
     this.requests.addKey(entry);
-    if (entry.detail !== null) this.#sawMono(entry.detail.finishedMono);
+    if (entry.detail !== null) this.#advanceMono(entry.detail.finishedMono);
     this.insert(entry);
   }
 
@@ -216,25 +216,25 @@ export class JobStore {
     this.states.remove(entry);
     this.requests.release(entry);
     this.#memoryBytes -= entry.memoryBytes;
-    if (isForgettable(entry)) this.#finishedBytes -= entry.memoryBytes;
+    if (isPrunable(entry)) this.#finishedBytes -= entry.memoryBytes;
     this.onForget(entry);
   }
 
-  /** To be called when texts of a job have changed, and once when it has ended. */
-  #weigh(entry: JobEntry): void {
+  /** Call this whenever the strings of a job change, and exactly once when the job has finished. */
+  #remeasure(entry: JobEntry): void {
     const bytes = entry.measure();
     this.#memoryBytes += bytes - entry.memoryBytes;
     entry.memoryBytes = bytes;
-    if (isForgettable(entry)) this.#finishedBytes += bytes;
+    if (isPrunable(entry)) this.#finishedBytes += bytes;
   }
 
-  #sawMono(mono: number): void {
+  #advanceMono(mono: number): void {
     if (mono > this.#latestMono) this.#latestMono = mono;
   }
 }
 
-/** Those that follow the cursor, in the order of a list. */
-function behind(entries: readonly JobEntry[], cursor: string | null, isDown: boolean): JobEntry[] {
+/** Returns the entries after the cursor, in list order. */
+function afterCursor(entries: readonly JobEntry[], cursor: string | null, isDown: boolean): JobEntry[] {
   const follows = (id: string, other: string): boolean => (isDown ? id < other : id > other);
   return entries.filter(({ id }) => cursor === null || follows(id, cursor)).sort((a, b) => (follows(a.id, b.id) ? 1 : -1));
 }
@@ -243,7 +243,7 @@ function endPosition({ detail }: JobEntry): number {
   return Math.floor(detail!.finishedMono);
 }
 
-function isForgettable({ state }: JobEntry): boolean {
+function isPrunable({ state }: JobEntry): boolean {
   return state === 'done' || state === 'cancelled';
 }
 

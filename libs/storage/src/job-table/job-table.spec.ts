@@ -4,7 +4,7 @@ import { JobTable } from './job-table.js';
 const FAILED = { code: 'failed', message: 'no route to host' } as const;
 const KEEP_ALL = { keepFinished: 0, keepFinishedMs: 0, keepDeadMs: 0 };
 
-/** A table at a moment that the test moves, with one job in the queue `mail`. */
+/** A table with a manual clock and one job in the queue `mail`. */
 class Scene {
   readonly table = new JobTable({ random: () => 0.5 });
   readonly now = { wall: 1_700_000_000_000, mono: 0 };
@@ -20,7 +20,7 @@ class Scene {
     this.table.commit(this.table.prepare([{ ...usual, ...limits, ...job }], this.now));
   }
 
-  /** The job, as its next worker gets it. */
+  /** Returns the job as its next worker receives it. */
   claim(): JobRecord | undefined {
     this.table.promote(this.now);
     return this.table.claim('mail', 1, this.now)?.leases[0]!.toRecord();
@@ -36,7 +36,7 @@ class Scene {
   }
 }
 
-/** Brings the one job into a state. */
+/** Each function puts the job into one state. */
 const IN_STATE = {
   delayed: () => new Scene({ delayMs: 1000 }),
   ready: () => new Scene(),

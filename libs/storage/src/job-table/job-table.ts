@@ -26,9 +26,9 @@ import { inOrder } from './state-index.js';
 import { applyStart, isFinal, mergeLog, REQUEUE_MESSAGES, restartDelay, waiting } from './transitions.js';
 
 /**
- * The rules for all jobs of one storage: pure and synchronous. Each verb checks the call, decides, applies the event and returns it to be
- * kept; null if nothing changed. Enqueue takes two steps, because a job is shown only once it is durable (R14): `prepare` checks and reserves,
- * `commit` shows.
+ * The rules for all jobs of one storage, as pure and synchronous code. Each method checks the call, decides on an event, applies it and
+ * returns it for the journal. It returns null if nothing changed. Enqueueing has two steps, because a job becomes visible only once it is
+ * durable (R14): `prepare` checks and reserves, and `commit` inserts.
  */
 export class JobTable {
   readonly jobs = new JobStore();
@@ -37,14 +37,14 @@ export class JobTable {
   readonly #options = new KnownOptions();
   readonly #random: () => number;
 
-  /** @param options.random uniform in [0, 1), for the jitter of requeues */
+  /** @param options.random Returns a uniform value in [0, 1), for the jitter of requeues. */
   constructor(options: { random: () => number }) {
     this.#random = options.random;
   }
 
   // Enqueue -------------------------------------------------------------------------------------------------------------------------
 
-  /** Throws `conflict`; then nothing is reserved (R12). */
+  /** Throws `conflict`, in which case nothing is reserved (R12). */
   prepare(jobs: readonly CheckedJob[], now: Now): EnqueuePlan {
     const fresh: JobEntry[] = [];
     try {
@@ -63,10 +63,10 @@ export class JobTable {
     }
   }
 
-  /** Throws `invalid_argument` for an active job; then nothing is reserved. */
+  /** Throws `invalid_argument` for an active job, in which case nothing is reserved. */
   prepareImport(jobs: readonly MovedJob[], now: Now): ImportPlan {
     const active = jobs.find(({ state }) => state === 'active');
-    if (active !== undefined) throw new InvalidArgumentError('state', `job ${active.id} is active: its lease cannot be moved`);
+    if (active !== undefined) throw new InvalidArgumentError('state', `job ${active.id} is active, and a lease cannot be moved`);
     const fresh: JobEntry[] = [];
     const outcomes = jobs.map((job) => {
       const sameId = this.#requests.byId(job.id);
@@ -80,14 +80,14 @@ export class JobTable {
     return { outcomes, fresh };
   }
 
-  /** All jobs for another storage, the next of each state first. */
+  /** Returns all jobs for another storage. The jobs of each state are in the order in which they would leave it. */
   exportJobs(now: Now): JobExport {
     const { ready, delayed, finished } = inOrder(this.jobs.all());
     const entries = [...ready, ...delayed, ...finished];
     return { total: entries.length, jobs: movedJobs(entries, now), epochFloor: this.jobs.epochFloor, pausedQueues: [...this.jobs.paused] };
   }
 
-  /** Shows the jobs of a plan, which are stored now. */
+  /** Inserts the jobs of a plan once they are stored. */
   commit({ fresh }: Pick<EnqueuePlan, 'fresh'>): void {
     for (const entry of fresh) {
       this.#requests.confirm(entry);
@@ -95,14 +95,14 @@ export class JobTable {
     }
   }
 
-  /** Frees what was reserved for a plan that could not be stored. */
+  /** Releases the reservations of a plan that could not be stored. */
   abandon({ fresh }: Pick<EnqueuePlan, 'fresh'>): void {
     for (const entry of fresh) this.#requests.release(entry);
   }
 
   // Claim ---------------------------------------------------------------------------------------------------------------------------
 
-  /** Due jobs of all queues become ready, in due order, at most 100 a call (R10). */
+  /** Makes due jobs of all queues ready, in the order of their due times and at most 100 per call (R10). */
   promote(now: Now): Events.PromoteEvent | null {
     const leases: Lease[] = [];
     const turn = this.#states.lastTurn + 1;
@@ -113,7 +113,7 @@ export class JobTable {
     return leases.length === 0 ? null : { kind: 'promote', leases, turn };
   }
 
-  /** @param types default: all */
+  /** @param types Default: all types. */
   claim(queue: string, limit: number, now: Now, types?: ReadonlySet<string>): Events.Claimed | null {
     if (this.jobs.paused.has(queue)) return null;
     const leases: JobEntry[] = [];
@@ -127,14 +127,14 @@ export class JobTable {
     return leases.length === 0 ? null : { kind: 'claim', at: now.wall, leases };
   }
 
-  /** Ms until the next delayed job is due by the monotonic and by the wall clock, Infinity for none. */
+  /** Returns the ms until the next delayed job is due on the monotonic clock and on the wall clock, or Infinity if there is none. */
   untilDue(now: Now): { readonly duration: number; readonly instant: number } {
     return this.#states.untilDue(now);
   }
 
-  // The end of a delivery. All throw `lease_lost`; null if the same call has ended it before (R4) --------------------------------------
+  // Settling. These methods throw `lease_lost`, and return null if the same call was made before (R4).
 
-  /** After a requested cancellation an ack is too late: the job becomes `cancelled`, and the caller must be refused. */
+  /** If cancellation was requested, the job becomes `cancelled`, and the caller must reject the ack. */
   ack(lease: Lease, result: string | null, now: Now): SettleEvent | null {
     const digest = argumentDigest(result);
     const entry = this.#leased(lease, 'ack', digest);
@@ -161,7 +161,7 @@ export class JobTable {
   requeue(lease: Lease, reason: RequeueReason, now: Now, message?: string): SettleEvent | null {
     const digest = argumentDigest(reason);
     const entry = this.#leased(lease, 'requeue', digest);
-    return entry && this.#takeAway(entry, reason, digest, now, message);
+    return entry && this.#requeue(entry, reason, digest, now, message);
   }
 
   // While a job runs ----------------------------------------------------------------------------------------------------------------
@@ -172,7 +172,7 @@ export class JobTable {
     return entry.detail!.cancelRequested ? 'cancel_requested' : 'held';
   }
 
-  /** Adds progress and log lines to a job that is active. */
+  /** Adds progress and log lines to an active job. */
   report(id: string, progress: JobProgress | undefined, log: readonly string[]): Events.ProgressEvent {
     const entry = this.jobs.get(id)!;
     const detail = entry.ensureDetail();
@@ -187,17 +187,17 @@ export class JobTable {
 
   // Operators -----------------------------------------------------------------------------------------------------------------------
 
-  /** Null when the cancellation of an active job is requested already. Throws `not_found`, `already_finished`. */
+  /** Returns null if the job is active and its cancellation was already requested. Throws `not_found` or `already_finished`. */
   cancel(id: string, now: Now): Events.CancelEvent | null {
-    const entry = this.#known(id);
+    const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
     if (entry.detail?.cancelRequested) return null;
     return this.jobs.decided(entry, { kind: 'cancel', id, epoch: entry.epoch, at: now.wall, mono: now.mono });
   }
 
-  /** A delayed job is ready before its time. Throws `not_found`, `already_finished`; null if it is ready or active. */
+  /** Makes a delayed job ready now. Returns null if it is ready or active. Throws `not_found` or `already_finished`. */
   promoteOne(id: string): Events.PromoteEvent | null {
-    const entry = this.#known(id);
+    const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
     if (entry.state !== 'delayed') return null;
     const turn = this.#states.lastTurn + 1;
@@ -205,44 +205,44 @@ export class JobTable {
     return { kind: 'promote', leases: [{ id, epoch: entry.epoch }], turn };
   }
 
-  /** Throws `not_found`, `not_dead`. */
+  /** Throws `not_found` or `not_dead`. */
   redrive(id: string, now: Now): Events.RedriveEvent {
-    const entry = this.#known(id);
+    const entry = this.#existing(id);
     if (entry.state !== 'dead') throw new OrchdError('not_dead', `job ${id} is ${entry.state}, not dead`);
     return this.jobs.decided(entry, { kind: 'redrive', id, epoch: entry.epoch, at: now.wall, turn: this.#states.lastTurn + 1 });
   }
 
-  /** Throws `not_found`, `not_finished`. */
+  /** Throws `not_found` or `not_finished`. */
   forget(id: string): Events.PruneEvent {
-    const entry = this.#known(id);
+    const entry = this.#existing(id);
     if (!isFinal(entry.state)) throw new OrchdError('not_finished', `job ${id} is ${entry.state}`);
     this.jobs.forget(entry);
     return { kind: 'prune', ids: [id] };
   }
 
-  /** Forgets at most 1,000 jobs: the oldest finished ones, then dead ones (R16). */
+  /** Deletes at most 1,000 jobs: first the oldest done and cancelled ones, then dead ones (R16). */
   prune(policy: PrunePolicy, now: Now): Events.PruneEvent | null {
     const { counts, finished, dead } = this.#states;
     const isOld = (entry: JobEntry | null, keepMs: number) =>
       keepMs > 0 && entry !== null && now.mono - entry.detail!.finishedMono > keepMs;
     const tooMany = () => policy.keepFinished > 0 && counts.done + counts.cancelled > policy.keepFinished;
-    return this.#forgetEach(() => {
+    return this.#deleteEach(() => {
       if (tooMany() || isOld(finished.first, policy.keepFinishedMs)) return finished.first;
       return isOld(dead.first, policy.keepDeadMs) ? dead.first : null;
     });
   }
 
-  /** Forgets done and cancelled jobs, the oldest first and at most 1,000, until all jobs take no more than this. */
+  /** Deletes at most 1,000 done and cancelled jobs, oldest first, until the jobs use no more than `memoryBytes`. */
   shrinkTo(memoryBytes: number): Events.PruneEvent | null {
-    return this.#forgetEach(() => (this.jobs.memoryBytes > memoryBytes ? this.#states.finished.first : null));
+    return this.#deleteEach(() => (this.jobs.memoryBytes > memoryBytes ? this.#states.finished.first : null));
   }
 
-  /** Throws `invalid_argument` for more queues than may be paused. */
+  /** Throws `invalid_argument` if too many queues are paused. */
   pause(queue: string, isPaused: boolean): Events.PauseEvent | null {
     const { paused } = this.jobs;
     if (paused.has(queue) === isPaused) return null;
     if (isPaused && paused.size === LIMITS.pausedQueues)
-      throw new InvalidArgumentError('queue', `cannot be paused: ${LIMITS.pausedQueues} queues are paused already, which is the limit`);
+      throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);
     const queues = isPaused ? [...paused, queue] : [...paused].filter((other) => other !== queue);
     const event: Events.PauseEvent = { kind: 'pause', queues };
     this.jobs.apply(event);
@@ -253,7 +253,7 @@ export class JobTable {
     return { ...this.#states.counts };
   }
 
-  /** By name; only those that are paused, or have ready or active jobs. */
+  /** Returns the queues that are paused or have ready or active jobs, sorted by name. */
   queues(): QueueCounts[] {
     const { queues } = this.#states;
     const { paused } = this.jobs;
@@ -269,18 +269,18 @@ export class JobTable {
   }
 
   /**
-   * To be called once before any verb. Jobs that were active when the replayed log ended are taken from their workers (R6).
+   * Must be called once, before any other method. It requeues the jobs that were active at the end of the replayed log (R6).
    *
-   * @returns the events of that, to be kept
+   * @returns The resulting events, for the journal.
    */
   endReplay(now: Now): SettleEvent[] {
     const active = this.#states.endReplay(this.jobs.all(), (entry) => restartDelay(entry, now));
-    return active.map((entry) => this.#takeAway(entry, 'lease_expired', null, now));
+    return active.map((entry) => this.#requeue(entry, 'lease_expired', null, now));
   }
 
   // ---------------------------------------------------------------------------------------------------------------------------------
 
-  #known(id: string): JobEntry {
+  #existing(id: string): JobEntry {
     const entry = this.jobs.get(id);
     if (entry === undefined) throw new OrchdError('not_found', `there is no job ${id}`);
     return entry;
@@ -290,7 +290,7 @@ export class JobTable {
     return Math.max(entry.epoch + 1, this.jobs.epochFloor);
   }
 
-  /** The job of a lease that is held; null if the same call has ended it before (R4). Any other late call is refused. */
+  /** Returns the job if the lease is held, or null if the same call has already settled it (R4). Otherwise throws `lease_lost`. */
   #leased(lease: Lease, verb: SettleVerb, digest: number): JobEntry | null {
     const entry = this.jobs.get(lease.id);
     if (entry?.epoch === lease.epoch && entry.state === 'active') return entry;
@@ -299,8 +299,8 @@ export class JobTable {
     throw new OrchdError('lease_lost', `the lease of job ${lease.id} with epoch ${lease.epoch} has ended`);
   }
 
-  /** Ready again at once for the first two times, then after a backoff; dead after `maxRequeues`. */
-  #takeAway(entry: JobEntry, reason: RequeueReason, digest: number | null, now: Now, message = REQUEUE_MESSAGES[reason]): SettleEvent {
+  /** The job is ready immediately the first two times, and after a backoff from then on. After `maxRequeues` it is dead. */
+  #requeue(entry: JobEntry, reason: RequeueReason, digest: number | null, now: Now, message = REQUEUE_MESSAGES[reason]): SettleEvent {
     const requeues = entry.detail!.requeues + 1;
     const delayMs = requeues < 3 ? 0 : backoffDelayMs(entry.options.backoff, requeues, this.#random);
     const to = requeues > entry.options.maxRequeues ? 'dead' : waiting(delayMs);
@@ -326,7 +326,7 @@ export class JobTable {
     });
   }
 
-  #forgetEach(next: () => JobEntry | null): Events.PruneEvent | null {
+  #deleteEach(next: () => JobEntry | null): Events.PruneEvent | null {
     const ids: string[] = [];
     for (let entry = next(); entry !== null; entry = ids.length < LIMITS.prune ? next() : null) {
       this.jobs.forget(entry);

@@ -1,15 +1,15 @@
 import { LIMITS, tooManySchedules, type ScheduleChange, type ScheduleQuery, type ScheduleRecord } from '../contract/index.js';
 import type { ScheduleEvent } from './job-event.js';
 
-/** One object from the creation of a schedule to its deletion. */
+/** The same object represents a schedule from its creation to its deletion. */
 export interface ScheduleEntry {
   record: ScheduleRecord;
-  /** Kept for the journal, as those of a `JobEntry` are. */
+  /** The journal maintains these two fields, as it does for a `JobEntry`. */
   segment: number;
   recordBytes: number;
 }
 
-/** The stored schedules of one storage. As in JobTable, a change is applied and returned as an event to be kept. */
+/** The stored schedules of one storage. As in JobTable, each change is applied and then returned as an event for the journal. */
 export class ScheduleTable {
   /** Called for every schedule that is deleted. */
   onDelete: (entry: ScheduleEntry) => void = () => undefined;
@@ -31,7 +31,7 @@ export class ScheduleTable {
     return found;
   }
 
-  /** Null when another text than the expected one is stored. Throws `invalid_argument` for one schedule too many. */
+  /** Returns null if the stored text is not the expected one. Throws `invalid_argument` if there are too many schedules. */
   change({ name, expected, next }: ScheduleChange): ScheduleEvent | null {
     if ((this.get(name)?.record.text ?? null) !== expected) return null;
     if (expected === null && this.#entries.size >= LIMITS.schedules) throw tooManySchedules();

@@ -1,4 +1,4 @@
-/** Uniform in [0, 1), the same for the same seed (a 32-bit linear congruential generator, its upper bits). */
+/** Returns a seeded source of uniform values in [0, 1), using the upper bits of a 32-bit linear congruential generator. */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

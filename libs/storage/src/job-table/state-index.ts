@@ -7,11 +7,11 @@ const HIGHEST_PRIORITY = 9;
 
 interface QueueIndex {
   readonly counts: Record<JobState, number>;
-  /** The ready jobs by priority and type: a claim for some types does not walk over the jobs of others. */
+  /** The ready jobs by priority and type, so that a claim for some types never has to skip jobs of other types. */
   readonly lists: (Map<string, JobList> | undefined)[];
 }
 
-/** A queue of jobs from which any job can be removed at once. Linked through the jobs themselves: a job is in one list at a time. */
+/** A queue from which any job can be removed in constant time. The links are in the entries, so a job is in at most one list. */
 class JobList {
   first: JobEntry | null = null;
   length = 0;
@@ -37,35 +37,35 @@ class JobList {
 }
 
 /**
- * Finds the next job of each state: ready by priority and turn, delayed by due time, finished by age. Jobs are only counted until `endReplay`
- * puts each in its place: a replay moves jobs often, and sorting them once at the end is faster.
+ * Finds the next job of each state: ready jobs by priority and turn, delayed jobs by due time, and finished jobs by age. Until `endReplay`,
+ * jobs are only counted. A replay moves jobs often, so sorting them once at the end is faster.
  */
 export class StateIndex {
   readonly counts = noJobs();
-  /** Only those that have jobs. */
+  /** Contains only queues that have jobs. */
   readonly queues = new Map<string, Readonly<QueueIndex>>();
-  /** Done and cancelled jobs, and dead ones, the oldest first. */
+  /** `finished` holds the done and cancelled jobs. Both lists start with the oldest job. */
   readonly finished = new JobList();
   readonly dead = new JobList();
   readonly #active = new JobList();
-  /** By the storage's monotonic clock, and by the wall clock: only `runAt` is an instant (R9). */
+  /** Delays use the storage's monotonic clock, and only `runAt` uses the wall clock (R9). */
   readonly #durations = new TimerHeap();
   readonly #instants = new TimerHeap();
   #lastTurn = 0;
   #lastTimer = 0;
   #isReplaying = true;
 
-  /** The last turn that a job got among the ready. */
+  /** The last position that was assigned in the ready queue. */
   get lastTurn(): number {
     return this.#lastTurn;
   }
 
-  /** No later turn is as low, even if its job is gone. */
+  /** Ensures that later turns are higher than this one, even if its job is gone. */
   sawTurn(turn: number): void {
     this.#lastTurn = Math.max(this.#lastTurn, turn);
   }
 
-  /** Puts a job behind those of its state; a ready job that had a turn already (a copy in a log) keeps it. */
+  /** Adds a job after the others of its state. A ready job that already has a turn, such as a copy in the log, keeps it. */
   add(entry: JobEntry): void {
     this.counts[entry.state]++;
     if (entry.state === 'ready') {
@@ -79,10 +79,10 @@ export class StateIndex {
 
   remove(entry: JobEntry): void {
     this.#leave(entry);
-    this.#forgetEmpty(entry.queue);
+    this.#dropQueueIfEmpty(entry.queue);
   }
 
-  /** Puts a job behind those of another state (R10). `turn` is for `ready`; by default the next one. */
+  /** Moves a job to the end of another state (R10). `turn` applies to `ready`, and defaults to the next turn. */
   move(entry: JobEntry, to: JobState, turn = 0): void {
     this.#leave(entry);
     entry.state = to;
@@ -91,7 +91,7 @@ export class StateIndex {
     this.add(entry);
   }
 
-  /** The next ready job of a queue, of the wanted types only. */
+  /** Returns the next ready job of a queue, optionally among the given types only. */
   nextReady(queue: string, wanted?: ReadonlySet<string>): JobEntry | null {
     const lists = this.queues.get(queue)?.lists;
     if (lists === undefined) return null;
@@ -107,7 +107,7 @@ export class StateIndex {
     return null;
   }
 
-  /** All jobs of a state that has a list of its own, in no order; null for other states, and where there are more than `most`. */
+  /** Returns all active or all dead jobs, unordered. Returns null for other states, or if there are more than `most`. */
   few(state: JobState | undefined, most: number): JobEntry[] | null {
     if ((state !== 'active' && state !== 'dead') || this.counts[state] > most) return null;
     const entries: JobEntry[] = [];
@@ -115,12 +115,12 @@ export class StateIndex {
     return entries;
   }
 
-  /** The job that ended last in this state, or for done and cancelled in either; `previous` leads to those before it. */
+  /** Returns the job that finished last. Done and cancelled jobs share one list. Follow `previous` for earlier jobs. */
   lastEnded(state: JobState): JobEntry | null {
     return (state === 'dead' ? this.dead : this.finished).last;
   }
 
-  /** The ready jobs by queue and type. */
+  /** Counts the ready jobs by queue and type. */
   backlog(): Backlog[] {
     const lists = [...this.queues.values()].flatMap((queue) => queue.lists.flatMap((types) => [...(types?.values() ?? [])]));
     return sumBacklogs(
@@ -128,14 +128,14 @@ export class StateIndex {
     );
   }
 
-  /** The next job that is due, by either clock. */
+  /** Returns the next job that is due on either clock. */
   nextDue(now: Now): JobEntry | null {
     const { duration, instant } = this.untilDue(now);
     if (duration > 0 && instant > 0) return null;
     return (duration <= instant ? this.#durations : this.#instants).peek()!.entry;
   }
 
-  /** Ms until the next job is due by each clock, Infinity for none. */
+  /** Returns the ms until the next job is due on each clock, or Infinity if there is none. */
   untilDue(now: Now): { readonly duration: number; readonly instant: number } {
     return {
       duration: (this.#durations.peek()?.dueAt ?? Infinity) - now.mono,
@@ -143,7 +143,7 @@ export class StateIndex {
     };
   }
 
-  /** Puts each job in its place; returns those that are active, by turn. */
+  /** Indexes all jobs, and returns the active ones in the order of their turns. */
   endReplay(jobs: Iterable<JobEntry>, restartDelay: (entry: JobEntry) => void): JobEntry[] {
     this.#isReplaying = false;
     const { ready, delayed, finished, active } = inOrder(jobs);
@@ -195,7 +195,7 @@ export class StateIndex {
     return index;
   }
 
-  #forgetEmpty(queue: string): void {
+  #dropQueueIfEmpty(queue: string): void {
     const index = this.queues.get(queue);
     if (index !== undefined && Object.values(index.counts).every((jobs) => jobs === 0)) this.queues.delete(queue);
   }
@@ -210,7 +210,7 @@ export class StateIndex {
   }
 }
 
-/** The jobs of each state, the next first; active ones in the order in which they became ready. */
+/** Groups jobs by state, in the order in which they leave it. Active jobs are in the order in which they became ready. */
 export function inOrder(jobs: Iterable<JobEntry>): Record<'ready' | 'delayed' | 'active' | 'finished', JobEntry[]> {
   const ready: JobEntry[] = [];
   const delayed: JobEntry[] = [];

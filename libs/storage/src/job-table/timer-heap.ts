@@ -1,6 +1,6 @@
 import type { JobTimer } from './job-entry.js';
 
-/** Binary heap, earliest first; a timer knows its index, so that a cancelled job leaves at once however far away its due time is. */
+/** A binary min-heap. Each timer knows its index, so a cancelled job is removed immediately, however distant its due time. */
 export class TimerHeap {
   readonly #timers: JobTimer[] = [];
 

@@ -8,7 +8,7 @@ export const REQUEUE_MESSAGES: Record<RequeueReason, string> = {
   lease_expired: 'the lease ended before the job did: its process died or was cut off',
 };
 
-/* What each event does to the fields of a job; `StateIndex` has its state and place. */
+/* These functions apply each event to the fields of a job. `StateIndex` maintains the job's state and position. */
 
 export function applyStart(entry: JobEntry, epoch: number, at: number): void {
   const detail = entry.ensureDetail();
@@ -19,7 +19,7 @@ export function applyStart(entry: JobEntry, epoch: number, at: number): void {
   detail.mark = null;
 }
 
-/** A delivery that ends in `cancelled` counts as a start only (R2). */
+/** A delivery that ends as `cancelled` counts only as a start (R2). */
 export function applySettle(entry: JobEntry, event: SettleEvent): void {
   const detail = entry.ensureDetail();
   detail.mark = event.digest === null ? null : { epoch: event.epoch, verb: event.verb, digest: event.digest };
@@ -60,8 +60,8 @@ export function applyProgress(entry: JobEntry, event: ProgressEvent): void {
 }
 
 /**
- * Sets the due time after a replay (R9): an instant stays; the rest of a duration is never longer than the whole, however the wall clock was
- * moved. Overdue jobs stay overdue by as much, so that they keep their order.
+ * Sets the due time after a replay (R9). A timestamp is unchanged. The rest of a delay is never longer than the whole delay, however the
+ * wall clock has moved. Overdue jobs remain overdue by the same amount, which preserves their order.
  */
 export function restartDelay(entry: JobEntry, now: Now): void {
   const timer = entry.timer!;
@@ -82,7 +82,7 @@ function applyFinish(entry: JobEntry, moment: { at: number; mono: number }): voi
   detail.finishedMono = moment.mono;
 }
 
-/** The last lines, each cut to its limit. */
+/** Returns the latest log lines, each truncated to the limit. */
 export function mergeLog(kept: readonly string[], added: readonly string[]): readonly string[] {
   return added.length === 0 ? kept : [...kept, ...added.map(cutLine)].slice(-LIMITS.logLines);
 }
@@ -91,7 +91,7 @@ function cutLine(line: string): string {
   return line.length <= LIMITS.logLine ? line : line.slice(0, LIMITS.logLine).toWellFormed();
 }
 
-/** Of an earlier error the beginning will do. */
+/** Earlier errors keep only the start of their message. */
 function withEarlier(errors: readonly RecordedError[], last: RecordedError): readonly RecordedError[] {
   return [...errors, { ...last, message: last.message.slice(0, EARLIER_MESSAGE).toWellFormed() }].slice(-LIMITS.earlierErrors);
 }

@@ -1,32 +1,32 @@
 import type { OrchdError, StorageCapabilities, StorageHealth, StorageState } from '../contract/index.js';
 import type { JobEntry, JobEvent, JobTable } from '../job-table/index.js';
 
-/** Tells how far an append has come. */
+/** Reports the progress of an append. */
 export interface WriteReceipt {
-  /** Resolves when kill -9 of this process would not lose it. */
+  /** Resolves when the append would survive kill -9 of this process. */
   written(): Promise<void>;
-  /** Resolves when it is durable in the declared class. */
+  /** Resolves when the append is durable in the declared class. */
   durable(): Promise<void>;
 }
 
-/** A full disk accepts no `enqueue`, and keeps its last space for `settle`. */
+/** A full disk rejects `enqueue`, and reserves its remaining space for `settle`. */
 export type Purpose = 'enqueue' | 'settle';
 
 /** What a journal needs from its storage. */
 export interface JournalOwner {
-  /** All that belongs to no job, to be kept again before the beginning of the journal is deleted. */
+  /** Returns the state that belongs to no job, which must be written again before the start of the journal is deleted. */
   preamble(): JobEvent[];
-  /** True when `open` should give up. */
+  /** True if `open` should give up. */
   isClosing(): boolean;
-  /** The journal accepts writes again that it refused. */
+  /** Called when the journal accepts writes again after rejecting some. */
   onSpace(): void;
-  /** The journal accepts nothing until it is opened again. */
+  /** Called when the journal has failed. It accepts nothing until it is reopened. */
   onFailure(error: OrchdError): void;
 }
 
 /**
- * Keeps the events of a JobTable in order, so that a replay leads to the same table. The table applies an event before it is appended; only
- * new jobs are appended first, and shown once they are durable (R14).
+ * Stores the events of a JobTable in order, so that a replay rebuilds the same table. The table applies an event before it is appended. New
+ * jobs are the exception: they are appended first, and become visible once they are durable (R14).
  */
 export interface Journal {
   readonly capabilities: StorageCapabilities;
@@ -34,12 +34,12 @@ export interface Journal {
   /** Replays everything into an empty table. */
   open(table: JobTable, owner: JournalOwner): Promise<void>;
   accepts(purpose: Purpose): boolean;
-  /** Throws what `append` would throw now. To be called before the table is changed. */
+  /** Throws what `append` would throw now. Call it before changing the table. */
   assertAccepts(purpose: Purpose): void;
   append(event: JobEvent): WriteReceipt;
   appendJobs(entries: readonly JobEntry[]): WriteReceipt;
-  /** Resolves when everything appended so far is durable; null when it is. */
+  /** Resolves when everything appended so far is durable. Returns null if it already is. */
   flushed(): Promise<void> | null;
-  /** Resolves when everything appended is durable and every resource is free. */
+  /** Resolves when everything appended is durable and all resources are released. */
   close(): Promise<void>;
 }

@@ -38,27 +38,27 @@ import { PendingEnqueues } from './pending-enqueues.js';
 
 export interface LocalStorageOptions {
   readonly clock?: Clock;
-  /** Uniform in [0, 1). */
+  /** Returns a uniform value in [0, 1). Default: `Math.random`. */
   readonly random?: () => number;
   /**
-   * What the jobs may take of this process's memory; default: a third of V8's heap limit, so that what a log holds beside them can be replayed
-   * too. Above it the oldest finished jobs are forgotten, and where that is not enough, enqueue is refused (`storage_full`).
+   * How much memory the jobs may use. Above the limit, the oldest finished jobs are deleted. If that is not enough, enqueues are rejected
+   * with `storage_full`. Default: a third of V8's heap limit, which leaves room to replay a log that also holds deleted jobs.
    */
   readonly maxMemoryBytes?: number;
 }
 
-const READ_PATIENCE_MS = 1000;
-/** The most jobs that a list looks at before it lets other work run. */
+const READ_TIMEOUT_MS = 1000;
+/** How many jobs a list examines before yielding to the event loop. */
 const LIST_STEP = 5000;
 
-/** A storage that one process has to itself: JobTable decides, the journal keeps each event that it returns. */
+/** A storage that belongs to a single process. JobTable makes the decisions, and the journal stores the resulting events. */
 export class LocalStorageAdapter extends StorageAdapter implements JobExporter, JobImporter {
   readonly capabilities: StorageCapabilities;
   readonly #journal: Journal;
   readonly #clock: Clock;
   readonly #random: () => number;
   readonly #maxMemoryBytes: number;
-  /** These belong to one opening. */
+  /** These are replaced by each `open`. */
   #table!: JobTable;
   #claims!: PendingClaims;
   #enqueues!: PendingEnqueues;
@@ -104,7 +104,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
       journal: this.#journal,
       clock: this.#clock,
       now: () => this.#now(),
-      giveBack: (lease) => this.#giveBack(lease),
+      release: (lease) => this.#releaseIfHeld(lease),
     });
     this.#monoOffset = null;
     await this.#journal.open(table, {
@@ -139,7 +139,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
       const outcome = this.#table.leaseState(lease);
       if (outcome === 'lost' || (progress === undefined && log.length === 0)) return outcome;
       const event = this.#table.report(lease.id, progress, log);
-      // The last room of a disk is for the ends of jobs.
+      // The last space on a disk is reserved for finishing jobs.
       if (this.#journal.accepts('enqueue')) this.#journal.append(event);
       return outcome;
     });
@@ -167,7 +167,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   protected override async doGet(id: string): Promise<JobRecord | null> {
     const record = this.#table.jobs.get(id)?.toRecord() ?? null;
-    return this.#shown(() => record);
+    return this.#whenDurable(() => record);
   }
 
   protected override async doList(query: ListQuery): Promise<JobPage> {
@@ -182,7 +182,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
       if (rest === null || jobs.length === limit || this.#clock.monoMs() >= untilMs) break;
       await setImmediate();
     }
-    return this.#shown(() => ({ jobs, nextCursor: cursor }));
+    return this.#whenDurable(() => ({ jobs, nextCursor: cursor }));
   }
 
   protected override async doCounts(): Promise<JobCounts> {
@@ -205,7 +205,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     this.#journal.assertAccepts('settle');
     const event = this.#table.cancel(id, this.#now());
     const record = this.#table.jobs.get(id)!.toRecord();
-    if (event === null) return this.#shown(() => record);
+    if (event === null) return this.#whenDurable(() => record);
     const durable = this.#journal.append(event).durable();
     if (record.state === 'active') this.emit({ type: 'cancel_requested', lease: { id, epoch: record.epoch } });
     else this.emit({ type: 'ended', id });
@@ -217,7 +217,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     this.#journal.assertAccepts('settle');
     const event = this.#table.promoteOne(id);
     const record = this.#table.jobs.get(id)!.toRecord();
-    if (event === null) return this.#shown(() => record);
+    if (event === null) return this.#whenDurable(() => record);
     const receipt = this.#journal.append(event);
     this.#claims.wake();
     await receipt.durable();
@@ -235,7 +235,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   }
 
   protected override async doPause(queue: string, paused: boolean): Promise<void> {
-    // The last room of a disk is for the ends of jobs, and for the end of a pause.
+    // The last space on a disk is reserved for finishing jobs and resuming queues.
     this.#journal.assertAccepts(paused ? 'enqueue' : 'settle');
     const event = this.#table.pause(queue, paused);
     if (!paused) this.#claims.wake();
@@ -261,8 +261,8 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
     const records = this.#table.jobs.schedules.find(query);
-    // Asked every second: it must not cost a flush while nothing is due.
-    return records.length === 0 && query.dueBy !== undefined ? Promise.resolve(records) : this.#shown(() => records);
+    // The scheduler polls every second, which must not cause a flush while nothing is due.
+    return records.length === 0 && query.dueBy !== undefined ? Promise.resolve(records) : this.#whenDurable(() => records);
   }
 
   protected override async doChangeSchedule(change: ScheduleChange): Promise<boolean> {
@@ -272,16 +272,16 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     return event !== null;
   }
 
-  /** After a replay the monotonic time goes on from where the storage was closed. */
+  /** After a replay, the monotonic time continues from where the storage was closed. */
   #now(): Now {
     const mono = this.#monoOffset === null ? this.#table.jobs.latestMono : this.#clock.monoMs() + this.#monoOffset;
     return { wall: this.#clock.wallMs(), mono };
   }
 
-  /** Writes the new jobs of a plan, shows them once they are durable, and answers. */
+  /** Writes the new jobs of a plan, and inserts them once they are durable. */
   #store<T>(plan: Pick<EnqueuePlan, 'fresh'>, answer: () => T): Promise<T> {
-    if (plan.fresh.length === 0) return this.#shown(answer);
-    const refuse = (error: unknown): never => {
+    if (plan.fresh.length === 0) return this.#whenDurable(answer);
+    const reject = (error: unknown): never => {
       this.#table.abandon(plan);
       throw error;
     };
@@ -289,16 +289,16 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     try {
       receipt = this.#journal.appendJobs(plan.fresh);
     } catch (error) {
-      return refuse(error);
+      return reject(error);
     }
     return receipt.durable().then(() => {
       this.#table.commit(plan);
       this.#claims.wake();
       return answer();
-    }, refuse);
+    }, reject);
   }
 
-  /** Jobs of other calls that are still being written are not counted: the journal bounds them. */
+  /** Jobs that other calls are still writing are not counted, because the journal limits their size. */
   #makeRoomFor(plan: EnqueuePlan): void {
     let room = this.#maxMemoryBytes;
     for (const { payload } of plan.fresh) room -= payload.length;
@@ -307,7 +307,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     if (memoryBytes - finishedBytes <= room) return this.#shrinkTo(room);
     this.#table.abandon(plan);
     const mib = Math.round(this.#maxMemoryBytes / 2 ** 20);
-    throw new OrchdError('storage_full', `the jobs fill the ${mib} MiB of memory that they may take`);
+    throw new OrchdError('storage_full', `the jobs have reached their memory limit of ${mib} MiB`);
   }
 
   #shrinkTo(memoryBytes: number): void {
@@ -318,35 +318,35 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     }
   }
 
-  #giveBack(lease: Lease): void {
+  #releaseIfHeld(lease: Lease): void {
     if (this.#table.leaseState(lease) !== 'lost') this.#settle(lease, (now) => this.#table.release(lease, 0, now));
   }
 
   #settle(lease: Lease, decide: (now: Now) => SettleEvent | null): Pick<WriteReceipt, 'durable'> {
     this.#journal.assertAccepts('settle');
     const event = decide(this.#now());
-    if (event === null) return { durable: async () => void (await this.#journal.flushed()) };
+    if (event === null) return { durable: () => this.#journal.flushed() ?? Promise.resolve() };
     const receipt = this.#journal.append(event);
     this.#shrinkTo(this.#maxMemoryBytes);
     if (event.to === 'ready') this.#claims.wake();
-    else if (event.to === 'delayed') this.#claims.lookWhenDue();
+    else if (event.to === 'delayed') this.#claims.wakeWhenDue();
     else this.emit({ type: 'ended', id: lease.id });
     if (event.verb !== 'ack' || event.to !== 'cancelled') return receipt;
-    const refuse = (): never => {
-      throw new OrchdError('lease_lost', `the cancellation of job ${lease.id} was requested; it is cancelled now`);
+    const reject = (): never => {
+      throw new OrchdError('lease_lost', `job ${lease.id} was cancelled while it was running`);
     };
-    return { durable: () => receipt.durable().then(refuse) };
+    return { durable: () => receipt.durable().then(reject) };
   }
 
-  /** Shows a snapshot once all of it is durable (R14); rejects `storage_slow` after a second. */
-  #shown<T>(show: () => T): Promise<T> {
+  /** Resolves with a snapshot once all of it is durable (R14). Rejects with `storage_slow` after a second. */
+  #whenDurable<T>(snapshot: () => T): Promise<T> {
     const flushed = this.#journal.flushed();
-    if (flushed === null) return Promise.resolve(show());
+    if (flushed === null) return Promise.resolve(snapshot());
     return new Promise((resolve, reject) => {
-      const stopTimer = this.#clock.setTimer(READ_PATIENCE_MS, () =>
-        reject(new OrchdError('storage_slow', `the storage needed more than ${READ_PATIENCE_MS} ms for a flush`)),
+      const stopTimer = this.#clock.setTimer(READ_TIMEOUT_MS, () =>
+        reject(new OrchdError('storage_slow', `a flush took longer than ${READ_TIMEOUT_MS} ms`)),
       );
-      flushed.then(() => resolve(show()), reject).finally(stopTimer);
+      flushed.then(() => resolve(snapshot()), reject).finally(stopTimer);
     });
   }
 }

@@ -13,7 +13,7 @@ describe('the memory that jobs may take', () => {
   });
   afterEach(() => adapter.close());
 
-  /** Ids of all jobs that are kept. */
+  /** Returns the ids of all stored jobs. */
   const kept = async () => (await adapter.list({ limit: 1000 })).jobs.map(({ id }) => id);
 
   async function work(result: string | null): Promise<void> {

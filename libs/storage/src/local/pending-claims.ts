@@ -8,8 +8,8 @@ export interface PendingClaimsOptions {
   readonly journal: Journal;
   readonly clock: Clock;
   readonly now: () => Now;
-  /** The claim was aborted after the job had been taken for it. */
-  readonly giveBack: (lease: Lease) => void;
+  /** Releases a job whose claim was aborted after the job had been taken. */
+  readonly release: (lease: Lease) => void;
 }
 
 interface PendingClaim {
@@ -17,16 +17,16 @@ interface PendingClaim {
   readonly end: (jobs: JobRecord[] | Promise<JobRecord[]>) => void;
 }
 
-/** The wall clock may jump, so jobs due at an instant are looked for this often. */
-const INSTANT_LOOK_MS = 1000;
+/** The wall clock can jump, so jobs that are due at a timestamp are polled this often. */
+const WALL_CLOCK_POLL_MS = 1000;
 
-/** Gives each claim its jobs: at once, or when there are some; first come, first served within a queue. */
+/** Serves claims immediately, or when jobs become available. The claims of a queue are served in order of arrival. */
 export class PendingClaims {
   readonly #options: PendingClaimsOptions;
   readonly #queues = new Map<string, Set<PendingClaim>>();
   readonly #rates = new ClaimRates();
   #isWoken = false;
-  #looksAtMs = Infinity;
+  #wakesAtMs = Infinity;
   #stopTimer = (): void => undefined;
 
   constructor(options: PendingClaimsOptions) {
@@ -39,68 +39,69 @@ export class PendingClaims {
     if (taken !== null) return taken;
     if (!request.waitMs) return Promise.resolve([]);
     const waiting = this.#wait(request, request.waitMs);
-    this.lookWhenDue();
+    this.wakeWhenDue();
     return waiting;
   }
 
-  /** To be called when jobs may be ready. Looks at the end of this turn's microtasks, so that one batch of new jobs meets a claim as one. */
+  /** Call this when jobs may be ready. Claims are served in a microtask, so that a claim sees a whole batch of new jobs. */
   wake(): void {
     if (this.#isWoken || this.#queues.size === 0) return;
     this.#isWoken = true;
-    // Not by `queueMicrotask`, which the fake timers of a test hold up.
+    // `queueMicrotask` is avoided, because fake timers in tests would block it.
     void Promise.resolve().then(() => {
       this.#isWoken = false;
       for (const claims of [...this.#queues.values()]) this.#serve(claims);
-      this.lookWhenDue();
+      this.wakeWhenDue();
     });
   }
 
-  /** To be called when a job was delayed. */
-  lookWhenDue(): void {
+  /** Call this when a job was delayed. */
+  wakeWhenDue(): void {
     const { table, journal, now } = this.#options;
     if (this.#queues.size === 0 || !journal.accepts('enqueue')) return;
     const { duration, instant } = table.untilDue(now());
-    this.#lookIn(Math.min(duration, instant === Infinity ? Infinity : Math.min(instant, INSTANT_LOOK_MS)));
+    this.#wakeIn(Math.min(duration, instant === Infinity ? Infinity : Math.min(instant, WALL_CLOCK_POLL_MS)));
   }
 
-  /** All that wait end with nothing. */
+  /** Resolves all waiting claims with no jobs. */
   close(): void {
     this.#stopTimer();
     for (const claims of this.#queues.values()) for (const claim of claims) claim.end([]);
   }
 
-  /** Null if there is nothing for this claim now. */
+  /** Returns null if there is currently nothing for this claim. */
   #take(request: ClaimRequest): Promise<JobRecord[]> | null {
     const { table, journal } = this.#options;
-    // On a full disk no job is started.
+    // No job is started on a full disk.
     if (!journal.accepts('enqueue')) return null;
     const now = this.#options.now();
     const promoted = table.promote(now);
     if (promoted !== null) {
       journal.append(promoted);
-      this.wake(); // the promoted jobs may be of other queues, or more may be due
+      // The promoted jobs may belong to other queues, and more jobs may be due.
+      this.wake();
     }
     const most = this.#rates.most(request, now.mono);
     if (most === 0) {
-      this.#lookIn(this.#rates.untilRoom(request, now.mono));
+      this.#wakeIn(this.#rates.untilRoom(request, now.mono));
       return null;
     }
     const claimed = table.claim(request.queue, most, now, request.types && new Set(request.types));
     if (claimed === null) return null;
-    this.#rates.handedOut(request, claimed.leases.length, now.mono);
+    this.#rates.record(request, claimed.leases.length, now.mono);
     const jobs = claimed.leases.map((entry) => entry.toRecord());
-    return this.#handOut(jobs, journal.append(claimed), request.signal);
+    return this.#deliver(jobs, journal.append(claimed), request.signal);
   }
 
-  /** Resolves once the claim is written, so that a job which kills the process is counted. */
-  async #handOut(jobs: JobRecord[], receipt: WriteReceipt, signal: AbortSignal | undefined): Promise<JobRecord[]> {
+  /** Resolves once the claim is written, so that a delivery is counted even if the job kills the process. */
+  async #deliver(jobs: JobRecord[], receipt: WriteReceipt, signal: AbortSignal | undefined): Promise<JobRecord[]> {
     await receipt.written();
     if (!signal?.aborted) return jobs;
-    for (const job of jobs) this.#options.giveBack(job);
+    for (const job of jobs) this.#options.release(job);
     return [];
   }
 
-  /** Ends with jobs, with its time, or with its signal. */
+  /** Resolves when jobs are available, the time runs out, or the signal is aborted. */
   #wait(request: ClaimRequest, waitMs: number): Promise<JobRecord[]> {
     const { clock } = this.#options;
     const { queue, signal } = request;
@@ -121,42 +122,42 @@ export class PendingClaims {
         },
       };
       claims.add(claim);
-      // The longest timer of Node is 24 days: for a longer wait it is set again.
-      const look = (): void => {
+      // Node's timers are limited to 24 days, so a longer wait sets the timer again.
+      const checkDeadline = (): void => {
         const restMs = deadlineMs - clock.monoMs();
-        if (restMs > 0) stopTimer = clock.setTimer(restMs, look);
+        if (restMs > 0) stopTimer = clock.setTimer(restMs, checkDeadline);
         else endEmpty();
       };
-      look();
+      checkDeadline();
       signal?.addEventListener('abort', endEmpty, { once: true });
     });
   }
 
   /**
-   * Serves the claims of a queue in order. Skips those with the same types as one that got nothing: a worker pool passes the same list with
-   * each claim. A claim with a rate says nothing about the others.
+   * Serves the claims of a queue in order. If a claim gets nothing, later claims with the same `types` array are skipped, because a worker
+   * pool passes the same array each time. A rate-limited claim implies nothing about the others.
    */
   #serve(claims: ReadonlySet<PendingClaim>): void {
-    let inVain: readonly string[] | undefined;
+    let exhaustedTypes: readonly string[] | undefined;
     for (const { request, end } of claims) {
       const { types, rate } = request;
-      if (types !== undefined && types === inVain) continue;
+      if (types !== undefined && types === exhaustedTypes) continue;
       const jobs = this.#take(request);
       if (jobs !== null) end(jobs);
       else if (rate !== undefined) continue;
       else if (types === undefined) return;
-      else inVain = types;
+      else exhaustedTypes = types;
     }
   }
 
-  /** One timer for the next due job or the next room at a rate. It may fire early or for nothing: `wake` sets it again. */
-  #lookIn(ms: number): void {
+  /** One timer covers both the next due job and the next opening in a rate limit. It may fire early, and `wake` then sets it again. */
+  #wakeIn(ms: number): void {
     const atMs = this.#options.clock.monoMs() + Math.max(0, ms);
-    if (atMs >= this.#looksAtMs) return;
+    if (atMs >= this.#wakesAtMs) return;
     this.#stopTimer();
-    this.#looksAtMs = atMs;
+    this.#wakesAtMs = atMs;
     this.#stopTimer = this.#options.clock.setTimer(ms, () => {
-      this.#looksAtMs = Infinity;
+      this.#wakesAtMs = Infinity;
       this.wake();
     });
   }

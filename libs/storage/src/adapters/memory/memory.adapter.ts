@@ -2,7 +2,7 @@ import { LocalStorageAdapter, type Journal, type LocalStorageOptions, type Write
 
 const RECEIPT: WriteReceipt = { written: async () => undefined, durable: async () => undefined };
 
-/** Keeps nothing. */
+/** A journal that stores nothing. */
 const NO_JOURNAL: Journal = {
   capabilities: {
     kind: 'memory',
@@ -30,7 +30,7 @@ const NO_JOURNAL: Journal = {
   close: async () => undefined,
 };
 
-/** Jobs in the memory of this process, for tests and for jobs that may be lost: everything is gone with `close`. */
+/** Keeps jobs in the memory of this process. Use it for tests and for jobs that may be lost, because `close` discards everything. */
 export class MemoryStorageAdapter extends LocalStorageAdapter {
   constructor(options: LocalStorageOptions = {}) {
     super(NO_JOURNAL, options);

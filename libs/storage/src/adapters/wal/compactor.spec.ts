@@ -21,7 +21,7 @@ function jobs(count: number, job: Partial<NewJob> = {}): NewJob[] {
   return Array.from({ length: count }, () => ({ queue: 'default', type: 'noop', payload: 'x'.repeat(200), ...job }));
 }
 
-/** Jobs come, are done, and are forgotten but for the last hundred. */
+/** Enqueues and completes jobs, and prunes all but the last hundred. */
 async function churn(adapter: WalStorageAdapter, rounds: number, look: () => void = () => undefined): Promise<void> {
   for (let round = 0; round < rounds; round++) {
     await adapter.enqueue(jobs(BATCH));
@@ -43,7 +43,7 @@ async function forgetAll(adapter: WalStorageAdapter): Promise<void> {
   }
 }
 
-/** What the folder takes, spares and all, less 2.5 x what lives; in segments. Design and README promise 3. */
+/** The size of the directory including spares, minus 2.5 times the live records, in segments. The documented limit is 3. */
 function segmentsBeside({ disk, adapter }: WalFixture): number {
   const { liveBytes = 0 } = adapter.health().figures;
   return (disk.usedBytes - 2.5 * liveBytes) / FILE_BYTES;
@@ -53,7 +53,7 @@ function expectBounded(fixture: WalFixture): void {
   expect(segmentsBeside(fixture)).toBeLessThanOrEqual(3);
 }
 
-/** The most of it in any turn of the event loop until the returned function is called. */
+/** Tracks the maximum in every turn of the event loop, until the returned function is called. */
 function watchPeak(fixture: WalFixture): () => number {
   let peak = 0;
   let next: NodeJS.Immediate;
@@ -91,7 +91,7 @@ describe('the compactor', () => {
       expect(await fixture.adapter.changeSchedule(change)).toBe(true);
     };
     await fixture.adapter.enqueue([{ ...ANCIENT, meta: { tenant: 'acme' } }]);
-    // More than a segment holds; the second half is never touched again.
+    // This is more than one segment, and the second half is never touched again.
     for (let i = 0; i < 200; i++) await set(`s${i}`, 'x'.repeat(500));
     for (let round = 0, step = 0; round < 6; round++) {
       let isChurning = true;
@@ -166,7 +166,8 @@ describe('the compactor', () => {
     const { adapter, disk } = await open(Infinity, 8 * 1024);
     for (let batch = 0; batch < 6; batch++) await adapter.enqueue(jobs(BATCH, { delayMs: FAR_MS }));
     const { jobs: some } = await adapter.list({ limit: 500 });
-    disk.capacityBytes = 0; // what a removed segment leaves is taken by other files at once
+    // Other files immediately take the space that a removed segment frees.
+    disk.capacityBytes = 0;
     for (const [i, { id }] of some.entries()) if (i % 3 > 0) adapter.cancel(id).catch(() => undefined);
     await settled(100);
     adapter.prune({ keepFinished: 1, keepFinishedMs: 0, keepDeadMs: 0 }).catch(() => undefined);

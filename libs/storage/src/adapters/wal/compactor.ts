@@ -2,48 +2,48 @@ import type { JobEntry, JobTable } from '../../job-table/index.js';
 import type { LogExtent, WriteReceipt } from './log/write-ahead-log.js';
 import { encodeEvent, encodeJob } from './record-codec.js';
 
-/** A job or a schedule: where its full record stands, and how long that is. */
-type Kept = Pick<JobEntry, 'segment' | 'recordBytes'>;
+/** The location and size of the latest full record of a job or schedule. */
+type LiveRecord = Pick<JobEntry, 'segment' | 'recordBytes'>;
 
 /** The part of the log that the compactor uses. */
 export interface CompactedLog {
   append(records: readonly string[], purpose: 'compactor'): WriteReceipt;
-  /** Less than was asked for if the disk is small. */
+  /** Smaller than configured if the disk is small. */
   readonly segmentBytes: number;
   extent(): LogExtent;
   removeOldest(segment: number): Promise<void>;
   prepareAhead(): void;
 }
 
-/** Ended segments may take so many times what the jobs do; the more, the more rarely a job is copied. */
+/** Closed segments may be this many times as large as the live records. A higher value means that jobs are copied less often. */
 const LIVE_MULTIPLE = 2.2;
-/** The most that is copied at once: it holds the event loop for well below a millisecond. */
+/** These limits keep one step of copying well below a millisecond. */
 const STEP_JOBS = 256;
 const STEP_SCHEDULES = 32;
 const STEP_CHARS = 256 * 1024;
-/** Steps being written at the same time; one at a time would be slower than new jobs can come. */
+/** How many steps are written concurrently. One at a time could not keep up with new jobs. */
 const STEPS_AHEAD = 8;
-/** The most jobs that one step looks at. */
+/** How many jobs one step examines at most. */
 const STEP_SCAN = 2000;
 
 /**
- * Keeps the log in proportion to the jobs: copies the jobs of the oldest segment to the end of the log, a few at a time, and deletes that
- * segment. Stored schedules are treated as jobs are.
+ * Keeps the size of the log proportional to its jobs. It copies the live jobs of the oldest segment to the end of the log, a few at a time,
+ * and then deletes that segment. Stored schedules are handled in the same way.
  *
- * Nothing is lost, because a segment is deleted only when no job has its newest full record there, and the copies are durable before. The
- * oldest goes first, so that the record of a job's deletion outlives all other records of that job. A cursor goes round the jobs by id: ids
- * mostly rise (UUIDv7), so the jobs of the next segment are found behind those of the last one.
+ * Nothing is lost, because a segment is deleted only after the copies are durable and no job has its latest full record there. Segments are
+ * deleted oldest first, so the record that deletes a job outlives the job's other records. A cursor cycles through the jobs by id. Ids
+ * mostly increase (UUIDv7), so the jobs of the next segment follow those of the previous one.
  */
 export class Compactor {
   readonly #table: JobTable;
   readonly #log: CompactedLog;
-  /** By segment, the number of jobs whose newest full record it has. */
+  /** How many latest full records each segment holds. */
   readonly #live = new Map<number, number>();
-  /** The last job looked at; null before the first. */
+  /** The id of the last job examined, or null to start from the first. */
   #cursor: string | null = null;
   #liveBytes = 0;
   #running: Promise<void> | null = null;
-  /** `compact` was called while it ran: it looks again at the end. */
+  /** True if `compact` was called during a run. The compactor then checks again after the run. */
   #askedAgain = false;
   #stopped = false;
 
@@ -52,39 +52,39 @@ export class Compactor {
     this.#log = log;
   }
 
-  /** The length of the newest full records of all jobs. */
+  /** The total size of the latest full records. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
 
-  /** This segment has the newest full record of the job. */
-  add(entry: Kept, segment: number, recordBytes: number): void {
+  /** Registers the segment that holds the entry's latest full record. */
+  add(entry: LiveRecord, segment: number, recordBytes: number): void {
     entry.recordBytes = recordBytes;
     this.#liveBytes += recordBytes;
     this.#enter(entry, segment);
   }
 
-  /** A schedule was written again, whole. */
-  replace(entry: Kept, segment: number, recordBytes: number): void {
+  /** Registers a new full record of an entry that already had one. */
+  replace(entry: LiveRecord, segment: number, recordBytes: number): void {
     this.remove(entry);
     this.add(entry, segment, recordBytes);
   }
 
-  /** The job was deleted. */
-  remove(entry: Kept): void {
+  /** Unregisters a deleted entry. */
+  remove(entry: LiveRecord): void {
     this.#liveBytes -= entry.recordBytes;
     entry.recordBytes = 0;
     this.#leave(entry);
   }
 
-  /** It removes segments, or will soon. */
+  /** True if the compactor is removing segments or is about to. */
   get isBusy(): boolean {
     return this.#running !== null || (!this.#stopped && this.#surplus() > 0);
   }
 
   /**
-   * Starts to work in the background if the log is out of proportion; to be called whenever the log has grown or jobs were deleted. The log
-   * reports its failures itself.
+   * Starts compacting in the background if the log is too large. Call it whenever the log has grown or jobs were deleted. Errors are
+   * ignored here, because the log reports its own failures.
    */
   compact(): void {
     this.#askedAgain = this.#running !== null;
@@ -104,8 +104,9 @@ export class Compactor {
   }
 
   /**
-   * How many bytes too large the ended segments are. With the current segment and two spares the folder stays below 2.5 x the jobs + 3
-   * segments. On a full disk it is enough that one segment can be freed; the quarter allows for headers and frames, which stay.
+   * Returns by how many bytes the closed segments exceed their target. Including the current segment and two spares, the directory stays
+   * below 2.5 times the live records plus 3 segments. On a full disk, compaction is worthwhile as soon as one segment can be freed. The
+   * extra quarter allows for headers and frames.
    */
   #surplus(): number {
     const { state, bytes, openingBytes, oldestSegment, currentSegment, currentOffset } = this.#log.extent();
@@ -115,18 +116,18 @@ export class Compactor {
   }
 
   /**
-   * Whether to begin now. A segment without jobs is deleted at once. One with jobs waits for half a segment of new records, because its jobs
-   * may be pruned meanwhile; but not if the surplus is more than half a segment too.
+   * Decides whether to start now. A segment without live jobs is deleted immediately. Otherwise compaction waits for half a segment of new
+   * records, because the jobs may be pruned meanwhile, unless the surplus exceeds half a segment.
    */
   #isDue(): boolean {
     const surplus = this.#surplus();
     if (surplus <= 0) return false;
     const { state, oldestSegment, currentOffset } = this.#log.extent();
     const { segmentBytes } = this.#log;
-    return state === 'full' || !this.#livesIn(oldestSegment) || currentOffset > segmentBytes / 2 || surplus > segmentBytes / 2;
+    return state === 'full' || !this.#hasLiveRecords(oldestSegment) || currentOffset > segmentBytes / 2 || surplus > segmentBytes / 2;
   }
 
-  /** Stops before the segments that it has written itself, so that no job is copied twice. */
+  /** Stops before the segments that this run has written, so that no job is copied twice. */
   async #run(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     const { currentSegment: end } = this.#log.extent();
@@ -140,17 +141,18 @@ export class Compactor {
     }
   }
 
-  #livesIn(segment: number): boolean {
+  #hasLiveRecords(segment: number): boolean {
     return (this.#live.get(segment) ?? 0) > 0;
   }
 
-  /** Resolves when all jobs of the segment are copied and the copies are durable. */
+  /** Resolves when all jobs of the segment have durable copies. */
   async #copyAll(segment: number): Promise<void> {
     await this.#copySchedules(segment);
     const copies: Promise<void>[] = [];
-    while (this.#livesIn(segment) && !this.#stopped) {
+    while (this.#hasLiveRecords(segment) && !this.#stopped) {
       const copy = this.#copySome(segment);
-      copy?.catch(() => undefined); // reported where it is awaited
+      // The error is reported when the promise is awaited.
+      copy?.catch(() => undefined);
       if (copy) copies.push(copy);
       if (copies.length >= STEPS_AHEAD) await copies.shift();
       await new Promise((resolve) => setImmediate(resolve));
@@ -167,7 +169,7 @@ export class Compactor {
     }
   }
 
-  /** Copies the jobs of the segment that the next step finds; null if it finds none. */
+  /** Runs one step of copying. Returns null if the step found no job of this segment. */
   #copySome(segment: number): Promise<void> | null {
     const copied: JobEntry[] = [];
     const records: string[] = [];
@@ -189,8 +191,8 @@ export class Compactor {
     return copied.length === 0 ? null : this.#copy(copied, records);
   }
 
-  /** Until its copy is durable a job belongs to no segment; meanwhile it may be deleted (`recordBytes` is 0) or replaced. */
-  async #copy(copied: readonly Kept[], records: readonly string[]): Promise<void> {
+  /** An entry belongs to no segment until its copy is durable. Meanwhile it can be deleted (`recordBytes` is 0) or replaced. */
+  async #copy(copied: readonly LiveRecord[], records: readonly string[]): Promise<void> {
     const batch = this.#log.append(records, 'compactor');
     for (const [i, entry] of copied.entries()) {
       const bytes = Buffer.byteLength(records[i]!);
@@ -202,12 +204,12 @@ export class Compactor {
     for (const entry of copied) if (entry.recordBytes > 0 && entry.segment === 0) this.#enter(entry, batch.segment);
   }
 
-  #enter(entry: Kept, segment: number): void {
+  #enter(entry: LiveRecord, segment: number): void {
     entry.segment = segment;
     this.#live.set(segment, (this.#live.get(segment) ?? 0) + 1);
   }
 
-  #leave(entry: Kept): void {
+  #leave(entry: LiveRecord): void {
     const count = this.#live.get(entry.segment);
     if (count !== undefined) this.#live.set(entry.segment, count - 1);
     entry.segment = 0;

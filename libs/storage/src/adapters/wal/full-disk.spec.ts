@@ -4,7 +4,7 @@ import { WalFixture } from './wal.fixture.js';
 
 const CLAIM = { queue: 'q', owner: 'me', leaseMs: 60_000 };
 
-/** No other jobs find room from here on. */
+/** Fills the disk, so that no more jobs fit. */
 async function fillDisk({ adapter, disk }: WalFixture): Promise<void> {
   disk.capacityBytes = disk.usedBytes;
   while (adapter.health().state === 'open') {
@@ -121,7 +121,8 @@ it('does not forget a claim that waits for a write when another job tells its pr
     return fault(call);
   };
   const acked = adapter.ack(first!, 'x'.repeat(200_000));
-  const claimed = adapter.claim({ ...CLAIM, limit: 1, waitMs: 10_000 }); // no clock moves here
+  // The clock does not advance in this test.
+  const claimed = adapter.claim({ ...CLAIM, limit: 1, waitMs: 10_000 });
   await acked;
   expect(await claimed).toHaveLength(1);
   await fixture.dispose();

@@ -7,14 +7,14 @@ import { MemoryDisk } from './log/memory-disk.fixture.js';
 import { MemoryFileSystem } from './log/memory-file-system.fixture.js';
 import { WalStorageAdapter, type WalStorageOptions } from './index.js';
 
-/** Files by name: the segments of a log and its LOCK. Spares are left out, they are zeroes. */
+/** The segments of a log and its LOCK, by file name. Spares are left out, because they contain only zeroes. */
 export type LogFiles = Map<string, Buffer>;
 
 const DIR = '/data';
 const GOLDEN = path.join(import.meta.dirname, 'golden');
 const HOUR_MS = 3_600_000;
 
-/** The machine of a golden log: nothing on it is left to chance. */
+/** A fully deterministic machine for golden logs. */
 export class GoldenMachine {
   readonly clock = new ManualClock(Date.UTC(2026, 0, 1));
   readonly disk: MemoryDisk;
@@ -39,7 +39,7 @@ export class GoldenMachine {
     return adapter;
   }
 
-  /** LOCK without the number of this process. */
+  /** Returns the files, with the pid of this process removed from LOCK. */
   files(): LogFiles {
     const names = [...this.disk.names.keys()].map((name) => path.basename(name)).filter((name) => !name.startsWith('spare-'));
     const bytes = (name: string) => this.disk.names.get(`${DIR}/${name}`)!.cache;
@@ -47,7 +47,7 @@ export class GoldenMachine {
   }
 }
 
-/** `golden/NAME`, as it was committed. */
+/** Reads the committed files in `golden/NAME`. */
 export function readGolden(name: string): LogFiles {
   const folder = path.join(GOLDEN, name);
   return new Map(
@@ -64,7 +64,7 @@ export function writeGolden(name: string, files: LogFiles): void {
   for (const [file, bytes] of files) writeFileSync(path.join(folder, file), bytes);
 }
 
-/** Two boots that write every kind of record and of batch; the second one is killed while it holds a lease. */
+/** Runs two boots that write every kind of record and batch of version 0.1.0. The second is killed while it holds a lease. */
 export async function liveGoldenLife(machine: GoldenMachine): Promise<void> {
   const first = await machine.boot();
   await enqueueEveryForm(first, machine.clock.wallMs());
@@ -79,13 +79,14 @@ export async function liveGoldenLife(machine: GoldenMachine): Promise<void> {
   await claim(second, 1, 'held');
   await second.prune({ keepFinished: 4, keepFinishedMs: 0, keepDeadMs: 0 });
   await settled();
-  machine.clock.advance(200); // idle for so long that a mark is written
+  // The log is idle for long enough to write a mark.
+  machine.clock.advance(200);
   await settled();
   await second.enqueue([{ id: 'last', queue: 'default', type: 'noop', payload: '{}' }]);
   machine.disk.kill();
 }
 
-/** The large ones keep the compactor from making one segment of all. */
+/** The large jobs keep the compactor from merging everything into one segment. */
 async function enqueueEveryForm(adapter: WalStorageAdapter, now: number): Promise<void> {
   const job = (id: string) => ({ id, queue: 'default', type: 'noop', payload: `{"id":"${id}"}` });
   await adapter.enqueue([
@@ -118,12 +119,14 @@ async function settleInEveryWay(adapter: WalStorageAdapter, clock: ManualClock):
   await adapter.requeue(lease('hung'), 'hung');
   await adapter.cancel('cancelled');
   await adapter.cancel('stopped');
-  await adapter.ack(lease('stopped')).catch(() => undefined); // too late: lease_lost, and the job is cancelled
+  // This is too late, so it fails with lease_lost and the job is cancelled.
+  await adapter.ack(lease('stopped')).catch(() => undefined);
   clock.advance(2000);
-  await claim(adapter, 1, 'soon'); // promotes first; active when the boot ends
+  // This promotes the job first, and leaves it active when the boot ends.
+  await claim(adapter, 1, 'soon');
 }
 
-/** Finished jobs come and go until the first segment is in the way; what lives in it is copied. */
+/** Completes and prunes jobs until the compactor copies the live jobs out of the first segment. */
 async function churnUntilCleaned(adapter: WalStorageAdapter): Promise<void> {
   for (let round = 0; round < 8; round++) {
     const ids = Array.from({ length: 10 }, (_, i) => `churn-${round}-${i}`);
@@ -134,7 +137,7 @@ async function churnUntilCleaned(adapter: WalStorageAdapter): Promise<void> {
   await cleaned();
 }
 
-/** What the compactor had to do is done. */
+/** Waits for the compactor to finish. */
 function cleaned(): Promise<void> {
   return settled(200);
 }
@@ -143,7 +146,7 @@ function claim(adapter: WalStorageAdapter, limit: number, queue = 'default'): Pr
   return adapter.claim({ queue, limit, owner: 'golden', leaseMs: HOUR_MS });
 }
 
-/** Only the first line: the second one names the process that has the folder. */
+/** Keeps only the first line, because the second identifies the process that holds the lock. */
 function anonymous(lock: Buffer): Buffer {
   const line = lock
     .toString('latin1', 0, 64)

@@ -8,8 +8,8 @@ import { FRAME_BYTES } from './log/batch-codec.js';
 import { fieldsOf } from './record-codec.js';
 
 /*
- * Logs of format 2 as orchd 0.1.0 wrote them. Every orchd to come must read them as this one does. The writer may be changed so that it writes
- * other bytes; only then, and into a folder beside the one that is there, `ORCHD_GOLDEN=write npm run jest -- golden` makes them again.
+ * These logs of format 2 are what orchd 0.1.0 wrote, and every later version must read them the same way. If the writer changes its bytes,
+ * generate new files in a new directory with `ORCHD_GOLDEN=write npm run jest -- golden`, and keep the old ones.
  */
 const VERSION = 'v2';
 const whole = readGolden(`${VERSION}/whole`);
@@ -28,7 +28,7 @@ function changed(files: LogFiles, name: string, change: (bytes: Buffer) => Buffe
   return new Map(files).set(name, change(files.get(name)!));
 }
 
-/** A bit of the last batch, which nothing behind it proves. */
+/** Flips a bit in the last batch, which nothing proves to have been synced. */
 function torn(bytes: Buffer): Buffer {
   return withFlippedBit(bytes, batchOffsets(bytes).at(-1)! + FRAME_BYTES);
 }
@@ -106,7 +106,7 @@ describe('the golden logs', () => {
   });
 });
 
-/** A kind letter and what stands behind it only sometimes. */
+/** Describes a record by its kind and its optional fields. */
 function kindOf(record: unknown[]): string {
   const [kind] = record as [string];
   if (kind === 'a') return record.length > 6 ? 'a with result' : 'a';

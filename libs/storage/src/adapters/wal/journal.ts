@@ -10,39 +10,45 @@ import { encodeEvent, encodeJob, recordBytes, RecordDecoder } from './record-cod
 export type FsyncMode = 'always' | 'interval' | 'never';
 
 export interface WalStorageOptions extends LocalStorageOptions {
-  /** The folder of the log; made (0700) if it is missing. One process at a time may open it. */
+  /** The data directory. It is created with mode 0700 if it is missing. Only one process can open it at a time. */
   readonly dir: string;
-  /** When an acknowledged write is on disk: before the acknowledgement (default), within 50 ms, or when the system writes it. */
+  /**
+   * When a write reaches the disk: before it is acknowledged (`always`, the default), within 50 ms (`interval`), or when the operating
+   * system decides (`never`).
+   */
   readonly fsync?: FsyncMode;
-  /** Default 16 MiB. */
+  /** The size of a segment file. Default: 16 MiB. */
   readonly segmentBytes?: number;
-  /** What may wait for the disk before enqueue is refused with `storage_busy`; default 64 MiB. */
+  /** How much data may wait for the disk before enqueues are rejected with `storage_busy`. Default: 64 MiB. */
   readonly maxWaitingBytes?: number;
-  /** How long `open` waits for another process that has the folder; `Infinity` is allowed. Default 0: `storage_locked` at once. */
+  /**
+   * How long `open` waits for another process to release the directory before it rejects with `storage_locked`. `Infinity` is allowed.
+   * Default: 0.
+   */
   readonly lockWaitMs?: number;
-  /** Open the folder even if its jobs were moved to another storage (`storage_migrated`). */
+  /** Opens the directory even if its jobs were moved to another storage, instead of rejecting with `storage_migrated`. */
   readonly force?: boolean;
-  /** Told once about a torn tail, a disk that does not sync, a full disk. */
+  /** Called once for each problem, such as a torn write, a disk that does not sync, or a full disk. */
   readonly warn?: (message: string, details: object) => void;
-  /** Told of the progress of a replay, in bytes. */
+  /** Reports the progress of the replay, in bytes. */
   readonly onReplay?: (done: number, total: number) => void;
-  /** For tests. */
+  /** Replaces the file system in tests. */
   readonly fs?: FileSystem;
-  /** For tests that compare bytes: the salt of each new segment. */
+  /** Returns the salt of each new segment, for tests that compare bytes. */
   readonly newSalt?: () => Buffer;
 }
 
 const DURABILITY = { always: 'fsync', interval: 'interval', never: 'os' } as const;
 export const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024;
 const DEFAULT_MAX_WAITING_BYTES = 64 * 1024 * 1024;
-const FOLDER_LOOK_MS = 200;
-/** After so long without an answer of the disk, health says that the storage is not writable. */
-const DISK_PATIENCE_MS = 30_000;
+const LOCK_POLL_MS = 200;
+/** If the disk does not respond for this long, `health` reports that the storage is not writable. */
+const DISK_STALL_MS = 30_000;
 const DEFAULT_THREADS = 4;
 /** A small thread pool is harmless for most applications, so it is reported only after a sync has taken this long. */
 const STALLED_SYNC_MS = 1000;
 const ENOUGH_THREADS = 16;
-/** Warned of once per process: an application that waits for its folder opens the log many times. */
+/** The warning is logged once per process, because an application that waits for its directory opens the log many times. */
 let isPoolSizeTold = false;
 
 const REASONS = {
@@ -53,7 +59,7 @@ const REASONS = {
   failed: 'the disk failed',
 } as const;
 
-/** A journal in a folder: a write-ahead log, its format described in FORMAT.md, and a compactor that keeps it small. */
+/** A journal in a directory. It consists of a write-ahead log (see FORMAT.md) and a compactor that keeps the log small. */
 export class FolderJournal implements Journal {
   readonly capabilities: StorageCapabilities;
   readonly #options: WalStorageOptions;
@@ -62,12 +68,12 @@ export class FolderJournal implements Journal {
   #table!: JobTable;
   #failure: OrchdError | null = null;
   #isFull = false;
-  /** A write was refused because too much waits for the disk. */
-  #hasRefused = false;
+  /** True if a write was rejected. The owner is then notified when writes are accepted again. */
+  #hasRejected = false;
   #replay: StorageHealth['replay'] = null;
   #diskFreeBytes: number | undefined;
-  #isLookingAtDisk = false;
-  /** Why the folder is not open yet. */
+  #isRefreshingFreeBytes = false;
+  /** Why the directory is not open yet. */
   #waitReason: string | null = null;
 
   constructor(options: WalStorageOptions) {
@@ -89,7 +95,7 @@ export class FolderJournal implements Journal {
 
   health(lifecycle: StorageState): StorageHealth {
     const state = lifecycle !== 'open' ? lifecycle : this.#failure ? 'failed' : this.#isFull ? 'full' : 'open';
-    const reason = state === 'open' ? this.#standstill() : (this.#failure?.message ?? this.#waitReason ?? REASONS[state]);
+    const reason = state === 'open' ? this.#stallReason() : (this.#failure?.message ?? this.#waitReason ?? REASONS[state]);
     return { state, writable: reason === null, reason, replay: this.#replay, figures: this.#figures() };
   }
 
@@ -111,7 +117,7 @@ export class FolderJournal implements Journal {
 
   accepts(purpose: Purpose): boolean {
     const accepts = this.#open.takes(purpose);
-    this.#hasRefused ||= !accepts;
+    this.#hasRejected ||= !accepts;
     return accepts;
   }
 
@@ -124,7 +130,7 @@ export class FolderJournal implements Journal {
     return schedule === undefined ? this.#open.append(encodeEvent(event)) : this.#appendSchedule(schedule, encodeEvent(event));
   }
 
-  /** The record before keeps its segment alive until this one is durable. */
+  /** The previous record keeps its segment alive until this one is durable. */
   #appendSchedule(entry: ScheduleEntry, record: string): WriteReceipt {
     const batch = this.#open.append(record);
     const durable = batch.durable().then(() => {
@@ -153,7 +159,7 @@ export class FolderJournal implements Journal {
   }
 
   async close(): Promise<void> {
-    // Not awaited yet: its copies may wait for space until the log is closed and refuses them.
+    // This is awaited later, because the compactor's copies may be waiting for space until closing the log rejects them.
     const stopped = this.#compactor?.stop();
     try {
       await this.#log?.close();
@@ -181,14 +187,14 @@ export class FolderJournal implements Journal {
           segmentBytes,
           maxWaitingBytes,
           force,
-          waitsForFolder: this.#folderWait(owner),
+          waitsForFolder: this.#lockWait(owner),
           clock,
           preamble: () => owner.preamble().map(encodeEvent).join(''),
           onFlushed: () => {
             if (this.#log && this.#log.lastSyncMs >= STALLED_SYNC_MS) this.#warnOfSmallThreadPool();
             this.#compactor?.compact();
-            if (!this.#hasRefused || !this.#log?.takes('enqueue')) return;
-            this.#hasRefused = false;
+            if (!this.#hasRejected || !this.#log?.takes('enqueue')) return;
+            this.#hasRejected = false;
             owner.onSpace();
           },
           isCompacting: () => this.#compactor?.isBusy ?? false,
@@ -201,7 +207,7 @@ export class FolderJournal implements Journal {
             for (const line of lines) applyLine(table, decoder.decode(line), segment, line);
           },
           progress: (done, total) => {
-            // Safe here: nothing has been written yet.
+            // It is safe to give up here, because nothing has been written yet.
             if (owner.isClosing()) throw new OrchdError('not_open', 'the log was closed before it was replayed');
             this.#waitReason = null;
             this.#replay = { done, total };
@@ -215,23 +221,23 @@ export class FolderJournal implements Journal {
     }
   }
 
-  /** Resolves with true when it is time to try again, with false when `lockWaitMs` is over. */
-  #folderWait(owner: JournalOwner): (holder?: string) => Promise<boolean> {
+  /** Returns a function that resolves with true when it is time to try again, and with false once `lockWaitMs` has passed. */
+  #lockWait(owner: JournalOwner): (holder?: string) => Promise<boolean> {
     const { dir, lockWaitMs = 0, clock = systemClock, warn } = this.#options;
     const deadlineMs = clock.monoMs() + lockWaitMs;
-    return async (holder = 'another process (its pid is not known here)') => {
+    return async (holder = 'another process (pid unknown)') => {
       const leftMs = deadlineMs - clock.monoMs();
       if (leftMs <= 0) return false;
       const isFirst = this.#waitReason === null;
-      this.#waitReason = `waiting for the folder, held by ${holder}`;
-      if (isFirst) warn?.(`${this.#waitReason}; several processes at once need Redis or PostgreSQL (ORCHD_STORAGE)`, { dir });
-      await new Promise<void>((resolve) => void clock.setTimer(Math.min(FOLDER_LOOK_MS, leftMs), resolve));
+      this.#waitReason = `waiting for the data directory, held by ${holder}`;
+      if (isFirst) warn?.(`${this.#waitReason}; to run several processes, use Redis or PostgreSQL (ORCHD_STORAGE)`, { dir });
+      await new Promise<void>((resolve) => void clock.setTimer(Math.min(LOCK_POLL_MS, leftMs), resolve));
       if (owner.isClosing()) throw new OrchdError('not_open', `the storage was closed before ${dir} was free`);
       return true;
     };
   }
 
-  /** Every sync goes through libuv's pool; four pbkdf2 calls in a pool of the default size held one up for two seconds (measured). */
+  /** Every sync uses libuv's thread pool. With the default size, four pbkdf2 calls were measured to delay a sync by two seconds. */
   #warnOfSmallThreadPool(): void {
     const threads = Number(process.env.UV_THREADPOOL_SIZE ?? DEFAULT_THREADS);
     if (this.#options.fs !== undefined || threads >= ENOUGH_THREADS || isPoolSizeTold) return;
@@ -251,27 +257,27 @@ export class FolderJournal implements Journal {
     }
   }
 
-  #standstill(): string | null {
-    const owedForMs = this.#open.owedForMs;
-    return owedForMs > DISK_PATIENCE_MS ? `the disk has not answered for ${Math.floor(owedForMs / 1000)} s` : null;
+  #stallReason(): string | null {
+    const stalledForMs = this.#open.stalledForMs;
+    return stalledForMs > DISK_STALL_MS ? `the disk has not answered for ${Math.floor(stalledForMs / 1000)} s` : null;
   }
 
   #figures(): StorageHealth['figures'] {
     if (this.#log === null || this.#compactor === null) return {};
-    void this.#lookAtDisk();
+    void this.#refreshFreeBytes();
     const { segments, bytes, lastFsyncMs, fsyncP50Ms, fsyncP99Ms } = this.#log.stats();
     const { liveBytes } = this.#compactor;
     const liveRatio = bytes === 0 ? 1 : Math.min(1, liveBytes / bytes);
     return { segments, bytes, liveBytes, liveRatio, lastFsyncMs, fsyncP50Ms, fsyncP99Ms, diskFreeBytes: this.#diskFreeBytes };
   }
 
-  /** For the next call of `health`: a disk may take long to answer. */
-  async #lookAtDisk(): Promise<void> {
-    if (this.#isLookingAtDisk) return;
-    this.#isLookingAtDisk = true;
+  /** Updates the figure for the next call of `health`, because a disk can be slow to respond. */
+  async #refreshFreeBytes(): Promise<void> {
+    if (this.#isRefreshingFreeBytes) return;
+    this.#isRefreshingFreeBytes = true;
     const { dir, fs = nodeFileSystem } = this.#options;
     this.#diskFreeBytes = await fs.freeBytes(dir).catch(() => undefined);
-    this.#isLookingAtDisk = false;
+    this.#isRefreshingFreeBytes = false;
   }
 }
 

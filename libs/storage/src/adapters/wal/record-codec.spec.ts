@@ -26,7 +26,7 @@ function newJob(i: number, random: () => number): CheckedJob {
   };
 }
 
-/** A life of a table, told as the lines a log would hold. Now and then a job is copied, as the compactor does. */
+/** Runs random operations on a table and returns the lines of its log. Jobs are occasionally copied, as the compactor does. */
 function live(seed: number) {
   const random = seededRandom(seed);
   const table = new JobTable({ random });

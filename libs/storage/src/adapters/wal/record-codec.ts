@@ -19,17 +19,17 @@ import {
 import type { JobEvent, SettleEvent } from '../../job-table/job-event.js';
 
 /*
- * Each event is one line: a JSON array that begins with a letter for its kind; FORMAT.md lists all of them. Ids, queues and types need no
- * escaping (R13), so most lines are built without JSON.stringify: this is the hot path.
+ * Each event is one line: a JSON array whose first element is a letter for its kind. FORMAT.md lists them all. This is the hot path, and
+ * ids, queues and types need no escaping (R13), so most lines are built without JSON.stringify.
  */
 
-/** Separates a job's array from its payload. Inside a JSON text a tab is always escaped. */
+/** Separates a job's array from its payload. JSON always escapes tabs, so the array contains none. */
 const PAYLOAD_MARK = '\t';
-/** In the array, in place of the payload, which follows behind: as it is, or as JSON if it has a line feed. */
+/** The array holds one of these in place of the payload. The payload follows unchanged, or as JSON if it contains a line feed. */
 const PLAIN = 0;
 const IN_JSON = 1;
 const PAYLOAD_AT = 4;
-/** V8 copies shorter slices; longer ones keep the whole text in memory. */
+/** V8 copies slices that are shorter than this. A longer slice keeps the whole original string in memory. */
 const SLICE_LENGTH = 13;
 
 export function encodeEvent(event: JobEvent): string {
@@ -64,8 +64,8 @@ function encodeLeases(leases: readonly Lease[]): string {
 }
 
 /**
- * A whole job. The second array is there only if the job was delivered or copied before. The payload is not quoted: quoting and parsing it
- * would take longer than all the rest.
+ * Encodes a whole job. Its history is included only if the job has been ready or delivered. The payload is not quoted, because quoting and
+ * parsing it would take longer than everything else.
  */
 export function encodeJob(entry: JobEntry): string {
   const { keys, timer, payload } = entry;
@@ -84,20 +84,20 @@ export function encodeJob(entry: JobEntry): string {
 }
 
 /**
- * The length of a job's record in UTF-8. Only the payload is read: V8 would join the pieces of the whole record for that, and an enqueue of
- * 10 KB would take 35 us of processor time instead of 24.
+ * Returns the length of a job's record in UTF-8. It measures only the payload if it can, because measuring the whole record makes V8
+ * flatten the string. That raises the CPU time of a 10 KB enqueue from 24 to 35 µs.
  */
 export function recordBytes({ keys, detail, payload }: JobEntry, record: string): number {
   const isPlain = keys === null && detail === null && !payload.includes('\n');
   return isPlain ? record.length - payload.length + Buffer.byteLength(payload) : Buffer.byteLength(record);
 }
 
-/** Enqueued just now, and ready, as in most records. */
+/** Most records are of a job that was just enqueued and is ready. */
 function isNew({ keys, timer, detail, turn, state }: JobEntry): boolean {
   return keys === null && timer === null && detail === null && turn === 0 && state === 'ready';
 }
 
-/** The parts of a record that are the same for all jobs with the same options; `newLead` and `newTail` for a new job. */
+/** The parts of a record that all jobs with the same options share. `newLead` and `newTail` are for a new job. */
 interface OptionsText {
   readonly first: string;
   readonly second: string;
@@ -109,7 +109,7 @@ interface OptionsText {
 const MOST_TEXTS = 100;
 const texts = new Map<JobOptions, OptionsText>();
 
-/** Made once for many jobs: for each record it would take an eighth of a large enqueue (0.14 of 1.1 us a job). */
+/** The result is cached, because building it for each record would take an eighth of a large enqueue (0.14 of 1.1 µs per job). */
 function textOf(options: JobOptions): OptionsText {
   const known = texts.get(options);
   if (known !== undefined) return known;
@@ -154,12 +154,13 @@ function encodeSettle(event: SettleEvent): string {
   return `["s","${verb}","${id}",${epoch},${nextEpoch},"${to}",${at},${mono},${delayMs},${digest},${turn}${reason}${place}]\n`;
 }
 
-/** Throws `storage_damaged` for a line that it does not know. */
+/** Throws `storage_damaged` for a line that it cannot decode. */
 export class RecordDecoder {
   readonly #options = new KnownOptions();
 
   constructor() {
-    // V8 lays jobs out for small epochs until it sees a large one. Those made before are converted in their first claim, at 4 µs each.
+    // V8 optimizes the layout of entries for small epochs until it sees a large one. Entries created before that would be converted during
+    // their first claim, at 4 µs each.
     const options = { queue: '', type: '', priority: 0, maxAttempts: 0, maxRequeues: 0, timeoutMs: 0, backoff: DEFAULT_BACKOFF };
     new JobEntry('', options, '', 0, 0, null).epoch = Number.MAX_SAFE_INTEGER;
   }
@@ -297,7 +298,7 @@ function leases(pairs: (string | number)[]): Lease[] {
   return list;
 }
 
-/** The array of a record, with the payload in its place. Throws `storage_damaged`. */
+/** Parses a record into its array, with the payload in place. Throws `storage_damaged`. */
 export function fieldsOf(line: string): unknown[] {
   const end = line.indexOf(PAYLOAD_MARK);
   const fields = parse(end === -1 ? line : line.slice(0, end));
@@ -314,19 +315,19 @@ function parse(text: string): unknown {
   }
 }
 
-/** A copy of its own: a slice would keep the whole batch in memory. */
+/** Copies a string, because a slice would keep the whole batch in memory. */
 function copied(text: string): string {
   if (text.length < SLICE_LENGTH) return text;
   const encoding = /[^\0-\xff]/.test(text) ? 'utf16le' : 'latin1';
   return Buffer.from(text, encoding).toString(encoding);
 }
 
-/** The message shows nothing of the record: people paste messages elsewhere, payloads and keys are private. */
+/** The message does not quote the record, because payloads and keys are private and error messages get shared. */
 function unreadable(problem: string, cause?: unknown): OrchdError {
   return new OrchdError('storage_damaged', `a record cannot be read: ${problem}`, { cause });
 }
 
-/** The log has whole milliseconds. */
+/** The log stores whole milliseconds. */
 function round(mono: number): number {
   return Math.round(mono);
 }

@@ -4,7 +4,7 @@ import { InvalidArgumentError, systemClock } from '../../contract/index.js';
 import { unavailable } from './log/damage.js';
 import { segmentName, sortFolder } from './log/file-names.js';
 import { errorCode } from './log/file-system.js';
-import { lastBegunIn, lockWritersOut } from './log/folder-lock.js';
+import { lastSegmentIn, lockWritersOut } from './log/folder-lock.js';
 import { findingsOf, verifyLog, type Finding, type LogVerdict } from './log/inspection.js';
 import { nodeFileSystem } from './log/node-file-system.js';
 import { salvageLog, type Loss, type SalvageReport } from './log/salvage.js';
@@ -13,9 +13,9 @@ import { fieldsOf, RecordDecoder } from './record-codec.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 
 /*
- * A log as it lies in its folder, for people who look at it while no orchd has it. Nothing here changes that folder. Each of the three
- * rejects with `invalid_argument` (the folder is not there, or holds no log), `storage_locked` (an orchd has it), `storage_unavailable`
- * (it cannot be read).
+ * Offline tools for a data directory that no orchd process is using. `verify`, `dump` and `salvage` never change that directory. They
+ * reject with `invalid_argument` if it is missing or contains no log, `storage_locked` if it is in use, and `storage_unavailable` if it
+ * cannot be read.
  */
 
 export { fieldsOf };
@@ -23,8 +23,9 @@ export type { LogVerdict, Loss };
 export type WholeBatch = Extract<Finding, { kind: 'batch' }>;
 export type BadPlace = Extract<Finding, { kind: 'bad' }>;
 
+/** Checks the log and reports what the next start would find. */
 export async function verify(dir: string): Promise<LogVerdict> {
-  const release = await begin(dir);
+  const release = await lockForReading(dir);
   try {
     return await verdictOf(dir);
   } finally {
@@ -32,9 +33,9 @@ export async function verify(dir: string): Promise<LogVerdict> {
   }
 }
 
-/** Every batch in the folder and every place that holds none, in log order and past any damage; one segment at a time in memory. */
+/** Yields every batch and every damaged range, in log order. Only one segment is in memory at a time. */
 export async function* dump(dir: string): AsyncGenerator<WholeBatch | BadPlace> {
-  const release = await begin(dir);
+  const release = await lockForReading(dir);
   try {
     yield* findingsOf(nodeFileSystem, dir);
   } finally {
@@ -44,16 +45,16 @@ export async function* dump(dir: string): AsyncGenerator<WholeBatch | BadPlace> 
 
 interface Salvaged extends SalvageReport {
   readonly before: LogVerdict;
-  /** Of the new log. `damaged`: it holds records that only a newer orchd can read. */
+  /** The verdict on the new log. It is `damaged` if the log has records that only a newer orchd can read. */
   readonly after: LogVerdict;
 }
 
 /**
- * Copies every whole record to a new log in `to`, which must not lie in `dir` or hold a log. When it resolves the new log is durable and
- * closed. When it rejects, `to` may hold a part of the log.
+ * Copies every intact record to a new log in `to`, which must be outside `dir` and must not contain a log. Resolves when the new log is
+ * durable and closed. After a rejection, `to` may contain part of the log.
  */
 export async function salvage(dir: string, to: string): Promise<Salvaged> {
-  const release = await begin(dir);
+  const release = await lockForReading(dir);
   try {
     await assertApart(dir, to);
     const before = await verdictOf(dir);
@@ -64,27 +65,27 @@ export async function salvage(dir: string, to: string): Promise<Salvaged> {
   }
 }
 
-/** Resolves with the function that ends it. */
-async function begin(dir: string): Promise<() => Promise<void>> {
+/** Resolves with a function that releases the lock. */
+async function lockForReading(dir: string): Promise<() => Promise<void>> {
   await assertHoldsLog(dir);
   return lockWritersOut(nodeFileSystem, dir);
 }
 
-/** Rejects `invalid_argument` for a folder that is not there or holds no log. */
+/** Rejects with `invalid_argument` if the directory is missing or contains no log. */
 export async function assertHoldsLog(dir: string): Promise<void> {
   const names = await nodeFileSystem.list(dir).catch((error: unknown) => {
-    if (errorCode(error) === 'ENOENT') throw new InvalidArgumentError('dir', `${dir} is not there`);
-    if (errorCode(error) === 'ENOTDIR') throw new InvalidArgumentError('dir', `${dir} is not a folder`);
+    if (errorCode(error) === 'ENOENT') throw new InvalidArgumentError('dir', `${dir} does not exist`);
+    if (errorCode(error) === 'ENOTDIR') throw new InvalidArgumentError('dir', `${dir} is not a directory`);
     throw unavailable(`Cannot read ${dir}`, error);
   });
-  // LOCK names a boot that wrote here: the segments are missing, and the verdict will say so.
-  if (sortFolder(names).segments.length > 0 || (await lastBegunIn(nodeFileSystem, dir)).boot > 0) return;
-  throw new InvalidArgumentError('dir', `${dir} holds no log: there is no file like ${segmentName(1)}`);
+  // If LOCK shows that a boot wrote here, the segments are missing, and the verdict will report that.
+  if (sortFolder(names).segments.length > 0 || (await lastSegmentIn(nodeFileSystem, dir)).boot > 0) return;
+  throw new InvalidArgumentError('dir', `${dir} contains no log: there is no file like ${segmentName(1)}`);
 }
 
-/** Rejects `invalid_argument` where `to` is, or lies in, `dir`. */
+/** Rejects with `invalid_argument` if `to` is `dir` or is inside it. */
 export async function assertApart(dir: string, to: string): Promise<void> {
-  if (await liesIn(dir, to)) throw new InvalidArgumentError('to', `${to} lies in ${dir}, where nothing may change`);
+  if (await isInside(dir, to)) throw new InvalidArgumentError('to', `${to} is inside ${dir}, which must not be changed`);
 }
 
 export function readMarker(dir: string): Promise<MigratedMarker | null> {
@@ -96,24 +97,24 @@ export function writeMarker(dir: string, marker: MigratedMarker): Promise<void> 
   return write(nodeFileSystem, dir, marker);
 }
 
-/** An opening also refuses records that this version of orchd does not know. */
+/** Decodes each record too, because a start also fails on records that this version does not know. */
 function verdictOf(dir: string): Promise<LogVerdict> {
   const decoder = new RecordDecoder();
   return verifyLog(nodeFileSystem, dir, (record) => void decoder.decode(record));
 }
 
-async function liesIn(dir: string, to: string): Promise<boolean> {
-  const way = path.relative(await realpath(dir), await realPlace(to));
-  return way !== '..' && !way.startsWith(`..${path.sep}`);
+async function isInside(dir: string, to: string): Promise<boolean> {
+  const relative = path.relative(await realpath(dir), await resolveRealPath(to));
+  return relative !== '..' && !relative.startsWith(`..${path.sep}`);
 }
 
-/** The real path of a folder, which need not exist yet. */
-async function realPlace(folder: string): Promise<string> {
+/** Returns the real path of a directory that may not exist yet. */
+async function resolveRealPath(folder: string): Promise<string> {
   const full = path.resolve(folder);
   try {
     return await realpath(full);
   } catch (error) {
     if (errorCode(error) !== 'ENOENT') throw unavailable(`Cannot read ${folder}`, error);
-    return path.join(await realPlace(path.dirname(full)), path.basename(full));
+    return path.join(await resolveRealPath(path.dirname(full)), path.basename(full));
   }
 }

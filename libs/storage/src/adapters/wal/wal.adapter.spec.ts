@@ -35,7 +35,8 @@ it('goes on with claims once large results are written', async () => {
   await adapter.enqueue(newJobs(2));
   const [first] = await adapter.claim({ ...CLAIM, limit: 1 });
   const acked = adapter.ack(first!, 'x'.repeat(2000));
-  const next = adapter.claim({ ...CLAIM, limit: 1, waitMs: 10_000 }); // no clock moves here
+  // The clock does not advance in this test.
+  const next = adapter.claim({ ...CLAIM, limit: 1, waitMs: 10_000 });
   await acked;
   expect(await next).toHaveLength(1);
   await fixture.dispose();

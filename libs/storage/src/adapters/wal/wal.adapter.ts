@@ -2,10 +2,13 @@ import { LocalStorageAdapter } from '../../local/index.js';
 import { FolderJournal, type WalStorageOptions } from './journal.js';
 
 /**
- * Jobs in a write-ahead log in a folder. `docs/storage.md` says what each fsync mode promises.
+ * Stores jobs in a write-ahead log in a local directory. `docs/storage.md` explains what each fsync mode guarantees.
  *
- * open() rejects `storage_locked` (another process has the folder), `storage_damaged` (acknowledged data cannot be read; nothing was
- * changed), `storage_migrated` (its jobs live elsewhere), `storage_unavailable` (folder not writable, disk failing).
+ * `open` rejects with:
+ * - `storage_locked` if another process is using the directory
+ * - `storage_damaged` if acknowledged data cannot be read, in which case nothing was changed
+ * - `storage_migrated` if the jobs were moved to another storage
+ * - `storage_unavailable` if the directory is not writable or the disk is failing
  */
 export class WalStorageAdapter extends LocalStorageAdapter {
   constructor(options: WalStorageOptions) {

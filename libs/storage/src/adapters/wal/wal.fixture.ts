@@ -5,7 +5,7 @@ import { WalStorageAdapter, type WalStorageOptions } from './index.js';
 
 type Settings = Pick<WalStorageOptions, 'fsync' | 'segmentBytes' | 'maxWaitingBytes' | 'random'>;
 
-/** A log on a machine in memory, whose power the test can cut, and whose clock it moves. */
+/** A log on a simulated machine. The test controls its power and its clock. */
 export class WalFixture implements StorageFixture {
   readonly disk = new MemoryDisk();
   readonly clock = new ManualClock();
@@ -31,7 +31,7 @@ export class WalFixture implements StorageFixture {
     return this.#start();
   }
 
-  /** What the declared class survives: a power cut where every acknowledged batch was synced, else the end of the process. */
+  /** Causes the worst crash that the declared class survives: a power cut with fsync `always`, and a killed process otherwise. */
   async crash(): Promise<WalStorageAdapter> {
     if ((this.settings.fsync ?? 'always') === 'always') this.disk.cutPower();
     else this.disk.kill();

@@ -63,7 +63,7 @@ describe('BatchCodec', () => {
   });
 
   it('refuses to write a body of another length than was said', () => {
-    expect(() => codec.encode(Buffer.alloc(100), 0, FRAME, ['ab\n'], 8)).toThrow('3 bytes, not 8');
+    expect(() => codec.encode(Buffer.alloc(100), 0, FRAME, ['ab\n'], 8)).toThrow('3 bytes, but 8');
   });
 
   it('keeps numbers up to the largest safe integer', () => {

@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
 
-/** First byte of a batch. No UTF-8 text contains it, so nothing that a caller appends can be taken for a batch. */
+/** The first byte of a batch. It never occurs in UTF-8, so appended text cannot be mistaken for a batch. */
 export const BATCH_MARK = 0xfb;
 export const FRAME_BYTES = 32;
 export const ALIGNMENT = 8;
-/** Above what one call may append; a longer length field is damage, and nothing is allocated for it. */
+/** The most that one call may append. A larger length field is treated as damage, and no memory is allocated for it. */
 export const MAX_BODY_BYTES = 256 * 2 ** 20;
 
 const CRC_AT = 4;
@@ -13,29 +13,29 @@ const COUNT_AT = 12;
 const FIRST_AT = 16;
 const DURABLE_AT = 24;
 const TWO_32 = 2 ** 32;
-/** High half of a safe integer stays below this. */
+/** The high 32 bits of a safe integer are below this value. */
 const HIGH_LIMIT = 2 ** 21;
 
 export const BatchKind = { records: 1, mark: 2, cleaned: 3 } as const;
 export type BatchKind = (typeof BatchKind)[keyof typeof BatchKind];
 
 export interface BatchFrame {
-  /** Checked against `BatchKind` by the reader: an unknown kind in a whole batch was written by a newer orchd. */
+  /** The reader checks this against `BatchKind`. An intact batch of an unknown kind was written by a newer orchd. */
   kind: number;
   first: number;
   count: number;
-  /** Highest record known to be synced when the batch was written. */
+  /** The highest record that was known to be synced when the batch was written. */
   durable: number;
 }
 
 export interface DecodedBatch extends BatchFrame {
   bodyStart: number;
   bodyEnd: number;
-  /** Where the next batch begins. */
+  /** The offset of the next batch. */
   end: number;
 }
 
-/** Bytes that a batch with this body takes up in a segment. */
+/** Returns the size in a segment of a batch with a body of this size. */
 export function batchBytes(bodyBytes: number): number {
   return align(FRAME_BYTES + bodyBytes);
 }
@@ -44,7 +44,7 @@ export function align(offset: number): number {
   return Math.ceil(offset / ALIGNMENT) * ALIGNMENT;
 }
 
-/** Checksums of one segment: its salt makes a batch of another segment, or of the file's former life, invalid. */
+/** Encodes and checks the batches of one segment. The salt invalidates batches from other segments and from earlier uses of the file. */
 export class BatchCodec {
   readonly #saltCrc: number;
 
@@ -52,7 +52,7 @@ export class BatchCodec {
     this.#saltCrc = crc32(salt);
   }
 
-  /** Writes the batch at `at`, a multiple of 8, and returns its end. `bodyBytes` is the exact length of the body's texts in UTF-8. */
+  /** Writes a batch at offset `at`, a multiple of 8, and returns its end. `bodyBytes` must be the exact length of the body in UTF-8. */
   encode(into: Buffer, at: number, frame: BatchFrame, body: readonly string[], bodyBytes: number): number {
     const bodyStart = at + FRAME_BYTES;
     const end = align(bodyStart + bodyBytes);
@@ -66,15 +66,15 @@ export class BatchCodec {
     writeInteger(into, frame.durable, at + DURABLE_AT);
     let written = 0;
     for (const text of body) written += into.write(text, bodyStart + written, bodyBytes - written, 'utf8');
-    if (written !== bodyBytes) throw new Error(`The body takes ${written} bytes, not ${bodyBytes}.`);
+    if (written !== bodyBytes) throw new Error(`The body has ${written} bytes, but ${bodyBytes} were expected.`);
     into.fill(0, bodyStart + bodyBytes, end);
     into.writeUInt32LE(this.#crc(into, at, end), at + CRC_AT);
     return end;
   }
 
   /**
-   * The batch at `at`, or undefined where the bytes are not a whole batch. `from` is the segment's content; it must be
-   * filled up with zeroes to a multiple of 8, so that a file cut inside the last batch's filling still holds that batch.
+   * Returns the batch at offset `at`, or undefined if there is no intact batch. `from` is the content of the segment. It must be padded
+   * with zeroes to a multiple of 8, so that a file truncated inside the padding of its last batch still contains that batch.
    */
   decode(from: Buffer, at: number): DecodedBatch | undefined {
     if (at + FRAME_BYTES > from.length || from[at] !== BATCH_MARK || from[at + 2] !== 0 || from[at + 3] !== 0) return undefined;
@@ -95,7 +95,7 @@ export class BatchCodec {
   }
 }
 
-/** Two halves: a BigInt per field would be garbage in the hottest loop of the log. */
+/** Writes two 32-bit halves, because a BigInt per field would create garbage in the hottest loop of the log. */
 function writeInteger(into: Buffer, value: number, at: number): void {
   into.writeUInt32LE(value % TWO_32, at);
   into.writeUInt32LE(Math.floor(value / TWO_32), at + 4);

@@ -2,7 +2,7 @@ import { OrchdError } from '../../../contract/errors.js';
 import { BatchKind, MAX_BODY_BYTES } from './batch-codec.js';
 import { PendingBatch, type Reserve } from './pending-batch.js';
 
-/** Where the flusher finds what to write: batches in the order of their first append. */
+/** The batches that are waiting to be written, in the order of their first append. */
 export class BatchQueue {
   #batches: PendingBatch[] = [];
   #bytes = 0;
@@ -13,17 +13,17 @@ export class BatchQueue {
     private readonly commit: { hurry(): void; askForSync(): void },
   ) {}
 
-  /** Body bytes that wait for their write. */
+  /** The total body size of the waiting batches. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Even the smallest enqueue would be refused. */
+  /** True if even the smallest enqueue would be rejected. */
   get isFull(): boolean {
     return this.#bytes >= this.limits.waitingBytes;
   }
 
-  /** A caller waits for the write of a batch, not for its sync. */
+  /** True if a caller is waiting for a batch to be written, rather than synced. */
   get wantsWrite(): boolean {
     return this.#batches.some((batch) => batch.wantsWrite);
   }
@@ -36,13 +36,13 @@ export class BatchQueue {
     return this.#batches.at(-1);
   }
 
-  /** Throws `storage_busy` for an enqueue above the limit, `invalid_argument` for what no batch can hold. */
+  /** Throws `storage_busy` for an enqueue above the limit, and `invalid_argument` for records that no batch can hold. */
   append(records: readonly string[], reserve: Reserve, knownBytes?: number): PendingBatch {
-    const { bytes, count } = knownBytes === undefined ? measured(records) : { bytes: knownBytes, count: records.length };
+    const { bytes, count } = knownBytes === undefined ? measure(records) : { bytes: knownBytes, count: records.length };
     if (count === 0 || bytes > MAX_BODY_BYTES) {
-      throw new OrchdError('invalid_argument', `An append is 1..${MAX_BODY_BYTES} bytes of lines that end with a line feed, not ${bytes}.`);
+      throw new OrchdError('invalid_argument', `An append must be 1-${MAX_BODY_BYTES} bytes of complete lines, but has ${bytes} bytes.`);
     }
-    // A call larger than the limit is taken when nothing else waits: refusing it for ever would be no backpressure.
+    // A call that exceeds the limit by itself is accepted when the queue is empty. Otherwise it could never succeed.
     if (reserve === 'enqueue' && this.#bytes > 0 && this.#bytes + bytes > this.limits.waitingBytes) {
       throw new OrchdError('storage_busy', `${this.#bytes} bytes are waiting for the disk.`);
     }
@@ -53,7 +53,7 @@ export class BatchQueue {
     return batch;
   }
 
-  /** A batch of the log's own: one record number, nothing shared. */
+  /** Appends one of the log's own batches. It takes one record number and is not shared with other appends. */
   appendOwn(kind: BatchKind, text: string): PendingBatch {
     const batch = new PendingBatch(kind, kind === BatchKind.cleaned ? 'compactor' : 'settle', this.syncs, this.commit);
     batch.mustBeKept = true;
@@ -64,8 +64,9 @@ export class BatchQueue {
   }
 
   /**
-   * The batch to write next: the first, or, where there is no room for it, the first of the compactor's, which makes room. A batch of
-   * the compactor so goes past older ones of others, never behind younger ones: what it copied is not older than what stands before it.
+   * Returns the batch to write next. If the first batch does not fit, this is the first compactor batch that does, because compaction frees
+   * space. A compactor batch can therefore overtake older batches, but newer ones never overtake it. As a result, a copy is never older
+   * than the records that precede it in the log.
    */
   next(hasRoom: (batch: PendingBatch) => boolean): PendingBatch | undefined {
     const first = this.#batches[0];
@@ -73,7 +74,7 @@ export class BatchQueue {
     return this.#batches.find((batch) => batch.forCompactor && hasRoom(batch));
   }
 
-  /** What can be refused, and does not fit. */
+  /** Returns the batches that do not fit and can still be rejected. */
   enqueuesWithout(hasRoom: (batch: PendingBatch) => boolean): PendingBatch[] {
     return this.#batches.filter((batch) => !batch.mustBeKept && !hasRoom(batch));
   }
@@ -83,7 +84,7 @@ export class BatchQueue {
     this.#bytes -= batch.bodyBytes;
   }
 
-  /** Batches that were taken to be written, and could not be. A mark is not worth a second try. */
+  /** Returns batches to the queue after their write failed. Marks are dropped, because they are not worth a retry. */
   putBack(batches: readonly PendingBatch[]): void {
     const kept = batches.filter(({ kind }) => kind !== BatchKind.mark);
     this.#batches.unshift(...kept);
@@ -97,20 +98,20 @@ export class BatchQueue {
     return all;
   }
 
-  /** Where a disk falls behind, enqueues stand apart from what must be kept, so that they can be refused when it is full. */
+  /** When the disk falls behind, enqueues get batches of their own, so that they can be rejected if the disk fills up. */
   #openBatch(bytes: number, reserve: Reserve): PendingBatch {
     const last = this.last;
-    const sameSide = last?.kind === BatchKind.records && last.forCompactor === (reserve === 'compactor');
-    const sameFate = last?.reserve === reserve || this.#batches.length === 1;
-    if (sameSide && sameFate && last.bodyBytes + bytes <= this.limits.batchBytes) return last;
+    const sameWriter = last?.kind === BatchKind.records && last.forCompactor === (reserve === 'compactor');
+    const samePurpose = last?.reserve === reserve || this.#batches.length === 1;
+    if (sameWriter && samePurpose && last.bodyBytes + bytes <= this.limits.batchBytes) return last;
     const batch = new PendingBatch(BatchKind.records, reserve, this.syncs, this.commit);
     this.#batches.push(batch);
     return batch;
   }
 }
 
-/** No lines where one of the texts does not end with a line feed. */
-function measured(texts: readonly string[]): { bytes: number; count: number } {
+/** The count is 0 if any of the strings does not end with a line feed. */
+function measure(texts: readonly string[]): { bytes: number; count: number } {
   let bytes = 0;
   let count = 0;
   for (const text of texts) {
@@ -122,7 +123,7 @@ function measured(texts: readonly string[]): { bytes: number; count: number } {
   return { bytes, count };
 }
 
-/** 0 where the text does not end with a line feed. */
+/** Returns 0 if the string does not end with a line feed. */
 export function countLines(text: string): number {
   let count = 0;
   let end = 0;

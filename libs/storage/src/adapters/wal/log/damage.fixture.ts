@@ -6,7 +6,7 @@ import { decodeHeader, encodeHeader, HEADER_BYTES, type SegmentHeader } from './
 
 const LENGTH_AT = 8;
 
-/** Opening refuses, names the place, and has not changed a byte. */
+/** Asserts that opening fails, reports the location, and changes nothing. */
 export async function expectRefusal(machine: LogMachine, segment: number, reason: string): Promise<void> {
   const before = machine.files.map((name) => [name, machine.bytesOf(name)] as const);
   const error = await machine.reopen().catch((thrown: unknown) => thrown);
@@ -17,7 +17,7 @@ export async function expectRefusal(machine: LogMachine, segment: number, reason
   for (const [name, bytes] of before) expect(machine.bytesOf(name).equals(bytes)).toBe(true);
 }
 
-/** Offsets of the batches of a segment. */
+/** Returns the offsets of the batches in a segment. */
 export function batchOffsets(bytes: Buffer): number[] {
   const codec = new BatchCodec(headerOf(bytes).salt);
   const offsets: number[] = [];
@@ -28,7 +28,7 @@ export function batchOffsets(bytes: Buffer): number[] {
   return offsets;
 }
 
-/** Appends a whole batch to a segment, as another writer would have. */
+/** Appends an intact batch to a segment, as another writer would. */
 export function addBatch(machine: LogMachine, segment: number, kind: number, first: number, body = ''): void {
   machine.damage(segment, (bytes) => {
     const end = endOfBatches(bytes);
@@ -43,7 +43,7 @@ export function batchAt(bytes: Buffer, offset: number): DecodedBatch | undefined
   return new BatchCodec(headerOf(bytes).salt).decode(bytes, offset);
 }
 
-/** Gives a segment another header, whole in itself. */
+/** Replaces the header of a segment with another valid one. */
 export function changeHeader(machine: LogMachine, segment: number, change: Partial<SegmentHeader>, version?: number): void {
   machine.damage(segment, (bytes) => void encodeHeader({ ...headerOf(bytes), ...change }, version).copy(bytes));
 }
@@ -59,7 +59,7 @@ export function endOfBatches(bytes: Buffer): number {
   return last === undefined ? HEADER_BYTES : last + batchBytes(bytes.readUInt32LE(last + LENGTH_AT));
 }
 
-/** Up to the mark that a clean close leaves. */
+/** Stops before the mark that a clean close writes. */
 export function acknowledgedBytes(bytes: Buffer): number {
   const last = batchOffsets(bytes).at(-1) ?? 0;
   return bytes[last + 1] === BatchKind.mark ? last : endOfBatches(bytes);
@@ -71,7 +71,7 @@ export function withFlippedBit(bytes: Buffer, at: number): Buffer {
   return changed;
 }
 
-/** Where the text of the batch ends: cutting the filling behind it costs nothing. */
+/** Returns the end of the batch's body. Truncating the padding after it loses nothing. */
 export function endOfText(bytes: Buffer, offsets: number[], index: number): number {
   const at = offsets[index] ?? 0;
   return at + FRAME_BYTES + bytes.readUInt32LE(at + LENGTH_AT);

@@ -1,7 +1,7 @@
 import { OrchdError } from '../../../contract/errors.js';
 import { errorCode } from './file-system.js';
 
-/** The log is not what it must be, and going on would hide a loss. Nothing has been changed. */
+/** The log is damaged, and continuing would hide data loss. Nothing has been changed. */
 export class LogDamagedError extends OrchdError {
   constructor(
     readonly folder: string,
@@ -12,12 +12,12 @@ export class LogDamagedError extends OrchdError {
     super(
       'storage_damaged',
       `${file}, offset ${offset}: ${reason}. Nothing was changed. ` +
-        `What is whole can be copied into a new folder: orchd wal salvage ${folder} --to NEW_DIR`,
+        `To copy the intact records to a new directory, run: orchd wal salvage ${folder} --to NEW_DIR`,
     );
   }
 }
 
-/** An I/O error by the name that callers know; what is an OrchdError already stays what it is. */
+/** Wraps an I/O error as `storage_unavailable`. An OrchdError is returned unchanged. */
 export function unavailable(doing: string, cause: unknown): OrchdError {
   if (cause instanceof OrchdError) return cause;
   return new OrchdError('storage_unavailable', `${doing}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
@@ -27,7 +27,7 @@ export function lacksSpace(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(errorCode(error) ?? '');
 }
 
-/** No space now, or no descriptor: worth another try later, and no reason to doubt what was written before. */
-export function passes(error: unknown): boolean {
+/** Running out of space, descriptors or memory is worth a retry, and does not affect what was written earlier. */
+export function isTransient(error: unknown): boolean {
   return lacksSpace(error) || ['EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error) ?? '');
 }

@@ -4,10 +4,10 @@ import { segmentName } from './file-names.js';
 import { codeOf, LogMachine, numbered, settled } from './log.fixture.js';
 import { systemError, type Call } from './memory-file-system.fixture.js';
 
-/** Many hundred openings in one test, on a machine that may be busy. */
+/** One test opens the log hundreds of times, on a machine that may be busy. */
 jest.setTimeout(60_000);
 
-/** What a caller was told about each record. */
+/** The result that the caller received for each record. */
 interface Ledger {
   acked: string[];
   refused: string[];
@@ -16,11 +16,11 @@ interface Ledger {
 
 const RECORDS = numbered(40, 180);
 
-/** A boot with everything that a log does: several segments, lazy records, a removed segment, a close. */
+/** Runs a boot that uses everything: several segments, unsynced records, a removed segment and a close. */
 async function scenario(machine: LogMachine, fault: (call: Call) => string | undefined): Promise<{ ledger: Ledger; failed: boolean }> {
   const ledger: Ledger = { acked: [], refused: [], unknown: [] };
   const { log, states, clock } = await machine.open({ preamble: () => 'state\n' }, { fault });
-  /** A full disk is looked at again every second; an answer that still does not come then may come at close. */
+  /** A full disk is retried every second. A result that is still pending then may arrive on close. */
   const soon = async (answer: Promise<unknown>) => {
     let come = false;
     void answer.finally(() => (come = true));
@@ -47,7 +47,7 @@ async function scenario(machine: LogMachine, fault: (call: Call) => string | und
   return { ledger, failed: states.some(({ state }) => state === 'failed') };
 }
 
-/** Segment 1 may be gone by then: what it held was given up with it. */
+/** Segment 1 may have been removed by then, together with its records. */
 function expectHonest(records: string[], { acked, refused }: Ledger): void {
   const kept = records.filter((record) => record !== 'state' && record !== 'old');
   const oldest = RECORDS.indexOf(kept[0] ?? '');

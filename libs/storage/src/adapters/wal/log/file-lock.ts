@@ -12,8 +12,8 @@ const { O_CREAT, O_RDONLY, O_RDWR } = fs.constants;
 const [open, close] = [promisify(fs.open), promisify(fs.close)];
 
 /**
- * Systems that lock a file as they open it: macOS and FreeBSD by O_EXLOCK or O_SHLOCK with O_NONBLOCK, which is flock(2); Windows by libuv's
- * UV_FS_O_EXLOCK, which shares the file with no other handle.
+ * These systems can lock a file while opening it. macOS and FreeBSD use O_EXLOCK or O_SHLOCK with O_NONBLOCK, which is equivalent to
+ * flock(2). Windows uses libuv's UV_FS_O_EXLOCK, which shares the file with no other handle.
  */
 const LOCK_FLAGS: Partial<Record<NodeJS.Platform, Record<Sharing, number>>> = {
   darwin: { exclusive: 0x24, shared: 0x14 },
@@ -23,8 +23,8 @@ const LOCK_FLAGS: Partial<Record<NodeJS.Platform, Record<Sharing, number>>> = {
 const HELD_BY_ANOTHER = ['EAGAIN', 'EBUSY'];
 
 /**
- * Opens a file with a lock on it that the kernel holds until the descriptor is closed or the process dies: exclusively, the file made where it
- * is missing, or shared with other readers. `undefined`: another process has it.
+ * Opens and locks a file. The kernel holds the lock until the descriptor is closed or the process dies. An exclusive lock creates the file
+ * if it is missing. Resolves with undefined if another process holds a conflicting lock.
  */
 export async function openLocked(file: string, sharing: Sharing): Promise<number | undefined> {
   const flags = sharing === 'exclusive' ? O_RDWR | O_CREAT : O_RDONLY;
@@ -47,8 +47,8 @@ export async function openLocked(file: string, sharing: Sharing): Promise<number
 }
 
 /**
- * On Linux: the lock of orchd 0.1.0, where its addon loads, and flock(2), which every orchd takes. They do not see each other, so a process
- * that has only one of the two has neither.
+ * Takes both locks that exist on Linux: the lock of orchd 0.1.0, if its addon loads, and flock(2), which all later versions take. The two
+ * do not exclude each other, so a process must get both.
  */
 async function lock(descriptor: number, sharing: Sharing): Promise<boolean> {
   const addon = await import('fs-native-extensions').catch(() => undefined);
@@ -56,23 +56,23 @@ async function lock(descriptor: number, sharing: Sharing): Promise<boolean> {
   try {
     return await flock(descriptor, sharing);
   } catch (error) {
-    // A system without the program, or a volume without this kind of lock.
+    // The `flock` program is missing, or the volume does not support this kind of lock.
     if (addon !== undefined) return true;
     if (errorCode(error) !== 'ENOENT') throw error;
-    throw new Error('neither the package fs-native-extensions nor the program flock (util-linux, BusyBox) is there', { cause: error });
+    throw new Error('install either the fs-native-extensions package or the flock program (util-linux, BusyBox)', { cause: error });
   }
 }
 
 /**
- * Node has no call for flock(2). The lock belongs to the open file, not to a process: so the program `flock`, a part of Debian, Alpine (BusyBox)
- * and others, takes it on the descriptor that it is given, ends, and the lock stays.
+ * Node has no binding for flock(2), so this runs the `flock` program, which ships with Debian, Alpine (BusyBox) and others. The lock
+ * belongs to the open file rather than to a process, so it remains after the program exits.
  */
 async function flock(descriptor: number, sharing: Sharing): Promise<boolean> {
   const program = spawn('flock', [sharing === 'exclusive' ? '-x' : '-s', '-n', '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] });
-  const [complaint] = await Promise.all([text(program.stdio[2]!), once(program, 'close')]);
+  const [stderr] = await Promise.all([text(program.stdio[2]!), once(program, 'close')]);
   const { exitCode } = program;
   if (exitCode === 0) return true;
-  // Both programs also end with 1 where another process has the lock, and then say nothing.
-  if (exitCode === 1 && complaint === '') return false;
-  throw new Error(`the program flock failed: ${complaint.trim() || `exit code ${exitCode}`}`);
+  // Both implementations exit with 1 and print nothing if another process holds the lock.
+  if (exitCode === 1 && stderr === '') return false;
+  throw new Error(`the flock program failed: ${stderr.trim() || `exit code ${exitCode}`}`);
 }

@@ -4,18 +4,18 @@ const BROKEN = /^wal-\d{10,15}-\d{10,15}\.broken$/;
 const DRAFT = /^(wal|spare)-[\d-]+\.(tmp|broken)\.new$/;
 
 export const LOCK_NAME = 'LOCK';
-/** There where the jobs of the folder were moved to another storage. */
+/** This file exists if the jobs in the directory were moved to another storage. */
 export const MIGRATED_NAME = 'MIGRATED';
 
-/** What a log's folder holds, by the names alone; anything else in it is not ours. */
+/** The files of a data directory, classified by name. Files with other names are ignored. */
 export interface FolderContents {
-  /** Ascending. */
+  /** In ascending order. */
   segments: number[];
   /** Oldest first. */
   spares: number[];
   /** Oldest first. */
   broken: string[];
-  /** Files that their writer never finished. */
+  /** Files that were never completed. */
   drafts: string[];
 }
 
@@ -31,7 +31,7 @@ export function brokenName(segment: number, offset: number): string {
   return `wal-${digits(segment)}-${digits(offset)}.broken`;
 }
 
-/** The name of a file until its content is synced. */
+/** A file has this name until its content is synced. */
 export function draftName(name: string): string {
   return `${name}.new`;
 }
@@ -53,7 +53,7 @@ function numbersOf(names: string[], pattern: RegExp, nameOf: (number: number) =>
   });
 }
 
-/** Ten digits sort like numbers for the first ten thousand million segments. */
+/** With ten digits, the first ten billion segment names sort in numeric order. */
 function digits(value: number): string {
   return String(value).padStart(10, '0');
 }

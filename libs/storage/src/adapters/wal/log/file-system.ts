@@ -1,83 +1,83 @@
 /**
- * What the log needs of a file system, and nothing more, so that a test can put one below it that fails, tears, fills up or loses
- * what was not synced. Failures are rejections with the operating system's `code` (`ENOSPC`, `EIO`, `EEXIST` ...).
+ * The file operations that the log needs. Tests supply an implementation that fails, tears writes, fills up or loses unsynced data. A
+ * failure is a rejection with the operating system's `code`, such as `ENOSPC`, `EIO` or `EEXIST`.
  */
 export interface FileSystem {
-  /** Makes the folder (0700) with its parents where missing; each made folder's own name is synced. */
+  /** Creates the directory (mode 0700) and any missing parents, and syncs the name of each directory that it creates. */
   makeFolder(path: string): Promise<void>;
   openFolder(path: string): Promise<OpenFolder>;
-  /** Names, in no particular order. */
+  /** Lists the file names, in no particular order. */
   list(folder: string): Promise<string[]>;
-  /** Without opening it: a pipe would wait for its other end for ever. */
+  /** Returns a file's metadata without opening it, because opening a pipe could block forever. */
   look(path: string): Promise<FileFacts>;
   /**
-   * `create` makes a new file (0600) and fails with `EEXIST` where there is one; the other two fail with `ENOENT` where there is none, and
-   * at once where there is something else than a regular file.
+   * `create` creates a file (mode 0600) and fails with `EEXIST` if it exists. The other modes fail with `ENOENT` if the file is missing,
+   * and fail immediately if it is not a regular file.
    */
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile>;
   /**
-   * Opens a file and locks it until it is closed or the process dies: exclusively, the file made where it is missing, or shared with other
-   * readers. `undefined`: another process has it.
+   * Opens a file and locks it until it is closed or the process dies. An exclusive lock creates the file if it is missing. Resolves with
+   * undefined if another process holds a conflicting lock.
    */
   openLocked(path: string, sharing: 'exclusive' | 'shared'): Promise<OpenFile | undefined>;
-  /** A second name for a file; fails with `EEXIST`, never replaces. */
+  /** Creates a hard link. Fails with `EEXIST` instead of replacing a file. */
   link(from: string, to: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
-  /** Bytes that this process may still write. */
+  /** Returns how many bytes this process can still write. */
   freeBytes(folder: string): Promise<number>;
 }
 
 export interface FileFacts {
   bytes: number;
-  /** So many names in the file system stand for this one file. */
+  /** The number of hard links to the file. */
   names: number;
-  /** No folder, pipe, socket or device. */
+  /** False for a directory, pipe, socket or device. */
   isRegular: boolean;
 }
 
-/** Names made, renamed or removed in a folder survive a power cut once `sync` has resolved. */
+/** Files that were created, renamed or removed in a directory survive a power cut once `sync` has resolved. */
 export interface OpenFolder {
   sync(): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface OpenFile {
-  /** Fills `into` from `position` on; resolves with the bytes read, fewer only at the end of the file. */
+  /** Fills `into`, starting at `position` in the file. Resolves with the byte count, which is smaller only at the end of the file. */
   read(into: Buffer, position: number): Promise<number>;
-  /** Writes the first `length` bytes; resolves with the bytes written, which may be fewer, with no error (a disk filling up). */
+  /** Writes the first `length` bytes and resolves with the number written. A disk that is filling up can write fewer without an error. */
   write(from: Buffer, length: number, position: number): Promise<number>;
   /**
-   * The same, blocking: for the page cache a few kilobytes are a matter of microseconds, the way through the thread pool is not. Throws where
-   * `write` rejects.
+   * The blocking form of `write`. The page cache accepts a few kilobytes in microseconds, which is much faster than a round trip through
+   * the thread pool. Throws if `write` would reject.
    */
   writeNow(from: Buffer, length: number, position: number): number;
-  /** fdatasync: contents and size. */
+  /** Syncs the content and size of the file (fdatasync). */
   sync(): Promise<void>;
-  /** The same, blocking, in ms: without the way through the thread pool, which takes longer than a sync that does nothing. */
+  /** Runs a blocking sync and returns its duration in ms. A round trip through the thread pool would hide a sync that does nothing. */
   timeSync(): number;
   truncate(length: number): Promise<void>;
   size(): Promise<number>;
-  /** Whether `path` stands for this very file, and neither for another one nor for none. */
+  /** Checks whether `path` still refers to this file. */
   hasName(path: string): Promise<boolean>;
   close(): Promise<void>;
 }
 
-/** Asks for no `instanceof`: an error of the system may come from another realm (a test runner's, a worker's). */
+/** Avoids `instanceof`, because a system error can come from another realm, such as a test runner or a worker. */
 export function errorCode(error: unknown): string | undefined {
   return typeof error === 'object' && error !== null && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
 }
 
-/** An open file was deleted, or its name given to another one: what is written into it is lost. An error proves neither. */
+/** Checks whether an open file was deleted or replaced, in which case writes to it are lost. An error proves neither. */
 export async function isGone(file: OpenFile, path: string): Promise<boolean> {
   return !(await file.hasName(path).catch(() => true));
 }
 
-/** Writes on after a short write, so that a disk that is full says so itself. */
+/** Continues after a short write, so that a full disk reports its own error. */
 export async function writeAll(file: OpenFile, bytes: Buffer, position: number): Promise<void> {
   for (let done = 0; done < bytes.length;) {
     const count = await file.write(bytes.subarray(done), bytes.length - done, position + done);
-    if (count === 0) throw new Error(`Nothing more could be written at offset ${position + done}.`);
+    if (count === 0) throw new Error(`No more bytes could be written at offset ${position + done}.`);
     done += count;
   }
 }

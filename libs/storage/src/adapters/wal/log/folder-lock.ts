@@ -8,37 +8,37 @@ import type { LogOptions } from './log-options.js';
 
 const LINE_BYTES = 64;
 const LOCK_BYTES = 512;
-const BEGUN_LINE = /^boot (\d{1,15}) pid (\d{1,10}) segment (\d{1,15}) *\n$/;
+const SEGMENT_LINE = /^boot (\d{1,15}) pid (\d{1,10}) segment (\d{1,15}) *\n$/;
 const HOLDER_LINE = /^held since boot (\d{1,15}) by pid (\d{1,10}) on (\S+)\n/;
 
-/** The last boot that began a segment in a folder, and that segment, as far as LOCK knows; 0 for none. */
-export interface LastBegun {
+/** The last boot that started a segment, and that segment, according to LOCK. Both are 0 if there is none. */
+export interface LastSegment {
   boot: number;
   segment: number;
 }
 
-interface LockText extends LastBegun {
+interface LockText extends LastSegment {
   bytes: Buffer;
-  /** The process that holds the folder, if one does; undefined where LOCK does not tell. */
+  /** The process that holds the lock, or undefined if LOCK does not record one. */
   holder: { pid: number; host?: string } | undefined;
 }
 
-/** One process per folder. The kernel frees the lock when the process dies, so a stale one cannot exist. */
+/** Allows one process per data directory. The kernel releases the lock when the process dies, so it cannot go stale. */
 export class FolderLock {
   private constructor(
     private readonly fs: FileSystem,
     private readonly path: string,
     private readonly file: OpenFile,
-    /** When the lock was taken. */
-    readonly lastBegun: LastBegun,
-    /** What LOCK says while it is free. */
-    private atRest: Buffer,
+    /** The values at the time the lock was taken. */
+    readonly lastSegment: LastSegment,
+    /** The content of LOCK while no process holds it. */
+    private unlockedContent: Buffer,
   ) {}
 
   /**
-   * Rejects with `storage_locked` while another process has the folder; not a byte of it is touched then.
+   * Rejects with `storage_locked` if another process holds the lock. In that case the directory is not modified.
    *
-   * @param waits asked then, with the holder's name where it is known: resolves with true when it is time to try again
+   * @param waits Called while the lock is held elsewhere, with the holder if it is known. Resolves with true to try again.
    */
   static async take(fs: FileSystem, folder: string, waits: LogOptions['waitsForFolder'] = async () => false): Promise<FolderLock> {
     const lockPath = path.join(folder, LOCK_NAME);
@@ -49,7 +49,7 @@ export class FolderLock {
         if (!(await waits(holder))) throw lockedError(folder, holder);
       }
       const { boot, segment, bytes } = await readText(file);
-      // Only names the holder to other processes: a full disk may refuse it.
+      // This line is only informational, so it does not matter if a full disk rejects it.
       await writeAll(file, holderLine(boot), LINE_BYTES).catch(() => undefined);
       return new FolderLock(fs, lockPath, file, { boot, segment }, bytes);
     } catch (error) {
@@ -58,43 +58,43 @@ export class FolderLock {
     }
   }
 
-  /** Tells others, and the next opening, which boot writes here, and where. To be called once the segment is on disk. */
-  async announce({ boot, segment }: LastBegun): Promise<void> {
+  /** Records the current boot and segment for other processes and the next start. Call it once the segment is on disk. */
+  async announce({ boot, segment }: LastSegment): Promise<void> {
     const line = Buffer.from(`boot ${boot} pid ${process.pid} segment ${segment}`.padEnd(LINE_BYTES - 1) + '\n');
     await writeAll(this.file, Buffer.concat([line, holderLine(boot)]), 0);
-    this.atRest = line;
+    this.unlockedContent = line;
   }
 
   /**
-   * Rejects with `storage_unavailable` when the folder is no longer this boot's. Looks at LOCK by name: a lock can be lost (a network disk),
-   * and then a higher boot there has taken over; a folder can be deleted or replaced while its files are open, and then LOCK is gone or
-   * another file. What cannot be read proves nothing.
+   * Rejects with `storage_unavailable` if this boot has lost the directory. LOCK is opened by name to detect two cases. On a network disk
+   * the lock can be lost, and LOCK then shows a higher boot. If the directory was deleted or replaced while its files were open, LOCK is
+   * missing or is a different file. A read error proves neither.
    */
   async assertHeldBy(boot: number): Promise<void> {
     const folder = path.dirname(this.path);
     const text = await readLock(this.fs, folder).catch(() => undefined);
     if (text && text.boot > boot) {
-      throw new OrchdError('storage_unavailable', `Boot ${text.boot} has taken over ${folder}; this one is boot ${boot}.`);
+      throw new OrchdError('storage_unavailable', `Boot ${text.boot} has taken over ${folder} from this process, which is boot ${boot}.`);
     }
     if (await isGone(this.file, this.path)) {
       throw new OrchdError('storage_unavailable', `${folder} was deleted or replaced while it was in use: its ${LOCK_NAME} is gone.`);
     }
   }
 
-  /** @param hasFailed then nothing is written any more */
+  /** @param hasFailed If true, nothing more is written. */
   async release(hasFailed = false): Promise<void> {
-    if (!hasFailed) await this.#forgetHolder().catch(() => undefined);
+    if (!hasFailed) await this.#clearHolder().catch(() => undefined);
     await this.file.close();
   }
 
-  async #forgetHolder(): Promise<void> {
-    await writeAll(this.file, this.atRest.subarray(LINE_BYTES), LINE_BYTES);
-    await this.file.truncate(this.atRest.length);
+  async #clearHolder(): Promise<void> {
+    await writeAll(this.file, this.unlockedContent.subarray(LINE_BYTES), LINE_BYTES);
+    await this.file.truncate(this.unlockedContent.length);
   }
 }
 
-/** What LOCK says, without taking the lock. */
-export async function lastBegunIn(fs: FileSystem, folder: string): Promise<LastBegun> {
+/** Reads LOCK without taking the lock. */
+export async function lastSegmentIn(fs: FileSystem, folder: string): Promise<LastSegment> {
   try {
     return await readLock(fs, folder);
   } catch (error) {
@@ -104,10 +104,11 @@ export async function lastBegunIn(fs: FileSystem, folder: string): Promise<LastB
 }
 
 /**
- * Keeps every orchd out of a log's folder until the returned function is called, so that what is read there holds still. Any number of
- * readers may do so at once. Safe on a read-only folder: LOCK is neither written nor made, and where there is none no orchd can be running.
+ * Keeps writers out of a data directory until the returned function is called, so that it can be read consistently. Any number of readers
+ * can do this at once. It works on a read-only directory, because LOCK is neither written nor created. If LOCK is missing, no orchd can be
+ * running there.
  *
- * Rejects with `storage_locked` while an orchd has the folder.
+ * Rejects with `storage_locked` while an orchd process is using the directory.
  */
 export async function lockWritersOut(fs: FileSystem, folder: string): Promise<() => Promise<void>> {
   try {
@@ -123,18 +124,18 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
 function lockedError(folder: string, holder: string | undefined): OrchdError {
   return new OrchdError(
     'storage_locked',
-    `${folder} is in use by another orchd (${holder ?? 'its pid is not known here'}). Several processes at once need Redis or PostgreSQL.`,
+    `${folder} is in use by another orchd (${holder ?? 'pid unknown'}). To run several processes, use Redis or PostgreSQL.`,
   );
 }
 
 /**
- * Names the process that has the folder: `pid 12`, with its host where that is another machine or container. `undefined` where LOCK names none
- * that lives: an older orchd is still reading its log, or a command that only reads keeps orchd out.
+ * Describes the process that holds the lock, such as `pid 12`, and adds the host if that is another machine or container. Returns undefined
+ * if LOCK lists no live process. That happens while an older orchd is replaying its log, or while a read-only command holds the lock.
  */
 async function holderIn(fs: FileSystem, folder: string): Promise<string | undefined> {
   const { holder } = await readLock(fs, folder).catch(() => ({ holder: undefined }));
   if (holder?.host !== undefined && holder.host !== hostname()) return `pid ${holder.pid} on ${holder.host}`;
-  // Without a host the pid may be one of another container, where it can be the same as here.
+  // Without a host, the pid may belong to another container, where it can equal the pid of this process.
   const isKnown = holder !== undefined && isAlive(holder.pid) && (holder.host !== undefined || holder.pid !== process.pid);
   return isKnown ? `pid ${holder.pid}` : undefined;
 }
@@ -164,10 +165,10 @@ async function readText(file: OpenFile): Promise<LockText> {
   const buffer = Buffer.alloc(LOCK_BYTES);
   const bytes = buffer.subarray(0, await file.read(buffer, 0));
   const text = bytes.toString('latin1');
-  const [, boot = 0, pid, segment = 0] = BEGUN_LINE.exec(text.slice(0, LINE_BYTES)) ?? [];
+  const [, boot = 0, pid, segment = 0] = SEGMENT_LINE.exec(text.slice(0, LINE_BYTES)) ?? [];
   const [, heldSince, holderPid, host] = HOLDER_LINE.exec(text.slice(LINE_BYTES)) ?? [];
-  const begun = { boot: Number(boot), segment: Number(segment), bytes };
-  // An orchd that writes no second line leaves one from before it.
-  if (heldSince !== undefined && Number(heldSince) === begun.boot) return { ...begun, holder: { pid: Number(holderPid), host } };
-  return { ...begun, holder: pid === undefined ? undefined : { pid: Number(pid) } };
+  const last = { boot: Number(boot), segment: Number(segment), bytes };
+  // An older orchd does not write the second line, so that line can be left over from an earlier boot.
+  if (heldSince !== undefined && Number(heldSince) === last.boot) return { ...last, holder: { pid: Number(holderPid), host } };
+  return { ...last, holder: pid === undefined ? undefined : { pid: Number(pid) } };
 }

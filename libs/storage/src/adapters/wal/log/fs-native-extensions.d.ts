@@ -1,5 +1,5 @@
-/** The package ships no types; of it we use one call. An OFD lock on Linux: bound to the open file, released by the kernel with it. */
+/** The package ships no types. On Linux it takes an OFD lock, which the kernel releases when the file is closed. */
 declare module 'fs-native-extensions' {
-  /** Over the whole file, without waiting. False: another process holds it. */
+  /** Locks the whole file without waiting. Returns false if another process holds the lock. */
   export function tryLock(descriptor: number, options: { shared: boolean }): boolean;
 }

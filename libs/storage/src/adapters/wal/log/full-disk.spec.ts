@@ -3,7 +3,7 @@ import { HEADER_BYTES } from './segment-header.js';
 
 const RECORD = `${'x'.repeat(500)}\n`;
 
-/** A log of some segments on a disk that has no space left for another spare, in the state `full`. */
+/** Returns a log of several segments in the state `full`, on a disk that has no space for another spare. */
 async function fullLog(segments = 1): Promise<OpenedLog & { machine: LogMachine }> {
   const machine = new LogMachine();
   const opened = await machine.open();
@@ -58,7 +58,7 @@ describe('a full disk', () => {
     const machine = new LogMachine();
     const { log, clock } = await machine.open();
     machine.disk.capacityBytes = machine.disk.usedBytes;
-    // More than one batch, so that the enqueue has one of its own.
+    // This is more than one batch, so that the enqueue gets its own.
     const settles = numbered(80, 500, 'ack').map((record) => log.append(`${record}\n`, 'settle').durable());
     const refused = log.append(RECORD, 'enqueue');
     expect(await codeOf(refused.durable())).toBe('storage_full');

@@ -1,19 +1,19 @@
 import type { Clock } from '../../../contract/clock.js';
 import { OrchdError } from '../../../contract/errors.js';
 import { batchBytes, BatchKind } from './batch-codec.js';
-import { passes, unavailable } from './damage.js';
+import { isTransient, unavailable } from './damage.js';
 import type { SegmentAllocator, ShortWrite } from './segment-allocator.js';
 import type { SegmentChain } from './segment-chain.js';
 import type { SyncTimes } from './sync-times.js';
 import { defer, type Deferred, type PendingBatch } from './pending-batch.js';
 import { countLines, type BatchQueue } from './batch-queue.js';
 
-/** While the disk needs longer, no write blocks. */
+/** While the disk is slower than this, blocking writes are not used. */
 const SLOW_MS = 5;
-/** What one write takes at most, unless a single batch is larger. */
+/** The largest write, unless a single batch is larger. */
 const FLUSH_BYTES = 2 * 2 ** 20;
 
-/** A write up to this size is a blocking one, while the last one took at most so long. */
+/** A write of up to NOW_BYTES is a blocking one, provided that the previous blocking write took at most NOW_MS. */
 const NOW_BYTES = 64 * 1024;
 const NOW_MS = 1;
 
@@ -23,29 +23,30 @@ export interface GroupCommitParts {
   allocator: SegmentAllocator;
   times: SyncTimes;
   clock: Clock;
-  /** False: a batch's declared class ends with its write, and no caller asks whether it was synced. */
+  /** If false, a batch counts as durable once it is written, and no caller waits for a sync. */
   syncs: boolean;
-  /** Rejects when this process may not begin another segment. */
-  mayGoOn(): Promise<void>;
+  /** Rejects if this process must not start another segment. */
+  assertOwnsDirectory(): Promise<void>;
   onFailure(error: OrchdError): void;
   onFlushed(): void;
 }
 
 /**
- * The one writer of the log. A flush takes what waits to the disk in one write; then a sync begins where a caller asked for one, or the
- * write is synced by itself; and meanwhile the next flush fills itself. No timer, at most one write and one sync in flight. A flush does not
- * wait for the sync when a caller waits for a batch's write alone (a claim, whose worker stands idle); otherwise it does, since writing more
- * often only costs.
+ * The only writer of the log. A flush writes all waiting batches at once, and then starts a sync if a caller asked for one. Meanwhile, new
+ * appends collect for the next flush. There is no timer, and at most one write and one sync are in flight.
  *
- * Invariant: a sync acknowledges only batches whose write had ended before it began.
+ * A flush normally waits for the running sync, because more frequent writes would only add cost. The exception is a caller that waits for
+ * the write alone, such as a claim whose worker is idle.
+ *
+ * Invariant: a sync acknowledges only batches whose write finished before the sync started.
  */
 export class GroupCommit {
   #state: 'idle' | 'scheduled' | 'flushing' | 'failed' = 'idle';
-  /** Handed to a write that has not ended. */
+  /** Batches whose write has not finished. */
   #inFlight: PendingBatch[] = [];
-  /** Written, and not covered by a sync that has begun. */
+  /** Batches that are written, but not covered by a sync that has started. */
   #unsynced: PendingBatch[] = [];
-  /** Covered by the sync in flight. */
+  /** Batches that the running sync covers. */
   #inSync: PendingBatch[] = [];
   #syncing: Promise<void> | undefined;
   #syncAsked = false;
@@ -55,11 +56,11 @@ export class GroupCommit {
   #turnEnd: NodeJS.Immediate | undefined;
   #lastWritten: number;
   #lastSynced: number;
-  /** The last write was; one through the thread pool has its way there and back in its time. */
+  /** Whether the last write was fast. The time of an asynchronous write includes the round trip through the thread pool. */
   #writesAreQuick = true;
-  #syncBegunMs = 0;
-  /** Of a write, or the beginning of a segment, that went through the thread pool and has not come back; else Infinity. */
-  #writeBegunMs = Infinity;
+  #syncStartedMs = 0;
+  /** When the pending asynchronous write or segment switch started, or Infinity if there is none. */
+  #writeStartedMs = Infinity;
   readonly #buffer = Buffer.allocUnsafeSlow(FLUSH_BYTES);
 
   constructor(
@@ -70,10 +71,10 @@ export class GroupCommit {
     this.#lastSynced = lastRecord;
   }
 
-  /** Nothing has been written since the last mark of this boot, if anything at all. */
+  /** True if this boot has written nothing since its last mark, or nothing at all. */
   endsWithMark = true;
 
-  /** Nothing is in flight. */
+  /** True if no write or sync is in flight. */
   get isResting(): boolean {
     return this.#state === 'idle' && this.#syncing === undefined;
   }
@@ -82,20 +83,20 @@ export class GroupCommit {
     return this.#lastSynced === this.#lastWritten;
   }
 
-  /** For how long the disk has owed an answer, ms. */
-  get owedForMs(): number {
-    const begunMs = Math.min(this.#syncing === undefined ? Infinity : this.#syncBegunMs, this.#writeBegunMs);
-    return Math.max(0, this.parts.clock.monoMs() - begunMs);
+  /** How long the oldest pending disk operation has been running, in ms. */
+  get stalledForMs(): number {
+    const startedMs = Math.min(this.#syncing === undefined ? Infinity : this.#syncStartedMs, this.#writeStartedMs);
+    return Math.max(0, this.parts.clock.monoMs() - startedMs);
   }
 
-  /** What one turn of the event loop appends goes to the disk together. */
+  /** Schedules a flush, so that everything appended in this turn of the event loop is written together. */
   schedule(): void {
     if (this.#state !== 'idle') return;
     this.#state = 'scheduled';
     this.#turnEnd = setImmediate(this.#begin);
   }
 
-  /** Does not wait for the end of the turn, only for what is appended in the same breath. */
+  /** Flushes in a microtask instead of at the end of the turn. */
   hurry(): void {
     this.schedule();
     if (this.#turnEnd === undefined) return;
@@ -114,7 +115,7 @@ export class GroupCommit {
     this.schedule();
   }
 
-  /** Resolves when all that was written before the call is synced, in every mode. */
+  /** Resolves when everything written before the call is synced, in every fsync mode. */
   async syncAll(): Promise<void> {
     if (this.#state === 'failed') throw new OrchdError('storage_unavailable', 'The log has failed.');
     if (this.allSynced && this.#inFlight.length === 0) return;
@@ -124,7 +125,7 @@ export class GroupCommit {
     await waiter.promise;
   }
 
-  /** Resolves when nothing is in flight and nothing waits for which there is room. */
+  /** Resolves when nothing is in flight and no waiting batch fits on the disk. */
   async rest(): Promise<void> {
     if (this.#state === 'failed' || (this.isResting && !this.#hasWork())) return;
     const waiter = defer();
@@ -133,17 +134,17 @@ export class GroupCommit {
     await waiter.promise;
   }
 
-  /** Resolves when no write or sync is in flight any more, after a failure too: a file must not be closed under one. */
+  /** Resolves when no write or sync is in flight, even after a failure. A file must not be closed before then. */
   async ended(): Promise<void> {
     await this.#flushing;
     await this.#syncing;
   }
 
-  /** Durability is gone: what is in flight may or may not be on disk, what waits is not, and nothing is written or synced from here on. */
+  /** Stops all writes and syncs for good. Batches in flight may or may not be on disk. Waiting batches certainly are not. */
   fail(error: OrchdError): void {
     if (this.#state === 'failed') return;
     this.#state = 'failed';
-    const unknown = new OrchdError('outcome_unknown', `It is not known whether the record is on disk: ${error.message}`, { cause: error });
+    const unknown = new OrchdError('outcome_unknown', `The record may or may not be on disk: ${error.message}`, { cause: error });
     for (const batch of this.#inSync.concat(this.#unsynced, this.#inFlight)) batch.nowFailed(unknown);
     for (const batch of this.parts.queue.takeAll()) batch.nowFailed(error);
     for (const waiter of this.#syncWaiters) waiter.reject(error);
@@ -153,7 +154,7 @@ export class GroupCommit {
   }
 
   async #flush(): Promise<void> {
-    // A sync can have failed since this flush was scheduled; to write on would vouch for what that sync has lost.
+    // A sync may have failed since this flush was scheduled. Another write would wrongly prove that the lost data is on disk.
     if (this.#hasFailed()) return;
     this.#state = 'flushing';
     try {
@@ -164,45 +165,45 @@ export class GroupCommit {
       this.fail(unavailable('The log cannot be written', error));
     }
     if (this.#hasFailed()) return;
-    if (this.parts.allocator.isFull) this.#refuseEnqueues();
+    if (this.parts.allocator.isFull) this.#rejectEnqueues();
     this.#state = 'idle';
-    this.#goOn();
+    this.#afterFlush();
   }
 
-  /** Between two flushes: begins the next, or ends the wait for rest. */
-  #goOn(): void {
+  /** Schedules the next flush, or notifies the callers of `rest`. */
+  #afterFlush(): void {
     if (this.#hasWork()) this.schedule();
     else if (this.isResting) for (const waiter of this.#restWaiters.splice(0)) waiter.resolve();
     this.parts.onFlushed();
   }
 
-  /** Nothing needs to be done before the batch is written. */
+  /** Checks whether the batch can be written without a sync or a new segment first. */
   #fitsNow(batch: PendingBatch): boolean {
     return (batch.kind !== BatchKind.mark || this.allSynced) && this.parts.allocator.fitsHere(batch, 0);
   }
 
-  /** False: there is no segment that could take the batch now. */
+  /** Resolves with false if no segment can take the batch now. */
   async #makeRoomFor(batch: PendingBatch): Promise<boolean> {
-    // A mark says that all before it is synced, and so does the header of the next segment.
+    // Both a mark and the header of the next segment prove that everything before them is synced.
     await this.#syncNow();
-    // Again when it has grown meanwhile: a batch that waits takes more as long as it is not large.
+    // This is a loop because a waiting batch keeps accepting records, and may have grown in the meantime.
     while (!this.parts.allocator.fitsHere(batch, 0)) if (!(await this.#beginSegmentFor(batch))) return false;
     return true;
   }
 
   async #beginSegmentFor(batch: PendingBatch): Promise<boolean> {
-    this.#writeBegunMs = this.parts.clock.monoMs();
+    this.#writeStartedMs = this.parts.clock.monoMs();
     try {
-      await this.parts.mayGoOn();
+      await this.parts.assertOwnsDirectory();
       if (this.#hasFailed()) return false;
       return (await this.parts.allocator.begin(batch, this.#lastWritten + 1)) && !this.#hasFailed();
     } finally {
-      this.#writeBegunMs = Infinity;
+      this.#writeStartedMs = Infinity;
     }
   }
 
-  /** A full disk refuses enqueues instead of letting them wait. Not between placing and writing a batch: that one is on its way. */
-  #refuseEnqueues(): void {
+  /** A full disk rejects enqueues instead of making them wait. Never call this between allocating space for a batch and writing it. */
+  #rejectEnqueues(): void {
     const { queue, allocator } = this.parts;
     for (const batch of queue.enqueuesWithout(allocator.hasRoom)) {
       queue.remove(batch);
@@ -210,7 +211,7 @@ export class GroupCommit {
     }
   }
 
-  /** Writes the batch, and those behind it that fit, in one go. */
+  /** Writes the batch in a single write, together with the following batches that fit. */
   async #write(first: PendingBatch): Promise<void> {
     if (this.#hasFailed()) return;
     const { chain, queue, allocator } = this.parts;
@@ -244,9 +245,9 @@ export class GroupCommit {
   }
 
   /**
-   * Writes the first `bytes` of the buffer behind all that was written before. Blocking, where the page cache takes them in microseconds: that
-   * spares callers the way through the thread pool. Only with syncs, which keep the cache from filling up to where the kernel holds up a write.
-   * See ADR 0008.
+   * Appends the first `bytes` of the buffer to the current segment. Small writes are blocking, because the page cache accepts them in
+   * microseconds and the thread pool would add latency. This is done only if the log syncs, which keeps the kernel from throttling writes
+   * because of dirty pages. See ADR 0008.
    */
   async #put(buffer: Buffer, bytes: number): Promise<ShortWrite | undefined> {
     const { chain, clock } = this.parts;
@@ -254,7 +255,7 @@ export class GroupCommit {
     const now = bytes <= NOW_BYTES && this.#writesAreQuick && this.#isFastDisk;
     const start = clock.monoMs();
     let done = 0;
-    if (!now) this.#writeBegunMs = start;
+    if (!now) this.#writeStartedMs = start;
     try {
       while (done < bytes) {
         const rest = done === 0 ? buffer : buffer.subarray(done);
@@ -263,19 +264,19 @@ export class GroupCommit {
         done += count;
       }
     } catch (error) {
-      if (!passes(error)) throw error;
+      if (!isTransient(error)) throw error;
       return { cause: error, done };
     } finally {
-      this.#writeBegunMs = Infinity;
+      this.#writeStartedMs = Infinity;
       this.#writesAreQuick = clock.monoMs() - start <= (now ? NOW_MS : SLOW_MS);
     }
     return undefined;
   }
 
-  /** The sync under way counts too: a disk that stands still must not block. */
+  /** The running sync counts too, so that a stalled disk does not block the event loop. */
   get #isFastDisk(): boolean {
     const { syncs, times, clock } = this.parts;
-    const isLate = this.#syncing !== undefined && clock.monoMs() - this.#syncBegunMs > SLOW_MS;
+    const isLate = this.#syncing !== undefined && clock.monoMs() - this.#syncStartedMs > SLOW_MS;
     return syncs && !isLate && times.lowestMs <= SLOW_MS;
   }
 
@@ -289,7 +290,7 @@ export class GroupCommit {
     this.#inFlight = [];
   }
 
-  /** Resolves when all that is written is synced. Part of a flush, so that nothing is written meanwhile. */
+  /** Resolves when everything written is synced. It runs as part of a flush, so nothing is written in the meantime. */
   async #syncNow(): Promise<void> {
     await this.#syncing;
     if (this.allSynced || this.#hasFailed()) return;
@@ -297,14 +298,14 @@ export class GroupCommit {
     await this.#syncing;
   }
 
-  /** Safe beside a write: the sync vouches only for what had been written when it began. */
+  /** This is safe during a write, because the sync covers only what was written before it started. */
   #beginSync(): void {
     this.#syncing = this.#sync()
       .catch((error: unknown) => this.fail(unavailable('The log cannot be synced', error)))
       .finally(() => {
         this.#syncing = undefined;
-        // A flush that is scheduled or under way looks for itself.
-        if (this.#state === 'idle') this.#goOn();
+        // A flush that is scheduled or running checks for more work itself.
+        if (this.#state === 'idle') this.#afterFlush();
       });
   }
 
@@ -314,10 +315,10 @@ export class GroupCommit {
     this.#inSync = this.#unsynced;
     this.#unsynced = [];
     this.#syncAsked = false;
-    this.#syncBegunMs = this.parts.clock.monoMs();
+    this.#syncStartedMs = this.parts.clock.monoMs();
     await this.parts.chain.current.file.sync();
     if (this.#hasFailed()) return;
-    this.parts.times.add(this.parts.clock.monoMs() - this.#syncBegunMs);
+    this.parts.times.add(this.parts.clock.monoMs() - this.#syncStartedMs);
     const durable = this.#inSync;
     this.#inSync = [];
     this.#settleSynced(durable, upTo);
@@ -337,7 +338,7 @@ export class GroupCommit {
     return false;
   }
 
-  /** While a sync is under way only what a caller wants written, and what stands before it. */
+  /** During a sync, batches are written only if a caller is waiting for a write. */
   #nextToWrite(): PendingBatch | undefined {
     const { queue, allocator } = this.parts;
     return this.#syncing === undefined || queue.wantsWrite ? queue.next(allocator.hasRoom) : undefined;

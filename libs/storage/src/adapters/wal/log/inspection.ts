@@ -2,8 +2,8 @@ import { BatchKind, FRAME_BYTES, type DecodedBatch } from './batch-codec.js';
 import { LogDamagedError, unavailable } from './damage.js';
 import { segmentName, sortFolder } from './file-names.js';
 import type { FileSystem } from './file-system.js';
-import { lastBegunIn } from './folder-lock.js';
-import { refuseMissingNewest } from './opening.js';
+import { lastSegmentIn } from './folder-lock.js';
+import { assertNewestPresent } from './opening.js';
 import { Recovery } from './recovery.js';
 import { HEADER_BYTES } from './segment-header.js';
 import { SegmentImage } from './segment-reader.js';
@@ -14,10 +14,10 @@ interface Contents {
   readonly records: number;
 }
 
-/** What the next opening would say, by the damage table of FORMAT.md. */
+/** What the next start would find, according to the damage table in FORMAT.md. */
 export type LogVerdict =
   | ({ readonly verdict: 'whole' } & Contents)
-  /** `bytes` from `offset` on would be put aside; so would `batchesDropped` whole batches among them, none of them acknowledged. */
+  /** The next start would cut off `bytes` from `offset`, including `batchesDropped` intact batches that were never acknowledged. */
   | ({
       readonly verdict: 'torn';
       readonly file: string;
@@ -27,17 +27,17 @@ export type LogVerdict =
     } & Contents)
   | { readonly verdict: 'damaged'; readonly file: string; readonly offset: number; readonly reason: string };
 
-/** One thing that lies in a segment, in the order of the file. `cleaned`: segments up to this one were deleted because no job needed them. */
+/** A batch or a damaged range in a segment. `cleaned` means that the segments up to that number were deleted by compaction. */
 export type Finding =
   | { kind: 'batch'; file: string; segment: number; offset: number; batch: DecodedBatch; lines: string[]; cleaned?: number }
-  /** `nextRecord`: the first record behind the bad bytes, if anything is. */
+  /** `nextRecord` is the first record after the damaged bytes, if there is one. */
   | { kind: 'bad'; file: string; segment: number; offset: number; bytes: number; nextRecord?: number };
 
 /**
- * Changes nothing and takes no lock: while an orchd writes there the last batches may look torn. Rejects with `storage_unavailable` where the
- * folder cannot be read.
+ * Checks a log without changing or locking it. If an orchd process is writing, the last batches may look torn. Rejects with
+ * `storage_unavailable` if the directory cannot be read.
  *
- * @param read throws `storage_damaged` for a record that the log's user cannot read
+ * @param read Throws `storage_damaged` for a record that cannot be decoded.
  */
 export async function verifyLog(fs: FileSystem, dir: string, read: (record: string) => void = () => undefined): Promise<LogVerdict> {
   let batches = 0;
@@ -49,7 +49,7 @@ export async function verifyLog(fs: FileSystem, dir: string, read: (record: stri
   };
   try {
     const result = await new Recovery(fs, dir, { records: count }).run(await segmentsOf(fs, dir));
-    refuseMissingNewest(dir, await lastBegunIn(fs, dir), result);
+    assertNewestPresent(dir, await lastSegmentIn(fs, dir), result);
     const contents = { segments: result.segments.length, batches, records };
     if (!result.torn) return { verdict: 'whole', ...contents };
     const { segment, offset, bytes, validBatchesDropped: batchesDropped } = result.torn;
@@ -61,7 +61,7 @@ export async function verifyLog(fs: FileSystem, dir: string, read: (record: stri
   }
 }
 
-/** Everything that lies in the segments of a folder, past any damage. */
+/** Yields the content of all segments in file order, continuing past any damage. */
 export async function* findingsOf(fs: FileSystem, dir: string): AsyncGenerator<Finding> {
   for (const segment of await segmentsOf(fs, dir)) yield* findingsIn(await SegmentImage.read(fs, dir, segment));
 }

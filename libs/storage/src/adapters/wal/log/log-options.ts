@@ -9,43 +9,43 @@ export interface LogOptions {
   dir: string;
   fs: FileSystem;
   clock: Clock;
-  /** What `durable` waits for: a sync, the write and a sync every 50 ms, the write alone. */
+  /** What `durable` waits for: a sync (`always`), or only the write. `interval` also syncs every 50 ms. */
   fsync: 'always' | 'interval' | 'never';
-  /** Room for batches in a segment; lowered where the disk is small. */
+  /** The space for batches in a segment. It is reduced if the disk is small. */
   segmentBytes: number;
   /**
-   * Records that open every new segment: the state that no job carries. Called when a segment is begun; the text may reflect records that
-   * come to stand a little behind it, so replaying those on top must do no harm.
+   * Returns the first records of a new segment, which hold the state that belongs to no job. They may already reflect records that follow
+   * shortly after them, so replaying those records on top must be harmless.
    */
   preamble(): string;
-  /** The log has grown, or was looked after: the moment to look whether it should be cleaned. Called often. */
+  /** Called after every flush, which is the time to check whether the log needs compaction. */
   onFlushed?(): void;
-  /** An ended segment is about to be removed: the next spare then waits for the space, as long as it is not needed soon. */
+  /** True if an old segment is about to be removed. The next spare then waits for that space, unless it is needed soon. */
   isCompacting?(): boolean;
-  /** Not called for the state in which `open` resolves with `open`; `full` at opening is told before it resolves. */
+  /** Not called for the initial state `open`. If the disk is full at the start, it is called before `open` resolves. */
   onStateChange(state: LogState, cause?: OrchdError): void;
   warn: Warn;
   /**
-   * Another process has the folder, named (`pid 12`) where it is known: resolves with true when it is time to try again, with false to have the
-   * opening refused. Left out: refused at once.
+   * Called while another process holds the directory, with that process (`pid 12`) if it is known. Resolve with true to try again, or with
+   * false to fail. By default, opening fails immediately.
    */
   waitsForFolder?: (holder: string | undefined) => Promise<boolean>;
-  /** For tests that compare bytes: the salt of each new segment, 8 bytes. Default: random. */
+  /** Returns the 8-byte salt of each new segment, for tests that compare bytes. Default: random. */
   newSalt?: () => Buffer;
-  /** Opens a folder that is marked MIGRATED too. */
+  /** Opens the directory even if it is marked MIGRATED. */
   force?: boolean;
-  /** For a log that continues another one: no epoch of its boots is at or below this. */
+  /** For a log that replaces another one. All of its epochs are above this value. */
   lastEpochFloor?: number;
-  /** Above it enqueues are refused with `storage_busy`. Default 8 MiB. */
+  /** Enqueues are rejected with `storage_busy` while more than this is waiting for the disk. Default: 8 MiB. */
   maxWaitingBytes?: number;
 }
 
-/** What the folder holds, in segments. */
+/** The size and position of the log. */
 export interface LogExtent {
   state: LogState;
-  /** Used bytes of all segments. */
+  /** The bytes in use in all segments. */
   bytes: number;
-  /** About how much of them the records take that open each segment. */
+  /** Roughly how many of those bytes are the first records of each segment. */
   openingBytes: number;
   oldestSegment: number;
   currentSegment: number;
@@ -54,7 +54,7 @@ export interface LogExtent {
 
 export interface LogStats extends LogExtent {
   segments: number;
-  /** What the folder takes up: `bytes`, the unwritten rest of the current segment, the spares. */
+  /** The disk space used: `bytes`, the unwritten rest of the current segment, and the spares. */
   diskBytes: number;
   waitingBytes: number;
   lastFsyncMs: number;

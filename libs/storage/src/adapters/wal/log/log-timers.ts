@@ -14,11 +14,11 @@ export interface LogTimersParts {
   queue: BatchQueue;
   allocator: SegmentAllocator;
   commit: GroupCommit;
-  /** Sees to it that the log fails when another process has taken over, or the folder is gone. */
+  /** Makes the log fail if another process has taken over or the directory is gone. */
   watchFolder(): Promise<void>;
 }
 
-/** What a log does without being asked: marks when it falls idle, the sync of `interval`, the check that the folder is still its own. */
+/** The background work of a log: writing a mark when idle, syncing in `interval` mode, and checking that it still owns its directory. */
 export class LogTimers {
   readonly #timers = new Map<'idle' | 'sync' | 'folder', () => void>();
   #lastAppendMs = 0;
@@ -48,7 +48,7 @@ export class LogTimers {
     if (fsync !== 'never' && !commit.endsWithMark) this.#setTimer('idle', IDLE_MS, () => this.#whenIdle());
   }
 
-  /** Only at rest, and where it fits: a mark is not worth a segment, and must never stand in the way of what waits behind it. */
+  /** Writes a mark only if the log is idle and the mark fits. A mark is not worth a new segment, and must never block other batches. */
   mark(): void {
     const { commit, queue, allocator } = this.parts;
     if (!commit.isResting || commit.endsWithMark || queue.first !== undefined || !allocator.fitsMark()) return;
@@ -57,13 +57,14 @@ export class LogTimers {
   }
 
   #whenIdle(): void {
-    if (!this.parts.commit.isResting) return; // the end of what is in flight sets the timer again
+    // The operation in flight sets the timer again when it finishes.
+    if (!this.parts.commit.isResting) return;
     const restMs = IDLE_MS - (this.parts.clock.monoMs() - this.#lastAppendMs);
     if (restMs <= 0) this.mark();
     else this.#setTimer('idle', restMs, () => this.#whenIdle());
   }
 
-  /** One timer of a name at a time; the first one stays. */
+  /** Does nothing if a timer with this name is already set. */
   #setTimer(name: 'idle' | 'sync' | 'folder', ms: number, callback: () => void): void {
     if (this.#stopped || this.#timers.has(name)) return;
     const cancel = this.parts.clock.setTimer(ms, () => {

@@ -6,14 +6,14 @@ import { MemoryFileSystem, type Fault } from './memory-file-system.fixture.js';
 import { WriteAheadLog, type LogOptions, type LogState, type Replay } from './write-ahead-log.js';
 
 export const DIR = '/log';
-/** As small as a segment can usefully be, so that a short test sees many. */
+/** The smallest useful segment, so that a short test uses many. */
 export const SEGMENT_BYTES = 4096;
 
 export interface OpenedLog {
   log: WriteAheadLog;
   fs: MemoryFileSystem;
   clock: ManualClock;
-  /** What the opening handed out. */
+  /** The records that were replayed. */
   records: string[];
   warnings: { message: string; details: object }[];
   states: { state: LogState; cause?: OrchdError }[];
@@ -21,12 +21,12 @@ export interface OpenedLog {
 
 export interface Surroundings {
   fault?: Fault;
-  /** What a blocking sync takes on this disk. */
+  /** How long a blocking sync takes on this disk. */
   syncMs?: number;
   replay?: Partial<Replay>;
 }
 
-/** A machine with one log folder; what happens to it is said in the verbs below. */
+/** A simulated machine with one data directory. */
 export class LogMachine {
   constructor(readonly disk = new MemoryDisk()) {}
 
@@ -55,21 +55,21 @@ export class LogMachine {
     return { log, fs, clock, records, warnings, states };
   }
 
-  /** Opens, hands out, closes. */
+  /** Opens the log, closes it, and returns what was replayed. */
   async reopen(options: Partial<LogOptions> = {}, surroundings: Surroundings = {}): Promise<OpenedLog> {
     const opened = await this.open(options, surroundings);
     await opened.log.close();
     return opened;
   }
 
-  /** Appends every record on its own and waits until it is durable, then is killed, so that nothing more is written. */
+  /** Appends each record separately and waits until it is durable. It then kills the process, so that nothing more is written. */
   async writeAndKill(records: string[], options: Partial<LogOptions> = {}): Promise<void> {
     const { log } = await this.open(options);
     for (const record of records) await log.append(`${record}\n`).durable();
     this.disk.kill();
   }
 
-  /** Names without the folder, sorted. */
+  /** Returns the sorted file names, without the directory. */
   get files(): string[] {
     const paths = [...this.disk.names.keys()].filter((path) => path.startsWith(`${DIR}/`));
     return paths.map((path) => path.slice(DIR.length + 1)).sort();
@@ -87,7 +87,7 @@ export class LogMachine {
     return this.bytesOf(segmentName(segment));
   }
 
-  /** Puts other bytes into a file, on the disk and in the cache alike. */
+  /** Replaces the content of a file, both on the disk and in the cache. */
   replace(name: string, bytes: Buffer): void {
     const inode = this.#inode(name);
     inode.cache = Buffer.from(bytes);
@@ -109,12 +109,12 @@ export class LogMachine {
     this.disk.plant(`${DIR}/${to}`, bytes);
   }
 
-  /** As on a network disk that forgot who holds it. */
+  /** Simulates a network disk that has lost the lock. */
   stealLock(): void {
     this.#inode('LOCK').locked = false;
   }
 
-  /** The same machine once more, so that one history can end in many ways; its processes are dead. */
+  /** Clones the machine without its processes, so that one history can continue in several ways. */
   copy(): LogMachine {
     const copy = new LogMachine(this.disk.clone());
     copy.disk.kill();
@@ -134,17 +134,17 @@ export class LogMachine {
   }
 }
 
-/** `count` different records of at least `bytes` bytes. */
+/** Returns `count` different records of at least `bytes` bytes. */
 export function numbered(count: number, bytes = 100, prefix = 'record'): string[] {
   return Array.from({ length: count }, (_, index) => `${prefix} ${index} `.padEnd(bytes, '.'));
 }
 
-/** The event loop turned so often that everything that can happen without time or gates has happened. */
+/** Runs the event loop until everything that needs no timer or gate has happened. */
 export async function settled(turns = 20): Promise<void> {
   for (let turn = 0; turn < turns; turn++) await new Promise(setImmediate);
 }
 
-/** Holds back all syncs of files; `release` lets those under way end. */
+/** Blocks all file syncs. `release` lets the pending ones finish. */
 export function holdSyncs(fs: MemoryFileSystem) {
   const waiting: (() => void)[] = [];
   fs.gate = () => new Promise((resolve) => waiting.push(resolve));
@@ -162,7 +162,7 @@ export function holdSyncs(fs: MemoryFileSystem) {
   };
 }
 
-/** A small seeded generator (mulberry32), 0..1. Print the seed where a test fails. */
+/** A small seeded generator (mulberry32) of values in [0, 1). Print the seed if a test fails. */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
@@ -173,7 +173,7 @@ export function seededRandom(seed: number): () => number {
   };
 }
 
-/** Runs a case for a seed and names the seed in what it throws. */
+/** Runs a case with a seed, and adds the seed to any error. */
 export async function withSeed(seed: number, run: (random: () => number) => Promise<void>): Promise<void> {
   try {
     await run(seededRandom(seed));
@@ -182,7 +182,7 @@ export async function withSeed(seed: number, run: (random: () => number) => Prom
   }
 }
 
-/** The code that a promise rejects with; undefined when it resolves. */
+/** Returns the code that a promise rejects with, or undefined if it resolves. */
 export function codeOf(promise: Promise<unknown>): Promise<string | undefined> {
   return promise.then(
     () => undefined,

@@ -1,9 +1,9 @@
-/** One file: its bytes in the page cache, and on the disk. */
+/** The bytes of one file, in the page cache and on the disk. */
 export class Inode {
   cache: Buffer = Buffer.alloc(0);
   disk: Buffer = Buffer.alloc(0);
   locked = false;
-  /** A pipe that nobody writes into. */
+  /** Simulates a pipe without a writer. */
   isPipe = false;
 
   clone(): Inode {
@@ -16,32 +16,32 @@ export class Inode {
   }
 }
 
-/** What has been done but not synced: a power cut may lose it, in whole or in part. */
+/** Describes which unsynced changes survive a power cut. */
 export type Pending =
   | { kind: 'bytes'; inode: Inode; position: number; bytes: Buffer }
   | { kind: 'length'; inode: Inode; length: number }
   | { kind: 'name'; path: string; inode: Inode | undefined };
 
 export interface PowerCut {
-  /** So many of the bytes not synced reach the disk all the same, in the order in which they were written. */
+  /** This many unsynced bytes reach the disk anyway, in the order in which they were written. */
   bytes?: number;
-  /** Names made and removed reach the disk although the folder was not synced. */
+  /** Created and removed names reach the disk although the directory was not synced. */
   names?: boolean;
-  /** 0..1: decides for each sector, length and name alone whether it reaches the disk. */
+  /** Returns values in [0, 1) that decide separately whether each sector, length and name reaches the disk. */
   random?: () => number;
 }
 
 const SECTOR = 512;
 
-/** Page cache and disk of a machine. Names are whole paths; `MemoryFileSystem` is a process's view of it. */
+/** The page cache and disk of a machine. Names are full paths. `MemoryFileSystem` is one process's view of it. */
 export class MemoryDisk {
-  /** As processes see it. */
+  /** The names as processes see them. */
   readonly names = new Map<string, Inode>();
   readonly folders = new Set<string>();
   capacityBytes = Infinity;
-  /** As btrfs and ZFS: a write needs free space also where it goes over bytes that are there; those are free once it is synced. */
+  /** As on btrfs and ZFS, overwriting needs free space too. The old bytes are freed once the write is synced. */
   copiesOnWrite = false;
-  /** Rises when the machine stops or its processes are killed: views from before are dead. */
+  /** Increases when the machine stops or its processes are killed, which invalidates earlier views. */
   life = 0;
   #synced = new Map<string, Inode>();
   #pending: Pending[] = [];
@@ -58,7 +58,7 @@ export class MemoryDisk {
     return Math.max(0, this.capacityBytes - this.usedBytes - (this.copiesOnWrite ? this.#copiedBytes : 0));
   }
 
-  /** What was written since the last sync, and is still part of a file. */
+  /** The data that was written since the last sync and is still part of a file. */
   get #copiedBytes(): number {
     const named = new Set(this.names.values());
     return this.#pending.reduce((sum, pending) => {
@@ -67,7 +67,7 @@ export class MemoryDisk {
     }, 0);
   }
 
-  /** Returns the bytes that found space. */
+  /** Returns how many bytes fit. */
   write(inode: Inode, bytes: Buffer, position: number): number {
     const growth = this.copiesOnWrite ? bytes.length : Math.max(0, position + bytes.length - inode.cache.length);
     const missing = Math.max(0, growth - this.#freeBytes);
@@ -77,7 +77,7 @@ export class MemoryDisk {
     return written.length;
   }
 
-  /** False: on a disk that copies on write even this needs space, and there is none. */
+  /** Returns false if the disk is copy-on-write and has no space, because even this change needs some. */
   truncate(inode: Inode, length: number): boolean {
     if (this.copiesOnWrite && this.#freeBytes === 0) return false;
     inode.cache = withLength(inode.cache, length);
@@ -91,7 +91,7 @@ export class MemoryDisk {
     this.#pending.push({ kind: 'name', path, inode });
   }
 
-  /** What a sync that begins now will have on the disk when it ends: nothing that is written meanwhile. */
+  /** Captures what a sync that starts now will persist. Later writes are not included. */
   beginSync(inode: Inode): readonly Pending[] {
     return this.#pending.filter((pending) => pending.kind !== 'name' && pending.inode === inode);
   }
@@ -101,7 +101,7 @@ export class MemoryDisk {
     this.forgetSync(covered);
   }
 
-  /** As Linux does it when a sync fails: what could not be written counts as written; it stays in the cache and never reaches the disk. */
+  /** After a failed sync, Linux marks the data as clean. It stays in the cache and never reaches the disk. */
   forgetSync(covered: readonly Pending[]): void {
     this.#pending = this.#pending.filter((pending) => !covered.includes(pending));
   }
@@ -110,7 +110,7 @@ export class MemoryDisk {
     this.endSync(this.#pending.filter((pending) => pending.kind === 'name' && folderOf(pending.path) === folder));
   }
 
-  /** A file that has always been there. */
+  /** Creates a file that is already durable. */
   plant(path: string, content: Buffer): void {
     const inode = new Inode();
     inode.cache = Buffer.from(content);
@@ -119,13 +119,13 @@ export class MemoryDisk {
     this.#synced.set(path, inode);
   }
 
-  /** A file that has never been there. */
+  /** Removes a file as if it had never existed. */
   forget(path: string): void {
     this.names.delete(path);
     this.#synced.delete(path);
   }
 
-  /** The same disk once more, to try what another end would have left. */
+  /** Clones the disk, to test a different ending. */
   clone(): MemoryDisk {
     const clone = new MemoryDisk();
     const inodes = new Map<Inode, Inode>();
@@ -143,13 +143,13 @@ export class MemoryDisk {
     return clone;
   }
 
-  /** kill -9: the page cache lives on. */
+  /** Simulates kill -9, which the page cache survives. */
   kill(): void {
     this.life++;
     for (const inode of this.names.values()) inode.locked = false;
   }
 
-  /** Everything that was not synced is lost, but for what `survives`. */
+  /** Discards all unsynced changes, except those that `survives` selects. */
   cutPower(survives: PowerCut = {}): void {
     let bytesLeft = survives.bytes ?? 0;
     for (const pending of this.#pending.splice(0)) {

@@ -4,22 +4,22 @@ import type { FileFacts, FileSystem, OpenFile, OpenFolder } from './file-system.
 export interface Call {
   method: string;
   path: string;
-  /** 1 for the first call of all. */
+  /** The first call has number 1. */
   number: number;
-  /** A call that does not return before it has ended. */
+  /** True for a blocking call. */
   blocking: boolean;
 }
 
-/** `short`: a write that stops half way, with no error. Anything else is the `code` of the error. */
+/** `short` stops a write halfway without an error. Any other value is the `code` of the error. */
 export type Fault = (call: Call) => string | undefined;
 
-/** A process's view of a MemoryDisk. Every call can be made to fail; syncs can be held back. */
+/** One process's view of a MemoryDisk. Any call can be made to fail, and syncs can be delayed. */
 export class MemoryFileSystem implements FileSystem {
   readonly calls: Call[] = [];
   fault: Fault = () => undefined;
-  /** The sync of a file that has begun ends when this resolves, and fails when it rejects. */
+  /** A file sync finishes when this resolves, and fails when it rejects. */
   gate: (() => Promise<void>) | undefined;
-  /** What `timeSync` measures. */
+  /** The value that `timeSync` returns. */
   syncMs = 1;
   readonly #life: number;
 
@@ -98,7 +98,7 @@ export class MemoryFileSystem implements FileSystem {
     return Math.min(Number.MAX_SAFE_INTEGER, this.disk.capacityBytes - this.disk.usedBytes);
   }
 
-  /** Returns `short` for a write that is to stop half way. */
+  /** Returns `short` if a write should stop halfway. */
   async enter(method: string, path: string): Promise<'short' | undefined> {
     const fault = this.#faultOf(method, path, false);
     await Promise.resolve();
@@ -106,7 +106,7 @@ export class MemoryFileSystem implements FileSystem {
     return this.#verdict(fault, method, path);
   }
 
-  /** For a blocking call. */
+  /** The variant for blocking calls. */
   enterNow(method: string, path: string): 'short' | undefined {
     return this.#verdict(this.#faultOf(method, path, true), method, path);
   }
@@ -123,7 +123,7 @@ export class MemoryFileSystem implements FileSystem {
     return fault === 'short' ? 'short' : undefined;
   }
 
-  /** A process that was killed, or whose machine lost its power, does nothing more. */
+  /** A process does nothing more after it was killed or its machine lost power. */
   assertAlive(path: string): void {
     if (!this.isAlive) throw systemError('ESTALE', path);
   }
@@ -183,7 +183,7 @@ class MemoryFile implements OpenFile {
       await this.fs.gate?.();
       this.fs.assertAlive(this.path);
     } catch (error) {
-      // A kill loses nothing: what the process had written is still on its way to the disk.
+      // A kill loses nothing, because the kernel still writes the process's data to the disk.
       if (this.fs.isAlive) this.fs.disk.forgetSync(covered);
       throw error;
     }

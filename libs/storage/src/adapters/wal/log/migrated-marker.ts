@@ -4,16 +4,16 @@ import { unavailable } from './damage.js';
 import { draftName, MIGRATED_NAME } from './file-names.js';
 import { errorCode, writeAll, type FileSystem } from './file-system.js';
 
-/** What stands in MIGRATED: where the jobs of this folder were, or are being, moved. */
+/** The content of the MIGRATED file, which records where the jobs were moved, or are being moved. */
 export interface MigratedMarker {
-  /** For people, and to tell one target from another. Without password. */
+  /** Identifies the target in a readable form, without its password. */
   readonly to: string;
   readonly begunAt: string;
-  /** Null until all of them are there. */
+  /** Null until all jobs have been moved. */
   readonly finishedAt: string | null;
 }
 
-/** Null where there is none. One that cannot be understood says so in `to`: that it is there is what counts. */
+/** Resolves with null if there is no marker. An unreadable marker still counts, and gets a placeholder in `to`. */
 export async function readMarker(fs: FileSystem, dir: string): Promise<MigratedMarker | null> {
   try {
     const file = await fs.open(path.join(dir, MIGRATED_NAME), 'read');
@@ -29,7 +29,7 @@ export async function readMarker(fs: FileSystem, dir: string): Promise<MigratedM
   }
 }
 
-/** Resolves when the marker would survive a power cut; until then the one before is there, or none. */
+/** Replaces the marker atomically, and resolves when it would survive a power cut. */
 export async function writeMarker(fs: FileSystem, dir: string, marker: MigratedMarker): Promise<void> {
   const name = path.join(dir, MIGRATED_NAME);
   const draft = draftName(name);
@@ -52,18 +52,15 @@ export async function writeMarker(fs: FileSystem, dir: string, marker: MigratedM
   }
 }
 
-/** Throws `storage_migrated` for a folder whose jobs live elsewhere: opened here as well, they would run twice. */
-export async function refuseMigrated(fs: FileSystem, dir: string): Promise<void> {
+/** Throws `storage_migrated` if the jobs were moved elsewhere, because they would run twice if the directory were opened. */
+export async function assertNotMigrated(fs: FileSystem, dir: string): Promise<void> {
   const marker = await readMarker(fs, dir);
   if (marker === null) return;
   const what =
     marker.finishedAt === null
-      ? `a move of its jobs to ${marker.to} was begun ${marker.begunAt} and has not ended: repeat orchd migrate`
-      : `its jobs were moved to ${marker.to} ${marker.finishedAt}`;
-  throw new OrchdError(
-    'storage_migrated',
-    `${dir} is marked ${MIGRATED_NAME}: ${what} (to open it here all the same: --force, or force: true)`,
-  );
+      ? `a migration to ${marker.to} started at ${marker.begunAt} and has not finished, so run orchd migrate again`
+      : `its jobs were moved to ${marker.to} at ${marker.finishedAt}`;
+  throw new OrchdError('storage_migrated', `${dir} is marked ${MIGRATED_NAME}: ${what} (to open it anyway, use --force or force: true)`);
 }
 
 function parse(text: string): MigratedMarker {
@@ -71,7 +68,7 @@ function parse(text: string): MigratedMarker {
     const { to, begunAt, finishedAt } = JSON.parse(text) as Partial<MigratedMarker>;
     if (typeof to === 'string' && typeof begunAt === 'string') return { to, begunAt, finishedAt: finishedAt ?? null };
   } catch {
-    // told below
+    // The placeholder below reports the problem.
   }
-  return { to: 'a place that cannot be read', begunAt: 'at a time that cannot be read', finishedAt: null };
+  return { to: 'an unknown target', begunAt: 'an unknown time', finishedAt: null };
 }

@@ -8,7 +8,7 @@ import { codeOf, numbered } from './log.fixture.js';
 import { nodeFileSystem } from './node-file-system.js';
 import { WriteAheadLog } from './write-ahead-log.js';
 
-/** Takes the lock with the same system call, says so, and holds it until it is killed. */
+/** Takes the lock with the same system call, reports that, and holds the lock until it is killed. */
 const HOLDER = `
   const fs = require('node:fs');
   const { tryLock } = require('fs-native-extensions');

@@ -8,7 +8,7 @@ const FILE_MODE = 0o600;
 const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = fs.constants;
 const FLAGS = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT | O_EXCL };
 
-/** Callbacks of node:fs, each in one promise: FileHandle costs several per call, and the log makes two calls per flush. */
+/** Wraps each node:fs callback in one promise. FileHandle creates several per call, and the log makes two calls per flush. */
 export const nodeFileSystem: FileSystem = {
   async makeFolder(folder) {
     await makeFolder(path.resolve(folder));
@@ -50,7 +50,7 @@ async function look(file: string): Promise<FileFacts> {
 class NodeFolder implements OpenFolder {
   constructor(private readonly descriptor: number) {}
 
-  /** fsync, not fdatasync: ext4 does not count a new name among the data. Windows syncs no folders (EPERM); NTFS keeps a journal of names. */
+  /** Uses fsync, because on ext4 fdatasync does not cover a new name. Windows cannot sync directories (EPERM), but NTFS journals names. */
   sync(): Promise<void> {
     return new Promise((resolve, reject) =>
       fs.fsync(this.descriptor, (error) => (error && process.platform !== 'win32' ? reject(error) : resolve())),
@@ -137,30 +137,30 @@ function close(descriptor: number): Promise<void> {
   return new Promise((resolve, reject) => fs.close(descriptor, (error) => (error ? reject(error) : resolve())));
 }
 
-/** Not mkdir's own `recursive`: below a folder that takes no entries (/proc) Node 20 tries for ever. */
+/** Avoids the `recursive` option of mkdir, because Node 20 retries it forever under a directory such as /proc. */
 async function makeFolder(folder: string): Promise<void> {
-  const above = path.dirname(folder);
+  const parentPath = path.dirname(folder);
   try {
     await fs.promises.mkdir(folder, { mode: FOLDER_MODE });
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return;
-    if (errorCode(error) !== 'ENOENT' || above === folder) throw error;
-    await makeFolder(above);
+    if (errorCode(error) !== 'ENOENT' || parentPath === folder) throw error;
+    await makeFolder(parentPath);
     await fs.promises.mkdir(folder, { mode: FOLDER_MODE });
   }
   await syncName(folder);
 }
 
-/** A folder's name lives in the folder above it, which need not be ours to open. */
+/** Syncs the parent, which holds the directory's name. This process may not have permission to open the parent. */
 async function syncName(folder: string): Promise<void> {
-  let above: number;
+  let descriptor: number;
   try {
-    above = await open(path.dirname(folder), O_RDONLY);
+    descriptor = await open(path.dirname(folder), O_RDONLY);
   } catch (error) {
     if (errorCode(error) === 'EACCES') return;
     throw error;
   }
-  const parent = new NodeFolder(above);
+  const parent = new NodeFolder(descriptor);
   try {
     await parent.sync();
   } finally {

@@ -2,9 +2,9 @@ import path from 'node:path';
 import { LogDamagedError, unavailable } from './damage.js';
 import { LOCK_NAME, sortFolder, spareName, type FolderContents } from './file-names.js';
 import type { OpenFolder } from './file-system.js';
-import { FolderLock, type LastBegun } from './folder-lock.js';
+import { FolderLock, type LastSegment } from './folder-lock.js';
 import type { LogOptions } from './log-options.js';
-import { refuseMigrated } from './migrated-marker.js';
+import { assertNotMigrated } from './migrated-marker.js';
 import { Recovery, type Replay, type RecoveryResult } from './recovery.js';
 import { Repair, type Warn } from './repair.js';
 import { HEADER_BYTES } from './segment-header.js';
@@ -12,28 +12,28 @@ import { MAX_FILE_BYTES } from './segment-reader.js';
 
 const EPOCHS_PER_BOOT = 2 ** 24;
 const EPOCHS_PER_MS = 1024;
-/** In the year 2109; leaves half of the safe integers for what comes after. */
+/** This is in the year 2109, and leaves half of the safe integers for later epochs. */
 const LATEST_CLOCK_MS = 2 ** 52 / EPOCHS_PER_MS;
-/** Four segments fit half of what the log may take up. */
+/** Four segments must fit into half of the space that is available to the log. */
 const SHARE_OF_SEGMENT = 8;
-/** Where the disk is small, segments are shortened down to this. */
+/** On a small disk, segments are shortened, but not below this size. */
 export const SMALLEST_LOWERED_BYTES = 64 * 1024;
 
-/** A folder whose log is whole, read and locked; nothing can be appended yet. */
+/** A locked directory whose log has been replayed and repaired. Nothing can be appended yet. */
 export interface OpenedFolder {
   lock: FolderLock;
   folder: OpenFolder;
   contents: FolderContents;
   result: RecoveryResult;
-  /** Lets the folder go. */
+  /** Releases the lock. */
   release(hasFailed?: boolean): Promise<void>;
 }
 
-/** Steps 1 to 5 of "Opening" in FORMAT.md. */
+/** Performs steps 1 to 5 of "Opening" in FORMAT.md. */
 export async function openFolder(options: LogOptions, replay: Replay): Promise<OpenedFolder> {
   const { dir, fs } = options;
   await fs.makeFolder(dir).catch((error: unknown) => {
-    throw unavailable(`Cannot make ${dir}`, error);
+    throw unavailable(`Cannot create ${dir}`, error);
   });
   const lock = await FolderLock.take(fs, dir, options.waitsForFolder);
   let folder: OpenFolder | undefined;
@@ -42,13 +42,14 @@ export async function openFolder(options: LogOptions, replay: Replay): Promise<O
     await lock.release(hasFailed);
   };
   try {
-    if (!options.force) await refuseMigrated(fs, dir);
+    if (!options.force) await assertNotMigrated(fs, dir);
     folder = await fs.openFolder(dir);
     const contents = sortFolder(await fs.list(dir));
     const result = await new Recovery(fs, dir, replay).run(contents.segments);
-    refuseMissingNewest(dir, lock.lastBegun, result);
+    assertNewestPresent(dir, lock.lastSegment, result);
     await new Repair(fs, dir, folder, options.warn).run(result, contents);
-    result.torn = result.unproven = undefined; // they hold the bytes of a whole segment
+    // These two keep the bytes of a whole segment in memory.
+    result.torn = result.unproven = undefined;
     return { lock, folder, contents, result, release };
   } catch (error) {
     await release();
@@ -56,30 +57,30 @@ export async function openFolder(options: LogOptions, replay: Replay): Promise<O
   }
 }
 
-/** LOCK is written when a segment is on disk, so a boot or a segment that only LOCK knows is lost; so is one that looks as if never finished. */
-export function refuseMissingNewest(dir: string, { boot, segment }: LastBegun, result: RecoveryResult): void {
+/** LOCK is updated only after a segment is on disk. If LOCK lists a boot or segment that is missing or incomplete, data was lost. */
+export function assertNewestPresent(dir: string, { boot, segment }: LastSegment, result: RecoveryResult): void {
   const newest = result.segments.at(-1)?.segment ?? 0;
   if (boot <= result.boot && segment <= newest) return;
-  const [written, there] =
+  const [written, found] =
     segment > newest ? [`segment ${segment}`, newest] : [`a segment of boot ${boot}`, `${newest}, of boot ${result.boot}`];
-  const reason = `${written} was written here, the last whole one is ${there}: the newest segments are missing`;
-  throw new LogDamagedError(dir, LOCK_NAME, 0, `${reason} (to go on without them, delete ${LOCK_NAME})`);
+  const reason = `${written} was written, but the last intact segment is ${found}, so the newest segments are missing`;
+  throw new LogDamagedError(dir, LOCK_NAME, 0, `${reason} (to continue without them, delete ${LOCK_NAME})`);
 }
 
 /**
- * No claim of this boot may ever have carried an epoch of an earlier one, whatever the clock did in between. A clock far in the future is not
- * followed: the floor never falls again, and above 2^53 no epoch could be told from the next.
+ * Returns an epoch floor above every epoch of earlier boots, however the clock has changed. A clock far in the future is ignored, because
+ * the floor never decreases and epochs above 2^53 would be indistinguishable.
  */
 export function nextEpochFloor(lastFloor: number, wallMs: number, warn: Warn): number {
   const next = lastFloor + EPOCHS_PER_BOOT;
   if (wallMs <= LATEST_CLOCK_MS) return Math.max(next, Math.floor(wallMs) * EPOCHS_PER_MS);
-  warn('The clock of this machine is far in the future; epochs go on from those of the log.', { wallMs, epochFloor: next });
+  warn('The system clock is far in the future, so epochs continue from those in the log.', { wallMs, epochFloor: next });
   return next;
 }
 
 /**
- * File length of an ordinary segment: as wanted, or less where the disk is small, and never more than an opening reads. What the log holds
- * already counts as its own, so that reopening does not shrink it.
+ * Returns the file size of a normal segment: the configured size, reduced on a small disk, and never more than a replay can read. Space
+ * that the log already uses counts as available, so that a restart does not shrink the segments.
  */
 export async function segmentFileBytes(
   options: Pick<LogOptions, 'dir' | 'fs' | 'segmentBytes'>,

@@ -1,16 +1,16 @@
 import type { OrchdError } from '../../../contract/errors.js';
 import { batchBytes, type BatchKind } from './batch-codec.js';
 
-/** Which part of a nearly full disk an append may use, see FORMAT.md. */
+/** Determines which part of a nearly full disk an append may use. See FORMAT.md. */
 export type Reserve = 'enqueue' | 'settle' | 'compactor';
 
-/** The records that one group commit takes to the disk together; shared by all calls whose records it holds. */
+/** Tracks the batch that holds an append. All calls in the same batch share one receipt. */
 export interface WriteReceipt {
-  /** Handed to the operating system: a killed process does not lose it, a power cut may. */
+  /** Resolves once the operating system has the batch. It then survives a killed process, but not necessarily a power cut. */
   written(): Promise<void>;
-  /** Safe in the declared class. Asking for it makes the batch wait for a sync of its own; otherwise it is synced with the next. */
+  /** Resolves once the batch is durable in the declared class. Calling this requests a sync. Otherwise the batch waits for the next one. */
   durable(): Promise<void>;
-  /** The segment that holds the batch; -1 until it is written. */
+  /** The segment that holds the batch, or -1 until it is written. */
   readonly segment: number;
 }
 
@@ -24,16 +24,16 @@ export interface Deferred {
 
 export class PendingBatch implements WriteReceipt {
   segment = -1;
-  /** The records, in pieces that V8 joins without memory of their own: it has that for strings above 128 KiB, fresh each time. */
+  /** The records, joined into small pieces, because V8 allocates fresh memory for every string above 128 KiB. */
   body: string[] = [];
   bodyBytes = 0;
   count = 0;
-  /** Holds more than enqueues: what has happened already cannot be refused. */
+  /** True if the batch holds more than enqueues. Changes that have already been applied cannot be rejected. */
   mustBeKept = false;
   wantsSync = false;
-  /** A caller waits for the write, whatever becomes of the sync. */
+  /** True if a caller is waiting for the write, regardless of the sync. */
   wantsWrite = false;
-  /** A batch that waits is open for more until it is closed; one that is being written takes no more. */
+  /** A waiting batch accepts more records until its write starts. */
   #state: 'waiting' | 'written' | 'durable' | 'failed' = 'waiting';
   #failure: OrchdError | undefined;
   #written: Deferred | undefined;
@@ -41,9 +41,9 @@ export class PendingBatch implements WriteReceipt {
 
   constructor(
     readonly kind: BatchKind,
-    /** Of its first append; batches are never shared between the compactor and others. */
+    /** The purpose of the first append. The compactor never shares a batch with other writers. */
     readonly reserve: Reserve,
-    /** False: the declared class ends at the write. */
+    /** If false, the batch counts as durable once it is written. */
     private readonly syncs: boolean,
     private readonly commit: { hurry(): void; askForSync(): void },
   ) {}
@@ -52,7 +52,7 @@ export class PendingBatch implements WriteReceipt {
     return this.reserve === 'compactor';
   }
 
-  /** Not durable in the declared class yet, and may still become so. */
+  /** True if the batch is not yet durable in the declared class, and has not failed. */
   get isOutstanding(): boolean {
     return this.#state === 'waiting' || (this.#state === 'written' && this.syncs);
   }
@@ -61,7 +61,7 @@ export class PendingBatch implements WriteReceipt {
     return batchBytes(this.bodyBytes);
   }
 
-  /** All records of a call; `bodyBytes` is their length in UTF-8. */
+  /** Adds all records of one call. `bodyBytes` is their length in UTF-8. */
   add(records: readonly string[], bodyBytes: number, count: number): void {
     const { body } = this;
     for (const text of records) {
@@ -127,7 +127,7 @@ export function defer(): Deferred {
     deferred.resolve = resolve;
     deferred.reject = reject;
   });
-  // A caller may ask only in order to have the sync made; one that waits still gets the rejection.
+  // A caller may only want to trigger the sync and ignore the promise. Callers that await it still get the rejection.
   deferred.promise.catch(() => undefined);
   return deferred;
 }

@@ -3,16 +3,16 @@ import { codeOf, holdSyncs, LogMachine, numbered, seededRandom, settled, withSee
 import type { PowerCut } from './memory-disk.fixture.js';
 import type { WriteAheadLog } from './write-ahead-log.js';
 
-/** Many hundred openings in one test, on a machine that may be busy. */
+/** One test opens the log hundreds of times, on a machine that may be busy. */
 jest.setTimeout(60_000);
 
-/** What the caller knows: a record is acked once `durable` has resolved, sent once it was appended. */
+/** The caller's view: a record is sent once it is appended, and acked once `durable` has resolved. */
 interface Ledger {
   sent: string[];
   acked: Set<string>;
 }
 
-/** The log's history after a crash is a beginning of what was sent, and holds all that was acknowledged. */
+/** After a crash, the log holds a prefix of what was sent, which includes everything that was acknowledged. */
 function expectHonest(records: string[], { sent, acked }: Ledger): void {
   expect(records).toEqual(sent.slice(0, records.length));
   expect([...acked].filter((record) => !records.includes(record))).toEqual([]);
@@ -27,7 +27,7 @@ function send(log: WriteAheadLog, ledger: Ledger, record: string): Promise<unkno
   );
 }
 
-/** A write of this size is cut at every byte, a larger one (zeroes of spares among it) at every STEP-th. */
+/** A write of up to this size is cut at every byte. A larger one, such as the zeroes of a spare, is cut every STEP bytes. */
 const EVERY_BYTE_UP_TO = 200;
 const STEP = 173;
 
@@ -82,7 +82,7 @@ describe('power cuts at random', () => {
       for (let boot = 0; boot < 5; boot++) {
         const { log, records, clock } = await machine.open();
         expectHonest(records, ledger);
-        // What was in doubt is decided now.
+        // The outcome of every uncertain record is now known.
         ledger.sent = records;
         const until = Math.floor(random() * 40);
         for (let n = 0; n < until; n++) {

@@ -5,7 +5,7 @@ import type { LogDamagedError } from './damage.js';
 import { LogMachine, numbered } from './log.fixture.js';
 import { HEADER_BYTES } from './segment-header.js';
 
-/** Many hundred openings in one test, on a machine that may be busy. */
+/** One test opens the log hundreds of times, on a machine that may be busy. */
 jest.setTimeout(60_000);
 
 describe('a torn tail', () => {

@@ -8,14 +8,14 @@ import { HEADER_BYTES } from './segment-header.js';
 import { readAhead, readHeader, type SegmentImage } from './segment-reader.js';
 
 export interface Replay {
-  /** The records of one batch, in log order, without line ends. What it throws ends the opening. */
+  /** Receives the records of one batch, in log order and without line feeds. If it throws, opening fails. */
   records(lines: string[], segment: number): void | Promise<void>;
   progress?(doneBytes: number, totalBytes: number): void;
 }
 
 export interface SegmentExtent {
   segment: number;
-  /** Where its batches end. */
+  /** The offset at which its batches end. */
   usedBytes: number;
   fileBytes: number;
 }
@@ -23,39 +23,39 @@ export interface SegmentExtent {
 export interface TornTail {
   segment: number;
   offset: number;
-  /** The bad bytes, without the zeroes behind them. */
+  /** The damaged bytes, without trailing zeroes. */
   bytes: Buffer;
   validBatchesDropped: number;
 }
 
-/** What a folder holds when it is not refused. Nothing has been changed yet: that is `repair.ts`. */
+/** What recovery found in a usable directory. Nothing has been changed yet; `repair.ts` makes the changes. */
 export interface RecoveryResult {
-  /** Ascending; those that stay. */
+  /** The segments that are kept, in ascending order. */
   segments: SegmentExtent[];
   nextRecord: number;
   boot: number;
   epochFloor: number;
-  /** Last segment that may have been removed. */
+  /** The last segment that compaction may have removed. */
   cleaned: number;
   torn?: TornTail;
-  /** A segment whose creation was cut short: to be deleted. */
+  /** A segment whose creation was interrupted, and which must be deleted. */
   cutShort?: number;
-  /** The batches above the highest `durable`, as they were read: to be written once more. */
+  /** The batches above the highest `durable`, which must be written again. */
   unproven?: { segment: number; offset: number; bytes: Buffer };
 }
 
-/** Longest stretch of replay that keeps the event loop from other work, ms. */
+/** How long a replay may block the event loop at a time. */
 const SLICE_MS = 10;
 
 /**
- * Reads a folder's segments in order, hands out the records of every whole batch up to the end of the log, and judges by the damage
- * table of FORMAT.md. Rejects with `storage_damaged` (refused) or `storage_unavailable` (a read error); what it handed out is void then.
+ * Reads the segments in order, replays every intact batch, and classifies damage according to the table in FORMAT.md. Rejects with
+ * `storage_damaged`, or with `storage_unavailable` after a read error. The caller must then discard what was replayed.
  */
 export class Recovery {
   readonly #result: RecoveryResult = { segments: [], nextRecord: 1, boot: 0, epochFloor: 0, cleaned: 0 };
-  /** Highest record that is proven to have been synced. */
+  /** The highest record that is proven to have been synced. */
   #durable = 0;
-  /** Batches of the segment being read that are not, oldest first. */
+  /** The batches of the current segment that are not proven to have been synced, oldest first. */
   #unproven: { offset: number; last: number }[] = [];
   #doneBytes = 0;
   #totalBytes = 0;
@@ -68,69 +68,69 @@ export class Recovery {
   ) {}
 
   async run(segments: number[]): Promise<RecoveryResult> {
-    this.#refuseGap(segments);
+    this.#assertNoGap(segments);
     for (const segment of segments) this.#totalBytes += await this.#fileBytes(segment);
     const oldest = segments[0] ?? 1;
     for await (const image of readAhead(this.fs, this.folder, segments)) {
       const { segment } = image;
       if (!this.#acceptHeader(image, segment === oldest, segment === segments.at(-1))) break;
       const end = await this.#readBatches(image);
-      if (image.endOfContent(end) > end) await this.#judgeBadBytes(image, end, segments[segments.indexOf(segment) + 1]);
+      if (image.endOfContent(end) > end) await this.#classifyDamage(image, end, segments[segments.indexOf(segment) + 1]);
       this.#result.segments.push({ segment, usedBytes: end, fileBytes: image.fileBytes });
       this.#keepUnproven(image, end);
-      await this.#giveWay(image.fileBytes);
+      await this.#yield(image.fileBytes);
       if (this.#result.torn) break;
     }
     if (oldest > this.#result.cleaned + 1) {
-      this.#refuse(oldest, 0, `the log must begin with segment ${this.#result.cleaned + 1}: older segments are missing`);
+      this.#fail(oldest, 0, `the log should start with segment ${this.#result.cleaned + 1}, so older segments are missing`);
     }
     return this.#result;
   }
 
-  #refuseGap(segments: number[]): void {
+  #assertNoGap(segments: number[]): void {
     segments.reduce(
       (before, segment) => {
-        if (segment !== before + 1) this.#refuse(segment, 0, `the segment before it, ${segmentName(segment - 1)}, is missing`);
+        if (segment !== before + 1) this.#fail(segment, 0, `the previous segment, ${segmentName(segment - 1)}, is missing`);
         return segment;
       },
       (segments[0] ?? 1) - 1,
     );
   }
 
-  /** False: the segment was never finished. */
+  /** Returns false if the creation of the segment was interrupted. */
   #acceptHeader(image: SegmentImage, oldest: boolean, newest: boolean): boolean {
     const { header, segment } = image;
     const result = this.#result;
-    if (header === 'unknown') this.#refuse(segment, 0, 'the segment has a format that is unknown here: a newer orchd may have written it');
+    if (header === 'unknown') this.#fail(segment, 0, 'the segment has an unknown format: a newer orchd may have written it');
     if (header === 'bad') {
-      // Safe because a header is synced before anything comes after it: where something does, the header was whole once.
-      if (!newest || image.endOfContent() > HEADER_BYTES) this.#refuse(segment, 0, 'the header is damaged');
+      // A header is synced before anything follows it. If something does follow, the header was once intact.
+      if (!newest || image.endOfContent() > HEADER_BYTES) this.#fail(segment, 0, 'the header is damaged');
       result.cutShort = segment;
       return false;
     }
-    if (header.segment !== segment) this.#refuse(segment, 0, `the header is that of segment ${header.segment}`);
+    if (header.segment !== segment) this.#fail(segment, 0, `the header belongs to segment ${header.segment}`);
     if (oldest) result.nextRecord = header.firstRecord;
     if (header.firstRecord !== result.nextRecord) {
-      this.#refuse(segment, 0, `record ${result.nextRecord} must come next, but the segment begins with ${header.firstRecord}`);
+      this.#fail(segment, 0, `record ${result.nextRecord} must come next, but the segment starts with ${header.firstRecord}`);
     }
     if (header.boot < result.boot || header.epochFloor < result.epochFloor) {
-      this.#refuse(segment, 0, 'the segment is older than the one before it: files of two logs are mixed up');
+      this.#fail(segment, 0, 'the segment is older than the one before it: files of two logs are mixed up');
     }
     result.boot = header.boot;
     result.epochFloor = header.epochFloor;
-    // The header proves that all before it was synced.
+    // The header proves that all earlier segments were synced.
     this.#unproven = [];
     return true;
   }
 
-  /** Returns the offset of the first byte that is not part of a whole batch. */
+  /** Returns the offset of the first byte that is not part of an intact batch. */
   async #readBatches(image: SegmentImage): Promise<number> {
     let at = HEADER_BYTES;
     for (let batch = image.batchAt(at); batch; batch = image.batchAt(at)) {
       const done = this.#take(image, batch, at);
       if (done) await done;
       at = batch.end;
-      if (performance.now() >= this.#sliceEnd) await this.#giveWay(0, at);
+      if (performance.now() >= this.#sliceEnd) await this.#yield(0, at);
     }
     return at;
   }
@@ -138,47 +138,47 @@ export class Recovery {
   #take(image: SegmentImage, batch: DecodedBatch, at: number): void | Promise<void> {
     const result = this.#result;
     if (batch.first !== result.nextRecord) {
-      this.#refuse(image.segment, at, `record ${result.nextRecord} must come next, but the batch begins with ${batch.first}`);
+      this.#fail(image.segment, at, `record ${result.nextRecord} must come next, but the batch starts with ${batch.first}`);
     }
     result.nextRecord = batch.first + batch.count;
     this.#durable = Math.max(this.#durable, batch.durable);
     this.#unproven.push({ offset: at, last: result.nextRecord - 1 });
     while ((this.#unproven[0]?.last ?? Infinity) <= this.#durable) this.#unproven.shift();
 
-    if (batch.kind === BatchKind.records) return this.#handOut(image, batch, at);
+    if (batch.kind === BatchKind.records) return this.#replayBatch(image, batch, at);
     if (batch.kind === BatchKind.cleaned) result.cleaned = Math.max(result.cleaned, Number(image.linesOf(batch)[0]));
     else if (batch.kind !== BatchKind.mark) {
-      this.#refuse(image.segment, at, `the batch is of kind ${batch.kind}: written by a newer orchd`);
+      this.#fail(image.segment, at, `the batch is of kind ${batch.kind}: written by a newer orchd`);
     }
   }
 
-  /** What the log's user cannot read gets its place. */
-  #handOut(image: SegmentImage, batch: DecodedBatch, at: number): void | Promise<void> {
-    const refused = (error: unknown): never => {
-      if (hasCode(error, 'storage_damaged')) this.#refuse(image.segment, at, error.message);
+  /** Adds the file and offset to the error if a record cannot be decoded. */
+  #replayBatch(image: SegmentImage, batch: DecodedBatch, at: number): void | Promise<void> {
+    const locate = (error: unknown): never => {
+      if (hasCode(error, 'storage_damaged')) this.#fail(image.segment, at, error.message);
       throw error;
     };
     try {
-      return this.replay.records(image.linesOf(batch), image.segment)?.catch(refused);
+      return this.replay.records(image.linesOf(batch), image.segment)?.catch(locate);
     } catch (error) {
-      refused(error);
+      locate(error);
     }
   }
 
-  /** Torn, if nothing behind the place shows that the record there was on disk once; else acknowledged data is corrupt. */
-  async #judgeBadBytes(image: SegmentImage, offset: number, later: number | undefined): Promise<void> {
+  /** The damage is a torn write, unless something after it proves that the record was synced. In that case the log is corrupt. */
+  async #classifyDamage(image: SegmentImage, offset: number, later: number | undefined): Promise<void> {
     const record = this.#result.nextRecord;
     let dropped = 0;
     for (const batch of image.batchesBehind(offset)) {
       if (batch.durable >= record) {
-        this.#refuse(image.segment, offset, `record ${record} is damaged: a later batch shows that it was synced`);
+        this.#fail(image.segment, offset, `record ${record} is damaged: a later batch shows that it was synced`);
       }
       dropped++;
     }
     if (later !== undefined) {
       const header = await readHeader(this.fs, this.folder, later);
       const successor = segmentName(later);
-      if (header !== 'bad') this.#refuse(image.segment, offset, `record ${record} is damaged: ${successor} was begun after it was synced`);
+      if (header !== 'bad') this.#fail(image.segment, offset, `record ${record} is damaged: ${successor} was created after it was synced`);
       this.#result.cutShort = later;
     }
     const bytes = image.bytes.subarray(offset, image.endOfContent(offset));
@@ -199,15 +199,15 @@ export class Recovery {
     }
   }
 
-  /** Lets the event loop turn once: a server beside the replay must go on answering. */
-  async #giveWay(doneBytes: number, inSegment = 0): Promise<void> {
+  /** Yields to the event loop, so that a server in the same process keeps responding during the replay. */
+  async #yield(doneBytes: number, inSegment = 0): Promise<void> {
     this.#doneBytes += doneBytes;
     this.replay.progress?.(this.#doneBytes + inSegment, this.#totalBytes);
     await new Promise(setImmediate);
     this.#sliceEnd = performance.now() + SLICE_MS;
   }
 
-  #refuse(segment: number, offset: number, reason: string): never {
+  #fail(segment: number, offset: number, reason: string): never {
     throw new LogDamagedError(this.folder, segmentName(segment), offset, reason);
   }
 }

@@ -31,7 +31,7 @@ describe('refusals', () => {
     await log.close();
     expect((await machine.copy().reopen()).records).toHaveLength(6);
     machine.remove(segmentName(2));
-    await expectRefusal(machine, 3, 'the log must begin with segment 2');
+    await expectRefusal(machine, 3, 'the log should start with segment 2');
   });
 
   it('missing last segments', async () => {
@@ -74,7 +74,7 @@ describe('refusals', () => {
     machine.renameFile(segmentName(3), segmentName(4));
     machine.renameFile(segmentName(2), segmentName(3));
     machine.renameFile(segmentName(4), segmentName(2));
-    await expectRefusal(machine, 2, 'the header is that of segment 3');
+    await expectRefusal(machine, 2, 'the header belongs to segment 3');
   });
 
   it('a segment of another log', async () => {
@@ -92,7 +92,7 @@ describe('refusals', () => {
     addBatch(machine, 1, BatchKind.records, 3, 'three\n');
     await machine.writeAndKill(['four']);
     machine.replace(segmentName(1), older);
-    await expectRefusal(machine, 2, 'record 3 must come next, but the segment begins with 4');
+    await expectRefusal(machine, 2, 'record 3 must come next, but the segment starts with 4');
   });
 
   it('a boot that falls', async () => {
@@ -110,7 +110,7 @@ describe('refusals', () => {
   it('a gap between batches', async () => {
     const machine = await threeBoots();
     addBatch(machine, 3, BatchKind.records, 12, 'later\n');
-    await expectRefusal(machine, 3, 'record 10 must come next, but the batch begins with 12');
+    await expectRefusal(machine, 3, 'record 10 must come next, but the batch starts with 12');
   });
 
   it('a kind of batch that only a newer orchd knows', async () => {
@@ -160,6 +160,6 @@ describe('refusals', () => {
     machine.disk.kill();
     const last = batchOffsets(machine.bytesOfSegment(1)).at(-1) ?? 0;
     machine.damage(1, (bytes) => void (bytes[last + 40] = 0));
-    await expectRefusal(machine, 1, `${segmentName(2)} was begun after it was synced`);
+    await expectRefusal(machine, 1, `${segmentName(2)} was created after it was synced`);
   });
 });

@@ -1,18 +1,18 @@
 import path from 'node:path';
 import { OrchdError } from '../../../contract/errors.js';
-import { lacksSpace, passes, unavailable } from './damage.js';
+import { lacksSpace, isTransient, unavailable } from './damage.js';
 import { brokenName, draftName, segmentName, spareName, type FolderContents } from './file-names.js';
 import { writeAll, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
 import type { TornTail, RecoveryResult } from './recovery.js';
 
-/** Torn tails that stay in the folder, for people to look at. */
+/** How many torn tails are kept in the directory for inspection. */
 const BROKEN_KEPT = 3;
 
 export type Warn = (message: string, details: object) => void;
 
 /**
- * Carries out what a recovery found to be done. When it resolves the folder holds whole segments only, all they hold is on disk, and so are their names.
- * Interrupted at any place, the next opening finds the same and begins again.
+ * Makes the changes that recovery found necessary. Afterwards the directory holds only intact segments, and their content and names are on
+ * disk. If the repair is interrupted, the next start repeats it.
  */
 export class Repair {
   constructor(
@@ -42,8 +42,8 @@ export class Repair {
     try {
       await this.#writeWhole(saved, torn.bytes);
     } catch (error) {
-      if (!passes(error)) throw error;
-      // No caller was promised the tail, so a full disk must not keep the log from opening.
+      if (!isTransient(error)) throw error;
+      // The tail was never acknowledged, so a full disk must not prevent the log from opening.
       this.warn('The log ended in a torn write; its tail was cut off, and could not be saved.', { ...details, cause: String(error) });
       return;
     }
@@ -67,12 +67,12 @@ export class Repair {
     await this.fs.rename(draft, this.#path(name));
   }
 
-  /** Segments of ended boots give back what they did not use; a torn one is cut where it is still whole. */
+  /** Truncates the unused space of earlier segments, and cuts a torn segment after its last intact batch. */
   async #trim({ segments, torn }: RecoveryResult, spares: number[]): Promise<void> {
     for (const { segment, usedBytes, fileBytes } of segments) {
       if (fileBytes <= usedBytes) continue;
       const isTrimmed = await this.#change(segment, spares, (file) => file.truncate(usedBytes));
-      // Zeroes behind the last batch do no harm.
+      // Zeroes after the last batch are harmless.
       if (!isTrimmed && segment === torn?.segment) throw noSpace();
     }
   }
@@ -82,8 +82,8 @@ export class Repair {
   }
 
   /**
-   * Where the disk copies on write (btrfs, ZFS) and is full, a change needs the space of a spare even if the file does not grow. False: there was
-   * none left to give up.
+   * On a full copy-on-write disk (btrfs, ZFS), a change needs space even if the file does not grow, so spares are deleted to make room.
+   * Resolves with false if no spare is left.
    */
   async #change(segment: number, spares: number[], change: (file: OpenFile) => Promise<void>): Promise<boolean> {
     for (;;) {
@@ -115,5 +115,5 @@ export class Repair {
 }
 
 function noSpace(): OrchdError {
-  return new OrchdError('storage_full', 'The disk is full: there is no space to repair the log. Free some and start again.');
+  return new OrchdError('storage_full', 'The disk is full, so the log cannot be repaired. Free some space and start again.');
 }

@@ -3,7 +3,7 @@ import { InvalidArgumentError } from '../../../contract/errors.js';
 import { unavailable } from './damage.js';
 import { segmentName, sortFolder } from './file-names.js';
 import { errorCode, type FileSystem } from './file-system.js';
-import { lastBegunIn } from './folder-lock.js';
+import { lastSegmentIn } from './folder-lock.js';
 import { findingsOf, segmentsOf, type Finding } from './inspection.js';
 import { readHeader } from './segment-reader.js';
 import { WriteAheadLog } from './write-ahead-log.js';
@@ -12,7 +12,7 @@ export interface SalvageOptions {
   fs: FileSystem;
   clock: Clock;
   from: string;
-  /** A folder that does not exist, or holds no log. */
+  /** A directory that does not exist or contains no log. */
   to: string;
   segmentBytes: number;
 }
@@ -20,11 +20,11 @@ export interface SalvageOptions {
 export interface Loss {
   file: string;
   offset: number;
-  /** 0 where the bytes are not there at all: a missing file, a cut one. */
+  /** The size of the damage, or 0 if the bytes are absent because a file is missing or truncated. */
   bytes: number;
-  /** Number of the first record that is lost; undefined where nothing tells. */
+  /** The number of the first lost record, if it is known. */
   record?: number;
-  /** How many are, 0 for damage that hit no record; undefined at the end of the log, where nothing says how many there were. */
+  /** How many records were lost, which can be 0. It is undefined at the end of the log, where the number is unknown. */
   count?: number;
 }
 
@@ -34,8 +34,8 @@ export interface SalvageReport {
 }
 
 /**
- * Copies every whole record of a log, past any damage, into a new log, and lists what was lost. Changes nothing in `from`. The new log's
- * epochs are above all that the old one can have handed out. When it resolves the new log is durable and closed.
+ * Copies every intact record to a new log, continuing past any damage, and lists what was lost. Nothing in `from` is changed. The new log's
+ * epochs are above all that the old log can have issued. Resolves when the new log is durable and closed.
  */
 export async function salvageLog({ fs, clock, from, to, segmentBytes }: SalvageOptions): Promise<SalvageReport> {
   await assertNoLog(fs, to);
@@ -64,14 +64,14 @@ async function copyInto(log: WriteAheadLog, fs: FileSystem, from: string): Promi
   const losses = await lossesOf(fs, from);
   let records = 0;
   for await (const finding of findingsOf(fs, from)) {
-    losses.look(finding);
+    losses.add(finding);
     if (finding.kind === 'bad' || finding.lines.length === 0) continue;
     records += finding.lines.length;
-    // Waiting for each write keeps no more than one batch in memory; `enqueue`, so that a full disk is an error and not a wait.
+    // Awaiting each write keeps only one batch in memory. With `enqueue`, a full disk causes an error instead of a wait.
     await log.append(`${finding.lines.join('\n')}\n`, 'enqueue').written();
   }
   const newest = (await segmentsOf(fs, from)).at(-1) ?? 0;
-  if ((await lastBegunIn(fs, from)).segment > newest) losses.endsBefore(newest + 1);
+  if ((await lastSegmentIn(fs, from)).segment > newest) losses.endsBefore(newest + 1);
   return { records, lost: losses.all() };
 }
 
@@ -82,15 +82,15 @@ async function lossesOf(fs: FileSystem, dir: string): Promise<Losses> {
   return new Losses(oldest, typeof header === 'string' ? undefined : header.firstRecord);
 }
 
-/** What is missing, as the numbers of the records around it tell. */
+/** Works out which records are missing from the numbers of the records around each gap. */
 class Losses {
   readonly #found: Loss[] = [];
-  /** Of bad bytes since the last whole batch. */
+  /** The damaged ranges since the last intact batch. */
   #open: Loss[] = [];
   #nextRecord: number | undefined;
   #cleaned = 0;
 
-  /** @param firstRecord the first one of the oldest segment; unknown where its header is damaged, but for the first segment of all */
+  /** @param firstRecord The first record of the oldest segment. If its header is damaged, this is known only for segment 1. */
   constructor(
     private readonly oldest: number,
     private readonly firstRecord = oldest === 1 ? 1 : undefined,
@@ -98,7 +98,7 @@ class Losses {
     this.#nextRecord = firstRecord;
   }
 
-  /** Once everything has been looked at, for a later batch tells which segments had been deleted in good order. */
+  /** Call this after the last finding, because later batches record which segments were deleted by compaction. */
   all(): Loss[] {
     if (this.oldest <= this.#cleaned + 1) return this.#found;
     const missing = { file: segmentName(this.#cleaned + 1), offset: 0, bytes: 0 };
@@ -106,34 +106,34 @@ class Losses {
     return [{ ...missing, record: 1, count: this.firstRecord - 1 }, ...this.#found];
   }
 
-  look(finding: Finding): void {
+  add(finding: Finding): void {
     const { file, offset } = finding;
     if (finding.kind === 'bad') {
-      this.#note({ file, offset, bytes: finding.bytes, record: this.#nextRecord });
+      this.#record({ file, offset, bytes: finding.bytes, record: this.#nextRecord });
       return;
     }
     this.#cleaned = Math.max(this.#cleaned, finding.cleaned ?? 0);
     const { first, count } = finding.batch;
     if (this.#nextRecord !== undefined && first < this.#nextRecord) {
-      // Of a file that is older than the one before it: it tells nothing of what came behind that one.
+      // This file is older than the previous one, so it reveals nothing about what followed that file.
       this.#open = [];
       this.#nextRecord = Math.max(this.#nextRecord, first + count);
       return;
     }
     const missing = this.#nextRecord === undefined ? undefined : first - this.#nextRecord;
-    if (missing !== undefined && missing > 0 && this.#open.length === 0) this.#note({ file, offset, bytes: 0, record: first - missing });
-    // Where several places lie between two whole batches, the first stands for all their records.
+    if (missing !== undefined && missing > 0 && this.#open.length === 0) this.#record({ file, offset, bytes: 0, record: first - missing });
+    // If there are several damaged ranges between two intact batches, all lost records are attributed to the first.
     if (missing !== undefined) for (const [index, loss] of this.#open.entries()) loss.count = index === 0 ? missing : 0;
     this.#open = [];
     this.#nextRecord = first + count;
   }
 
-  /** This segment and what came after it are not there. */
+  /** Records that this segment and all later ones are missing. */
   endsBefore(segment: number): void {
-    this.#note({ file: segmentName(segment), offset: 0, bytes: 0, record: this.#nextRecord });
+    this.#record({ file: segmentName(segment), offset: 0, bytes: 0, record: this.#nextRecord });
   }
 
-  #note(loss: Loss): void {
+  #record(loss: Loss): void {
     this.#found.push(loss);
     this.#open.push(loss);
   }
@@ -153,5 +153,5 @@ async function assertNoLog(fs: FileSystem, dir: string): Promise<void> {
     if (errorCode(error) === 'ENOENT') return [];
     throw unavailable(`Cannot read ${dir}`, error);
   });
-  if (sortFolder(names).segments.length > 0) throw new InvalidArgumentError('to', `${dir} holds a log already`);
+  if (sortFolder(names).segments.length > 0) throw new InvalidArgumentError('to', `${dir} already contains a log`);
 }

@@ -1,18 +1,18 @@
 import { batchBytes, BatchKind } from './batch-codec.js';
-import { lacksSpace, passes } from './damage.js';
+import { lacksSpace, isTransient } from './damage.js';
 import { SMALLEST_LOWERED_BYTES } from './opening.js';
 import type { PendingBatch } from './pending-batch.js';
 import type { SegmentChain } from './segment-chain.js';
 import { HEADER_BYTES } from './segment-header.js';
 import type { Spare, SpareSegments } from './spare-segments.js';
 
-/** The records that open a segment, as text and in UTF-8 bytes. */
+/** The first records of a segment, and their length in UTF-8. */
 interface Opening {
   text: string;
   bytes: number;
 }
 
-/** A write that the disk had no space for, but for its first `done` bytes. */
+/** A write that ran out of space after `done` bytes. */
 export interface ShortWrite {
   cause: unknown;
   done: number;
@@ -20,13 +20,13 @@ export interface ShortWrite {
 
 const NOTHING: Opening = { text: '', bytes: 0 };
 
-/** Where the next batch goes: the current segment, a new one, or nowhere until there is room. */
+/** Decides whether the next batch goes into the current segment, goes into a new one, or has to wait for space. */
 export class SegmentAllocator {
-  /** Of the current segment, until it is taken to be written. */
+  /** The first records of the current segment, until they are taken for writing. */
   #opening = NOTHING;
-  /** Of the last segment begun: the next one will need about as much. */
+  /** The size of the latest segment's first records, as an estimate for the next segment. */
   #openingBytes = 0;
-  /** Batches that the disk had no space for; tried again when there may be some. */
+  /** Batches that ran out of space. They are retried when space may be available. */
   readonly #blocked = new Set<PendingBatch>();
 
   constructor(
@@ -41,12 +41,12 @@ export class SegmentAllocator {
     return batch.kind !== BatchKind.mark && (this.#isOversize(batch) || this.spares.has(batch.forCompactor));
   };
 
-  /** Behind `taken` bytes that are on their way into the current segment. */
+  /** Checks whether the batch fits into the current segment after `taken` bytes that are about to be written. */
   fitsHere(batch: PendingBatch, taken: number): boolean {
     return this.#hasSpaceHere(taken + batch.bytes, batch.forCompactor);
   }
 
-  /** What about each segment begins with, in bytes. */
+  /** The approximate size of the first records of a segment. */
   get openingBytes(): number {
     return spaceOf(this.#openingBytes);
   }
@@ -59,7 +59,7 @@ export class SegmentAllocator {
     return this.#hasSpaceHere(batchBytes(0), false);
   }
 
-  /** What the current segment must begin with, once. */
+  /** Returns the first records of the current segment, only once. */
   takeOpening(): Opening {
     const opening = this.#opening;
     this.#opening = NOTHING;
@@ -67,7 +67,8 @@ export class SegmentAllocator {
   }
 
   /**
-   * Begins the segment that takes the batch. False: not now, the disk is full; for a batch larger than a segment also where spares are left.
+   * Starts a segment for the batch. Resolves with false if the disk is full. For a batch that is larger than a segment, this can happen
+   * even if spares are left.
    */
   async begin(batch: PendingBatch, firstRecord: number): Promise<boolean> {
     const opening = this.#makeOpening();
@@ -75,11 +76,11 @@ export class SegmentAllocator {
     let codec;
     try {
       const found = (spare = await this.#spareFor(HEADER_BYTES + spaceOf(opening.bytes) + batch.bytes));
-      // The last spare but one is for the compactor too, where its space is needed for a header.
+      // The compactor may also delete the second-to-last spare if its space is needed for a header.
       codec = await this.spares.withSpace(() => this.chain.claim(found, firstRecord), batch.forCompactor ? 1 : Infinity);
     } catch (error) {
       if (spare) this.spares.giveBack(spare);
-      if (!passes(error)) throw error;
+      if (!isTransient(error)) throw error;
       this.spares.nowFull(error);
       this.#blocked.add(batch);
       return false;
@@ -90,7 +91,7 @@ export class SegmentAllocator {
     return true;
   }
 
-  /** The boot's own first segment, begun before any batch waits. Rejects with the system's error. */
+  /** Starts the first segment of this boot, before any batch is waiting. Rejects with the system's error. */
   async beginBoot(firstRecord: number): Promise<void> {
     const opening = this.#makeOpening();
     const spare = await this.#spareFor(HEADER_BYTES + spaceOf(opening.bytes)).catch((error: unknown) =>
@@ -101,10 +102,11 @@ export class SegmentAllocator {
   }
 
   /**
-   * The disk had no space for a write into zeroes that it has: it copies on write (btrfs, ZFS). There a spare is space to write with once it is
-   * deleted, for batches that might have begun a segment with it. When it resolves no byte of the write is left in the segment.
+   * Handles a write that ran out of space although the segment was preallocated, which means that the disk is copy-on-write (btrfs, ZFS).
+   * Deleting a spare frees space there, so this is done for batches that would be allowed to use that spare. When it resolves, no part of
+   * the write remains in the segment.
    *
-   * @param opening what the write had taken of the segment's opening records
+   * @param opening The first records of the segment, if the write included them.
    */
   async findSpace(batch: PendingBatch, opening: Opening, { cause, done }: ShortWrite): Promise<void> {
     const { spares } = this;
@@ -113,12 +115,12 @@ export class SegmentAllocator {
     spares.nowFull(cause);
     const before = spares.count;
     if (done > 0) await spares.withSpace(() => this.chain.cutCurrent());
-    // An enqueue is refused for want of space; it gets none.
-    const isHelped = spares.count < before || (batch.mustBeKept && spares.has(batch.forCompactor) && (await spares.giveUpOne()));
-    if (!isHelped) this.#blocked.add(batch);
+    // An enqueue is rejected instead, so no spare is deleted for it.
+    const hasFreedSpace = spares.count < before || (batch.mustBeKept && spares.has(batch.forCompactor) && (await spares.giveUpOne()));
+    if (!hasFreedSpace) this.#blocked.add(batch);
   }
 
-  /** There may be room now for what was blocked. */
+  /** Allows blocked batches to be retried, because there may be space now. */
   unblock(): void {
     this.#blocked.clear();
   }
@@ -139,7 +141,7 @@ export class SegmentAllocator {
     return { text, bytes: this.#openingBytes };
   }
 
-  /** A spare that is long enough, else a file made for the purpose. */
+  /** Returns a spare that is large enough, creating one if necessary. */
   async #spareFor(bytes: number): Promise<Spare> {
     const spare = bytes <= this.spares.fileBytes ? this.spares.take() : undefined;
     if (spare && spare.fileBytes >= bytes) return spare;
@@ -147,7 +149,7 @@ export class SegmentAllocator {
     return this.spares.prepare(Math.max(bytes, this.spares.fileBytes));
   }
 
-  /** A short segment is better than none: a log that cannot be opened cannot make room either. */
+  /** A short segment is better than none, because a log that cannot be opened cannot free space either. */
   async #shorterSpare(fileBytes: number, cause: unknown): Promise<Spare> {
     if (!lacksSpace(cause) || fileBytes < SMALLEST_LOWERED_BYTES) throw cause;
     return this.spares.prepare(fileBytes).catch((error: unknown) => this.#shorterSpare(fileBytes >> 1, error));

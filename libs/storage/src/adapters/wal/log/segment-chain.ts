@@ -7,21 +7,21 @@ import { isGone, writeAll, type FileSystem, type OpenFile, type OpenFolder } fro
 import { encodeHeader, HEADER_BYTES, SALT_BYTES } from './segment-header.js';
 import type { Spare } from './spare-segments.js';
 
-/** The segment that is written now. */
+/** The segment that is being written. */
 export interface CurrentSegment {
   segment: number;
   file: OpenFile;
   fileBytes: number;
   codec: BatchCodec;
-  /** Where the next batch goes. */
+  /** The offset of the next batch. */
   offset: number;
-  /** Taken from the compactor's reserve: until the disk has room again only the compactor may write here. */
+  /** True if the segment came from the compactor's reserve. Only the compactor may write to it until the disk has space again. */
   compactorOnly: boolean;
 }
 
-/** The segments of the folder, oldest first: how one becomes part of the log, and how it leaves it. */
+/** The segments of the log, oldest first. This class adds and removes them. */
 export class SegmentChain {
-  /** Ended ones, ascending, with the bytes they use. */
+  /** The bytes in use in each closed segment, in ascending order of segments. */
   readonly #ended = new Map<number, number>();
   #endedBytes = 0;
   #current: CurrentSegment | undefined;
@@ -33,8 +33,8 @@ export class SegmentChain {
     private readonly folder: OpenFolder,
     private readonly boot: { boot: number; epochFloor: number },
     ended: { segment: number; usedBytes: number }[],
-    /** Told of each segment once it is on disk, before anything is written into it. */
-    private readonly onBegun: (segment: number) => Promise<void>,
+    /** Called for each new segment once it is on disk, before any batch is written to it. */
+    private readonly onStarted: (segment: number) => Promise<void>,
     private readonly newSalt: () => Buffer = () => randomBytes(SALT_BYTES),
   ) {
     for (const { segment, usedBytes } of ended) this.#addEnded(segment, usedBytes);
@@ -42,7 +42,7 @@ export class SegmentChain {
   }
 
   get current(): CurrentSegment {
-    if (!this.#current) throw new Error('No segment has been begun.');
+    if (!this.#current) throw new Error('No segment has been started.');
     return this.#current;
   }
 
@@ -54,26 +54,26 @@ export class SegmentChain {
     return this.#ended.size + (this.#current ? 1 : 0);
   }
 
-  /** Bytes in use, the unwritten rest of the current segment not counted. */
+  /** The bytes in use, excluding the unwritten rest of the current segment. */
   get usedBytes(): number {
     return this.#endedBytes + (this.#current?.offset ?? 0);
   }
 
   /**
-   * Writes a header into the spare and links it as the next segment; the caller has synced all before it, and begins it when this resolves. A spare
-   * stays one when this rejects, with the system's error.
+   * Writes a header into the spare and links it as the next segment. The caller must have synced all earlier segments, and calls `begin`
+   * afterwards. If this rejects, with the system's error, the file remains a spare.
    */
   async claim(spare: Spare, firstRecord: number): Promise<BatchCodec> {
     const segment = this.#last + 1;
     const salt = this.newSalt();
     await writeAll(spare.file, encodeHeader({ segment, firstRecord, salt, ...this.boot }), 0);
     await spare.file.sync();
-    // link, not rename: it fails where another process has made this segment already.
+    // Unlike rename, link fails if another process has already created this segment.
     await this.fs.link(spare.path, this.#path(segment));
     return new BatchCodec(salt);
   }
 
-  /** Ends the current segment and goes on in a claimed one. When it resolves, header and name are on disk. */
+  /** Closes the current segment and switches to a claimed one. Resolves when its header and name are on disk. */
   async begin({ path: sparePath, file, fileBytes }: Spare, codec: BatchCodec, compactorOnly: boolean): Promise<void> {
     await this.fs.unlink(sparePath);
     await this.folder.sync();
@@ -81,26 +81,26 @@ export class SegmentChain {
     const segment = ++this.#last;
     this.#current = { segment, file, fileBytes, codec, offset: HEADER_BYTES, compactorOnly };
     if (before) await this.#end(before);
-    await this.onBegun(segment);
+    await this.onStarted(segment);
   }
 
-  /** Takes away what a write has left that did not come to its end. Synced: no later opening may find a whole batch there that was refused. */
+  /** Removes what an incomplete write left behind. This is synced, because a later start must never find a rejected batch. */
   async cutCurrent(): Promise<void> {
     const { file, offset } = this.current;
     await file.truncate(offset);
     await file.sync();
   }
 
-  /** Rejects with `storage_unavailable` when the current segment was deleted or replaced: no opening would find what is written there. */
+  /** Rejects with `storage_unavailable` if the current segment was deleted or replaced, because a restart would not find its records. */
   async assertReachable(): Promise<void> {
     const { current } = this;
     const isLost = await isGone(current.file, this.#path(current.segment));
-    // One that has ended meanwhile is closed, and may be removed.
+    // If the log has moved on in the meantime, that segment is closed and may have been removed by compaction.
     if (!isLost || current !== this.#current) return;
-    throw new OrchdError('storage_unavailable', `${segmentName(current.segment)} was deleted or replaced while it was written.`);
+    throw new OrchdError('storage_unavailable', `${segmentName(current.segment)} was deleted or replaced while it was being written.`);
   }
 
-  /** The name is gone for good once it resolves. */
+  /** Resolves when the deletion is durable. */
   async unlink(segment: number): Promise<void> {
     await this.fs.unlink(this.#path(segment));
     await this.folder.sync();
@@ -112,7 +112,7 @@ export class SegmentChain {
     await this.#current?.file.close();
   }
 
-  /** Gives back the zeroes behind the last batch. Not needed for the log to be right, so a failure may stay unheard. */
+  /** Frees the unused space after the last batch. Correctness does not depend on this, so a failure is ignored. */
   async #end({ segment, file, offset }: CurrentSegment): Promise<void> {
     this.#addEnded(segment, offset);
     await file.truncate(offset).catch(() => undefined);

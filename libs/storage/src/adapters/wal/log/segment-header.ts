@@ -23,7 +23,7 @@ export interface SegmentHeader {
   salt: Buffer;
 }
 
-/** The header block, byte for byte as in FORMAT.md. */
+/** Encodes the header block as FORMAT.md specifies it. */
 export function encodeHeader(header: SegmentHeader, version = FORMAT_VERSION): Buffer {
   const block = Buffer.alloc(HEADER_BYTES);
   MAGIC.copy(block);
@@ -37,7 +37,7 @@ export function encodeHeader(header: SegmentHeader, version = FORMAT_VERSION): B
   return block;
 }
 
-/** `bad`: not a header as any orchd wrote it; `unknown`: a whole one of another version. */
+/** Returns `bad` for a damaged header, and `unknown` for an intact header of another format version. */
 export function decodeHeader(block: Buffer): SegmentHeader | 'bad' | 'unknown' {
   if (block.length < HEADER_BYTES || !block.subarray(0, MAGIC.length).equals(MAGIC)) return 'bad';
   if (block.readUInt32LE(CRC_AT) !== headerCrc(block)) return 'bad';
@@ -53,7 +53,7 @@ export function decodeHeader(block: Buffer): SegmentHeader | 'bad' | 'unknown' {
   return numbers.every((value) => Number.isSafeInteger(value)) ? header : 'bad';
 }
 
-/** The salt of a header that may be damaged elsewhere. */
+/** Returns the salt of a header, even if other parts of the header are damaged. */
 export function saltOf(block: Buffer): Buffer | undefined {
   return block.length < HEADER_BYTES ? undefined : block.subarray(SALT_AT, SALT_AT + SALT_BYTES);
 }

@@ -5,17 +5,17 @@ import { segmentName } from './file-names.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 import { decodeHeader, HEADER_BYTES, saltOf, type SegmentHeader } from './segment-header.js';
 
-/** No segment is longer: one call's records, at most MAX_BODY_BYTES, and what opens a segment. Nothing above is read into memory. */
+/** Larger files are not read into memory. A segment needs at most MAX_BODY_BYTES for one call, plus its first records. */
 export const MAX_FILE_BYTES = 2 ** 30;
 
-/** Zeroes are skipped by the page: the unwritten rest of a segment may be most of it. */
+/** Zeroes are skipped a page at a time, because most of a segment may be unwritten. */
 const ZEROES = Buffer.alloc(4096);
 
-/** A string above 128 KiB gets memory of its own from V8, fresh each time: making it takes many times as long (measured: 15). */
+/** V8 allocates fresh memory for every string above 128 KiB, which was measured to be 15 times slower. */
 const PIECE_BYTES = 64 * 1024;
 const LINE_FEED = 10;
 
-/** One segment in memory, as it lies on disk. Knows single batches; the verdict over several is `recovery.ts`. */
+/** The content of one segment file in memory. It decodes single batches, and `recovery.ts` checks their sequence. */
 export class SegmentImage {
   readonly name: string;
   readonly header: SegmentHeader | 'bad' | 'unknown';
@@ -23,29 +23,29 @@ export class SegmentImage {
 
   constructor(
     readonly segment: number,
-    /** Filled up with zeroes to a multiple of 8. */
+    /** Padded with zeroes to a multiple of 8. */
     readonly bytes: Buffer,
     readonly fileBytes: number,
   ) {
     this.name = segmentName(segment);
     this.header = decodeHeader(bytes);
-    // The salt of a damaged header is still worth a try: it is wrong only if the damage is just there.
+    // The salt of a damaged header is worth trying, because the damage may be elsewhere.
     const salt = typeof this.header === 'string' ? saltOf(bytes) : this.header.salt;
     this.#codec = salt && new BatchCodec(salt);
   }
 
   /**
-   * A read error, or a file of a length that no segment has, rejects: neither is the end of the log.
+   * Rejects after a read error or if the file is too large to be a segment. Neither must be mistaken for the end of the log.
    *
-   * @param used a buffer to use again, where it has the right length
+   * @param used A buffer to reuse if it has the right length.
    */
   static async read(fs: FileSystem, folder: string, segment: number, used?: Buffer): Promise<SegmentImage> {
     return withSegment(fs, folder, segment, async (file) => {
       const size = await file.size();
-      if (size > MAX_FILE_BYTES) throw new Error(`${size} bytes are more than a segment can have`);
+      if (size > MAX_FILE_BYTES) throw new Error(`${size} bytes is too large for a segment`);
       const bytes = used?.length === align(size) ? used : Buffer.allocUnsafe(align(size));
       const count = await file.read(bytes.subarray(0, size), 0);
-      if (count !== size) throw new Error(`${count} of ${size} bytes could be read`);
+      if (count !== size) throw new Error(`only ${count} of ${size} bytes could be read`);
       bytes.fill(0, size);
       return new SegmentImage(segment, bytes, size);
     });
@@ -55,7 +55,7 @@ export class SegmentImage {
     return this.#codec?.decode(this.bytes, offset);
   }
 
-  /** Whole batches behind a bad place, wherever they lie. */
+  /** Yields every intact batch after an offset, skipping damaged bytes. */
   *batchesBehind(offset: number): Generator<DecodedBatch> {
     for (let at = align(offset); at < this.bytes.length;) {
       const batch = this.bytes[at] === BATCH_MARK ? this.batchAt(at) : undefined;
@@ -64,7 +64,7 @@ export class SegmentImage {
     }
   }
 
-  /** One more than the last byte that is not zero, at least `from`. */
+  /** Returns the offset after the last non-zero byte, but at least `from`. */
   endOfContent(from = HEADER_BYTES): number {
     let end = this.bytes.length;
     while (end - from >= ZEROES.length && this.bytes.subarray(end - ZEROES.length, end).equals(ZEROES)) end -= ZEROES.length;
@@ -72,7 +72,7 @@ export class SegmentImage {
     return Math.max(end, from);
   }
 
-  /** The records of a batch, without their line ends. */
+  /** Returns the records of a batch, without line feeds. */
   linesOf(batch: DecodedBatch): string[] {
     const body = this.bytes.subarray(batch.bodyStart, batch.bodyEnd - 1);
     const lines: string[] = [];
@@ -86,15 +86,16 @@ export class SegmentImage {
 }
 
 /**
- * Segments in order; while one is looked at the next is being read, so that the disk and the processor of a replay work at once. The bytes of
- * an image are good until the second one after it is read, into the same memory: fresh memory would cost a tenth of a replay (measured).
+ * Yields the segments in order and reads one ahead, so that disk and CPU work in parallel. Buffers are reused, so an image is valid only
+ * until the second segment after it is read. Allocating fresh memory was measured to cost a tenth of the replay time.
  */
 export async function* readAhead(fs: FileSystem, folder: string, segments: readonly number[]): AsyncGenerator<SegmentImage> {
   let used: Buffer | undefined;
   const read = (index: number) => {
     const segment = segments[index];
     const image = segment === undefined ? undefined : SegmentImage.read(fs, folder, segment, used);
-    image?.catch(() => undefined); // heard where it is awaited, if its turn ever comes
+    // The error is reported if and when the promise is awaited.
+    image?.catch(() => undefined);
     return image;
   };
   let next = read(0);

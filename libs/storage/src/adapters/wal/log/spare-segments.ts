@@ -1,18 +1,18 @@
 import path from 'node:path';
 import type { Clock } from '../../../contract/clock.js';
 import { OrchdError } from '../../../contract/errors.js';
-import { lacksSpace, passes } from './damage.js';
+import { lacksSpace, isTransient } from './damage.js';
 import { draftName, spareName } from './file-names.js';
 import { writeAll, type FileSystem, type OpenFile } from './file-system.js';
 import { HEADER_BYTES } from './segment-header.js';
 
-/** One for what settles while the disk is full, one that only the compactor may take. */
+/** One spare is for jobs that finish while the disk is full. The other is reserved for the compactor. */
 const SPARES_KEPT = 2;
 const RETRY_MS = 1000;
-/** Zeroes are synced in steps, so that the sync of a batch never has a whole segment's writes before it in the disk's queue. */
+/** Zeroes are synced in steps, so that the sync of a batch never queues behind a whole segment of writes. */
 const STEP_BYTES = 2 ** 20;
 
-/** A file of synced zeroes with no place in the log yet. Kept open: taking it must not need a free descriptor. */
+/** A file of synced zeroes that is not yet part of the log. It stays open, so that using it needs no free descriptor. */
 export interface Spare {
   path: string;
   file: OpenFile;
@@ -20,16 +20,16 @@ export interface Spare {
 }
 
 export interface SpareEvents {
-  /** A spare was added, or `full` ended. */
+  /** Called when a spare was added or the disk has space again. */
   onRoom(): void;
   onStateChange(state: 'open' | 'full', cause?: OrchdError): void;
-  /** The disk failed in a way that space does not explain. */
+  /** Called when the disk failed for a reason other than lack of space. */
   onFailure(error: unknown): void;
 }
 
-/** Prepares the next segments ahead of time; so it is here, not in the middle of a batch, that a full disk is met. */
+/** Prepares the next segments in advance, so that a full disk is detected here and not in the middle of a batch. */
 export class SpareSegments {
-  /** A write into written space needs new space all the same, as btrfs and ZFS have it: spares then stand for space, not for room. */
+  /** True if overwriting needs new space, as on btrfs and ZFS. A spare then reserves space only until it is deleted. */
   copiesOnWrite = false;
   readonly #spares: Spare[] = [];
   #nextNumber = 1;
@@ -42,7 +42,7 @@ export class SpareSegments {
   constructor(
     private readonly fs: FileSystem,
     private readonly dir: string,
-    /** Length of an ordinary segment's file. */
+    /** The file size of a normal segment. */
     readonly fileBytes: number,
     private readonly clock: Clock,
     private readonly events: SpareEvents,
@@ -56,7 +56,7 @@ export class SpareSegments {
     return this.#spares.length;
   }
 
-  /** Some are missing, and none is on its way or tried again by itself. */
+  /** True if spares are missing, and none is being prepared or scheduled for a retry. */
   get areMissing(): boolean {
     return this.#spares.length < SPARES_KEPT && !this.#isFilling && this.#state === 'open';
   }
@@ -66,16 +66,17 @@ export class SpareSegments {
   }
 
   /**
-   * Takes over what a dead boot left. A spare with a header is not one any more: it was about to become a segment, or has become it
-   * and its old name outlived a kill; writing into it could overwrite that segment. Nor is one that has another name: spares are alike, so
-   tools that look for duplicates make one file of two, and the second segment would overwrite the first.
+   * Adopts the spares of an earlier boot, and deletes those that are unsafe. A spare with a header may already be a segment whose old name
+   * survived a kill, so writing to it could overwrite that segment. A spare with several links is unsafe too. Deduplication tools merge
+   * identical files, and the second segment would then overwrite the first.
    */
   async adopt(numbers: number[]): Promise<void> {
     for (const number of numbers) {
       this.#nextNumber = number + 1;
       const spare = path.join(this.dir, spareName(number));
       const { isRegular, names } = await this.fs.look(spare);
-      if (!isRegular) continue; // not one of ours
+      // The log did not create this file.
+      if (!isRegular) continue;
       const file = await this.fs.open(spare, 'write');
       const fileBytes = await file.size();
       const head = Buffer.alloc(HEADER_BYTES);
@@ -89,7 +90,7 @@ export class SpareSegments {
     }
   }
 
-  /** The last one is for the compactor, on a full disk. */
+  /** The last spare is available only to the compactor, and only on a full disk. */
   has(forCompactor: boolean): boolean {
     return this.#spares.length > (forCompactor && this.#state === 'full' ? 0 : 1);
   }
@@ -102,7 +103,7 @@ export class SpareSegments {
     this.#spares.unshift(spare);
   }
 
-  /** Gives the space of a spare back to the disk, as long as so many are left. False: it cannot. */
+  /** Deletes a spare to free its space, unless only `leastLeft` remain. Resolves with false if it deleted none. */
   async giveUpOne(leastLeft = 0): Promise<boolean> {
     if (this.#spares.length <= leastLeft) return false;
     const { path: name, file } = this.#spares.pop()!;
@@ -113,7 +114,7 @@ export class SpareSegments {
     );
   }
 
-  /** Makes a change that may need more space than the disk has: gives up spares for it, as long as so many are left. */
+  /** Makes a change that may run out of space. Spares are deleted until it succeeds or only `leastLeft` remain. */
   async withSpace<T>(change: () => Promise<T>, leastLeft = 0): Promise<T> {
     for (;;) {
       try {
@@ -124,7 +125,7 @@ export class SpareSegments {
     }
   }
 
-  /** A file for a batch that no ordinary segment can hold. Rejects with the system's error. */
+  /** Creates a spare of any size, also for a batch that no normal segment can hold. Rejects with the system's error. */
   async prepare(fileBytes: number): Promise<Spare> {
     const sparePath = path.join(this.dir, spareName(this.#nextNumber++));
     const draft = draftName(sparePath);
@@ -135,24 +136,25 @@ export class SpareSegments {
       return { path: sparePath, file, fileBytes };
     } catch (error) {
       await file.close();
-      // Gives the space back at once; where even that fails, the next opening deletes the draft.
+      // This frees the space immediately. If it fails too, the next start deletes the draft.
       await this.fs.unlink(draft).catch(() => undefined);
       throw error;
     }
   }
 
-  /** Resolves when all spares are there, or cannot be now: `full`, tried again every second until it works. Never two at once. */
+  /** Resolves when all spares exist or the disk is full. A full disk is retried every second. Concurrent calls share one run. */
   fill(): Promise<void> {
     if (!this.#isFilling) this.#filling = this.#fill();
     return this.#filling;
   }
 
-  /** No spare could be prepared. */
+  /** Reports that the disk is full, and schedules a retry. */
   nowFull(cause: unknown): void {
     if (this.#stopped) return;
     this.#cancelRetry?.();
     this.#cancelRetry = this.clock.setTimer(RETRY_MS, () => {
-      if (this.copiesOnWrite) this.events.onRoom(); // perhaps: what waits is tried again too
+      // There may be space now, so blocked batches are retried too.
+      if (this.copiesOnWrite) this.events.onRoom();
       void this.fill();
     });
     if (this.#state === 'full') return;
@@ -161,13 +163,13 @@ export class SpareSegments {
     this.events.onStateChange('full', new OrchdError('storage_full', message, { cause }));
   }
 
-  /** No spare is begun any more, and nothing is told. */
+  /** Stops preparing spares and emitting events. */
   halt(): void {
     this.#stopped = true;
     this.#cancelRetry?.();
   }
 
-  /** The spares stay in the folder for the next boot. */
+  /** The spares remain in the directory for the next boot. */
   async close(): Promise<void> {
     this.halt();
     await this.#filling;
@@ -184,15 +186,15 @@ export class SpareSegments {
       if (this.copiesOnWrite && this.#state === 'full') await this.#assertSpace();
       this.#nowOpen();
     } catch (error) {
-      if (passes(error)) this.nowFull(error);
+      if (isTransient(error)) this.nowFull(error);
       else if (!this.#stopped) this.events.onFailure(error);
     } finally {
-      // In the same turn as the last look at the spares: one that is taken from here on is replaced by the next call.
+      // This happens in the same turn as the last count, so the next call replaces any spare that is taken from now on.
       this.#isFilling = false;
     }
   }
 
-  /** Rejects where the disk has no space for another spare, which is not kept. Else `full` would end by the space that a spare has just given up. */
+  /** Rejects if the disk has no space for one more spare. Without this check, the space of a just-deleted spare would end `full`. */
   async #assertSpace(): Promise<void> {
     this.#spares.push(await this.prepare(this.fileBytes));
     await this.giveUpOne();

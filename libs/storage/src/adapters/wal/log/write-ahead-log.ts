@@ -1,6 +1,6 @@
 import { hasCode, OrchdError } from '../../../contract/errors.js';
 import { BatchKind } from './batch-codec.js';
-import { lacksSpace, passes, unavailable } from './damage.js';
+import { lacksSpace, isTransient, unavailable } from './damage.js';
 import { GroupCommit } from './group-commit.js';
 import type { LogExtent, LogOptions, LogState, LogStats } from './log-options.js';
 import { nextEpochFloor, openFolder, segmentFileBytes, type OpenedFolder } from './opening.js';
@@ -21,17 +21,18 @@ const BATCHES_PER_SEGMENT = 4;
 const DEFAULT_WAITING_BYTES = 8 * 2 ** 20;
 
 /**
- * A log of text records in a folder, as FORMAT.md describes it. It knows bytes, batches and segments; what a record means is its user's
- * business.
+ * A log of text records in a directory, as described in FORMAT.md. It handles bytes, batches and segments, and does not interpret the
+ * records.
  *
- * `open` -> replay -> `append` ... -> `close`. Once it has failed it stays failed: every append throws `storage_unavailable`.
+ * `open` replays the log, after which `append` can be called until `close`. A failure is permanent: every later append throws
+ * `storage_unavailable`.
  */
 export class WriteAheadLog {
-  /** Epochs handed out by this boot are at least this; above all that any earlier boot can have handed out. */
+  /** The lowest epoch that this boot may issue. It is above every epoch of earlier boots. */
   readonly epochFloor: number;
-  /** Number of this opening; the folder's highest. */
+  /** The number of this boot, which is the highest in the directory. */
   readonly boot: number;
-  /** Room for batches in a segment of this boot, after what the disk allowed. */
+  /** The space for batches in a segment of this boot, after any reduction for a small disk. */
   readonly segmentBytes: number;
 
   readonly #queue: BatchQueue;
@@ -42,20 +43,23 @@ export class WriteAheadLog {
   readonly #times = new SyncTimes();
   readonly #timers: LogTimers;
   #failure: OrchdError | undefined;
-  /** The segment that is being, or was last, removed. */
+  /** The segment that is being removed, or was removed last. */
   #removing: number | undefined;
   /** Resolves when no segment is being removed. */
   #removal: Promise<void> = Promise.resolve();
-  /** Resolves when no look at the folder is under way: it needs the open files. */
+  /** Resolves when no check of the directory is running. A check needs the files to stay open. */
   #watching: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #phase: 'opening' | 'open' | 'closed' = 'opening';
-  /** The last appended batch of each kind: the compactor's may go past the others, and an enqueue may be refused while settles before it still wait. */
+  /**
+   * The last batch of each purpose. Batches finish out of order, because the compactor can overtake others and an enqueue can be rejected
+   * while earlier settles are still waiting.
+   */
   readonly #last = new Map<Reserve, PendingBatch>();
 
   /**
-   * Resolves when all records of the folder have been handed to `replay` and are on disk, and the log can be appended to. Rejects with
-   * `storage_locked`, `storage_damaged`, `storage_unavailable`, or `storage_full` where the disk has no space to begin; it may have later.
+   * Resolves when all records have been passed to `replay` and are on disk, and the log accepts appends. Rejects with `storage_locked`,
+   * `storage_damaged` or `storage_unavailable`, or with `storage_full` if there is currently no space to start.
    */
   static open(options: LogOptions, replay: Replay): Promise<WriteAheadLog> {
     return WriteAheadLog.#open(options, replay).catch((error: unknown) => {
@@ -74,7 +78,7 @@ export class WriteAheadLog {
     } catch (error) {
       await log?.close();
       if (!log) await opened.release();
-      throw unavailable('The log cannot be begun', error);
+      throw unavailable('The log cannot be started', error);
     }
   }
 
@@ -98,7 +102,8 @@ export class WriteAheadLog {
       onRoom: () => this.#onRoom(),
       onStateChange: (state, cause) => {
         options.onStateChange(state, cause);
-        this.#commit.schedule(); // a flush refuses what waits and finds no room
+        // The flush rejects waiting enqueues that do not fit.
+        this.#commit.schedule();
       },
       onFailure: (error) => this.#commit.fail(unavailable('The next segment cannot be prepared', error)),
     });
@@ -121,7 +126,7 @@ export class WriteAheadLog {
         times: this.#times,
         clock,
         syncs,
-        mayGoOn: () => this.#checkFolder(),
+        assertOwnsDirectory: () => this.#checkFolder(),
         onFailure: (error) => this.#onFailure(error),
         onFlushed: () => {
           this.options.onFlushed?.();
@@ -142,11 +147,13 @@ export class WriteAheadLog {
   }
 
   /**
-   * Takes all records of one call, each ended by a line feed, as one text or several; they come to stand in one batch. Throws at once
-   * `storage_full` and `storage_busy` (`enqueue` only), `storage_unavailable`, `not_open`, `invalid_argument`; what it has taken is refused
-   * later only when the log fails or is closed first, or, `enqueue` only, when the disk falls full before its turn (`storage_full`).
+   * Appends the records of one call to a single batch. Each record must end with a line feed.
    *
-   * @param bytes the length of all of them in UTF-8, where the caller knows it; each text must then be one whole record, for none is looked at
+   * Throws `storage_unavailable`, `not_open` or `invalid_argument`, and for `enqueue` also `storage_full` or `storage_busy`. Accepted
+   * records are rejected later only if the log fails or is closed first. An `enqueue` is also rejected with `storage_full` if the disk
+   * fills up before it is written.
+   *
+   * @param bytes The total length in UTF-8, if known. The strings are then not inspected, so each must be exactly one record.
    */
   append(records: string | readonly string[], reserve: Reserve = 'settle', bytes?: number): WriteReceipt {
     this.assertTakes(reserve);
@@ -157,37 +164,40 @@ export class WriteAheadLog {
     return batch;
   }
 
-  /** Throws what `append` would throw for a record of no size. */
+  /** Throws what `append` would throw for an empty record. */
   assertTakes(reserve: Reserve): void {
-    const refusal = this.#refusal(reserve);
-    if (refusal) throw refusal;
+    const rejection = this.#rejection(reserve);
+    if (rejection) throw rejection;
   }
 
   takes(reserve: Reserve): boolean {
-    return this.#refusal(reserve) === undefined;
+    return this.#rejection(reserve) === undefined;
   }
 
-  /** Nothing is outstanding: `barrier` would resolve at once. */
+  /** True if `barrier` would resolve immediately. */
   get isDurable(): boolean {
     if (this.#failure !== undefined) return false;
     for (const batch of this.#last.values()) if (batch.isOutstanding) return false;
     return true;
   }
 
-  /** Resolves when everything appended so far, what was refused excepted, is durable in the declared class. Rejects when the log fails. */
+  /** Resolves when all appends so far are durable in the declared class, except rejected ones. Rejects if the log fails. */
   async barrier(): Promise<void> {
-    this.#assertWorks();
-    await Promise.all(Array.from(this.#last.values(), durableOrRefused));
+    this.#assertNotFailed();
+    await Promise.all(Array.from(this.#last.values(), durableOrRejected));
   }
 
   /**
-   * Removes the oldest segment, never the current one. First makes durable, in every mode, that it may be gone, and with it all that the
-   * compactor appended and all that was written before. When it resolves the name is gone for good.
+   * Removes the oldest segment, which must not be the current one. In every fsync mode, it first syncs a `cleaned` batch, and with it the
+   * compactor's copies and everything written earlier. Resolves when the deletion is durable.
    */
   async removeOldest(segment: number): Promise<void> {
-    this.#assertWorks();
+    this.#assertNotFailed();
     if (segment !== this.#chain.oldest || segment === this.#chain.current.segment || segment === this.#removing) {
-      throw new OrchdError('invalid_argument', `Segment ${segment} is not the oldest one, still written, or being removed.`);
+      throw new OrchdError(
+        'invalid_argument',
+        `Segment ${segment} is not the oldest, is still being written, or is already being removed.`,
+      );
     }
     this.#removing = segment;
     const removal = this.#remove(segment);
@@ -196,8 +206,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Makes up for spares that were taken: at once, but not beside a segment that is about to go, so that the folder never takes up both.
-   * Where that one stays long, when three quarters of the current segment are used, well before the next one has to begin.
+   * Replaces spares that were used. If a segment is about to be removed, this waits, so that the directory never holds both. It stops
+   * waiting when the current segment is three quarters full, well before the next one is needed.
    */
   prepareAhead(): void {
     if (!this.#spares.areMissing || this.#phase !== 'open') return;
@@ -236,9 +246,9 @@ export class WriteAheadLog {
     };
   }
 
-  /** For how long the disk has owed an answer, ms. */
-  get owedForMs(): number {
-    return this.#commit.owedForMs;
+  /** How long the oldest pending disk operation has been running, in ms. */
+  get stalledForMs(): number {
+    return this.#commit.stalledForMs;
   }
 
   get state(): LogState {
@@ -246,8 +256,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Writes and syncs all that waits and has room, in every mode, and lets the folder go. What has no room is refused (`storage_full`).
-   * Rejects with `storage_unavailable`, the folder let go all the same, when the log fails on the way.
+   * Writes and syncs all waiting batches in every fsync mode, and releases the directory. Batches that do not fit are rejected with
+   * `storage_full`. If the log fails meanwhile, this rejects with `storage_unavailable` but still releases the directory.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -269,7 +279,7 @@ export class WriteAheadLog {
     } finally {
       await this.opened.release(this.#failure !== undefined);
     }
-    if (wasOpen && !hadFailed) this.#assertWorks();
+    if (wasOpen && !hadFailed) this.#assertNotFailed();
   }
 
   async #begin(): Promise<void> {
@@ -278,10 +288,10 @@ export class WriteAheadLog {
     await this.#allocator.beginBoot(this.opened.result.nextRecord);
     const { file, offset } = this.#chain.current;
     await probeSyncs(file, offset, this.#times, clock, warn).catch((error: unknown) => {
-      if (!passes(error)) throw error;
+      if (!isTransient(error)) throw error;
     });
     await this.#spares.fill();
-    this.#assertWorks();
+    this.#assertNotFailed();
     this.#phase = 'open';
     this.#timers.start();
   }
@@ -291,13 +301,13 @@ export class WriteAheadLog {
     try {
       await this.opened.lock.announce({ boot, segment });
     } catch (error) {
-      if (!passes(error)) throw error;
-      // The lock itself holds; only what LOCK can prove, to other processes and to the next opening, is less.
-      this.options.warn('The number of the segment could not be written into LOCK.', { boot, segment, cause: String(error) });
+      if (!isTransient(error)) throw error;
+      // The lock itself still holds. LOCK only proves less to other processes and to the next start.
+      this.options.warn('The segment number could not be written to LOCK.', { boot, segment, cause: String(error) });
     }
   }
 
-  #refusal(reserve: Reserve): OrchdError | undefined {
+  #rejection(reserve: Reserve): OrchdError | undefined {
     if (this.#failure) return this.#failure;
     if (this.#phase !== 'open') return new OrchdError('not_open', 'The log is not open.');
     if (reserve !== 'enqueue') return undefined;
@@ -305,7 +315,7 @@ export class WriteAheadLog {
     return this.#queue.isFull ? new OrchdError('storage_busy', `${this.#queue.bytes} bytes are waiting for the disk.`) : undefined;
   }
 
-  #assertWorks(): void {
+  #assertNotFailed(): void {
     if (this.#failure) throw this.#failure;
   }
 
@@ -319,13 +329,13 @@ export class WriteAheadLog {
     } catch (error) {
       this.#commit.fail(unavailable(`Segment ${segment} cannot be removed`, error));
     }
-    this.#assertWorks();
+    this.#assertNotFailed();
     if (this.#spares.state === 'full') void this.#spares.fill();
   }
 
   async #drain(): Promise<void> {
     await this.#commit.rest();
-    // What waits for a spare that is being prepared still gets it.
+    // Batches that are waiting for a spare still get one.
     while (this.#queue.first && this.state === 'open') {
       await this.#spares.fill();
       await this.#commit.rest();
@@ -334,7 +344,7 @@ export class WriteAheadLog {
       batch.nowFailed(new OrchdError('storage_full', 'The log was closed while the disk was full.'));
     this.#timers.mark();
     await this.#commit.rest();
-    // A failure has been told to all that waited; `close` rejects with it.
+    // All waiting callers have received the failure, and `close` rejects with it.
     await this.#commit.syncAll().catch(() => undefined);
   }
 
@@ -350,10 +360,10 @@ export class WriteAheadLog {
   }
 
   async #watchFolder(): Promise<void> {
-    await this.#checkFolder().catch((error: unknown) => this.#commit.fail(unavailable('The folder is lost', error)));
+    await this.#checkFolder().catch((error: unknown) => this.#commit.fail(unavailable('The data directory was lost', error)));
   }
 
-  /** Rejects when what is written here would not be found by the next opening. */
+  /** Rejects if the next start would not find what is written here. */
   async #checkFolder(): Promise<void> {
     await this.opened.lock.assertHeldBy(this.boot);
     await this.#chain.assertReachable();
@@ -363,12 +373,12 @@ export class WriteAheadLog {
     this.#failure = error;
     this.#timers.stop();
     this.#spares.halt();
-    // An opening that fails rejects instead.
+    // During `open`, the failure is reported as a rejection instead.
     if (this.#phase !== 'opening') this.options.onStateChange('failed', error);
   }
 }
 
-async function durableOrRefused(batch: PendingBatch): Promise<void> {
+async function durableOrRejected(batch: PendingBatch): Promise<void> {
   if (!batch.isOutstanding) return;
   await batch.durable().catch((error: unknown) => {
     if (batch.mustBeKept || !hasCode(error, 'storage_full')) throw error;
