@@ -5,16 +5,18 @@
 import path from 'node:path';
 import { assertApart, assertHoldsLog, readMarker, writeMarker } from './adapters/wal/wal-tools.js';
 import {
+  checkJobSupported,
   hasCode,
   InvalidArgumentError,
   isJobExporter,
   isJobImporter,
   LIMITS,
   OrchdError,
+  requireCapability,
   systemClock,
   type Durability,
 } from './contract/index.js';
-import type { JobExport, JobImporter, MovedJob, StorageAdapter } from './contract/index.js';
+import type { JobExport, JobImporter, MovedJob, StorageAdapter, StorageCapabilities } from './contract/index.js';
 import { createStorage, migratePostgres } from './storage.factory.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './storage.settings.js';
 
@@ -58,7 +60,8 @@ const STEP_CHARACTERS = 1024 * 1024;
  * directory keeps its jobs, but is marked MIGRATED before the first one is moved, so that orchd does not start on it. Running the migration
  * again moves only what is missing.
  *
- * Rejects with the errors of `open` and `enqueue`, and with `storage_migrated` if the jobs were moved to a different target.
+ * Rejects with the errors of `open` and `enqueue`, and with `storage_migrated` if the jobs were moved to a different target. If the
+ * target lacks a feature that a job uses, it rejects with `invalid_argument` before anything is moved or marked.
  */
 export async function migrate({ from, to, force = false, onProgress = () => undefined, warn }: Migration): Promise<MigrationReport> {
   const settings = resolveStorageSettings(to);
@@ -80,6 +83,7 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
       );
     // A write-ahead log gets as long as its replay needs.
     await (settings.storage === 'wal' ? target.open() : openWithTimeout(target));
+    assertSupported(source.exportJobs().jobs, target.capabilities);
     const begunAt = timestamp();
     const exported = source.exportJobs();
     const held = new PausedQueues(exported.pausedQueues, target);
@@ -96,6 +100,17 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
   } finally {
     await target.close();
     await source.close();
+  }
+}
+
+/** Throws `invalid_argument` for the first field that the target would lose. */
+function assertSupported(jobs: Iterable<MovedJob>, capabilities: StorageCapabilities): void {
+  for (const job of jobs) {
+    checkJobSupported(capabilities, { ...job, forChildren: job.waitsFor === 'children' });
+    for (const { state } of job.saved ?? []) {
+      const feature = state === null ? 'steps' : 'children';
+      requireCapability(capabilities, feature, feature);
+    }
   }
 }
 
@@ -183,6 +198,7 @@ function* steps(jobs: Iterable<MovedJob>): Generator<MovedJob[]> {
   for (const job of jobs) {
     step.push(job);
     characters += job.payload.length + (job.result?.length ?? 0);
+    for (const { name, text } of job.saved ?? []) characters += name.length + (text?.length ?? 0);
     if (step.length < STEP_JOBS && characters < STEP_CHARACTERS) continue;
     yield step;
     step = [];

@@ -39,7 +39,7 @@ describe('TimerHeap', () => {
 describe('IdIndex', () => {
   it('finds by id, and walks by id from anywhere, whatever order ids came and went in', () => {
     const random = seededRandom(3);
-    const index = new IdIndex();
+    const index = new IdIndex<JobEntry>();
     const naive = new Map<string, JobEntry>();
     const someId = () => `j${Math.floor(random() * 5000)}`;
     for (let i = 0; i < ROUNDS; i++) {

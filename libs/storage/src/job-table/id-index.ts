@@ -1,32 +1,38 @@
-import type { JobEntry } from './job-entry.js';
-
 const CHUNK = 512;
 
-interface Chunk {
+interface Identified {
+  readonly id: string;
+}
+
+interface Chunk<T> {
   /** The lowest id that belongs in this chunk. */
   from: string;
   /** The highest id that this chunk has held. */
   last: string;
-  entries: Map<string, JobEntry>;
+  entries: Map<string, T>;
   /** True if `entries` is ordered by id. */
   isSorted: boolean;
 }
 
 /**
- * All jobs by id, in chunks of at most 512, so that a page of a list can start anywhere. New ids (UUIDv7) go into the last chunk, so jobs
+ * Jobs or saved values by id, in chunks of at most 512, so that a page of a list can start anywhere. New ids (UUIDv7) go into the last chunk, so jobs
  * that arrived together are close in memory. A single Map would block the event loop for 100 ms when it grows at a million jobs.
  */
-export class IdIndex {
-  readonly #chunks: Chunk[] = [];
+export class IdIndex<T extends Identified> {
+  readonly #chunks: Chunk<T>[] = [];
   /** The chunk that the last search found. */
   #recent = 0;
 
-  get(id: string): JobEntry | undefined {
+  get isEmpty(): boolean {
+    return this.#chunks.length === 0;
+  }
+
+  get(id: string): T | undefined {
     return this.#chunks[this.#chunkOf(id)]?.entries.get(id);
   }
 
   /** The id must not be in the index yet. */
-  add(entry: JobEntry): void {
+  add(entry: T): void {
     const { id } = entry;
     const at = this.#chunkOf(id);
     const chunk = this.#chunks[at];
@@ -42,7 +48,7 @@ export class IdIndex {
     }
   }
 
-  remove({ id }: JobEntry): void {
+  remove({ id }: T): void {
     const at = this.#chunkOf(id);
     const chunk = this.#chunks[at];
     if (!chunk?.entries.delete(id) || chunk.entries.size > 0) return;
@@ -51,8 +57,8 @@ export class IdIndex {
   }
 
   /** Returns the entries in no particular order. Chunks are sorted only for a walk. */
-  all(): JobEntry[] {
-    const entries: JobEntry[] = [];
+  all(): T[] {
+    const entries: T[] = [];
     for (const chunk of this.#chunks) for (const entry of chunk.entries.values()) entries.push(entry);
     return entries;
   }
@@ -61,7 +67,7 @@ export class IdIndex {
    * Visits the entries after the id `after` (or all, if it is null) in ascending order, until `visit` returns false. `visit` must not add
    * or remove entries.
    */
-  walk(after: string | null, visit: (entry: JobEntry) => boolean): void {
+  walk(after: string | null, visit: (entry: T) => boolean): void {
     const start = after === null ? 0 : this.#chunkOf(after);
     for (let at = Math.max(0, start); at < this.#chunks.length; at++) {
       for (const entry of sorted(this.#chunks[at]!)) {
@@ -72,7 +78,7 @@ export class IdIndex {
   }
 
   /** Like `walk`, but in descending order from the id `before` (or from the last entry, if it is null). */
-  walkDown(before: string | null, visit: (entry: JobEntry) => boolean): void {
+  walkDown(before: string | null, visit: (entry: T) => boolean): void {
     const start = before === null ? this.#chunks.length - 1 : this.#chunkOf(before);
     for (let at = start; at >= 0; at--) {
       for (const entry of [...sorted(this.#chunks[at]!)].reverse()) {
@@ -107,11 +113,11 @@ export class IdIndex {
 }
 
 /** @param entries At least one entry, in ascending order of ids. */
-function newChunk(from: string, entries: readonly JobEntry[]): Chunk {
+function newChunk<T extends Identified>(from: string, entries: readonly T[]): Chunk<T> {
   return { from, last: entries.at(-1)!.id, entries: new Map(entries.map((entry) => [entry.id, entry])), isSorted: true };
 }
 
-function sorted(chunk: Chunk): Iterable<JobEntry> {
+function sorted<T>(chunk: Chunk<T>): Iterable<T> {
   if (!chunk.isSorted) {
     chunk.entries = new Map([...chunk.entries].sort(([a], [b]) => (a < b ? -1 : 1)));
     chunk.isSorted = true;

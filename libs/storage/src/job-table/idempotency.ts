@@ -1,14 +1,17 @@
 import { OrchdError, type CheckedJob } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
+import { isFinal } from './transitions.js';
 
 /**
- * The ids and dedupe keys in use. They are reserved before the job is durable, so that two concurrent equal requests create one job (R11,
+ * The ids, dedupe keys and unique keys in use. They are reserved before the job is durable, so that two concurrent equal requests create one job (R11,
  * R14). They are released when the job is rejected or deleted.
  */
 export class IdempotencyIndex {
   /** The jobs that are being written. Generated ids are left out, because no other request can use them. */
   readonly #pending = new Map<string, JobEntry>();
   readonly #keys = new Map<string, JobEntry>();
+  /** The last holder of each unique key. A lookup checks that it still holds the key, so claims and settles need not update this map. */
+  readonly #unique = new Map<string, JobEntry>();
 
   constructor(private readonly findStored: (id: string) => JobEntry | undefined) {}
 
@@ -18,6 +21,12 @@ export class IdempotencyIndex {
 
   byKey(dedupeKey: string | null): JobEntry | undefined {
     return dedupeKey === null ? undefined : this.#keys.get(dedupeKey);
+  }
+
+  /** Returns the job that holds a unique key (R24). */
+  holderOf(type: string, key: string): JobEntry | undefined {
+    const entry = this.#unique.get(scoped(type, key));
+    return entry !== undefined && holdsUniqueKey(entry) ? entry : undefined;
   }
 
   /** Returns the job of an earlier, equal request. Throws `conflict` if a different request used the id or key (R12). */
@@ -35,7 +44,7 @@ export class IdempotencyIndex {
 
   reserve(entry: JobEntry, hasNewId: boolean): void {
     if (!hasNewId) this.#pending.set(entry.id, entry);
-    this.addKey(entry);
+    this.addKeys(entry);
   }
 
   /** Call this once the job is stored. */
@@ -48,12 +57,31 @@ export class IdempotencyIndex {
     this.confirm(entry);
     const key = entry.keys?.dedupeKey;
     if (key != null && this.#keys.get(key) === entry) this.#keys.delete(key);
+    this.removeUniqueKey(entry);
   }
 
-  addKey(entry: JobEntry): void {
+  removeUniqueKey(entry: JobEntry): void {
+    const unique = entry.keys?.unique;
+    if (unique === undefined) return;
+    const key = scoped(entry.type, unique.key);
+    if (this.#unique.get(key) === entry) this.#unique.delete(key);
+  }
+
+  addKeys(entry: JobEntry): void {
     const key = entry.keys?.dedupeKey;
     if (key != null) this.#keys.set(key, entry);
+    if (holdsUniqueKey(entry)) this.#unique.set(scoped(entry.type, entry.keys!.unique!.key), entry);
   }
+}
+
+export function holdsUniqueKey(entry: JobEntry): boolean {
+  const unique = entry.keys?.unique;
+  return unique !== undefined && !isFinal(entry.state) && (unique.until === 'finished' || !entry.hasStarted);
+}
+
+/** A type cannot contain a space, so the result is unambiguous. */
+function scoped(type: string, key: string): string {
+  return `${type} ${key}`;
 }
 
 /** Looked up once, because accessing a global in Jest costs as much as a hundred iterations of the loop. */

@@ -1,5 +1,6 @@
 export { outcomesOf, type EnqueuePlan } from './enqueue-plan.js';
 export { JobEntry } from './job-entry.js';
-export type { JobEvent, Now, SettleEvent } from './job-event.js';
+export type { JobEvent, Now, SettleEvent, StandaloneEntry } from './job-event.js';
+export { scanJobs } from './job-scan.js';
 export { JobTable } from './job-table.js';
-export type { ScheduleEntry } from './schedule-table.js';
+export { exportJobs } from './moved-job.js';

@@ -1,25 +1,25 @@
-import type { BackoffBounds, JobMeta, JobProgress, JobRecord, JobState, RecordedError } from '../contract/index.js';
+import type { BackoffBounds, CheckedJob, JobRecord, JobState, RecordedError, WaitReason } from '../contract/index.js';
+import { copyExtras, EXTRA_FIELDS, hasExtras, type FieldsIn, type JobExtras } from './job-fields.js';
 
 /** The settings that many jobs have in common. Those jobs share one object, which keeps a waiting job small. */
-export interface JobOptions {
-  readonly queue: string;
-  readonly type: string;
-  readonly priority: number;
-  readonly maxAttempts: number;
-  readonly maxRequeues: number;
-  readonly timeoutMs: number;
-  readonly backoff: BackoffBounds;
+export type JobOptions = Required<Pick<CheckedJob, FieldsIn<'options'>>>;
+
+/** Identifies a job's parent. All children of one parent share this object. */
+export interface ParentLink {
+  readonly id: string;
+  /** Distinguishes the parent from other jobs that had or will have its id. */
+  readonly createdAt: number;
+  readonly isDeleted: boolean;
 }
 
-/** What only some jobs have, kept apart so that a waiting job stays small. */
-export interface JobKeys {
-  readonly dedupeKey: string | null;
-  readonly fingerprint: string | null;
-  readonly meta?: JobMeta;
+/** The fields that only some jobs have. Keeping them in a separate object keeps the other jobs small. */
+export interface JobKeys extends Required<Pick<CheckedJob, FieldsIn<'keys'>>>, JobExtras {
+  parentLink?: ParentLink;
 }
 
-export function keysOf({ dedupeKey, fingerprint, meta }: JobKeys): JobKeys | null {
-  if (meta !== undefined) return { dedupeKey, fingerprint, meta };
+export function keysOf(job: JobKeys): JobKeys | null {
+  const { dedupeKey, fingerprint } = job;
+  if (hasExtras(job)) return copyExtras(job, { dedupeKey, fingerprint });
   return dedupeKey === null && fingerprint === null ? null : { dedupeKey, fingerprint };
 }
 
@@ -32,21 +32,12 @@ export interface SettleMark {
   readonly digest: number;
 }
 
+type RecordDetail = { -readonly [F in Exclude<FieldsIn<'detail'>, 'earlierErrors'>]-?: JobRecord[F] };
+
 /** The fields that a job has from its first delivery on. */
-export interface JobDetail {
-  starts: number;
-  attempts: number;
-  requeues: number;
-  releases: number;
-  cancelRequested: boolean;
-  startedAt: number | null;
-  finishedAt: number | null;
+export interface JobDetail extends RecordDetail {
   /** When the job finished, on the storage's monotonic clock (see `Now`). Pruning uses it. */
   finishedMono: number;
-  progress: JobProgress | null;
-  log: readonly string[];
-  result: string | null;
-  error: RecordedError | null;
   /** The failures before `error`, oldest first, or null if there were none. */
   earlierErrors: readonly RecordedError[] | null;
   mark: SettleMark | null;
@@ -63,13 +54,15 @@ export interface JobTimer {
   /** Jobs with the same due time become ready in order of arrival. */
   order: number;
   index: number;
+  /** Set if the job is waiting for its children, in which case the timer is the timeout. */
+  forChildren?: true;
 }
 
 /** The size of a waiting job without its strings (measured: 285 bytes), and of the parts that can be added to it. */
 const JOB_BYTES = 290;
 const DETAIL_BYTES = 272;
 const ERROR_BYTES = 60;
-const META_ENTRY_BYTES = 32;
+const EXTRA_VALUE_BYTES = 32;
 /** The detail of a job that was never delivered. */
 const NO_DETAIL: Readonly<JobDetail> = {
   starts: 0,
@@ -92,13 +85,14 @@ const NO_DETAIL: Readonly<JobDetail> = {
 export class JobEntry {
   state: JobState = 'ready';
   epoch = 0;
-  /** The job's position in the ready queue, or 0 if it has never been ready. */
+  /** The job's position in the ready queue, or in its group's wait queue while it is parked. It is 0 until the job joins either. */
   turn = 0;
   /** Maintained by the journal: the segment and size of the job's latest full record. `segment` is 0 while it is being written. */
   segment = 0;
   recordBytes = 0;
   /** Maintained by `JobStore`: the last result of `measure`, or 0 while the job is not in the table. */
   memoryBytes = 0;
+  /** Only a delayed job has a timer. A delayed job without one is parked in the wait queue of its group. */
   timer: JobTimer | null = null;
   /** The neighbors in a `JobList`. */
   previous: JobEntry | null = null;
@@ -111,7 +105,7 @@ export class JobEntry {
     public payload: string,
     readonly createdAt: number,
     public runAt: number,
-    readonly keys: JobKeys | null,
+    public keys: JobKeys | null,
   ) {}
 
   get queue(): string {
@@ -130,9 +124,30 @@ export class JobEntry {
     return this.options.backoff;
   }
 
-  /** Every delayed job needs a timer. */
-  setTimer(dueAt: number, delayMs: number, isInstant: boolean): void {
+  /** @deprecated The name of `options` in 0.1.0, for overrides of the deprecated hooks. */
+  get terms(): JobOptions {
+    return this.options;
+  }
+
+  get waitsFor(): WaitReason | undefined {
+    if (this.state !== 'delayed') return undefined;
+    if (this.timer === null) return 'group';
+    return this.timer.forChildren ? 'children' : undefined;
+  }
+
+  get hasStarted(): boolean {
+    return this.detail !== null && this.detail.startedAt !== null;
+  }
+
+  setTimer(dueAt: number, delayMs: number, isInstant: boolean, forChildren = false): void {
     this.timer = { entry: this, dueAt, isInstant, delayMs, order: 0, index: 0 };
+    if (forChildren) this.timer.forChildren = true;
+  }
+
+  /** Takes the payload, metadata and due time of a changed copy (R25). If the time changes, the job must not be in a timer heap. */
+  takeOver({ payload, keys, runAt, timer }: JobEntry): void {
+    if (runAt !== this.runAt) this.setTimer(timer!.dueAt, timer!.delayMs, timer!.isInstant);
+    Object.assign(this, { payload, keys, runAt });
   }
 
   ensureDetail(): JobDetail {
@@ -143,7 +158,7 @@ export class JobEntry {
   measure(): number {
     const { payload, keys, detail } = this;
     let bytes = JOB_BYTES + sizeOf(payload);
-    if (keys?.meta) for (const value of Object.values(keys.meta)) bytes += META_ENTRY_BYTES + sizeOf(value);
+    if (keys !== null) for (const field of EXTRA_FIELDS) bytes += sizeOfExtra(keys[field]);
     if (detail === null) return bytes;
     bytes +=
       DETAIL_BYTES + sizeOf(detail.result) + sizeOf(detail.error?.message) + sizeOf(detail.error?.place) + sizeOf(detail.progress?.note);
@@ -157,7 +172,7 @@ export class JobEntry {
     const { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = this.options;
     const detail = this.detail ?? NO_DETAIL;
     const { starts, attempts, requeues, releases, cancelRequested, startedAt, finishedAt, progress, log, result, error } = detail;
-    let record: JobRecord = {
+    const record: { -readonly [F in keyof JobRecord]: JobRecord[F] } = {
       id,
       epoch,
       queue,
@@ -183,54 +198,22 @@ export class JobEntry {
       log,
       result,
       error,
-    };
-    if (keys?.meta) record = { ...record, meta: keys.meta };
-    return detail.earlierErrors !== null ? { ...record, earlierErrors: detail.earlierErrors } : record;
+    } satisfies Record<Exclude<FieldsIn<'entry' | 'options' | 'keys' | 'detail'>, 'fingerprint' | 'earlierErrors'>, unknown>;
+    if (keys !== null) copyExtras(keys, record);
+    if (detail.earlierErrors !== null) record.earlierErrors = detail.earlierErrors;
+    if (this.waitsFor !== undefined) record.waitsFor = this.waitsFor;
+    return record;
   }
+}
+
+function sizeOfExtra(value: unknown): number {
+  if (value === undefined || value === null) return 0;
+  if (typeof value !== 'object') return EXTRA_VALUE_BYTES + (typeof value === 'string' ? sizeOf(value) : 0);
+  return Object.values(value).reduce((bytes: number, part) => bytes + sizeOfExtra(part), 0);
 }
 
 /** V8 uses two bytes per character if a string has any character outside Latin-1. */
-function sizeOf(text: string | null | undefined): number {
+export function sizeOf(text: string | null | undefined): number {
   if (text == null) return 0;
   return /[^\0-\xff]/.test(text) ? 2 * text.length : text.length;
-}
-
-/** Indexed by priority. */
-type LastOptions = (JobOptions | undefined)[];
-
-const MOST_TYPES = 1000;
-
-/**
- * Caches the latest options of each queue, type and priority, so that the next job with equal options can share them. A lookup by a single
- * string key would make large enqueues and replays a fifth slower.
- */
-export class KnownOptions {
-  readonly #queues = new Map<string, Map<string, LastOptions>>();
-  #types = 0;
-
-  of({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff }: JobOptions): JobOptions {
-    const known = this.#queues.get(queue)?.get(type) ?? this.#remember(queue, type);
-    const last = known[priority];
-    if (
-      last?.maxAttempts === maxAttempts &&
-      last.maxRequeues === maxRequeues &&
-      last.timeoutMs === timeoutMs &&
-      last.backoff.baseMs === backoff.baseMs &&
-      last.backoff.capMs === backoff.capMs
-    ) {
-      return last;
-    }
-    return (known[priority] = { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff });
-  }
-
-  #remember(queue: string, type: string): LastOptions {
-    if (this.#types++ === MOST_TYPES) {
-      this.#queues.clear();
-      this.#types = 1;
-    }
-    const options: LastOptions = new Array<JobOptions | undefined>(10);
-    const types = this.#queues.get(queue) ?? new Map<string, LastOptions>();
-    this.#queues.set(queue, types.set(type, options));
-    return options;
-  }
 }

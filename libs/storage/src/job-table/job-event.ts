@@ -1,4 +1,4 @@
-import type { JobError, JobProgress, JobState, Lease, ScheduleChange } from '../contract/index.js';
+import type { JobError, JobProgress, JobState, Lease, SavedValue, ScheduleChange } from '../contract/index.js';
 import type { JobEntry, SettleVerb } from './job-entry.js';
 
 /**
@@ -24,13 +24,15 @@ export type JobEvent =
   | CancelEvent
   | RedriveEvent
   | ProgressEvent
+  | WakeEvent
+  | SaveEvent
   | PruneEvent
   | PauseEvent
   | ScheduleEvent
   | ClockEvent;
 
 /** An event that changes one job. It is ignored if the job's epoch has changed. */
-export type EventOfJob = SettleEvent | CancelEvent | RedriveEvent | ProgressEvent;
+export type EventOfJob = SettleEvent | CancelEvent | RedriveEvent | ProgressEvent | WakeEvent;
 
 /** A whole job, either as it was enqueued or as a copy that replaces all of its earlier events. */
 export interface PutEvent {
@@ -49,7 +51,7 @@ export interface Claimed extends ClaimEvent {
   readonly leases: readonly JobEntry[];
 }
 
-/** Delayed jobs became ready. The epochs identify which delay of each job has ended. */
+/** Delayed jobs became ready, because they were due or took a slot. The epochs identify which delay of each job has ended. */
 export interface PromoteEvent {
   readonly kind: 'promote';
   readonly leases: readonly Lease[];
@@ -77,6 +79,28 @@ export interface SettleEvent {
   readonly digest: number | null;
   /** The job's position in the ready queue, or 0 unless `to` is `ready`. */
   readonly turn: number;
+  /** Set if the job now waits for its children, with `delayMs` as the timeout. */
+  forChildren?: true;
+}
+
+/** A job stopped waiting for its children, or needs a slot. A job with a group joins the wait queue, and any other job becomes ready. */
+export interface WakeEvent {
+  readonly kind: 'wake';
+  readonly id: string;
+  readonly epoch: number;
+  readonly at: number;
+  /** The job's position in the ready queue, or 0 if it has a group. */
+  readonly turn: number;
+  /** The job's position in the wait queue, or 0 if it has no group. */
+  readonly position: number;
+}
+
+/** Sets a step or an outcome of the job with this `id` and `createdAt`. */
+export interface SaveEvent {
+  readonly kind: 'save';
+  readonly id: string;
+  readonly createdAt: number;
+  readonly value: SavedValue;
 }
 
 export interface CancelEvent {
@@ -97,7 +121,7 @@ export interface RedriveEvent {
 
 /** Replaces the progress and all log lines of a job. */
 export interface ProgressEvent {
-  readonly kind: 'progress';
+  readonly kind: 'note';
   readonly id: string;
   readonly epoch: number;
   readonly progress: JobProgress | null;
@@ -127,4 +151,13 @@ export interface ClockEvent {
   readonly turn: number;
   /** No later epoch is below this value. */
   readonly floor: number;
+}
+
+/** A schedule or a saved value. Each has a record of its own, which a journal can write again at any time. */
+export interface StandaloneEntry {
+  /** The journal maintains these two fields, as it does for a `JobEntry`. */
+  segment: number;
+  recordBytes: number;
+  readonly isDeleted: boolean;
+  toEvent(): JobEvent;
 }

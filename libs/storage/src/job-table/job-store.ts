@@ -1,22 +1,24 @@
-import { endCursorText, readEndCursor, type JobState, type Lease, type ListQuery } from '../contract/index.js';
+import type { Lease } from '../contract/index.js';
+import { FamilyIndex } from './family-index.js';
 import { IdIndex } from './id-index.js';
 import { IdempotencyIndex } from './idempotency.js';
-import type { JobEntry } from './job-entry.js';
-import type { EventOfJob, JobEvent } from './job-event.js';
+import type { JobEntry, ParentLink } from './job-entry.js';
+import type { EventOfJob, JobEvent, SaveEvent, WakeEvent } from './job-event.js';
 import { ScheduleTable } from './schedule-table.js';
 import { StateIndex } from './state-index.js';
-import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart, isFinal } from './transitions.js';
+import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart, isFinal, isPrunable } from './transitions.js';
 
 /** Holds all jobs, indexed by id, state and request. It applies both new and replayed events. JobTable decides what the events are. */
 export class JobStore {
   readonly states = new StateIndex();
   readonly requests = new IdempotencyIndex((id) => this.get(id));
+  readonly families = new FamilyIndex();
   readonly schedules = new ScheduleTable();
   /** No jobs are claimed from these queues. */
   readonly paused = new Set<string>();
   /** Called for every job that is removed. */
   onForget: (entry: JobEntry) => void = () => undefined;
-  readonly #ids = new IdIndex();
+  readonly #ids = new IdIndex<JobEntry>();
   #memoryBytes = 0;
   #finishedBytes = 0;
   #wasPaused = false;
@@ -61,6 +63,12 @@ export class JobStore {
     return this.#ids.get(id);
   }
 
+  /** Returns the job only if it is this one, and not another job with the same id. */
+  find({ id, createdAt }: Pick<ParentLink, 'id' | 'createdAt'>): JobEntry | undefined {
+    const entry = this.get(id);
+    return entry?.createdAt === createdAt ? entry : undefined;
+  }
+
   /** Returns all jobs, in no particular order. */
   all(): JobEntry[] {
     return this.#ids.all();
@@ -71,39 +79,41 @@ export class JobStore {
     this.#ids.walk(after, visit);
   }
 
-  /** Examines up to `budget` jobs after `cursor` to find up to `limit` matches. `rest` is the next cursor, or null at the end. */
-  scan(query: ListQuery, cursor: string | null, limit: number, budget: number): { matches: JobEntry[]; rest: string | null } {
-    const matches: JobEntry[] = [];
-    let rest: string | null = null;
-    let seen = 0;
-    const visit = (entry: JobEntry): boolean => {
-      if (matchesQuery(entry, query)) matches.push(entry);
-      if (matches.length < limit && ++seen < budget) return true;
-      rest = query.order === 'ended' ? endCursorText({ position: endPosition(entry), id: entry.id }) : entry.id;
-      return false;
-    };
-    if (query.order === 'ended') {
-      let entry = this.#endedBefore(query.state!, cursor);
-      while (entry !== null && visit(entry)) entry = entry.previous;
-      return { matches, rest };
-    }
-    // A dashboard lists the active jobs every two seconds, possibly among a million others. See `npm run bench -- dashboard`.
-    const few = this.states.few(query.state, budget);
-    if (few !== null) afterCursor(few, cursor, query.order === 'newest').every(visit);
-    else if (query.order === 'newest') this.#ids.walkDown(cursor, visit);
-    else this.#ids.walk(cursor, visit);
-    return { matches, rest };
+  /** Like `walk`, but in descending order. */
+  walkDown(before: string | null, visit: (entry: JobEntry) => boolean): void {
+    this.#ids.walkDown(before, visit);
   }
 
   insert(entry: JobEntry): void {
     this.#ids.add(entry);
     this.states.add(entry);
+    this.families.update(entry);
     this.#remeasure(entry);
+  }
+
+  /** Replaces the payload and metadata of a job, and postpones it (R25). A ready or parked job keeps its position. */
+  replace(entry: JobEntry, copy: JobEntry): void {
+    const isPostponed = copy.runAt !== entry.runAt;
+    if (isPostponed) this.states.remove(entry);
+    entry.takeOver(copy);
+    if (isPostponed) this.states.add(entry);
+    this.#remeasure(entry);
+  }
+
+  /** Applies the event and returns it. Saved values count toward the memory of their job. */
+  save(event: SaveEvent): SaveEvent {
+    this.families.ensure(event).save(event.value);
+    const owner = this.find(event);
+    if (owner === undefined) return event;
+    if (isPrunable(owner)) this.#finishedBytes -= owner.memoryBytes;
+    this.#remeasure(owner);
+    return event;
   }
 
   /** Deletes a job. It raises the epoch floor, so that a new job with the same id never repeats an epoch. */
   forget(entry: JobEntry): void {
     this.#remove(entry);
+    this.families.delete(entry.id);
     this.raiseEpochFloor(entry.epoch + 1);
   }
 
@@ -130,8 +140,13 @@ export class JobStore {
       case 'prune':
         for (const id of event.ids) {
           const entry = this.get(id);
-          if (entry !== undefined) this.forget(entry);
+          // The saved values and children of a job can outlast its record in the log.
+          if (entry === undefined) this.families.delete(id);
+          else this.forget(entry);
         }
+        return;
+      case 'save':
+        this.save(event);
         return;
       case 'pause':
         this.#wasPaused = true;
@@ -152,19 +167,6 @@ export class JobStore {
     }
   }
 
-  /** Returns the job at which a list in the order `ended` continues. */
-  #endedBefore(state: JobState, cursor: string | null): JobEntry | null {
-    let entry = this.states.lastEnded(state);
-    if (cursor === null) return entry;
-    const { position, id } = readEndCursor(cursor);
-    const last = this.get(id);
-    const isInPlace =
-      last !== undefined && isFinal(last.state) && isPrunable(last) === (state !== 'dead') && endPosition(last) === position;
-    if (isInPlace) return last.previous;
-    while (entry !== null && endPosition(entry) >= position) entry = entry.previous;
-    return entry;
-  }
-
   #applyTo(entry: JobEntry, event: EventOfJob): void {
     if ('mono' in event) this.#advanceMono(event.mono);
     switch (event.kind) {
@@ -182,12 +184,26 @@ export class JobStore {
         if (entry.state !== 'dead') return;
         applyRedrive(entry);
         entry.runAt = event.at;
-        return this.states.move(entry, 'ready', event.turn);
-      case 'progress':
+        // A job never reacquires its unique key (R24).
+        this.requests.removeUniqueKey(entry);
+        if (entry.keys?.unique !== undefined) entry.keys.unique = undefined;
+        this.states.move(entry, 'ready', event.turn);
+        break;
+      case 'wake':
+        return this.#wake(entry, event);
+      case 'note':
         if (isFinal(entry.state)) return;
         applyProgress(entry, event);
     }
+    this.families.update(entry);
     this.#remeasure(entry);
+  }
+
+  #wake(entry: JobEntry, { at, turn, position }: WakeEvent): void {
+    if (entry.state !== 'delayed' && entry.state !== 'ready') return;
+    if (entry.waitsFor === 'children') entry.runAt = Math.min(entry.runAt, at);
+    if (position > 0) this.states.park(entry, position);
+    else this.states.move(entry, 'ready', turn);
   }
 
   #replayStart(lease: Lease, at: number): void {
@@ -206,7 +222,9 @@ export class JobStore {
   #restore(entry: JobEntry): void {
     const older = this.get(entry.id);
     if (older !== undefined) this.#remove(older);
-    this.requests.addKey(entry);
+    this.requests.addKeys(entry);
+    const parent = entry.keys?.parentLink;
+    if (parent?.isDeleted === false) this.families.link(entry, parent);
     if (entry.detail !== null) this.#advanceMono(entry.detail.finishedMono);
     this.insert(entry);
   }
@@ -215,14 +233,15 @@ export class JobStore {
     this.#ids.remove(entry);
     this.states.remove(entry);
     this.requests.release(entry);
+    this.families.unlink(entry);
     this.#memoryBytes -= entry.memoryBytes;
     if (isPrunable(entry)) this.#finishedBytes -= entry.memoryBytes;
     this.onForget(entry);
   }
 
-  /** Call this whenever the strings of a job change, and exactly once when the job has finished. */
+  /** Call this whenever the strings of a job change. A prunable job is added to `finishedBytes`, so it must not be counted there yet. */
   #remeasure(entry: JobEntry): void {
-    const bytes = entry.measure();
+    const bytes = entry.measure() + (this.families.find(entry)?.bytes ?? 0);
     this.#memoryBytes += bytes - entry.memoryBytes;
     entry.memoryBytes = bytes;
     if (isPrunable(entry)) this.#finishedBytes += bytes;
@@ -231,26 +250,4 @@ export class JobStore {
   #advanceMono(mono: number): void {
     if (mono > this.#latestMono) this.#latestMono = mono;
   }
-}
-
-/** Returns the entries after the cursor, in list order. */
-function afterCursor(entries: readonly JobEntry[], cursor: string | null, isDown: boolean): JobEntry[] {
-  const follows = (id: string, other: string): boolean => (isDown ? id < other : id > other);
-  return entries.filter(({ id }) => cursor === null || follows(id, cursor)).sort((a, b) => (follows(a.id, b.id) ? 1 : -1));
-}
-
-function endPosition({ detail }: JobEntry): number {
-  return Math.floor(detail!.finishedMono);
-}
-
-function isPrunable({ state }: JobEntry): boolean {
-  return state === 'done' || state === 'cancelled';
-}
-
-function matchesQuery(entry: JobEntry, query: ListQuery): boolean {
-  return (
-    (query.state === undefined || entry.state === query.state) &&
-    (query.queue === undefined || entry.queue === query.queue) &&
-    (query.type === undefined || entry.type === query.type)
-  );
 }

@@ -4,25 +4,22 @@ import type {
   ExtendOutcome,
   JobCounts,
   JobError,
-  JobExport,
   JobProgress,
   JobState,
   Lease,
-  MovedJob,
   NackDisposition,
   PrunePolicy,
   QueueCounts,
   QueueStates,
   RequeueReason,
 } from '../contract/index.js';
-import { newEntry, type EnqueuePlan, type ImportPlan } from './enqueue-plan.js';
+import { EnqueuePlanner, type EnqueuePlan } from './enqueue-plan.js';
 import { argumentDigest } from './idempotency.js';
-import { KnownOptions, type JobEntry, type SettleVerb } from './job-entry.js';
+import type { JobEntry, SettleVerb } from './job-entry.js';
 import type * as Events from './job-event.js';
 import type { Now, SettleEvent } from './job-event.js';
 import { JobStore } from './job-store.js';
-import { fromMovedJob, movedJobs } from './moved-job.js';
-import { inOrder } from './state-index.js';
+import { needsSlot, Reconciler } from './reconciler.js';
 import { applyStart, isFinal, mergeLog, REQUEUE_MESSAGES, restartDelay, waiting } from './transitions.js';
 
 /**
@@ -32,9 +29,10 @@ import { applyStart, isFinal, mergeLog, REQUEUE_MESSAGES, restartDelay, waiting 
  */
 export class JobTable {
   readonly jobs = new JobStore();
+  readonly planner = new EnqueuePlanner(this.jobs);
+  /** Must be run after every change, so that its events follow the event of that change in the journal. */
+  readonly reconciler = new Reconciler(this.jobs);
   readonly #states = this.jobs.states;
-  readonly #requests = this.jobs.requests;
-  readonly #options = new KnownOptions();
   readonly #random: () => number;
 
   /** @param options.random Returns a uniform value in [0, 1), for the jitter of requeues. */
@@ -44,71 +42,36 @@ export class JobTable {
 
   // Enqueue -------------------------------------------------------------------------------------------------------------------------
 
-  /** Throws `conflict`, in which case nothing is reserved (R12). */
+  /** Throws `conflict` or `lease_lost`, in which case nothing is reserved (R12). */
   prepare(jobs: readonly CheckedJob[], now: Now): EnqueuePlan {
-    const fresh: JobEntry[] = [];
-    try {
-      const entries = jobs.map((job) => {
-        const duplicate = this.#requests.duplicateOf(job);
-        if (duplicate !== undefined) return duplicate;
-        const entry = newEntry(job, this.#options.of(job), now);
-        this.#requests.reserve(entry, job.hasNewId);
-        fresh.push(entry);
-        return entry;
-      });
-      return { entries, fresh };
-    } catch (error) {
-      this.abandon({ fresh });
-      throw error;
-    }
-  }
-
-  /** Throws `invalid_argument` for an active job, in which case nothing is reserved. */
-  prepareImport(jobs: readonly MovedJob[], now: Now): ImportPlan {
-    const active = jobs.find(({ state }) => state === 'active');
-    if (active !== undefined) throw new InvalidArgumentError('state', `job ${active.id} is active, and a lease cannot be moved`);
-    const fresh: JobEntry[] = [];
-    const outcomes = jobs.map((job) => {
-      const sameId = this.#requests.byId(job.id);
-      if (sameId !== undefined) return sameId.createdAt === job.createdAt ? 'present' : 'taken';
-      if (this.#requests.byKey(job.dedupeKey) !== undefined) return 'taken';
-      const entry = fromMovedJob(job, this.#options.of(job), now);
-      this.#requests.reserve(entry, false);
-      fresh.push(entry);
-      return 'imported';
-    });
-    return { outcomes, fresh };
-  }
-
-  /** Returns all jobs for another storage. The jobs of each state are in the order in which they would leave it. */
-  exportJobs(now: Now): JobExport {
-    const { ready, delayed, finished } = inOrder(this.jobs.all());
-    const entries = [...ready, ...delayed, ...finished];
-    return { total: entries.length, jobs: movedJobs(entries, now), epochFloor: this.jobs.epochFloor, pausedQueues: [...this.jobs.paused] };
+    const child = jobs.find(({ parentEpoch }) => parentEpoch !== undefined);
+    if (child !== undefined) this.#assertHeld({ id: child.parent!, epoch: child.parentEpoch! });
+    return this.planner.prepare(jobs, now);
   }
 
   /** Inserts the jobs of a plan once they are stored. */
   commit({ fresh }: Pick<EnqueuePlan, 'fresh'>): void {
     for (const entry of fresh) {
-      this.#requests.confirm(entry);
+      this.jobs.requests.confirm(entry);
       this.jobs.insert(entry);
     }
   }
 
-  /** Releases the reservations of a plan that could not be stored. */
-  abandon({ fresh }: Pick<EnqueuePlan, 'fresh'>): void {
-    for (const entry of fresh) this.#requests.release(entry);
-  }
-
   // Claim ---------------------------------------------------------------------------------------------------------------------------
 
-  /** Makes due jobs of all queues ready, in the order of their due times and at most 100 per call (R10). */
+  /** Makes due jobs of all queues ready or parks them, in the order of their due times and at most 100 per call (R10). */
   promote(now: Now): Events.PromoteEvent | null {
     const leases: Lease[] = [];
     const turn = this.#states.lastTurn + 1;
+    let count = 0;
     for (let entry = this.#states.nextDue(now); entry !== null; entry = this.#states.nextDue(now)) {
-      this.#states.move(entry, 'ready');
-      if (leases.push({ id: entry.id, epoch: entry.epoch }) === LIMITS.promote) break;
+      if (needsSlot(entry)) {
+        this.reconciler.wake(entry, now);
+      } else {
+        this.#states.move(entry, 'ready');
+        leases.push({ id: entry.id, epoch: entry.epoch });
+      }
+      if (++count === LIMITS.promote) break;
     }
     return leases.length === 0 ? null : { kind: 'promote', leases, turn };
   }
@@ -125,6 +88,10 @@ export class JobTable {
       leases.push(entry);
     }
     return leases.length === 0 ? null : { kind: 'claim', at: now.wall, leases };
+  }
+
+  activeIn(queue: string): number {
+    return this.#states.queues.get(queue)?.counts.active ?? 0;
   }
 
   /** Returns the ms until the next delayed job is due on the monotonic clock and on the wall clock, or Infinity if there is none. */
@@ -158,6 +125,12 @@ export class JobTable {
     return entry && this.#settle(entry, 'release', waiting(inMs), now, { digest, delayMs: inMs });
   }
 
+  waitForChildren(lease: Lease, timeoutMs: number, now: Now): SettleEvent | null {
+    const digest = argumentDigest(`${timeoutMs} children`);
+    const entry = this.#leased(lease, 'release', digest);
+    return entry && this.#settle(entry, 'release', waiting(timeoutMs), now, { digest, delayMs: timeoutMs, forChildren: true });
+  }
+
   requeue(lease: Lease, reason: RequeueReason, now: Now, message?: string): SettleEvent | null {
     const digest = argumentDigest(reason);
     const entry = this.#leased(lease, 'requeue', digest);
@@ -177,12 +150,19 @@ export class JobTable {
     const entry = this.jobs.get(id)!;
     const detail = entry.ensureDetail();
     return this.jobs.decided(entry, {
-      kind: 'progress',
+      kind: 'note',
       id,
       epoch: entry.epoch,
       progress: progress ?? detail.progress,
       log: mergeLog(detail.log, log),
     });
+  }
+
+  /** Saves a step. Throws `lease_lost`. */
+  save(lease: Lease, name: string, text: string): Events.SaveEvent {
+    this.#assertHeld(lease);
+    const { id, createdAt } = this.jobs.get(lease.id)!;
+    return this.jobs.save({ kind: 'save', id, createdAt, value: { name, state: null, text } });
   }
 
   // Operators -----------------------------------------------------------------------------------------------------------------------
@@ -195,11 +175,15 @@ export class JobTable {
     return this.jobs.decided(entry, { kind: 'cancel', id, epoch: entry.epoch, at: now.wall, mono: now.mono });
   }
 
-  /** Makes a delayed job ready now. Returns null if it is ready or active. Throws `not_found` or `already_finished`. */
-  promoteOne(id: string): Events.PromoteEvent | null {
+  /** Makes a delayed job due now. Returns null if nothing changed, or if the reconciler has the event. Throws `not_found` or `already_finished`. */
+  promoteOne(id: string, now: Now): Events.PromoteEvent | null {
     const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
-    if (entry.state !== 'delayed') return null;
+    if (entry.state !== 'delayed' || entry.waitsFor === 'group') return null;
+    if (entry.waitsFor === 'children' || needsSlot(entry)) {
+      this.reconciler.wake(entry, now);
+      return null;
+    }
     const turn = this.#states.lastTurn + 1;
     this.#states.move(entry, 'ready');
     return { kind: 'promote', leases: [{ id, epoch: entry.epoch }], turn };
@@ -209,7 +193,9 @@ export class JobTable {
   redrive(id: string, now: Now): Events.RedriveEvent {
     const entry = this.#existing(id);
     if (entry.state !== 'dead') throw new OrchdError('not_dead', `job ${id} is ${entry.state}, not dead`);
-    return this.jobs.decided(entry, { kind: 'redrive', id, epoch: entry.epoch, at: now.wall, turn: this.#states.lastTurn + 1 });
+    const event = this.jobs.decided(entry, { kind: 'redrive', id, epoch: entry.epoch, at: now.wall, turn: this.#states.lastTurn + 1 });
+    if (entry.keys?.group !== undefined) this.reconciler.wake(entry, now);
+    return event;
   }
 
   /** Throws `not_found` or `not_finished`. */
@@ -253,13 +239,16 @@ export class JobTable {
     return { ...this.#states.counts };
   }
 
-  /** Returns the queues that are paused or have ready or active jobs, sorted by name. */
+  /** Returns the queues that are paused or have ready, active or parked jobs, sorted by name. */
   queues(): QueueCounts[] {
     const { queues } = this.#states;
     const { paused } = this.jobs;
     return [...new Set([...queues.keys(), ...paused])].sort().flatMap((queue) => {
       const { ready = 0, active = 0 } = queues.get(queue)?.counts ?? {};
-      return ready + active > 0 || paused.has(queue) ? [{ queue, paused: paused.has(queue), ready, active }] : [];
+      const counts = { queue, paused: paused.has(queue), ready, active };
+      const waitingForSlot = queues.get(queue)?.parked ?? 0;
+      if (waitingForSlot > 0) return [{ ...counts, waitingForSlot }];
+      return ready + active > 0 || counts.paused ? [counts] : [];
     });
   }
 
@@ -273,9 +262,17 @@ export class JobTable {
    *
    * @returns The resulting events, for the journal.
    */
-  endReplay(now: Now): SettleEvent[] {
-    const active = this.#states.endReplay(this.jobs.all(), (entry) => restartDelay(entry, now));
-    return active.map((entry) => this.#requeue(entry, 'lease_expired', null, now));
+  endReplay(now: Now): Events.JobEvent[] {
+    const { families } = this.jobs;
+    // A salvaged log can contain the saved values of a job whose own record was lost.
+    for (const family of families.all()) if (this.jobs.find(family) === undefined) families.dropValues(family);
+    const entries = this.jobs.all();
+    const active = this.#states.endReplay(entries, (entry) => restartDelay(entry, now));
+    // The decisions that a crash has lost come first, because they were made before the restart.
+    const recovered = this.reconciler.run(now);
+    const requeued = active.map((entry) => this.#requeue(entry, 'lease_expired', null, now));
+    this.reconciler.enforceLimits(entries, now);
+    return [...recovered, ...requeued, ...this.reconciler.run(now)];
   }
 
   // ---------------------------------------------------------------------------------------------------------------------------------
@@ -296,7 +293,11 @@ export class JobTable {
     if (entry?.epoch === lease.epoch && entry.state === 'active') return entry;
     const mark = entry?.detail?.mark;
     if (mark?.epoch === lease.epoch && mark.verb === verb && mark.digest === digest) return null;
-    throw new OrchdError('lease_lost', `the lease of job ${lease.id} with epoch ${lease.epoch} has ended`);
+    throw leaseLost(lease);
+  }
+
+  #assertHeld(lease: Lease): void {
+    if (this.leaseState(lease) === 'lost') throw leaseLost(lease);
   }
 
   /** The job is ready immediately the first two times, and after a backoff from then on. After `maxRequeues` it is dead. */
@@ -309,7 +310,7 @@ export class JobTable {
 
   #settle(entry: JobEntry, verb: SettleVerb, wanted: JobState, now: Now, rest: SettleArguments): SettleEvent {
     const to = entry.detail!.cancelRequested ? 'cancelled' : wanted;
-    return this.jobs.decided(entry, {
+    const event: SettleEvent = {
       kind: 'settle',
       verb,
       id: entry.id,
@@ -323,7 +324,9 @@ export class JobTable {
       error: rest.error ?? null,
       digest: rest.digest,
       turn: to === 'ready' ? this.#states.lastTurn + 1 : 0,
-    });
+    };
+    if (rest.forChildren && to === 'delayed') event.forChildren = true;
+    return this.jobs.decided(entry, event);
   }
 
   #deleteEach(next: () => JobEntry | null): Events.PruneEvent | null {
@@ -336,4 +339,8 @@ export class JobTable {
   }
 }
 
-type SettleArguments = Pick<SettleEvent, 'digest'> & Partial<Pick<SettleEvent, 'delayMs' | 'result' | 'error'>>;
+type SettleArguments = Pick<SettleEvent, 'digest'> & Partial<Pick<SettleEvent, 'delayMs' | 'result' | 'error' | 'forChildren'>>;
+
+function leaseLost({ id, epoch }: Lease): OrchdError {
+  return new OrchdError('lease_lost', `the lease of job ${id} with epoch ${epoch} has ended`);
+}

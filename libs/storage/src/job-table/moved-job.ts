@@ -1,25 +1,31 @@
-import type { MovedJob } from '../contract/index.js';
-import { JobEntry, keysOf, type JobOptions } from './job-entry.js';
+import type { JobExport, JobRecord, MovedJob } from '../contract/index.js';
+import { parentFamilyOf } from './family-index.js';
+import { JobEntry, keysOf, type JobDetail, type JobOptions } from './job-entry.js';
 import type { Now } from './job-event.js';
+import type { JobStore } from './job-store.js';
+import { inOrder } from './state-index.js';
 import { restartDelay } from './transitions.js';
 
-function toMovedJob(entry: JobEntry, now: Now): MovedJob {
-  const finished = entry.detail !== null && entry.detail.finishedAt !== null;
-  return {
-    ...entry.toRecord(),
-    fingerprint: entry.keys?.fingerprint ?? null,
-    delayMs: entry.timer === null || entry.timer.isInstant ? null : entry.timer.delayMs,
-    finishedForMs: finished ? now.mono - entry.detail!.finishedMono : null,
-  };
+/** Returns all jobs for another storage, in the order that {@link JobExport} requires. */
+export function exportJobs(jobs: JobStore, now: Now): JobExport {
+  const { ready, delayed, parked, finished } = inOrder(jobs.all());
+  const timed = delayed.filter(({ waitsFor }) => waitsFor === undefined);
+  const parents = delayed.filter(({ waitsFor }) => waitsFor === 'children');
+  const entries = [...ready, ...timed, ...finished, ...parked, ...childrenFirst(parents, jobs)];
+  // Jobs are converted one at a time, because a million at once would use too much memory.
+  function* convert(): Generator<MovedJob> {
+    for (const entry of entries) yield toMovedJob(entry, jobs, now);
+  }
+  return { total: entries.length, jobs: convert(), epochFloor: jobs.epochFloor, pausedQueues: [...jobs.paused] };
 }
 
-/** The job as it was; its place among the ready is new. */
+/** Creates the entry of a moved job. The caller gives it a position, links it to its parent and stores its saved values. */
 export function fromMovedJob(job: MovedJob, options: JobOptions, now: Now): JobEntry {
   const { state, epoch, starts, attempts, requeues, releases, delayMs, finishedForMs } = job;
   const entry = new JobEntry(job.id, options, job.payload, job.createdAt, job.runAt, keysOf(job));
   Object.assign(entry, { state, epoch });
-  if (state === 'delayed') {
-    entry.setTimer(0, delayMs ?? Math.max(0, job.runAt - now.wall), delayMs === null);
+  if (state === 'delayed' && job.waitsFor !== 'group') {
+    entry.setTimer(0, delayMs ?? Math.max(0, job.runAt - now.wall), delayMs === null, job.waitsFor === 'children');
     restartDelay(entry, now);
   }
   if (job.startedAt === null && job.finishedAt === null) return entry;
@@ -39,11 +45,40 @@ export function fromMovedJob(job: MovedJob, options: JobOptions, now: Now): JobE
     result,
     error,
     earlierErrors,
-  });
+    mark: null,
+  } satisfies JobDetail);
   return entry;
 }
 
-/** One at a time: a million at once would take too much memory. */
-export function* movedJobs(entries: readonly JobEntry[], now: Now): Generator<MovedJob> {
-  for (const entry of entries) yield toMovedJob(entry, now);
+function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
+  const { keys, timer, detail } = entry;
+  const values = jobs.families.find(entry)?.values() ?? [];
+  const { parentCreatedAt, saved, ...required } = {
+    fingerprint: keys?.fingerprint ?? null,
+    delayMs: timer === null || timer.isInstant ? null : timer.delayMs,
+    finishedForMs: detail?.finishedAt == null ? null : now.mono - detail.finishedMono,
+    parentCreatedAt: keys?.parentLink?.createdAt,
+    saved: values.length === 0 ? undefined : values.map(({ value }) => ({ ...value })),
+  } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord>, unknown>;
+  return { ...entry.toRecord(), ...required, ...(parentCreatedAt !== undefined && { parentCreatedAt }), ...(saved && { saved }) };
+}
+
+/** Sorts the jobs so that each follows those of its children that are in the list. */
+function childrenFirst(entries: readonly JobEntry[], jobs: JobStore): JobEntry[] {
+  const childrenLeft = new Map(entries.map((entry) => [entry, 0]));
+  const count = (child: JobEntry, change: number): JobEntry | undefined => {
+    const family = parentFamilyOf(child);
+    const parent = family && jobs.find(family);
+    if (parent === undefined || !childrenLeft.has(parent)) return undefined;
+    childrenLeft.set(parent, childrenLeft.get(parent)! + change);
+    return parent;
+  };
+  for (const entry of entries) count(entry, 1);
+  const sorted = entries.filter((entry) => childrenLeft.get(entry) === 0);
+  // The loop also visits the parents that it appends.
+  for (const entry of sorted) {
+    const parent = count(entry, -1);
+    if (parent !== undefined && childrenLeft.get(parent) === 0) sorted.push(parent);
+  }
+  return sorted;
 }

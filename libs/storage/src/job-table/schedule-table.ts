@@ -1,12 +1,17 @@
 import { LIMITS, tooManySchedules, type ScheduleChange, type ScheduleQuery, type ScheduleRecord } from '../contract/index.js';
-import type { ScheduleEvent } from './job-event.js';
+import type { ScheduleEvent, StandaloneEntry } from './job-event.js';
 
 /** The same object represents a schedule from its creation to its deletion. */
-export interface ScheduleEntry {
-  record: ScheduleRecord;
-  /** The journal maintains these two fields, as it does for a `JobEntry`. */
-  segment: number;
-  recordBytes: number;
+class ScheduleEntry implements StandaloneEntry {
+  segment = 0;
+  recordBytes = 0;
+  isDeleted = false;
+
+  constructor(public record: ScheduleRecord) {}
+
+  toEvent(): ScheduleEvent {
+    return { kind: 'schedule', name: this.record.name, next: this.record };
+  }
 }
 
 /** The stored schedules of one storage. As in JobTable, each change is applied and then returned as an event for the journal. */
@@ -43,12 +48,13 @@ export class ScheduleTable {
   apply({ name, next }: ScheduleEvent): void {
     const entry = this.get(name);
     if (next === null) {
+      if (entry === undefined) return;
       this.#entries.delete(name);
-      if (entry !== undefined) this.onDelete(entry);
-      return;
+      entry.isDeleted = true;
+      return this.onDelete(entry);
     }
     const record = { name, text: next.text, dueAt: next.dueAt };
-    if (entry === undefined) this.#entries.set(name, { record, segment: 0, recordBytes: 0 });
+    if (entry === undefined) this.#entries.set(name, new ScheduleEntry(record));
     else entry.record = record;
   }
 }

@@ -1,39 +1,16 @@
 import { noJobs, sumBacklogs, type Backlog, type JobState } from '../contract/index.js';
+import { GroupIndex } from './group-index.js';
 import type { JobEntry, JobTimer } from './job-entry.js';
 import type { Now } from './job-event.js';
+import { HIGHEST_PRIORITY, JobList } from './job-list.js';
 import { TimerHeap } from './timer-heap.js';
-
-const HIGHEST_PRIORITY = 9;
 
 interface QueueIndex {
   readonly counts: Record<JobState, number>;
+  /** How many of the delayed jobs are waiting for a slot. */
+  parked: number;
   /** The ready jobs by priority and type, so that a claim for some types never has to skip jobs of other types. */
   readonly lists: (Map<string, JobList> | undefined)[];
-}
-
-/** A queue from which any job can be removed in constant time. The links are in the entries, so a job is in at most one list. */
-class JobList {
-  first: JobEntry | null = null;
-  length = 0;
-  last: JobEntry | null = null;
-
-  push(entry: JobEntry): void {
-    entry.previous = this.last;
-    if (this.last === null) this.first = entry;
-    else this.last.next = entry;
-    this.last = entry;
-    this.length++;
-  }
-
-  remove(entry: JobEntry): void {
-    const { previous, next } = entry;
-    if (previous === null) this.first = next;
-    else previous.next = next;
-    if (next === null) this.last = previous;
-    else next.previous = previous;
-    entry.previous = entry.next = null;
-    this.length--;
-  }
 }
 
 /**
@@ -47,6 +24,7 @@ export class StateIndex {
   /** `finished` holds the done and cancelled jobs. Both lists start with the oldest job. */
   readonly finished = new JobList();
   readonly dead = new JobList();
+  readonly groups = new GroupIndex();
   readonly #active = new JobList();
   /** Delays use the storage's monotonic clock, and only `runAt` uses the wall clock (R9). */
   readonly #durations = new TimerHeap();
@@ -72,7 +50,8 @@ export class StateIndex {
       if (entry.turn === 0) entry.turn = this.#lastTurn + 1;
       this.sawTurn(entry.turn);
     } else if (entry.state === 'delayed') {
-      entry.timer!.order = ++this.#lastTimer;
+      if (entry.timer === null) this.groups.sawPosition(entry.turn);
+      else entry.timer.order = ++this.#lastTimer;
     }
     if (!this.#isReplaying) this.#insert(entry);
   }
@@ -88,6 +67,15 @@ export class StateIndex {
     entry.state = to;
     if (to === 'ready') entry.turn = turn;
     if (to !== 'delayed') entry.timer = null;
+    this.add(entry);
+  }
+
+  /** Moves a job to the wait queue of its group. */
+  park(entry: JobEntry, position: number): void {
+    this.#leave(entry);
+    entry.state = 'delayed';
+    entry.timer = null;
+    entry.turn = position;
     this.add(entry);
   }
 
@@ -146,9 +134,9 @@ export class StateIndex {
   /** Indexes all jobs, and returns the active ones in the order of their turns. */
   endReplay(jobs: Iterable<JobEntry>, restartDelay: (entry: JobEntry) => void): JobEntry[] {
     this.#isReplaying = false;
-    const { ready, delayed, finished, active } = inOrder(jobs);
+    const { ready, delayed, parked, finished, active } = inOrder(jobs);
     for (const entry of delayed) restartDelay(entry);
-    for (const entries of [ready, delayed, finished, active]) for (const entry of entries) this.#insert(entry);
+    for (const entries of [ready, delayed, parked, finished, active]) for (const entry of entries) this.#insert(entry);
     return active;
   }
 
@@ -162,8 +150,10 @@ export class StateIndex {
     const queue = this.#queueOf(entry);
     queue.counts[state]++;
     if (state === 'ready') this.#insertReady(queue, entry);
-    else if (state === 'delayed') this.#heapOf(timer!).push(timer!);
-    else this.#listOf(state).push(entry);
+    else if (state !== 'delayed') this.#listOf(state).push(entry);
+    else if (timer !== null) this.#heapOf(timer).push(timer);
+    else queue.parked++;
+    if (entry.keys?.group !== undefined) this.groups.add(entry);
   }
 
   #takeOut(entry: JobEntry): void {
@@ -171,8 +161,10 @@ export class StateIndex {
     const queue = this.#queueOf(entry);
     queue.counts[state]--;
     if (state === 'ready') this.#takeOutReady(queue, entry);
-    else if (state === 'delayed') this.#heapOf(timer!).remove(timer!);
-    else this.#listOf(state).remove(entry);
+    else if (state !== 'delayed') this.#listOf(state).remove(entry);
+    else if (timer !== null) this.#heapOf(timer).remove(timer);
+    else queue.parked--;
+    if (entry.keys?.group !== undefined) this.groups.remove(entry);
   }
 
   #insertReady(queue: QueueIndex, entry: JobEntry): void {
@@ -191,7 +183,7 @@ export class StateIndex {
 
   #queueOf({ queue }: JobEntry): QueueIndex {
     let index = this.queues.get(queue);
-    if (index === undefined) this.queues.set(queue, (index = { counts: noJobs(), lists: [] }));
+    if (index === undefined) this.queues.set(queue, (index = { counts: noJobs(), parked: 0, lists: [] }));
     return index;
   }
 
@@ -211,15 +203,17 @@ export class StateIndex {
 }
 
 /** Groups jobs by state, in the order in which they leave it. Active jobs are in the order in which they became ready. */
-export function inOrder(jobs: Iterable<JobEntry>): Record<'ready' | 'delayed' | 'active' | 'finished', JobEntry[]> {
+export function inOrder(jobs: Iterable<JobEntry>): Record<'ready' | 'delayed' | 'parked' | 'active' | 'finished', JobEntry[]> {
   const ready: JobEntry[] = [];
   const delayed: JobEntry[] = [];
+  const parked: JobEntry[] = [];
   const active: JobEntry[] = [];
   const finished: JobEntry[] = [];
   const lists = { ready, delayed, active, done: finished, cancelled: finished, dead: finished };
-  for (const entry of jobs) lists[entry.state].push(entry);
+  for (const entry of jobs) (entry.waitsFor === 'group' ? parked : lists[entry.state]).push(entry);
   for (const list of [ready, active]) list.sort((a, b) => a.turn - b.turn);
   delayed.sort((a, b) => a.timer!.order - b.timer!.order);
+  parked.sort((a, b) => b.priority - a.priority || a.turn - b.turn);
   finished.sort((a, b) => a.detail!.finishedMono - b.detail!.finishedMono);
-  return { ready, delayed, active, finished };
+  return { ready, delayed, parked, active, finished };
 }

@@ -35,7 +35,7 @@ export function applySettle(entry: JobEntry, event: SettleEvent): void {
   if (isFinal(event.to)) applyFinish(entry, event);
   if (event.to === 'delayed') {
     entry.runAt = event.at + event.delayMs;
-    entry.setTimer(event.mono + event.delayMs, event.delayMs, false);
+    entry.setTimer(event.mono + event.delayMs, event.delayMs, false, event.forChildren);
   }
 }
 
@@ -74,6 +74,10 @@ export function waiting(delayMs: number): JobState {
 
 export function isFinal(state: JobState): boolean {
   return state === 'done' || state === 'dead' || state === 'cancelled';
+}
+
+export function isPrunable({ state }: JobEntry): boolean {
+  return state === 'done' || state === 'cancelled';
 }
 
 function applyFinish(entry: JobEntry, moment: { at: number; mono: number }): void {

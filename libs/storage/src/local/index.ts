@@ -1,2 +1,2 @@
-export type { Journal, JournalOwner, Purpose, WriteReceipt } from './journal.js';
+export { LOCAL_CAPABILITIES, type Journal, type JournalOwner, type Purpose, type WriteReceipt } from './journal.js';
 export { LocalStorageAdapter, type LocalStorageOptions } from './local.adapter.js';

@@ -1,6 +1,22 @@
 import type { OrchdError, StorageCapabilities, StorageHealth, StorageState } from '../contract/index.js';
 import type { JobEntry, JobEvent, JobTable } from '../job-table/index.js';
 
+/** What the memory and WAL storages have in common. */
+export const LOCAL_CAPABILITIES = {
+  shared: false,
+  types: true,
+  newestFirst: true,
+  lastEndedFirst: true,
+  promotes: true,
+  earlierErrors: true,
+  meta: true,
+  schedules: true,
+  steps: true,
+  groups: true,
+  unique: true,
+  children: true,
+} as const satisfies Partial<StorageCapabilities>;
+
 /** Reports the progress of an append. */
 export interface WriteReceipt {
   /** Resolves when the append would survive kill -9 of this process. */
@@ -37,6 +53,7 @@ export interface Journal {
   /** Throws what `append` would throw now. Call it before changing the table. */
   assertAccepts(purpose: Purpose): void;
   append(event: JobEvent): WriteReceipt;
+  /** Appends whole jobs and their saved values atomically. An entry whose id is in the table is a changed copy that replaces that job. */
   appendJobs(entries: readonly JobEntry[]): WriteReceipt;
   /** Resolves when everything appended so far is durable. Returns null if it already is. */
   flushed(): Promise<void> | null;

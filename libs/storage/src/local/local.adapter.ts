@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
-import { OrchdError, StorageAdapter, systemClock } from '../contract/index.js';
+import { OrchdError, systemClock } from '../contract/index.js';
 import type {
   Backlog,
   CheckedJob,
@@ -25,18 +25,22 @@ import type {
   QueueCounts,
   QueueStates,
   RequeueReason,
+  SavedPage,
+  SavedQuery,
   ScheduleChange,
   ScheduleQuery,
   ScheduleRecord,
   StorageCapabilities,
   StorageHealth,
 } from '../contract/index.js';
-import { JobTable, outcomesOf, type EnqueuePlan, type Now, type SettleEvent } from '../job-table/index.js';
+import { exportJobs, JobTable, scanJobs, type JobEvent, type Now, type SettleEvent } from '../job-table/index.js';
+import { DeprecatedHooks } from './deprecated-hooks.js';
+import { Enqueuer } from './enqueuer.js';
 import type { Journal, WriteReceipt } from './journal.js';
 import { PendingClaims } from './pending-claims.js';
-import { PendingEnqueues } from './pending-enqueues.js';
 
 export interface LocalStorageOptions {
+  /** The source of time. Default: the system clock. */
   readonly clock?: Clock;
   /** Returns a uniform value in [0, 1). Default: `Math.random`. */
   readonly random?: () => number;
@@ -52,7 +56,7 @@ const READ_TIMEOUT_MS = 1000;
 const LIST_STEP = 5000;
 
 /** A storage that belongs to a single process. JobTable makes the decisions, and the journal stores the resulting events. */
-export class LocalStorageAdapter extends StorageAdapter implements JobExporter, JobImporter {
+export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter, JobImporter {
   readonly capabilities: StorageCapabilities;
   readonly #journal: Journal;
   readonly #clock: Clock;
@@ -61,16 +65,16 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   /** These are replaced by each `open`. */
   #table!: JobTable;
   #claims!: PendingClaims;
-  #enqueues!: PendingEnqueues;
+  #enqueuer!: Enqueuer;
   /** Null until the journal is open. */
   #monoOffset: number | null = null;
 
   constructor(journal: Journal, options: LocalStorageOptions) {
-    super();
+    super(journal, options.clock ?? systemClock, options.random ?? Math.random);
     this.capabilities = journal.capabilities;
-    this.#journal = journal;
-    this.#clock = options.clock ?? systemClock;
-    this.#random = options.random ?? Math.random;
+    this.#journal = DeprecatedHooks.hookedJournal(this);
+    this.#clock = this.clock;
+    this.#random = this.random;
     this.#maxMemoryBytes = options.maxMemoryBytes ?? getHeapStatistics().heap_size_limit / 3;
   }
 
@@ -80,54 +84,53 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   exportJobs(): JobExport {
     if (this.lifecycle !== 'open') throw new OrchdError('not_open', `the storage is ${this.lifecycle}`);
-    return this.#table.exportJobs(this.#now());
+    return exportJobs(this.#table.jobs, this.now());
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
     return this.call(async () => {
       this.#journal.assertAccepts('enqueue');
-      const plan = this.#table.prepareImport(jobs, this.#now());
-      if (epochFloor > this.#table.jobs.epochFloor) {
-        this.#table.jobs.raiseEpochFloor(epochFloor);
-        this.#journal.append(this.#table.jobs.clock(this.#now().mono));
-      }
-      return this.#store(plan, () => [...plan.outcomes]);
+      return this.#enqueuer.import(jobs, epochFloor);
     });
   }
 
   protected override async doOpen(): Promise<void> {
     const table = new JobTable({ random: this.#random });
+    const shared = { table, journal: this.#journal, now: () => this.now(), reconcile: () => this.#reconcile() };
     this.#table = table;
-    this.#enqueues = new PendingEnqueues(table);
-    this.#claims = new PendingClaims({
-      table,
-      journal: this.#journal,
-      clock: this.#clock,
-      now: () => this.#now(),
-      release: (lease) => this.#releaseIfHeld(lease),
+    this.#claims = new PendingClaims({ ...shared, clock: this.#clock, release: (lease) => this.#releaseIfHeld(lease) });
+    this.#enqueuer = new Enqueuer({
+      ...shared,
+      maxMemoryBytes: this.#maxMemoryBytes,
+      whenDurable: (result) => this.#whenDurable(result),
+      onInserted: (entries, receipt) => {
+        this.onShown(entries, receipt);
+        this.wake();
+      },
     });
     this.#monoOffset = null;
     await this.#journal.open(table, {
-      preamble: () => table.jobs.preamble(this.#now().mono),
+      preamble: () => table.jobs.preamble(this.now().mono),
       isClosing: () => this.isClosing,
-      onSpace: () => this.#claims.wake(),
+      onSpace: () => this.wake(),
       onFailure: (error) => this.emit({ type: 'failed', error }),
     });
-    this.#monoOffset = table.jobs.latestMono - this.#clock.monoMs();
-    for (const event of table.endReplay(this.#now())) this.#journal.append(event);
+    this.continueClock(table.jobs.latestMono);
+    for (const event of table.endReplay(this.now())) this.#journal.append(event);
   }
 
   protected override doClose(): Promise<void> {
     this.#claims.close();
-    if (this.#journal.accepts('settle')) this.#journal.append(this.#table.jobs.clock(this.#now().mono));
+    if (this.#journal.capabilities.persistent && this.#journal.accepts('settle')) {
+      this.keepLastWords();
+      this.#journal.append(this.#table.jobs.clock(this.now().mono));
+    }
     return this.#journal.close();
   }
 
   protected override doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
     this.#journal.assertAccepts('enqueue');
-    const plan = this.#table.prepare(jobs, this.#now());
-    this.#makeRoomFor(plan);
-    return this.#enqueues.follow(plan, () => this.#store(plan, () => outcomesOf(plan)));
+    return this.#enqueuer.enqueue(jobs, this.now());
   }
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
@@ -157,6 +160,10 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     this.#settle(lease, (now) => this.#table.release(lease, inMs, now));
   }
 
+  protected override async doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
+    this.#settle(lease, (now) => this.#table.waitForChildren(lease, timeoutMs, now));
+  }
+
   protected override async doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
     this.#settle(lease, (now) => this.#table.requeue(lease, reason, now, message));
   }
@@ -166,8 +173,29 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   }
 
   protected override async doGet(id: string): Promise<JobRecord | null> {
-    const record = this.#table.jobs.get(id)?.toRecord() ?? null;
-    return this.#whenDurable(() => record);
+    const entry = this.#table.jobs.get(id);
+    const record = entry?.toRecord() ?? null;
+    const children = entry && this.#table.jobs.families.find(entry)?.childCounts();
+    return this.#whenDurable(children ? { ...record!, children } : record);
+  }
+
+  protected override async doGetByKey(type: string, key: string): Promise<JobRecord | null> {
+    const holder = this.#table.jobs.requests.holderOf(type, key);
+    // A holder that is still being written is not visible yet.
+    return this.#whenDurable((holder && this.#table.jobs.get(holder.id)?.toRecord()) ?? null);
+  }
+
+  protected override async doSave(lease: Lease, name: string, text: string): Promise<void> {
+    // Like a result, a step records work that has been done, so it may use the last space on a disk.
+    this.#journal.assertAccepts('settle');
+    const receipt = this.#journal.append(this.#table.save(lease, name, text));
+    this.#enqueuer.shrinkTo();
+    await receipt.durable();
+  }
+
+  protected override async doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
+    const entry = this.#table.jobs.get(id);
+    return this.#whenDurable((entry && this.#table.jobs.families.find(entry)?.page(query)) ?? { values: [], nextCursor: null });
   }
 
   protected override async doList(query: ListQuery): Promise<JobPage> {
@@ -176,13 +204,13 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     const untilMs = this.#clock.monoMs() + (query.patienceMs ?? Infinity);
     let cursor = query.cursor ?? null;
     for (;;) {
-      const { matches, rest } = this.#table.jobs.scan(query, cursor, limit - jobs.length, LIST_STEP);
+      const { matches, rest } = scanJobs(this.#table.jobs, query, cursor, limit - jobs.length, LIST_STEP);
       for (const entry of matches) jobs.push(entry.toRecord());
       cursor = rest;
       if (rest === null || jobs.length === limit || this.#clock.monoMs() >= untilMs) break;
       await setImmediate();
     }
-    return this.#whenDurable(() => ({ jobs, nextCursor: cursor }));
+    return this.#whenDurable({ jobs, nextCursor: cursor });
   }
 
   protected override async doCounts(): Promise<JobCounts> {
@@ -203,10 +231,10 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   protected override async doCancel(id: string): Promise<JobRecord> {
     this.#journal.assertAccepts('settle');
-    const event = this.#table.cancel(id, this.#now());
+    const event = this.#table.cancel(id, this.now());
     const record = this.#table.jobs.get(id)!.toRecord();
-    if (event === null) return this.#whenDurable(() => record);
-    const durable = this.#journal.append(event).durable();
+    if (event === null) return this.#whenDurable(record);
+    const durable = this.#append(event).durable();
     if (record.state === 'active') this.emit({ type: 'cancel_requested', lease: { id, epoch: record.epoch } });
     else this.emit({ type: 'ended', id });
     await durable;
@@ -215,21 +243,20 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   protected override async doPromote(id: string): Promise<JobRecord> {
     this.#journal.assertAccepts('settle');
-    const event = this.#table.promoteOne(id);
+    const event = this.#table.promoteOne(id, this.now());
+    const receipt = event === null ? this.#reconcile() : this.#append(event);
     const record = this.#table.jobs.get(id)!.toRecord();
-    if (event === null) return this.#whenDurable(() => record);
-    const receipt = this.#journal.append(event);
-    this.#claims.wake();
+    if (receipt === null) return this.#whenDurable(record);
+    this.wake();
     await receipt.durable();
     return record;
   }
 
   protected override async doRedrive(id: string): Promise<JobRecord> {
     this.#journal.assertAccepts('enqueue');
-    const event = this.#table.redrive(id, this.#now());
+    const receipt = this.#append(this.#table.redrive(id, this.now()));
     const record = this.#table.jobs.get(id)!.toRecord();
-    const receipt = this.#journal.append(event);
-    this.#claims.wake();
+    this.wake();
     await receipt.durable();
     return record;
   }
@@ -238,7 +265,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     // The last space on a disk is reserved for finishing jobs and resuming queues.
     this.#journal.assertAccepts(paused ? 'enqueue' : 'settle');
     const event = this.#table.pause(queue, paused);
-    if (!paused) this.#claims.wake();
+    if (!paused) this.wake();
     await (event === null ? this.#journal.flushed() : this.#journal.append(event).durable());
   }
 
@@ -253,7 +280,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   protected override async doPrune(policy: PrunePolicy): Promise<number> {
     this.#journal.assertAccepts('settle');
-    const event = this.#table.prune(policy, this.#now());
+    const event = this.#table.prune(policy, this.now());
     if (event === null) return 0;
     this.#journal.append(event);
     return event.ids.length;
@@ -262,7 +289,7 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
     const records = this.#table.jobs.schedules.find(query);
     // The scheduler polls every second, which must not cause a flush while nothing is due.
-    return records.length === 0 && query.dueBy !== undefined ? Promise.resolve(records) : this.#whenDurable(() => records);
+    return records.length === 0 && query.dueBy !== undefined ? Promise.resolve(records) : this.#whenDurable(records);
   }
 
   protected override async doChangeSchedule(change: ScheduleChange): Promise<boolean> {
@@ -272,50 +299,33 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
     return event !== null;
   }
 
-  /** After a replay, the monotonic time continues from where the storage was closed. */
-  #now(): Now {
-    const mono = this.#monoOffset === null ? this.#table.jobs.latestMono : this.#clock.monoMs() + this.#monoOffset;
+  protected override now(): Now {
+    const mono = this.#monoOffset === null ? (this.#table?.jobs.latestMono ?? 0) : this.#clock.monoMs() + this.#monoOffset;
     return { wall: this.#clock.wallMs(), mono };
   }
 
-  /** Writes the new jobs of a plan, and inserts them once they are durable. */
-  #store<T>(plan: Pick<EnqueuePlan, 'fresh'>, answer: () => T): Promise<T> {
-    if (plan.fresh.length === 0) return this.#whenDurable(answer);
-    const reject = (error: unknown): never => {
-      this.#table.abandon(plan);
-      throw error;
-    };
-    let receipt: WriteReceipt;
-    try {
-      receipt = this.#journal.appendJobs(plan.fresh);
-    } catch (error) {
-      return reject(error);
-    }
-    return receipt.durable().then(() => {
-      this.#table.commit(plan);
-      this.#claims.wake();
-      return answer();
-    }, reject);
+  protected override continueClock(latestMono: number): void {
+    this.#monoOffset = latestMono - this.#clock.monoMs();
   }
 
-  /** Jobs that other calls are still writing are not counted, because the journal limits their size. */
-  #makeRoomFor(plan: EnqueuePlan): void {
-    let room = this.#maxMemoryBytes;
-    for (const { payload } of plan.fresh) room -= payload.length;
-    const { memoryBytes, finishedBytes } = this.#table.jobs;
-    if (plan.fresh.length === 0 || memoryBytes <= room) return;
-    if (memoryBytes - finishedBytes <= room) return this.#shrinkTo(room);
-    this.#table.abandon(plan);
-    const mib = Math.round(this.#maxMemoryBytes / 2 ** 20);
-    throw new OrchdError('storage_full', `the jobs have reached their memory limit of ${mib} MiB`);
+  protected override wake(): void {
+    this.#claims?.wake();
   }
 
-  #shrinkTo(memoryBytes: number): void {
-    while (this.#table.jobs.memoryBytes > memoryBytes) {
-      const event = this.#table.shrinkTo(memoryBytes);
-      if (event === null) return;
-      this.#journal.append(event);
-    }
+  /** Appends an event and its consequences. The receipt covers all of them. */
+  #append(event: JobEvent): WriteReceipt {
+    const receipt = this.#journal.append(event);
+    return this.#reconcile() ?? receipt;
+  }
+
+  /** Returns the receipt of the last event, or null if there was none. If the journal has closed or failed, the next `open` reconciles. */
+  #reconcile(): WriteReceipt | null {
+    const { reconciler } = this.#table;
+    if (!reconciler.hasWork || !this.#journal.accepts('settle')) return null;
+    let receipt: WriteReceipt | null = null;
+    for (const event of reconciler.run(this.now())) receipt = this.#journal.append(event);
+    if (receipt !== null) this.wake();
+    return receipt;
   }
 
   #releaseIfHeld(lease: Lease): void {
@@ -324,11 +334,12 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
 
   #settle(lease: Lease, decide: (now: Now) => SettleEvent | null): Pick<WriteReceipt, 'durable'> {
     this.#journal.assertAccepts('settle');
-    const event = decide(this.#now());
+    const event = decide(this.now());
     if (event === null) return { durable: () => this.#journal.flushed() ?? Promise.resolve() };
-    const receipt = this.#journal.append(event);
-    this.#shrinkTo(this.#maxMemoryBytes);
-    if (event.to === 'ready') this.#claims.wake();
+    const receipt = this.#append(event);
+    this.#enqueuer.shrinkTo();
+    this.#claims.onSettled();
+    if (event.to === 'ready') this.wake();
     else if (event.to === 'delayed') this.#claims.wakeWhenDue();
     else this.emit({ type: 'ended', id: lease.id });
     if (event.verb !== 'ack' || event.to !== 'cancelled') return receipt;
@@ -339,14 +350,14 @@ export class LocalStorageAdapter extends StorageAdapter implements JobExporter, 
   }
 
   /** Resolves with a snapshot once all of it is durable (R14). Rejects with `storage_slow` after a second. */
-  #whenDurable<T>(snapshot: () => T): Promise<T> {
+  #whenDurable<T>(snapshot: T): Promise<T> {
     const flushed = this.#journal.flushed();
-    if (flushed === null) return Promise.resolve(snapshot());
+    if (flushed === null) return Promise.resolve(snapshot);
     return new Promise((resolve, reject) => {
       const stopTimer = this.#clock.setTimer(READ_TIMEOUT_MS, () =>
         reject(new OrchdError('storage_slow', `a flush took longer than ${READ_TIMEOUT_MS} ms`)),
       );
-      flushed.then(() => resolve(snapshot()), reject).finally(stopTimer);
+      flushed.then(() => resolve(snapshot), reject).finally(stopTimer);
     });
   }
 }

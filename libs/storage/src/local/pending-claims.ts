@@ -8,7 +8,9 @@ export interface PendingClaimsOptions {
   readonly journal: Journal;
   readonly clock: Clock;
   readonly now: () => Now;
-  /** Releases a job whose claim was aborted after the job had been taken. */
+  /** Runs the table's reconciler and appends its events. */
+  readonly reconcile: () => void;
+  /** Releases a job whose claim was aborted after it took the job. */
   readonly release: (lease: Lease) => void;
 }
 
@@ -26,6 +28,8 @@ export class PendingClaims {
   readonly #queues = new Map<string, Set<PendingClaim>>();
   readonly #rates = new ClaimRates();
   #isWoken = false;
+  /** True if a claim got nothing because of its `maxActive`. */
+  #isAtMaxActive = false;
   #wakesAtMs = Infinity;
   #stopTimer = (): void => undefined;
 
@@ -50,9 +54,15 @@ export class PendingClaims {
     // `queueMicrotask` is avoided, because fake timers in tests would block it.
     void Promise.resolve().then(() => {
       this.#isWoken = false;
+      this.#isAtMaxActive = false;
       for (const claims of [...this.#queues.values()]) this.#serve(claims);
       this.wakeWhenDue();
     });
+  }
+
+  /** Call this when a delivery has finished. */
+  onSettled(): void {
+    if (this.#isAtMaxActive) this.wake();
   }
 
   /** Call this when a job was delayed. */
@@ -81,7 +91,13 @@ export class PendingClaims {
       // The promoted jobs may belong to other queues, and more jobs may be due.
       this.wake();
     }
-    const most = this.#rates.most(request, now.mono);
+    this.#options.reconcile();
+    const room = request.maxActive === undefined ? request.limit : request.maxActive - table.activeIn(request.queue);
+    if (room <= 0) {
+      this.#isAtMaxActive = true;
+      return null;
+    }
+    const most = Math.min(room, this.#rates.most(request, now.mono));
     if (most === 0) {
       this.#wakeIn(this.#rates.untilRoom(request, now.mono));
       return null;
@@ -135,16 +151,16 @@ export class PendingClaims {
 
   /**
    * Serves the claims of a queue in order. If a claim gets nothing, later claims with the same `types` array are skipped, because a worker
-   * pool passes the same array each time. A rate-limited claim implies nothing about the others.
+   * pool passes the same array each time. A claim with a rate or `maxActive` implies nothing about the others.
    */
   #serve(claims: ReadonlySet<PendingClaim>): void {
     let exhaustedTypes: readonly string[] | undefined;
     for (const { request, end } of claims) {
-      const { types, rate } = request;
+      const { types, rate, maxActive } = request;
       if (types !== undefined && types === exhaustedTypes) continue;
       const jobs = this.#take(request);
       if (jobs !== null) end(jobs);
-      else if (rate !== undefined) continue;
+      else if (rate !== undefined || maxActive !== undefined) continue;
       else if (types === undefined) return;
       else exhaustedTypes = types;
     }

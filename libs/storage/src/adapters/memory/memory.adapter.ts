@@ -1,22 +1,10 @@
-import { LocalStorageAdapter, type Journal, type LocalStorageOptions, type WriteReceipt } from '../../local/index.js';
+import { LOCAL_CAPABILITIES, LocalStorageAdapter, type Journal, type LocalStorageOptions, type WriteReceipt } from '../../local/index.js';
 
 const RECEIPT: WriteReceipt = { written: async () => undefined, durable: async () => undefined };
 
 /** A journal that stores nothing. */
 const NO_JOURNAL: Journal = {
-  capabilities: {
-    kind: 'memory',
-    durability: 'memory',
-    shared: false,
-    persistent: false,
-    types: true,
-    newestFirst: true,
-    lastEndedFirst: true,
-    promotes: true,
-    earlierErrors: true,
-    meta: true,
-    schedules: true,
-  },
+  capabilities: { kind: 'memory', durability: 'memory', persistent: false, ...LOCAL_CAPABILITIES },
   health(state) {
     const reason = state === 'open' ? null : `the storage is ${state}`;
     return { state, writable: reason === null, reason, replay: null, figures: {} };
@@ -34,5 +22,27 @@ const NO_JOURNAL: Journal = {
 export class MemoryStorageAdapter extends LocalStorageAdapter {
   constructor(options: LocalStorageOptions = {}) {
     super(NO_JOURNAL, options);
+  }
+
+  // In 0.1.0 these hooks had narrower signatures here than on the WAL adapter, and overrides rely on that.
+
+  /** @deprecated Override `doEnqueue` or another `do...` method instead. */
+  protected override assertTakes(): void {
+    // Memory accepts every write.
+  }
+
+  /** @deprecated Override the `do...` methods instead. */
+  protected override keep(): WriteReceipt {
+    return RECEIPT;
+  }
+
+  /** @deprecated Override `doEnqueue` instead. */
+  protected override keepJobs(): WriteReceipt {
+    return RECEIPT;
+  }
+
+  /** @deprecated Override `doGet` instead. */
+  protected override barrier(): null {
+    return null;
   }
 }

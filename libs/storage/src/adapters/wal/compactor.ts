@@ -1,9 +1,10 @@
-import type { JobEntry, JobTable } from '../../job-table/index.js';
+import { JobEntry, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
+import { encodeJob } from './job-codec.js';
 import type { LogExtent, WriteReceipt } from './log/write-ahead-log.js';
-import { encodeEvent, encodeJob } from './record-codec.js';
+import { encodeEvent } from './record-codec.js';
 
-/** The location and size of the latest full record of a job or schedule. */
-type LiveRecord = Pick<JobEntry, 'segment' | 'recordBytes'>;
+/** A job, schedule or saved value. Each knows the location and size of its latest full record. */
+type LiveRecord = JobEntry | StandaloneEntry;
 
 /** The part of the log that the compactor uses. */
 export interface CompactedLog {
@@ -18,8 +19,7 @@ export interface CompactedLog {
 /** Closed segments may be this many times as large as the live records. A higher value means that jobs are copied less often. */
 const LIVE_MULTIPLE = 2.2;
 /** These limits keep one step of copying well below a millisecond. */
-const STEP_JOBS = 256;
-const STEP_SCHEDULES = 32;
+const STEP_RECORDS = 256;
 const STEP_CHARS = 256 * 1024;
 /** How many steps are written concurrently. One at a time could not keep up with new jobs. */
 const STEPS_AHEAD = 8;
@@ -28,7 +28,7 @@ const STEP_SCAN = 2000;
 
 /**
  * Keeps the size of the log proportional to its jobs. It copies the live jobs of the oldest segment to the end of the log, a few at a time,
- * and then deletes that segment. Stored schedules are handled in the same way.
+ * and then deletes that segment. Schedules and saved values are handled in the same way.
  *
  * Nothing is lost, because a segment is deleted only after the copies are durable and no job has its latest full record there. Segments are
  * deleted oldest first, so the record that deletes a job outlives the job's other records. A cursor cycles through the jobs by id. Ids
@@ -39,6 +39,8 @@ export class Compactor {
   readonly #log: CompactedLog;
   /** How many latest full records each segment holds. */
   readonly #live = new Map<number, number>();
+  /** The schedules and saved values among them. Jobs are found with the cursor instead, which needs no memory per job. */
+  readonly #standalone = new Map<number, Set<StandaloneEntry>>();
   /** The id of the last job examined, or null to start from the first. */
   #cursor: string | null = null;
   #liveBytes = 0;
@@ -138,6 +140,7 @@ export class Compactor {
       if (this.#stopped) return;
       await this.#log.removeOldest(oldestSegment);
       this.#live.delete(oldestSegment);
+      this.#standalone.delete(oldestSegment);
     }
   }
 
@@ -147,10 +150,9 @@ export class Compactor {
 
   /** Resolves when all jobs of the segment have durable copies. */
   async #copyAll(segment: number): Promise<void> {
-    await this.#copySchedules(segment);
     const copies: Promise<void>[] = [];
     while (this.#hasLiveRecords(segment) && !this.#stopped) {
-      const copy = this.#copySome(segment);
+      const copy = this.#copyStandalone(segment) ?? this.#copyJobs(segment);
       // The error is reported when the promise is awaited.
       copy?.catch(() => undefined);
       if (copy) copies.push(copy);
@@ -160,17 +162,22 @@ export class Compactor {
     await Promise.all(copies);
   }
 
-  async #copySchedules(segment: number): Promise<void> {
-    while (!this.#stopped) {
-      const step = [...this.#table.jobs.schedules.all()].filter((entry) => entry.segment === segment).slice(0, STEP_SCHEDULES);
-      if (step.length === 0) return;
-      const records = step.map(({ record }) => encodeEvent({ kind: 'schedule', name: record.name, next: record }));
-      await this.#copy(step, records);
+  /** Copies one step of schedules and saved values. Returns null if the segment has none left. */
+  #copyStandalone(segment: number): Promise<void> | null {
+    const copied: StandaloneEntry[] = [];
+    const records: string[] = [];
+    let chars = 0;
+    for (const entry of this.#standalone.get(segment) ?? []) {
+      const record = encodeEvent(entry.toEvent());
+      records.push(record);
+      chars += record.length;
+      if (copied.push(entry) === STEP_RECORDS || chars >= STEP_CHARS) break;
     }
+    return copied.length === 0 ? null : this.#copy(copied, records);
   }
 
-  /** Runs one step of copying. Returns null if the step found no job of this segment. */
-  #copySome(segment: number): Promise<void> | null {
+  /** Copies one step of jobs. Returns null if the step found no job of this segment. */
+  #copyJobs(segment: number): Promise<void> | null {
     const copied: JobEntry[] = [];
     const records: string[] = [];
     let chars = 0;
@@ -183,7 +190,7 @@ export class Compactor {
         chars += record.length;
         copied.push(entry);
       }
-      if (++seen < STEP_SCAN && copied.length < STEP_JOBS && chars < STEP_CHARS) return true;
+      if (++seen < STEP_SCAN && copied.length < STEP_RECORDS && chars < STEP_CHARS) return true;
       last = entry.id;
       return false;
     });
@@ -207,11 +214,14 @@ export class Compactor {
   #enter(entry: LiveRecord, segment: number): void {
     entry.segment = segment;
     this.#live.set(segment, (this.#live.get(segment) ?? 0) + 1);
+    if (entry instanceof JobEntry) return;
+    this.#standalone.set(segment, (this.#standalone.get(segment) ?? new Set<StandaloneEntry>()).add(entry));
   }
 
   #leave(entry: LiveRecord): void {
     const count = this.#live.get(entry.segment);
     if (count !== undefined) this.#live.set(entry.segment, count - 1);
+    if (!(entry instanceof JobEntry)) this.#standalone.get(entry.segment)?.delete(entry);
     entry.segment = 0;
   }
 }

@@ -5,7 +5,7 @@ import { GoldenMachine, liveGoldenLife, readGolden, writeGolden, type LogFiles }
 import { batchOffsets, withFlippedBit } from './log/damage.fixture.js';
 import { findingsOf } from './log/inspection.js';
 import { FRAME_BYTES } from './log/batch-codec.js';
-import { fieldsOf } from './record-codec.js';
+import { fieldsOf } from './record-line.js';
 
 /*
  * These logs of format 2 are what orchd 0.1.0 wrote, and every later version must read them the same way. If the writer changes its bytes,

@@ -1,11 +1,19 @@
 import { OrchdError, systemClock, type StorageCapabilities, type StorageHealth, type StorageState } from '../../contract/index.js';
-import type { JobEntry, JobEvent, JobTable, ScheduleEntry } from '../../job-table/index.js';
-import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';
+import type { JobEntry, JobEvent, JobTable, StandaloneEntry } from '../../job-table/index.js';
+import {
+  LOCAL_CAPABILITIES,
+  type Journal,
+  type JournalOwner,
+  type LocalStorageOptions,
+  type Purpose,
+  type WriteReceipt,
+} from '../../local/index.js';
 import { Compactor } from './compactor.js';
 import type { FileSystem } from './log/file-system.js';
 import { nodeFileSystem } from './log/node-file-system.js';
 import { WriteAheadLog, type LogState } from './log/write-ahead-log.js';
-import { encodeEvent, encodeJob, recordBytes, RecordDecoder } from './record-codec.js';
+import { encodeJob, recordBytes } from './job-codec.js';
+import { encodeEvent, RecordDecoder } from './record-codec.js';
 
 export type FsyncMode = 'always' | 'interval' | 'never';
 
@@ -78,19 +86,7 @@ export class FolderJournal implements Journal {
 
   constructor(options: WalStorageOptions) {
     this.#options = options;
-    this.capabilities = {
-      kind: 'wal',
-      durability: DURABILITY[options.fsync ?? 'always'],
-      shared: false,
-      persistent: true,
-      types: true,
-      newestFirst: true,
-      lastEndedFirst: true,
-      promotes: true,
-      earlierErrors: true,
-      meta: true,
-      schedules: true,
-    };
+    this.capabilities = { kind: 'wal', durability: DURABILITY[options.fsync ?? 'always'], persistent: true, ...LOCAL_CAPABILITIES };
   }
 
   health(lifecycle: StorageState): StorageHealth {
@@ -105,10 +101,11 @@ export class FolderJournal implements Journal {
     const log = await this.#replayInto(table, owner);
     table.jobs.raiseEpochFloor(log.epochFloor);
     const compactor = new Compactor(table, log);
-    for (const entry of table.jobs.all()) compactor.add(entry, entry.segment, entry.recordBytes);
-    for (const entry of table.jobs.schedules.all()) compactor.add(entry, entry.segment, entry.recordBytes);
-    table.jobs.onForget = (entry) => compactor.remove(entry);
-    table.jobs.schedules.onDelete = (entry) => compactor.remove(entry);
+    const { jobs } = table;
+    for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.values())]) {
+      for (const entry of entries) compactor.add(entry, entry.segment, entry.recordBytes);
+    }
+    jobs.onForget = jobs.schedules.onDelete = jobs.families.onDelete = (entry: JobEntry | StandaloneEntry) => compactor.remove(entry);
     this.#table = table;
     this.#log = log;
     this.#compactor = compactor;
@@ -126,32 +123,46 @@ export class FolderJournal implements Journal {
   }
 
   append(event: JobEvent): WriteReceipt {
-    const schedule = event.kind === 'schedule' ? this.#table.jobs.schedules.get(event.name) : undefined;
-    return schedule === undefined ? this.#open.append(encodeEvent(event)) : this.#appendSchedule(schedule, encodeEvent(event));
-  }
-
-  /** The previous record keeps its segment alive until this one is durable. */
-  #appendSchedule(entry: ScheduleEntry, record: string): WriteReceipt {
+    const record = encodeEvent(event);
     const batch = this.#open.append(record);
-    const durable = batch.durable().then(() => {
-      const isDeleted = this.#table.jobs.schedules.get(entry.record.name) !== entry;
-      if (!isDeleted) this.#compactor!.replace(entry, batch.segment, Buffer.byteLength(record));
-    });
-    return { written: () => batch.written(), durable: () => durable };
+    const entry = standaloneEntryOf(this.#table, event);
+    return entry === undefined ? batch : afterDurable(batch, () => this.#register(entry, batch.segment, Buffer.byteLength(record)));
   }
 
   appendJobs(entries: readonly JobEntry[]): WriteReceipt {
+    const { jobs } = this.#table;
     let bytes = 0;
     const records = entries.map((entry) => {
       const record = encodeJob(entry);
       bytes += entry.recordBytes = recordBytes(entry, record);
       return record;
     });
-    const batch = this.#open.append(records, 'enqueue', bytes);
-    const durable = batch.durable().then(() => {
-      for (const entry of entries) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
+    const values = entries
+      .filter((entry) => jobs.families.find(entry) !== undefined)
+      .flatMap((entry) => jobs.families.find(entry)!.values())
+      .map((entry) => {
+        const record = encodeEvent(entry.toEvent());
+        const size = Buffer.byteLength(record);
+        records.push(record);
+        bytes += size;
+        return { entry, size };
+      });
+    // Only a job with a unique key can be replaced. The replacement is applied immediately, so a full disk must not reject it later.
+    const replaced = new Map(entries.filter(({ id, keys }) => keys?.unique && jobs.get(id)).map((copy) => [copy, jobs.get(copy.id)!]));
+    const batch = this.#open.append(records, replaced.size === 0 ? 'enqueue' : 'settle', bytes);
+    return afterDurable(batch, () => {
+      for (const entry of entries) {
+        const holder = replaced.size === 0 ? undefined : replaced.get(entry);
+        if (holder === undefined) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
+        else if (jobs.get(holder.id) === holder) this.#compactor!.replace(holder, batch.segment, entry.recordBytes);
+      }
+      for (const { entry, size } of values) this.#register(entry, batch.segment, size);
     });
-    return { written: () => batch.written(), durable: () => durable };
+  }
+
+  /** Call this once the new record is durable. Until then, the previous record keeps its segment alive. */
+  #register(entry: StandaloneEntry, segment: number, recordBytes: number): void {
+    if (!entry.isDeleted) this.#compactor!.replace(entry, segment, recordBytes);
   }
 
   flushed(): Promise<void> | null {
@@ -281,9 +292,23 @@ export class FolderJournal implements Journal {
   }
 }
 
+/** Returns a receipt that runs `callback` before it reports the batch as durable. */
+function afterDurable(batch: WriteReceipt, callback: () => void): WriteReceipt {
+  const durable = batch.durable().then(callback);
+  // Some callers never wait for the receipt, and the log reports its own failures.
+  durable.catch(() => undefined);
+  return { written: () => batch.written(), durable: () => durable };
+}
+
+/** Returns the schedule or saved value that an applied event has set. */
+function standaloneEntryOf({ jobs }: JobTable, event: JobEvent): StandaloneEntry | undefined {
+  if (event.kind === 'schedule') return jobs.schedules.get(event.name);
+  return event.kind === 'save' ? jobs.families.find(event)?.find(event.value) : undefined;
+}
+
 function applyLine(table: JobTable, event: JobEvent, segment: number, line: string): void {
   table.jobs.apply(event);
-  const kept = event.kind === 'put' ? event.entry : event.kind === 'schedule' ? table.jobs.schedules.get(event.name) : undefined;
+  const kept = event.kind === 'put' ? event.entry : standaloneEntryOf(table, event);
   if (kept === undefined) return;
   kept.segment = segment;
   kept.recordBytes = Buffer.byteLength(line) + 1;

@@ -1,7 +1,8 @@
 import { backoffDelayMs, hasCode, type CheckedJob, type JobRecord } from '../../contract/index.js';
-import { JobTable, type Now, type JobEvent } from '../../job-table/index.js';
+import { JobTable, scanJobs, type Now, type JobEvent } from '../../job-table/index.js';
 import { seededRandom } from '../../job-table/seeded-random.fixture.js';
-import { encodeEvent, encodeJob, RecordDecoder } from './record-codec.js';
+import { encodeJob } from './job-codec.js';
+import { encodeEvent, RecordDecoder } from './record-codec.js';
 
 const STEPS = 6000;
 const NASTY = ['', '"]\n["p",["x"]]', '\u2028\u0000\\', '\t0]\t"', 'žluťoučký 🐎', '{"a":1}'];
@@ -93,7 +94,7 @@ function replay(lines: readonly string[]): JobTable {
 }
 
 function snapshot(table: JobTable): JobRecord[] {
-  return table.jobs.scan({}, null, Infinity, Infinity).matches.map((entry) => entry.toRecord());
+  return scanJobs(table.jobs, {}, null, Infinity, Infinity).matches.map((entry) => entry.toRecord());
 }
 
 function claimOrder(table: JobTable, now: Now): string[] {
@@ -136,8 +137,8 @@ describe('record codec', () => {
   it.each([21, 22])('keeps the turn of every ready job (seed %i)', (seed) => {
     const { table, lines, now } = live(seed);
     const again = replay(lines);
-    const takenAway = new Set(again.endReplay(now).map((event) => event.id));
-    const inherited = claimOrder(again, now).filter((id) => !takenAway.has(id));
+    const requeued = new Set(again.endReplay(now).flatMap((event) => (event.kind === 'settle' ? [event.id] : [])));
+    const inherited = claimOrder(again, now).filter((id) => !requeued.has(id));
     expect(inherited).toEqual(claimOrder(table, now));
   });
 

@@ -9,7 +9,8 @@ import { findingsOf, verifyLog, type Finding, type LogVerdict } from './log/insp
 import { nodeFileSystem } from './log/node-file-system.js';
 import { salvageLog, type Loss, type SalvageReport } from './log/salvage.js';
 import { readMarker as read, writeMarker as write, type MigratedMarker } from './log/migrated-marker.js';
-import { fieldsOf, RecordDecoder } from './record-codec.js';
+import { RecordDecoder } from './record-codec.js';
+import { fieldsOf } from './record-line.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 
 /*
@@ -100,7 +101,7 @@ export function writeMarker(dir: string, marker: MigratedMarker): Promise<void> 
 /** Decodes each record too, because a start also fails on records that this version does not know. */
 function verdictOf(dir: string): Promise<LogVerdict> {
   const decoder = new RecordDecoder();
-  return verifyLog(nodeFileSystem, dir, (record) => void decoder.decode(record));
+  return verifyLog(nodeFileSystem, dir, (record) => decoder.decode(record));
 }
 
 async function isInside(dir: string, to: string): Promise<boolean> {

@@ -49,7 +49,7 @@ describe('refusals', () => {
     const [first, second, third] = machine.segments;
     machine.remove(third!);
     const error = await machine.reopen().catch((thrown: unknown) => thrown);
-    expect(error).toMatchObject({ code: 'storage_damaged', file: 'LOCK', reason: expect.stringContaining('segment 3 was written here') });
+    expect(error).toMatchObject({ code: 'storage_damaged', file: 'LOCK', reason: expect.stringContaining('segment 3 was written') });
     expect(machine.segments).toEqual([first, second]);
     machine.remove('LOCK');
     expect((await machine.reopen()).records.length).toBeGreaterThan(30);

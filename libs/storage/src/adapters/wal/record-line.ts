@@ -1,0 +1,45 @@
+// The syntax that all records share: a JSON array, which a job's payload may follow.
+import { OrchdError } from '../../contract/index.js';
+
+/** Separates a job's array from its payload. JSON always escapes tabs, so the array contains none. */
+export const PAYLOAD_MARK = '\t';
+/** The array holds one of these in place of the payload. The payload follows unchanged, or as JSON if it contains a line feed. */
+export const PLAIN = 0;
+export const IN_JSON = 1;
+const PAYLOAD_AT = 4;
+/** V8 copies slices that are shorter than this. A longer slice keeps the whole original string in memory. */
+const SLICE_LENGTH = 13;
+
+/** Parses a record into its array, with the payload in place. Throws `storage_damaged`. */
+export function fieldsOf(line: string): unknown[] {
+  const end = line.indexOf(PAYLOAD_MARK);
+  const fields = parse(end === -1 ? line : line.slice(0, end));
+  if (!Array.isArray(fields)) throw unreadable('it is not an array');
+  if (end !== -1) fields[PAYLOAD_AT] = fields[PAYLOAD_AT] === PLAIN ? copied(line.slice(end + 1)) : parse(line.slice(end + 1));
+  return fields;
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw unreadable('it is not JSON', error);
+  }
+}
+
+/** Copies a string, because a slice would keep the whole batch in memory. */
+export function copied(text: string): string {
+  if (text.length < SLICE_LENGTH) return text;
+  const encoding = /[^\0-\xff]/.test(text) ? 'utf16le' : 'latin1';
+  return Buffer.from(text, encoding).toString(encoding);
+}
+
+/** The message does not quote the record, because payloads and keys are private and error messages get shared. */
+export function unreadable(problem: string, cause?: unknown): OrchdError {
+  return new OrchdError('storage_damaged', `a record cannot be read: ${problem}`, { cause });
+}
+
+/** The log stores whole milliseconds. */
+export function round(mono: number): number {
+  return Math.round(mono);
+}

@@ -1,0 +1,135 @@
+import type { ChildCounts, SavedPage, SavedQuery, SavedValue } from '../contract/index.js';
+import { IdIndex } from './id-index.js';
+import { sizeOf, type JobEntry, type ParentLink } from './job-entry.js';
+import type { SaveEvent, StandaloneEntry } from './job-event.js';
+
+/** The approximate size of a saved value without its strings, and of a family that has saved values. */
+const VALUE_BYTES = 200;
+const FAMILY_BYTES = 700;
+
+/** One saved value. The same object represents it until its job is deleted, even if it is overwritten. */
+export class SavedEntry implements StandaloneEntry {
+  segment = 0;
+  recordBytes = 0;
+  isDeleted = false;
+
+  constructor(
+    private readonly owner: ParentLink,
+    public value: SavedValue,
+  ) {}
+
+  get id(): string {
+    return this.value.name;
+  }
+
+  toEvent(): SaveEvent {
+    return { kind: 'save', id: this.owner.id, createdAt: this.owner.createdAt, value: this.value };
+  }
+}
+
+/** What belongs to one job apart from its own fields: its steps, its open children and the outcomes of its finished children. */
+export class Family implements ParentLink {
+  isDeleted = false;
+  /** How many jobs in any state refer to this family as their parent's. */
+  references = 0;
+  /** The approximate memory that the saved values use. */
+  bytes = 0;
+  #steps = new IdIndex<SavedEntry>();
+  #outcomes = new IdIndex<SavedEntry>();
+  #open = new IdIndex<JobEntry>();
+  #counts = { open: 0, done: 0, dead: 0, cancelled: 0 };
+
+  constructor(
+    readonly id: string,
+    readonly createdAt: number,
+  ) {}
+
+  get hasOpenChildren(): boolean {
+    return !this.#open.isEmpty;
+  }
+
+  /** Returns undefined if the job has no children. */
+  childCounts(): ChildCounts | undefined {
+    return this.#open.isEmpty && this.#outcomes.isEmpty ? undefined : { ...this.#counts };
+  }
+
+  setOpen(child: JobEntry, isOpen: boolean): void {
+    if ((this.#open.get(child.id) !== undefined) === isOpen) return;
+    this.#countOutcome(child.id, -1);
+    if (isOpen) this.#open.add(child);
+    else this.#open.remove(child);
+    this.#counts.open += isOpen ? 1 : -1;
+    this.#countOutcome(child.id, 1);
+  }
+
+  /** Returns the entry that `save` would overwrite with this value. */
+  find({ name, state }: SavedValue): SavedEntry | undefined {
+    return (state === null ? this.#steps : this.#outcomes).get(name);
+  }
+
+  /** Saves a step if the value has no state, and an outcome otherwise. */
+  save(value: SavedValue): void {
+    const isOutcome = value.state !== null;
+    const entry = this.find(value);
+    if (this.bytes === 0) this.bytes = FAMILY_BYTES;
+    this.bytes += sizeOfValue(value) - (entry === undefined ? 0 : sizeOfValue(entry.value));
+    if (isOutcome) this.#countOutcome(value.name, -1);
+    if (entry === undefined) (isOutcome ? this.#outcomes : this.#steps).add(new SavedEntry(this, value));
+    else entry.value = value;
+    if (isOutcome) this.#countOutcome(value.name, 1);
+  }
+
+  /** Returns the steps and then the outcomes, each ordered by name. */
+  values(): SavedEntry[] {
+    const entries: SavedEntry[] = [];
+    for (const index of [this.#steps, this.#outcomes]) index.walk(null, (entry) => entries.push(entry) > 0);
+    return entries;
+  }
+
+  page({ of, prefix, cursor, limit }: Required<SavedQuery>): SavedPage {
+    const values: SavedValue[] = [];
+    let nextCursor: string | null = null;
+    const visit = (value: SavedValue): boolean => {
+      if (!value.name.startsWith(prefix)) return false;
+      if (values.length < limit) values.push(value);
+      else nextCursor = values.at(-1)!.name;
+      return nextCursor === null;
+    };
+    const after = cursor >= prefix ? cursor : justBefore(prefix);
+    if (of === 'open') this.#open.walk(after, ({ id, state }) => visit({ name: id, state, text: null }));
+    else (of === 'steps' ? this.#steps : this.#outcomes).walk(after, ({ value }) => visit({ ...value }));
+    return { values, nextCursor };
+  }
+
+  /** Removes the saved values and returns them. */
+  takeValues(): SavedEntry[] {
+    const entries = this.values();
+    for (const entry of entries) entry.isDeleted = true;
+    this.#steps = new IdIndex();
+    this.#outcomes = new IdIndex();
+    this.#counts = { open: this.#counts.open, done: 0, dead: 0, cancelled: 0 };
+    this.bytes = 0;
+    return entries;
+  }
+
+  /** The children keep this object as their link, so it must stop referring to them. */
+  markDeleted(): void {
+    this.isDeleted = true;
+    this.#open = new IdIndex();
+  }
+
+  /** A child that is open again keeps its previous outcome, but counts only as open. */
+  #countOutcome(id: string, change: number): void {
+    const state = this.#outcomes.get(id)?.value.state as keyof ChildCounts | undefined;
+    if (state !== undefined && this.#open.get(id) === undefined) this.#counts[state] += change;
+  }
+}
+
+function sizeOfValue({ name, text }: SavedValue): number {
+  return VALUE_BYTES + name.length + sizeOf(text);
+}
+
+/** Returns a string that sorts below `prefix` and above every lower name. Names are printable ASCII, which is below 0x7f. */
+function justBefore(prefix: string): string {
+  return `${prefix.slice(0, -1)}${String.fromCharCode(prefix.charCodeAt(prefix.length - 1) - 1)}\x7f`;
+}

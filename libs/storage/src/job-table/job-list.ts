@@ -1,0 +1,41 @@
+import type { JobEntry } from './job-entry.js';
+
+export const HIGHEST_PRIORITY = 9;
+
+/** A queue from which any job can be removed in constant time. The links are in the entries, so a job is in at most one list. */
+export class JobList {
+  first: JobEntry | null = null;
+  length = 0;
+  last: JobEntry | null = null;
+
+  push(entry: JobEntry): void {
+    entry.previous = this.last;
+    if (this.last === null) this.first = entry;
+    else this.last.next = entry;
+    this.last = entry;
+    this.length++;
+  }
+
+  /** Keeps the list ordered by turn. The search starts at the end, where nearly every job belongs. */
+  insertByTurn(entry: JobEntry): void {
+    let next = this.last;
+    if (next === null || next.turn <= entry.turn) return this.push(entry);
+    while (next.previous !== null && next.previous.turn > entry.turn) next = next.previous;
+    entry.previous = next.previous;
+    entry.next = next;
+    if (next.previous === null) this.first = entry;
+    else next.previous.next = entry;
+    next.previous = entry;
+    this.length++;
+  }
+
+  remove(entry: JobEntry): void {
+    const { previous, next } = entry;
+    if (previous === null) this.first = next;
+    else previous.next = next;
+    if (next === null) this.last = previous;
+    else next.previous = previous;
+    entry.previous = entry.next = null;
+    this.length--;
+  }
+}

@@ -1,0 +1,96 @@
+import { fitsSavedValue, type Lease, type SavedValue } from '../contract/index.js';
+import { parentFamilyOf } from './family-index.js';
+import { holdsSlot } from './group-index.js';
+import type { JobEntry } from './job-entry.js';
+import type { JobEvent, Now } from './job-event.js';
+import type { JobStore } from './job-store.js';
+import { isFinal } from './transitions.js';
+
+/**
+ * Decides what follows from a change: it saves the outcomes of finished children, wakes parents and fills free slots (R18, R22, R23).
+ *
+ * Each decision is an event of its own, so a replay makes no decisions. Each also depends only on the current state. If a crash loses the
+ * event, the first run after the replay therefore makes the decision again.
+ */
+export class Reconciler {
+  /** The events that have been applied, but not yet returned by `run`. */
+  readonly #events: JobEvent[] = [];
+
+  constructor(private readonly jobs: JobStore) {}
+
+  get hasWork(): boolean {
+    const { families, states } = this.jobs;
+    return this.#events.length > 0 || states.groups.hasChanged || families.finishedChildren.size + families.parentsToCheck.size > 0;
+  }
+
+  /** Moves a job to the end of its group's wait queue, or makes it ready if it has no group. */
+  wake(entry: JobEntry, now: Now): void {
+    const { states } = this.jobs;
+    const [turn, position] = entry.keys?.group === undefined ? [states.lastTurn + 1, 0] : [0, states.groups.nextPosition()];
+    this.#events.push(this.jobs.decided(entry, { kind: 'wake', id: entry.id, epoch: entry.epoch, at: now.wall, turn, position }));
+  }
+
+  /**
+   * Parks the latest ready jobs of groups that are over their limit. That can happen after an import into a busy group, or if the
+   * log lost the record that released a slot.
+   */
+  enforceLimits(entries: readonly JobEntry[], now: Now): void {
+    const ready = entries.filter(({ state, keys }) => state === 'ready' && keys?.group !== undefined).sort((a, b) => a.turn - b.turn);
+    for (const entry of this.jobs.states.groups.surplusAmong(ready)) this.wake(entry, now);
+  }
+
+  /** Applies everything that follows from the changes since the last run, and returns the events for the journal. */
+  run(now: Now): JobEvent[] {
+    this.#saveOutcomes();
+    this.#wakeParents(now);
+    this.#fillSlots();
+    return this.#events.splice(0);
+  }
+
+  #saveOutcomes(): void {
+    const { finishedChildren } = this.jobs.families;
+    if (finishedChildren.size === 0) return;
+    for (const child of finishedChildren) {
+      const family = parentFamilyOf(child);
+      if (family === undefined || !isFinal(child.state) || this.jobs.find(family) === undefined) continue;
+      const value = outcomeOf(child);
+      const saved = family.find(value)?.value;
+      if (saved?.state === value.state && saved.text === value.text && saved.omitted === value.omitted) continue;
+      this.#events.push(this.jobs.save({ kind: 'save', id: family.id, createdAt: family.createdAt, value }));
+    }
+    finishedChildren.clear();
+  }
+
+  #wakeParents(now: Now): void {
+    const { families } = this.jobs;
+    if (families.parentsToCheck.size === 0) return;
+    for (const id of families.parentsToCheck) {
+      const parent = this.jobs.get(id);
+      if (parent?.waitsFor === 'children' && !families.find(parent)?.hasOpenChildren) this.wake(parent, now);
+    }
+    families.parentsToCheck.clear();
+  }
+
+  #fillSlots(): void {
+    const { states } = this.jobs;
+    if (!states.groups.hasChanged) return;
+    const turn = states.lastTurn + 1;
+    const leases: Lease[] = [];
+    states.groups.fillSlots((entry) => {
+      states.move(entry, 'ready');
+      leases.push({ id: entry.id, epoch: entry.epoch });
+    });
+    if (leases.length > 0) this.#events.push({ kind: 'promote', leases, turn });
+  }
+}
+
+/** Checks whether a delayed job has to join its group's wait queue before it can become ready. */
+export function needsSlot(entry: JobEntry): boolean {
+  return entry.keys?.group !== undefined && !holdsSlot(entry);
+}
+
+function outcomeOf({ id: name, state, detail }: JobEntry): SavedValue {
+  if (state === 'cancelled') return { name, state, text: null };
+  const text = state === 'done' ? detail!.result : (detail!.error?.message ?? null);
+  return text === null || fitsSavedValue(text) ? { name, state, text } : { name, state, text: null, omitted: true };
+}

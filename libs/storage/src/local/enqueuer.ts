@@ -1,0 +1,139 @@
+import { OrchdError, type CheckedJob, type EnqueueOutcome, type ImportOutcome, type MovedJob } from '../contract/index.js';
+import { outcomesOf, type EnqueuePlan, type JobEntry, type JobTable, type Now } from '../job-table/index.js';
+import type { Journal, WriteReceipt } from './journal.js';
+
+export interface EnqueuerOptions {
+  readonly table: JobTable;
+  readonly journal: Journal;
+  readonly maxMemoryBytes: number;
+  readonly now: () => Now;
+  /** Runs the table's reconciler and appends its events. */
+  readonly reconcile: () => void;
+  /** Called when new jobs are durable and in the table. */
+  readonly onInserted: (entries: readonly JobEntry[], receipt: WriteReceipt) => void;
+  /** Resolves with the result once everything appended so far is durable. */
+  readonly whenDurable: <T>(result: T) => Promise<T>;
+}
+
+/** A call that is waiting for another call's jobs to be written. */
+interface Follower {
+  retry(): void;
+  reject(error: unknown): void;
+}
+
+type Writes = Pick<EnqueuePlan, 'fresh' | 'replacements'>;
+
+/** Writes new jobs to the journal and inserts them into the table once they are durable (R14), within the memory limit. */
+export class Enqueuer {
+  readonly #options: EnqueuerOptions;
+  /** The jobs with keys that are being written. The jobs of one call share their list of followers. */
+  readonly #writing = new Map<JobEntry, Follower[]>();
+
+  constructor(options: EnqueuerOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * If the call repeats a job that is still being written, it waits for that write and fails if the write fails (R11). Otherwise it runs again
+   * before any claim can take the job, so a burst of requests for one unique key creates one job.
+   */
+  enqueue(jobs: readonly CheckedJob[], now: Now): Promise<EnqueueOutcome[]> {
+    const { table } = this.#options;
+    const plan = table.prepare(jobs, now);
+    const pending = plan.fresh.length === plan.entries.length ? undefined : plan.entries.find((entry) => this.#writing.has(entry));
+    if (pending === undefined) {
+      this.#makeRoomFor(plan);
+      return this.#store(plan, () => outcomesOf(plan));
+    }
+    table.planner.abandon(plan);
+    return new Promise((resolve, reject) => {
+      const run = async (): Promise<EnqueueOutcome[]> => this.enqueue(jobs, now);
+      this.#writing.get(pending)!.push({ retry: () => resolve(run()), reject });
+    });
+  }
+
+  import(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
+    const { table, journal, now } = this.#options;
+    const plan = table.planner.prepareImport(jobs, now());
+    if (epochFloor > table.jobs.epochFloor) {
+      table.jobs.raiseEpochFloor(epochFloor);
+      journal.append(table.jobs.clock(now().mono));
+    }
+    return this.#store(
+      plan,
+      () => [...plan.outcomes],
+      () => table.reconciler.enforceLimits(plan.fresh, now()),
+    );
+  }
+
+  /** Deletes the oldest done and cancelled jobs until the table uses no more than `memoryBytes`. */
+  shrinkTo(memoryBytes = this.#options.maxMemoryBytes): void {
+    const { table, journal } = this.#options;
+    while (table.jobs.memoryBytes > memoryBytes) {
+      const event = table.shrinkTo(memoryBytes);
+      if (event === null) return;
+      journal.append(event);
+    }
+  }
+
+  #store<T>(plan: Writes, result: () => T, afterCommit?: () => void): Promise<T> {
+    const { table, reconcile, onInserted, whenDurable } = this.#options;
+    const { fresh, replacements } = plan;
+    if (fresh.length === 0 && !replacements?.size) return whenDurable(result());
+    const receipt = this.#write(plan);
+    const followers: Follower[] = [];
+    const keyed = fresh.filter(({ keys }) => keys !== null);
+    for (const entry of keyed) this.#writing.set(entry, followers);
+    return receipt.durable().then(
+      () => {
+        for (const entry of keyed) this.#writing.delete(entry);
+        table.commit(plan);
+        afterCommit?.();
+        reconcile();
+        const answer = result();
+        for (const follower of followers) follower.retry();
+        onInserted(fresh, receipt);
+        return answer;
+      },
+      (error: unknown) => {
+        for (const entry of keyed) this.#writing.delete(entry);
+        for (const follower of followers) follower.reject(error);
+        return this.#fail(plan, error);
+      },
+    );
+  }
+
+  /** A replacement takes effect immediately, because its holder could otherwise start with the old payload while the new one is written. */
+  #write(plan: Writes): WriteReceipt {
+    const { table, journal } = this.#options;
+    const { fresh, replacements } = plan;
+    try {
+      if (replacements === undefined) return journal.appendJobs(fresh);
+      const receipt = journal.appendJobs([...fresh, ...replacements.values()]);
+      for (const [holder, copy] of replacements) table.jobs.replace(holder, copy);
+      return receipt;
+    } catch (error) {
+      return this.#fail(plan, error);
+    }
+  }
+
+  /** Jobs that other calls are still writing are not counted, because the journal limits their size. */
+  #makeRoomFor(plan: EnqueuePlan): void {
+    const { table, maxMemoryBytes } = this.#options;
+    let room = maxMemoryBytes;
+    for (const { payload } of plan.fresh) room -= payload.length;
+    for (const [holder, copy] of plan.replacements ?? []) room -= Math.max(0, copy.payload.length - holder.payload.length);
+    const { memoryBytes, finishedBytes } = table.jobs;
+    if ((plan.fresh.length === 0 && room === maxMemoryBytes) || memoryBytes <= room) return;
+    if (memoryBytes - finishedBytes <= room) return this.shrinkTo(room);
+    const mib = Math.round(maxMemoryBytes / 2 ** 20);
+    this.#fail(plan, new OrchdError('storage_full', `the jobs have reached their memory limit of ${mib} MiB`));
+  }
+
+  #fail(plan: Writes, error: unknown): never {
+    this.#options.table.planner.abandon(plan);
+    // A parent may have been waiting for the children that were rejected.
+    this.#options.reconcile();
+    throw error;
+  }
+}
