@@ -77,24 +77,24 @@ describe('--handlers', () => {
     const lines = service.stdout.split('\n').filter((line) => line.includes('is not used'));
     for (const [name, reason] of [
       ['a-throws.mjs', 'no key is set'],
-      ['b-exits.mjs', 'ended the thread'],
-      ['c-nameless.mjs', 'exports no text `type`'],
+      ['b-exits.mjs', 'exited while loading'],
+      ['c-nameless.mjs', 'does not export a string `type`'],
       ['d-syntax.mjs', 'Unexpected token'],
       ['f-again.mjs', 'has a handler already'],
-      ['i-own.mjs', `one of orchd's own types`],
-      ['j-idle.mjs', 'exports no function `handle`'],
+      ['i-own.mjs', `a built-in type`],
+      ['j-idle.mjs', 'does not export a function `handle`'],
       ['k-typo.mjs', 'timeOutMs'],
       ['g-options.mjs', 'timeoutMs'],
-      ['l-function.mjs', '`options` hold what is no plain value'],
+      ['l-function.mjs', '`options` contain a value that is not plain data'],
       ['m-bare.mjs', 'it threw'],
-      ['n-word.mjs', 'exports no text `type`'],
-      ['o-class.mjs', 'exports no function `handle`'],
+      ['n-word.mjs', 'does not export a string `type`'],
+      ['o-class.mjs', 'does not export a function `handle`'],
     ] as const) {
       expect(lines.filter((line) => line.includes(name) && line.includes(reason))).toHaveLength(1);
     }
     expect(lines).toHaveLength(13);
     expect(service.log).toContainEqual(
-      expect.objectContaining({ level: 'warn', msg: expect.stringMatching(/^not taken from .*: mail\.ts \(.+\)$/) }),
+      expect.objectContaining({ level: 'warn', msg: expect.stringMatching(/^skipped in .*: mail\.ts \(.+\)$/) }),
     );
   });
 

@@ -77,7 +77,7 @@ describe('a job of type http', () => {
     const service = await orchd.start({ flags: ['--http-allow', server.host, '--hb-timeout-ms', '100'] });
     expect(await run(service, { url: server.url })).toMatchObject({ requeues: 0, starts: 1, result: { body: 'late' } });
     const cut = await run(service, { url: server.url, timeout_ms: 50 }, 'dead');
-    expect(cut).toMatchObject({ attempts: 3, requeues: 0, error: { code: 'failed', message: 'no whole answer within 50 ms' } });
+    expect(cut).toMatchObject({ attempts: 3, requeues: 0, error: { code: 'failed', message: 'no complete response within 50 ms' } });
   });
 
   it('follows a redirect to another allowed host, without the credentials; one that is not allowed is refused at once', async () => {
@@ -110,7 +110,7 @@ describe('a job of type http', () => {
     );
     const service = await orchd.start({ flags: ['--retry-base-ms', '10', '--http-allow', statuses.map(({ host }) => host).join()] });
     for (const { status, url } of statuses) {
-      const message = `the answer was ${status}: {"error":"no such customer"}`;
+      const message = `the response was ${status}: {"error":"no such customer"}`;
       const isFinal = [400, 404, 422].includes(status);
       expect(await run(service, { url }, 'dead')).toMatchObject({
         starts: isFinal ? 1 : 3,

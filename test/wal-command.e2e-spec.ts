@@ -190,7 +190,7 @@ describe('orchd wal dump', () => {
     const dump = await look('dump', corrupt());
     const { file, offset, end } = places[HIT]!;
     expect(dump.code).toBe(0);
-    expect(dump.stderr).toBe(`orchd: ${file}, offset ${offset}: ${end - offset} bytes that hold no whole record\n`);
+    expect(dump.stderr).toBe(`orchd: ${file}, offset ${offset}: ${end - offset} bytes without an intact record\n`);
     const jobs = linesOf(dump).filter(({ record }) => record[0] === 'j');
     expect(jobs.map(({ record }) => record[1])).toEqual(ids.toSpliced(HIT, 1));
   });

@@ -5,8 +5,8 @@ if (oldNode) {
   process.exit(1);
 }
 
-// Why CommonJS: libuv reads UV_THREADPOOL_SIZE when its pool is first used, and the loader of an ES module has used it
-// before the module's first line runs. fdatasync shares that pool with crypto and DNS, so four threads are too few.
+// This file is CommonJS because libuv reads UV_THREADPOOL_SIZE when its pool is first used, and the ES module loader uses
+// the pool before a module's first line runs. fdatasync shares the pool with crypto and DNS, so four threads are too few.
 if (process.env.UV_THREADPOOL_SIZE === undefined) process.env.UV_THREADPOOL_SIZE = '16';
 
 import('./app/main.js').catch((error) => {

@@ -1,7 +1,7 @@
-// Read by any version of Node, so in its oldest words.
+// This file must parse on any version of Node, so it avoids newer syntax.
 const [major, minor] = process.versions.node.split('.').map(Number);
 
-/** What to say where this Node cannot run orchd; else null. */
+/** The error message if this version of Node cannot run orchd, or null. */
 module.exports =
   major > 20 || (major === 20 && minor >= 19)
     ? null

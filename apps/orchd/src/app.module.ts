@@ -8,7 +8,7 @@ import type { Settings } from './config/settings.js';
 import { HandlersModule } from './handlers/handlers.module.js';
 import { BUILT_IN_PAYLOADS } from './handlers/payload-rules.js';
 
-/** The wiring of the service: one storage, and on it the queue, the workers, the health and the API. */
+/** Wires the service together: one storage, with the queue, workers, health checks and API on top of it. */
 @Module({})
 export class AppModule {
   static forRoot(settings: Settings, hooks: Pick<StorageSettings, 'warn' | 'onReplay'>): DynamicModule {
@@ -48,12 +48,12 @@ export class AppModule {
           retryCapMs: retryCapMs ?? undefined,
         }),
         ...(settings.role === 'api' ? [] : [workerPool(settings)]),
-        // Without workers too: a job gets its handler's queue and limits when it is taken.
+        // A process without workers needs the handlers too, because a job gets its handler's queue and limits when it is enqueued.
         HandlersModule.forRoot(settings),
         HealthModule.forRoot(),
         OrchdApiModule.forRoot({ isAccessChecked: true, payloads: BUILT_IN_PAYLOADS, takesJobs: settings.role !== 'worker' }),
       ],
-      // Also for what no controller of the API sees: unknown addresses, and probes.
+      // The filter is global so that it also covers unknown routes and probes, which no API controller sees.
       providers: [{ provide: APP_FILTER, useClass: HttpErrorFilter }],
     };
   }

@@ -1,32 +1,33 @@
-// Loads a handler module as a thread of its own and tells what it declares: code of other people, which may hang or exit while it loads.
+// Loads a handler module and reports what it declares. This runs in its own thread, because user code may hang or exit while it loads.
 import type { HandlerModuleExports, HandlerOptions } from '@orchd/queue';
 import { parentPort, workerData } from 'node:worker_threads';
 
-/** What a module in the folder of `--handlers` exports, each by name or within its default export. */
-interface Declaring extends Partial<HandlerModuleExports> {
+/** The exports of a module in the `--handlers` directory. Each may be a named export or a property of the default export. */
+interface ModuleExports extends Partial<HandlerModuleExports> {
   readonly type?: unknown;
   readonly options?: HandlerOptions;
   readonly default?: unknown;
 }
 
-const exported = (await import(workerData as string)) as Declaring;
-const inner = typeof exported.default === 'object' ? (exported.default as Declaring | null) : undefined;
-// Looked for where the pool will look for it.
+const exported = (await import(workerData as string)) as ModuleExports;
+const inner = typeof exported.default === 'object' ? (exported.default as ModuleExports | null) : undefined;
+// These are the same places that the worker pool searches for the handler.
 const candidates: unknown[] = [exported, exported.default, inner?.default];
 const handles = candidates.some(
   (candidate) =>
-    (typeof candidate === 'function' && !isClass(candidate)) || typeof (candidate as Declaring | null | undefined)?.handle === 'function',
+    (typeof candidate === 'function' && !isClass(candidate)) ||
+    typeof (candidate as ModuleExports | null | undefined)?.handle === 'function',
 );
 const options: unknown = exported.options ?? inner?.options ?? {};
 try {
   parentPort!.postMessage({ type: exported.type ?? inner?.type, options, handles });
 } catch (error) {
-  // What cannot be cloned is told as a DOMException, which does not cross itself.
-  throw new Error(`its \`type\` or \`options\` hold what is no plain value: ${(error as Error).message}`, { cause: error });
+  // A value that cannot be cloned causes a DOMException, which cannot be sent to the parent thread either.
+  throw new Error(`its \`type\` or \`options\` contain a value that is not plain data: ${(error as Error).message}`, { cause: error });
 }
 process.exit();
 
-/** It cannot be called. Only of a class is the prototype read-only. */
+/** A class cannot be called as a handler. Only classes have a read-only `prototype`. */
 function isClass(exported: object): boolean {
   return Object.getOwnPropertyDescriptor(exported, 'prototype')?.writable === false;
 }

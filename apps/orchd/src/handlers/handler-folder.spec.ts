@@ -22,9 +22,9 @@ describe('a folder of handlers', () => {
     put('good.mjs', 'also.js', 'mail.ts', 'mail.MJS', 'sms.js.txt', 'view.jsx', 'billing/invoice.mjs');
     expect(await readHandlerFolder(folder)).toEqual({
       modules: ['also.js', 'good.mjs'],
-      passedOver: [
-        'billing (a folder: its files are not looked at)',
-        'mail.MJS (its ending must be in lower case)',
+      skipped: [
+        'billing (subdirectories are not searched)',
+        'mail.MJS (its extension must be lowercase)',
         'mail.ts (TypeScript: compile it first)',
         'sms.js.txt (its name must end in .js, .mjs or .cjs)',
         'view.jsx (its name must end in .js, .mjs or .cjs)',
@@ -45,6 +45,6 @@ describe('a folder of handlers', () => {
       'templates/mail.html',
       'node_modules/x/index.js',
     );
-    expect(await readHandlerFolder(folder)).toEqual({ modules: ['a.js'], passedOver: [] });
+    expect(await readHandlerFolder(folder)).toEqual({ modules: ['a.js'], skipped: [] });
   });
 });

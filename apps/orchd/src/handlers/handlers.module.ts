@@ -9,7 +9,7 @@ import { SIMULATION_CLOCK, SIMULATION_OPTIONS, SIMULATION_RANDOM, SimulatedHandl
 
 const USER_HANDLERS = Symbol('USER_HANDLERS');
 
-/** The job types that the service itself can do, and those of a folder of modules. */
+/** Registers the built-in job types and the modules in the `--handlers` directory. */
 @Module({
   providers: [
     SimulatedHandler,
@@ -20,7 +20,7 @@ const USER_HANDLERS = Symbol('USER_HANDLERS');
   ],
 })
 export class HandlersModule {
-  /** The folder of `--handlers` is read before the service listens, so that it knows all its types with the first job. */
+  /** The `--handlers` directory is read before the service listens, so that all types are known when the first job arrives. */
   static forRoot(settings: Settings): DynamicModule {
     const { handlers, httpAllow } = settings;
     const providers: Provider[] = [

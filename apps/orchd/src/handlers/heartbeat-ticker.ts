@@ -1,8 +1,8 @@
 import type { Clock } from '@orchd/storage';
 
 /**
- * One timer that beats for all running jobs of a handler, however many there are. It runs only while there are subscribers, and stops
- * at the first tick without a subscriber, so that a stream of short jobs does not start and stop it for each.
+ * Sends the heartbeats of all running jobs of a handler from one timer. The timer stops only at the first tick without subscribers, so
+ * that a stream of short jobs does not start and stop it for each job.
  */
 export class HeartbeatTicker {
   readonly #beats = new Set<() => void>();

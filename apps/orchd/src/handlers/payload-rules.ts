@@ -5,7 +5,7 @@ import { SIMULATED, SIMULATED_PAYLOAD } from './simulated-payload.js';
 
 const checkSimulated = schemaCheck(SIMULATED_PAYLOAD);
 
-/** Of the built-in types; any other type's payload is its handler's business. */
+/** Validates the payloads of the built-in types. Other types are left to their handlers. */
 export const BUILT_IN_PAYLOADS: PayloadRules = {
   checks: new Map<string, Check>([
     [SIMULATED, (payload = {}, problems, path) => checkSimulated(payload, problems, path)],

@@ -1,4 +1,4 @@
-/** The built-in type that the short form of a job stands for. */
+/** The built-in job type that the short form of a request creates. */
 export const SIMULATED = 'simulated';
 
 export interface SimulatedPayload {

@@ -6,7 +6,7 @@ import { SIMULATED, type SimulatedPayload } from './simulated-payload.js';
 import { HeartbeatTicker } from './heartbeat-ticker.js';
 
 export const SIMULATION_CLOCK = Symbol('SIMULATION_CLOCK');
-/** Uniform in [0, 1). */
+/** Provides random numbers that are uniform in [0, 1). */
 export const SIMULATION_RANDOM = Symbol('SIMULATION_RANDOM');
 export const SIMULATION_OPTIONS = Symbol('SIMULATION_OPTIONS');
 
@@ -15,7 +15,7 @@ const UNWATCHED_BEATS = 2;
 
 type SimulationSettings = Pick<Settings, 'maxAttempts' | 'retryBaseMs' | 'retryCapMs' | 'hbTimeoutMs'>;
 
-/** These jobs last milliseconds: other than those of people they are tried again at once, and a silent one is soon found. */
+/** Simulated jobs last milliseconds, so they are retried and declared hung much sooner than real jobs. */
 export function simulationOptions({ maxAttempts, retryBaseMs, retryCapMs, hbTimeoutMs }: SimulationSettings): HandlerOptions {
   return {
     maxAttempts: maxAttempts ?? 5,
@@ -24,7 +24,7 @@ export function simulationOptions({ maxAttempts, retryBaseMs, retryCapMs, hbTime
   };
 }
 
-/** Stands for work that waits: it takes `work_ms`, and now and then it fails or hangs. */
+/** Simulates I/O-bound work: waits for `work_ms`, and fails or hangs with the given probabilities. */
 @JobHandler(SIMULATED)
 export class SimulatedHandler implements Handler<SimulatedPayload | null>, HandlerOptionsFactory {
   readonly #ticker: HeartbeatTicker;
@@ -50,8 +50,8 @@ export class SimulatedHandler implements Handler<SimulatedPayload | null>, Handl
   }
 
   /**
-   * One timer to the exact end. Whether the delivery is over before is looked at with the beats, and not with the first two: a signal is made
-   * when it is first asked for, and a short job is over sooner than it is worth one.
+   * Uses one timer for the exact duration. Cancellation is checked on each heartbeat except the first two, because `ctx.signal` is
+   * created on first use, and a short job is not worth that cost.
    */
   #work(ms: number, ctx: JobContext, fails: boolean): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -76,7 +76,7 @@ function simulatedFailure(): Error {
   return new Error('simulated failure');
 }
 
-/** Neither settles nor beats, and does not listen: what a worker looks like that waits for something that never comes. */
+/** Imitates a stuck worker: it never settles, sends no heartbeats and ignores the abort signal. */
 function hang(): Promise<never> {
   return new Promise(() => undefined);
 }

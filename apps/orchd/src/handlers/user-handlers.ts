@@ -3,21 +3,21 @@ import type { HandlerRegistry } from '@orchd/queue';
 import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { abbreviatedList } from '../cli/text.js';
 import { readHandlerFolder } from './handler-folder.js';
 import { BUILT_IN_PAYLOADS } from './payload-rules.js';
 import { readDeclaration, type Declaration } from './read-declaration.js';
 
-/** Of the files that are passed over. */
-const NAMED = 20;
+const MAX_LISTED_FILES = 20;
 
 /**
- * Registers the modules of the folder of `--handlers`; each exports `type`, `handle` and perhaps `options`, and runs in threads unless these say
- * otherwise. One that cannot be used is an error in the log, and the others are used. Resolves with the types.
+ * Registers the modules in the `--handlers` directory, and resolves with their types. Each module exports `type`, `handle` and optionally
+ * `options`, and runs in threads by default. A broken module is logged as an error and does not affect the others.
  */
 export async function registerUserHandlers(folder: string, registry: HandlerRegistry, log: Logger): Promise<string[]> {
-  const { modules: names, passedOver } = await readHandlerFolder(folder);
-  if (passedOver.length > 0) log.warn(`not taken from ${folder}: ${shown(passedOver)}`);
-  if (names.length === 0) log.warn(`${folder} holds no handler: no file in it ends in .js, .mjs or .cjs`);
+  const { modules: names, skipped } = await readHandlerFolder(folder);
+  if (skipped.length > 0) log.warn(`skipped in ${folder}: ${abbreviatedList(skipped, MAX_LISTED_FILES)}`);
+  if (names.length === 0) log.warn(`${folder} contains no handlers: no file name ends in .js, .mjs or .cjs`);
   const modules = names.map((name) => pathToFileURL(join(resolve(folder), name)));
   const read = await readAll(modules);
   const types: string[] = [];
@@ -26,23 +26,18 @@ export async function registerUserHandlers(folder: string, registry: HandlerRegi
       const outcome = read[i]!;
       if (outcome.status === 'rejected') throw outcome.reason;
       const { type, options } = outcome.value;
-      if (BUILT_IN_PAYLOADS.checks.has(type)) throw new Error(`'${type}' is one of orchd's own types`);
+      if (BUILT_IN_PAYLOADS.checks.has(type)) throw new Error(`'${type}' is a built-in type`);
       registry.register(type, modules[i]!, options);
       types.push(type);
     } catch (error) {
       log.error(`handler module ${name} is not used: ${error instanceof Error ? error.message : String(error)}`);
     }
   });
-  if (types.length > 0) log.log(`handlers of ${folder}: ${types.join(', ')}`);
+  if (types.length > 0) log.log(`handlers in ${folder}: ${types.join(', ')}`);
   return types;
 }
 
-function shown(names: readonly string[]): string {
-  const rest = names.length - NAMED;
-  return names.slice(0, NAMED).join(', ') + (rest > 0 ? ` and ${rest} more` : '');
-}
-
-/** As many at a time as there are cores: the time limit of each is for its own loading, not for its wait for a core. */
+/** Loads one module per core at a time, so that waiting for a core does not count against a module's time limit. */
 async function readAll(modules: readonly URL[]): Promise<PromiseSettledResult<Declaration>[]> {
   const read: PromiseSettledResult<Declaration>[] = [];
   const rest = modules.entries();

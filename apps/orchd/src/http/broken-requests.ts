@@ -7,7 +7,7 @@ const PROBLEMS: Readonly<Record<string, [HttpErrorCode, string]>> = {
   ERR_HTTP_REQUEST_TIMEOUT: ['request_timeout', 'the request took too long'],
 };
 
-/** What Node's parser refuses never becomes a request; it is answered by hand, in the shape of all errors. */
+/** Input that Node's parser rejects never becomes a request, so the error response is written to the socket directly. */
 export function answerBrokenRequest(error: NodeJS.ErrnoException, socket: Socket): void {
   if (error.code === 'ECONNRESET' || socket.destroyed) return;
   const { body } = errorAnswer(
@@ -24,9 +24,9 @@ export function answerBrokenRequest(error: NodeJS.ErrnoException, socket: Socket
   socket.destroySoon();
 }
 
-/** `Expect: 100-continue` is Node's to answer; what else a client may expect, nothing here can do. */
-export function refuseExpectation(_request: IncomingMessage, response: ServerResponse): void {
-  const { body } = errorAnswer(new HttpProblem('expectation_failed', 'only 100-continue can be expected'));
+/** Node handles `Expect: 100-continue`. No other expectation is supported. */
+export function rejectExpectation(_request: IncomingMessage, response: ServerResponse): void {
+  const { body } = errorAnswer(new HttpProblem('expectation_failed', 'the only supported expectation is 100-continue'));
   response.writeHead(body.statusCode, { 'content-type': 'application/json; charset=utf-8', connection: 'close' });
   response.end(JSON.stringify(body));
 }

@@ -44,7 +44,7 @@ describe('a server', () => {
     const only = open();
     await once(server, 'connection');
     for (let n = 0; n < 2; n++) await Promise.all([once(server, 'drop'), once(open().resume(), 'close')]);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining('connections are refused')]]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('rejecting connections')]]);
     only.destroy();
   });
 });

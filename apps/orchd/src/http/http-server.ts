@@ -2,31 +2,31 @@ import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { OrchdError } from '@orchd/storage';
 import type { FastifyInstance, FastifyReply, FastifyRequest, onRequestHookHandler } from 'fastify';
 import { accessProblem, errorAnswer, foreignProblem, HttpProblem } from '@orchd/api';
-import { mostConnections } from '../life-cycle/open-files.js';
+import { maxConnections } from '../life-cycle/open-files.js';
 import type { ServicePhase } from '../life-cycle/service-phase.js';
-import { answerBrokenRequest, refuseExpectation } from './broken-requests.js';
+import { answerBrokenRequest, rejectExpectation } from './broken-requests.js';
 import { acceptOnlyJson } from './json-body.js';
 
 const MIB = 1024 * 1024;
 const BATCH_BODY_LIMIT = 16 * MIB;
-/** Answered in every phase: they tell which one it is. */
+/** Probes are answered in every phase, because they report the phase. */
 const PROBES = /^\/(healthz|readyz)$/;
-/** The page that asks for the token, and its files. */
+/** The dashboard and its files are public, because the page itself asks for the token. */
 const PAGE = /^\/dashboard(\/|$)/;
-/** Requests still being read when the server closes get this long; then their sockets are cut. */
+/** When the server closes, requests that are still being read get this long before their sockets are destroyed. */
 const CLOSE_GRACE_MS = 1000;
 
 export interface HttpSettings {
-  /** Requests must show one of them; none: nothing. */
+  /** Requests must send one of these tokens. If there are none, the API is open. */
   readonly apiTokens: readonly string[];
-  /** How long a connection is kept without a request. */
+  /** How long an idle connection stays open. */
   readonly keepAliveMs: number;
 }
 
 /**
- * The server of the service. What a request passes before a controller sees it stands here, in this order.
+ * Creates the HTTP server. The hooks below run in this order before a request reaches a controller.
  *
- * @param warn for the log: what no client is told
+ * @param warn logs problems that cannot be reported to a client
  */
 export function createHttpAdapter(
   phase: ServicePhase,
@@ -35,16 +35,16 @@ export function createHttpAdapter(
 ): FastifyAdapter {
   const adapter = new FastifyAdapter({
     bodyLimit: MIB,
-    // Not less than a URL may have: an over-long id is then a bad id (400), not an unknown address.
+    // The limit is as high as that of a URL, so that an overlong ID is an invalid ID (400) rather than an unknown route.
     routerOptions: { maxParamLength: 16 * 1024, ignoreTrailingSlash: true },
     keepAliveTimeout: keepAliveMs,
-    // A client that trickles its bytes loses its socket after these, one that does not read its answer after the last.
+    // The first two timeouts disconnect a client that sends slowly, and the third one a client that does not read its response.
     requestTimeout: 30_000,
     http: { headersTimeout: 10_000, connectionsCheckingInterval: 1000, requireHostHeader: false },
     connectionTimeout: 120_000,
     forceCloseConnections: 'idle',
     return503OnClosing: false,
-    // No Nest middleware is used; its engine would cost each request a walk through it.
+    // No Nest middleware is used, and its engine would add a cost to every request.
     skipMiddie: true,
     clientErrorHandler: answerBrokenRequest,
     frameworkErrors: (error: Error, _request: FastifyRequest, reply: FastifyReply) => {
@@ -57,33 +57,34 @@ export function createHttpAdapter(
     if (route.url === '/jobs/batch') route.bodyLimit = BATCH_BODY_LIMIT;
   });
 
-  // All that has arrived is read before the first of it is worked on: under load a third less CPU time per request (POST /jobs, memory storage).
+  // Reading all pending requests before handling the first saves a third of the CPU time under load (POST /jobs, memory storage).
   server.addHook('onRequest', (_request, _reply, done) => {
     setImmediate(done);
   });
-  // Before the body is read.
+  // Access is checked before the body is read.
   server.addHook('onRequest', (request, reply, done) => {
-    // A balancer that keeps its connections would send the next request to a process that is gone by then.
+    // Otherwise a load balancer would reuse the connection after this process has exited.
     if (phase.current === 'draining') reply.header('connection', 'close');
     const route = request.routeOptions.url ?? '';
     const isPublic = PROBES.test(route) || PAGE.test(route);
     done(hostProblem(request) ?? (isPublic ? foreignProblem(request) : accessProblem(request, apiTokens)) ?? undefined);
   });
-  // Again when it has come: a shutdown may have begun meanwhile, and a refusal means "not done and never will be" (R15).
+  // The phase is checked again after the body has arrived. A shutdown may have started since, and a rejection promises that nothing was
+  // done (R15).
   const inPhase: onRequestHookHandler = (request, _reply, done) => done(phaseProblem(phase, request) ?? undefined);
   server.addHook('onRequest', inPhase).addHook('preHandler', inPhase);
-  refuseUnknownAddresses(server);
+  rejectUnknownRoutes(server);
   acceptOnlyJson(server);
 
   const node = server.server;
-  node.on('checkExpectation', refuseExpectation);
-  node.maxConnections = mostConnections();
-  node.once('drop', () => warn(`connections are refused: ${node.maxConnections} are open, and the limit of open files allows no more`));
-  // The size of the header is bounded; fields beyond a number would be dropped without a word, and Idempotency-Key may be one of them.
+  node.on('checkExpectation', rejectExpectation);
+  node.maxConnections = maxConnections();
+  node.once('drop', () => warn(`rejecting connections: ${node.maxConnections} are open, which is all that the limit on open files allows`));
+  // The total header size is already limited. A limit on the count would silently drop headers, possibly Idempotency-Key.
   node.maxHeadersCount = 0;
-  // A client that has said all it had to say is answered too.
+  // A client that has closed its sending side still gets its response.
   Object.assign(node, { httpAllowHalfOpen: true });
-  // Closing waits for the requests in flight, and a slow upload would make it wait for its client.
+  // Closing waits for requests in flight, so a slow upload would delay it indefinitely.
   server.addHook('preClose', (done) => {
     setTimeout(() => node.closeAllConnections(), CLOSE_GRACE_MS).unref();
     done();
@@ -91,7 +92,7 @@ export function createHttpAdapter(
   return adapter;
 }
 
-/** As RFC 9112 asks of every request of HTTP/1.1. Node would refuse without a body. */
+/** RFC 9112 requires a Host header in HTTP/1.1. Node's own check would respond without a body. */
 function hostProblem({ headers, raw }: FastifyRequest): HttpProblem | null {
   if (headers.host !== undefined || raw.httpVersionMinor === 0) return null;
   return new HttpProblem('malformed_request', 'the request must have a Host header');
@@ -103,8 +104,8 @@ function phaseProblem({ current }: ServicePhase, { method, routeOptions }: Fasti
   return null;
 }
 
-/** Fastify knows a wrong method from an unknown address as little as Nest does: both are its 404. */
-function refuseUnknownAddresses(server: FastifyInstance): void {
+/** Responds with 405 to a wrong method, which both Fastify and Nest would treat as a 404. */
+function rejectUnknownRoutes(server: FastifyInstance): void {
   const routes: { readonly pattern: RegExp; readonly methods: readonly string[] }[] = [];
   server.addHook('onRoute', ({ method, url }) => {
     routes.push({ pattern: new RegExp(`^${url.replace(/:[^/]+/g, '[^/]+')}/?$`), methods: [method].flat() });
@@ -114,6 +115,6 @@ function refuseUnknownAddresses(server: FastifyInstance): void {
     const path = url.split('?', 1)[0]!;
     const allow = [...new Set(routes.flatMap(({ pattern, methods }) => (pattern.test(path) ? methods : [])))].sort().join(', ');
     if (allow === '') return done(new HttpProblem('not_found', 'there is nothing at this address'));
-    done(new HttpProblem('method_not_allowed', `this address answers to ${allow}`, { headers: { allow } }));
+    done(new HttpProblem('method_not_allowed', `this route allows only ${allow}`, { headers: { allow } }));
   });
 }

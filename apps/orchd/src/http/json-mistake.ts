@@ -7,25 +7,25 @@ interface Mistake {
   readonly column: number;
 }
 
-/** What people and programs put into JSON that is none there, by how it begins. */
-const FOUND: readonly (readonly [pattern: RegExp, what: string])[] = [
-  [/^-?(NaN|Infinity)\b/, 'NaN or Infinity, which JSON does not have: send null or a string'],
-  [/^(None|True|False|undefined)\b/, 'a value as Python or JavaScript writes it: JSON has null, true and false'],
-  [/^(\/\/|\/\*|#)/, 'a comment, which JSON does not have'],
-  [/^```/, 'a Markdown fence: send only what stands between the fences'],
-  [/^'/, 'a single quote: JSON has double quotes'],
-  [/^[\u2018-\u201f\u00ab\u00bb]/, 'a typographic quote: JSON has "'],
+/** Common mistakes in JSON, recognized by how they start. */
+const COMMON_MISTAKES: readonly (readonly [pattern: RegExp, what: string])[] = [
+  [/^-?(NaN|Infinity)\b/, 'NaN or Infinity, which JSON does not allow: send null or a string'],
+  [/^(None|True|False|undefined)\b/, 'a Python or JavaScript literal: JSON uses null, true and false'],
+  [/^(\/\/|\/\*|#)/, 'a comment, which JSON does not allow'],
+  [/^```/, 'a Markdown fence: send only the text between the fences'],
+  [/^'/, 'a single quote: JSON uses double quotes'],
+  [/^[\u2018-\u201f\u00ab\u00bb]/, 'a typographic quote: JSON uses "'],
 ];
 const IN_STRINGS: Readonly<Record<string, string>> = {
-  UnexpectedEndOfString: 'a string without its closing quote in the same line',
-  InvalidCharacter: 'a control character in a string: write it with a backslash',
-  InvalidEscapeCharacter: 'a backslash in a string that escapes nothing: write it twice',
-  InvalidUnicode: 'a broken \\u in a string',
+  UnexpectedEndOfString: 'a string that is not closed on the same line',
+  InvalidCharacter: 'a control character in a string: escape it with a backslash',
+  InvalidEscapeCharacter: 'an invalid escape in a string: double the backslash',
+  InvalidUnicode: 'an invalid \\u escape in a string',
 };
-/** A body may hold secrets, and answers are logged. */
-const SHOWN = 8;
+/** Only a few characters are quoted, because the input may contain secrets and responses get logged. */
+const MAX_QUOTED = 8;
 
-/** Where a text that is no JSON stops being it, and what stands there. */
+/** Describes the location and the kind of the first syntax error in invalid JSON. */
 export function jsonMistake(body: string): string {
   const text = body.replace(/^\ufeff/, '');
   const mistake = firstMistake(text);
@@ -35,17 +35,17 @@ export function jsonMistake(body: string): string {
 
 function found(text: string, { code, offset }: Mistake): string {
   const rest = text.slice(offset, offset + 16);
-  if (rest.trim() === '') return 'the end of the body, which is not complete';
+  if (rest.trim() === '') return 'an unexpected end of input';
   const inString = IN_STRINGS[code];
   if (inString !== undefined) return inString;
-  const known = FOUND.find(([pattern]) => pattern.test(rest));
+  const known = COMMON_MISTAKES.find(([pattern]) => pattern.test(rest));
   if (known) return known[1];
-  if (/^[\]}]/.test(rest) && /,\s*$/.test(text.slice(Math.max(0, offset - 100), offset))) return 'a bracket behind a comma too many';
-  const shown = JSON.stringify([...rest].slice(0, SHOWN).join(''));
-  return code === 'EndOfFileExpected' ? `more behind the end of the JSON: ${shown}` : shown;
+  if (/^[\]}]/.test(rest) && /,\s*$/.test(text.slice(Math.max(0, offset - 100), offset))) return 'a closing bracket after a trailing comma';
+  const shown = JSON.stringify([...rest].slice(0, MAX_QUOTED).join(''));
+  return code === 'EndOfFileExpected' ? `extra text after the JSON value: ${shown}` : shown;
 }
 
-/** Null for a text in which none is found. */
+/** Returns null if no mistake is found. */
 function firstMistake(text: string): Mistake | null {
   let first: Mistake | null = null;
   const stop = new Error('found');
@@ -61,7 +61,7 @@ function firstMistake(text: string): Mistake | null {
       { disallowComments: true },
     );
   } catch (error) {
-    // Thousands of open brackets end its stack.
+    // Thousands of opening brackets overflow the parser's stack.
     if (error !== stop && !(error instanceof RangeError)) throw error;
   }
   return first;

@@ -4,54 +4,54 @@ import { EXIT } from './exit-codes.js';
 import { StartFailure } from './start-failure.js';
 
 /**
- * A cheap look before anything listens: the folder exists (made with mode 0700 if need be), is a folder, and may be read and written.
- * Nothing in it is opened, so a folder that belongs to a running process stays untouched.
+ * Checks, before the port is bound, that the data directory is readable and writable, and creates it with mode 0700 if necessary. No file
+ * is opened, so a directory that belongs to a running process is not disturbed.
  *
- * @returns removes again what was made, if nothing is in it: for a start that ends for another reason
+ * @returns a function that removes the created directories if they are still empty, for a start that fails later
  */
 export function prepareDataDir(dir: string): () => void {
   const path = resolve(dir);
-  const made: string[] = [];
+  const created: string[] = [];
   try {
-    makeFolder(path, made);
-    if (!statSync(path).isDirectory()) throw new Error('it is not a folder');
+    createDirectory(path, created);
+    if (!statSync(path).isDirectory()) throw new Error('it is not a directory');
     accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
-    removeFolders(made);
-    throw new StartFailure(EXIT.storageFailed, `cannot use the data folder ${path} (--data-dir): ${reason(error)}`, { cause: error });
+    removeDirectories(created);
+    throw new StartFailure(EXIT.storageFailed, `cannot use the data directory ${path} (--data-dir): ${reason(error)}`, { cause: error });
   }
-  return () => removeFolders(made);
+  return () => removeDirectories(created);
 }
 
-/** Not mkdir's own `recursive`: below a folder that takes no entries (/proc) Node 20 tries for ever. */
-function makeFolder(path: string, made: string[]): void {
+/** Avoids mkdir's `recursive` option, which loops forever on Node 20 under a directory that accepts no entries, such as /proc. */
+function createDirectory(path: string, created: string[]): void {
   try {
     mkdirSync(path, { mode: 0o700 });
-    made.push(path);
+    created.push(path);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EEXIST') return;
     if (code !== 'ENOENT' || dirname(path) === path) throw error;
-    makeFolder(dirname(path), made);
+    createDirectory(dirname(path), created);
     mkdirSync(path, { mode: 0o700 });
-    made.push(path);
+    created.push(path);
   }
 }
 
-function removeFolders(made: readonly string[]): void {
+function removeDirectories(created: readonly string[]): void {
   try {
-    for (const folder of made.toReversed()) rmdirSync(folder);
+    for (const folder of created.toReversed()) rmdirSync(folder);
   } catch {
-    // It is in use by now.
+    // Another process has started to use the directory.
   }
 }
 
 const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
-  EEXIST: 'it is not a folder',
-  ENOTDIR: 'a part of its path is not a folder',
+  EEXIST: 'it is not a directory',
+  ENOTDIR: 'a part of its path is not a directory',
   EROFS: 'the file system is read-only',
-  ENOENT: 'a folder cannot be made there',
+  ENOENT: 'a directory cannot be created there',
   ENOSPC: 'the disk is full',
 };
 

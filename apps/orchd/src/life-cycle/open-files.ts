@@ -16,6 +16,6 @@ export function openFilesLimit(): number | null {
 }
 
 /** Further connections are rejected, because without free descriptors the WAL could not grow and no handler could start. */
-export function mostConnections(): number {
+export function maxConnections(): number {
   return (openFilesLimit() ?? Infinity) - RESERVED;
 }

@@ -1,4 +1,4 @@
-/** Where the service is in its life. It goes through these once, in this order; a phase may be skipped. */
+/** The service passes through these phases once and in this order, but may skip one. */
 const PHASES = ['starting', 'running', 'draining'] as const;
 export type Phase = (typeof PHASES)[number];
 
@@ -9,7 +9,7 @@ export class ServicePhase {
     return this.#current;
   }
 
-  /** Never goes back: a replay that ends after a signal does not make a draining service run. */
+  /** Never moves backwards, so a replay that finishes after a signal cannot put a draining service back to running. */
   advanceTo(next: Phase): void {
     if (PHASES.indexOf(next) > PHASES.indexOf(this.#current)) this.#current = next;
   }

@@ -18,25 +18,25 @@ import { EXIT, type ExitCode } from './exit-codes.js';
 import { ServicePhase } from './service-phase.js';
 import { listenFailure, storageFailure } from './start-failure.js';
 
-/** So long after the grace time the process ends, whatever is still open. */
-const FORCED_END_MS = 2000;
+/** The process exits this long after the grace period, even if something is still open. */
+const FORCED_EXIT_MS = 2000;
 const SPACE_RETRY_MS = 2000;
 
 /**
- * The life of one service process, as a page:
+ * Runs the life cycle of one service process:
  *
- *     data folder usable?  ->  listen (503 starting)  ->  lock, replay  ->  workers  ->  running
- *     signal | storage failed  ->  draining: jobs finish or are given back  ->  port closed  ->  storage closed  ->  exit code
+ *     check data directory  ->  listen (503 starting)  ->  lock, replay  ->  workers  ->  running
+ *     signal | storage failed  ->  draining: jobs finish or are released  ->  port closed  ->  storage closed  ->  exit code
  *
- * Safe because the port is bound before the log is opened: a second process on the same port ends before it could requeue any job,
- * and one on the same folder is refused by the lock before it wrote a byte.
+ * The port is bound before the WAL is opened, so a second process on the same port exits before it can requeue any job. A second process
+ * on the same directory is stopped by the lock before it writes anything.
  */
 export class Service {
   readonly #phase = new ServicePhase();
   readonly #exited: Promise<ExitCode>;
   #exit!: (code: ExitCode) => void;
   #app: NestFastifyApplication | null = null;
-  /** Set while the service ends. */
+  /** The exit code, once a shutdown has started. */
   #code: ExitCode | null = null;
 
   constructor(
@@ -46,9 +46,9 @@ export class Service {
     this.#exited = new Promise((resolve) => (this.#exit = resolve));
   }
 
-  /** Resolves with the exit code when the service has ended. Rejects with a `StartFailure` when it could not start. */
+  /** Resolves with the exit code when the service has stopped. Rejects with a `StartFailure` if it could not start. */
   run(): Promise<ExitCode> {
-    // Handler modules, or a disk, that do not answer hold up the start, not the end.
+    // A handler module or a disk that hangs can block the start, but must not block the shutdown.
     return Promise.race([this.#run(), this.#exited]);
   }
 
@@ -58,7 +58,7 @@ export class Service {
       await this.#listen(app);
       await this.#openStorage(app);
     } catch (error) {
-      // Once the service ends, what it had begun to open fails; that is not why it ends.
+      // A shutdown makes a pending start fail. That failure is not the reason for the exit.
       if (this.#code === null) {
         await app.close();
         throw error;
@@ -67,45 +67,45 @@ export class Service {
     return this.#exited;
   }
 
-  /** Once it has ended: `process.exit` would wait for threads that were killed. */
+  /** True if killed threads are still alive after the shutdown, in which case `process.exit` would wait for them. */
   get hasStuckThreads(): boolean {
     return this.#pool()?.hasStuckThreads ?? false;
   }
 
-  /** A signal: ends the service in order. The second one ends the grace time of running jobs. */
+  /** Starts a graceful shutdown. A second signal cuts the grace period short. */
   stop(signal: NodeJS.Signals): void {
-    if (this.#code === null) return this.#end(`${signal}: shutting down`, EXIT.stopped);
-    this.log.warn(`${signal} again: running jobs are given back now`);
+    if (this.#code === null) return this.#shutDown(`${signal}: shutting down`, EXIT.stopped);
+    this.log.warn(`${signal} again: releasing running jobs now`);
     this.#endGrace();
   }
 
-  /** Durability is gone: nothing that still runs could be recorded, and a supervisor starts a new process. */
+  /** No further result can be recorded, so the process exits and leaves the restart to its supervisor. */
   #storageFailed(error: Error): void {
     this.log.fatal({ err: error }, 'the storage failed');
-    if (this.#code === null) this.#end('shutting down, for the storage failed', EXIT.storageFailed);
+    if (this.#code === null) this.#shutDown('shutting down because the storage failed', EXIT.storageFailed);
     this.#code = EXIT.storageFailed;
     this.#endGrace();
   }
 
-  #end(why: string, code: ExitCode): void {
+  #shutDown(reason: string, code: ExitCode): void {
     this.#code = code;
     this.#phase.advanceTo('draining');
     const graceMs = this.settings.shutdownGraceMs;
-    this.log.info({ grace_ms: graceMs }, why);
-    this.#endWithin(graceMs + FORCED_END_MS);
+    this.log.info({ grace_ms: graceMs }, reason);
+    this.#exitWithin(graceMs + FORCED_EXIT_MS);
     void this.#close();
   }
 
   #endGrace(): void {
     this.#pool()?.hurry();
-    this.#endWithin(FORCED_END_MS);
+    this.#exitWithin(FORCED_EXIT_MS);
   }
 
-  /** The earliest end counts: a repeated signal does not put it off. */
-  #endWithin(ms: number): void {
-    // Not unref'd: it also keeps the process from ending early, with nothing left to wait for but a promise.
+  /** The earliest deadline wins, so a repeated signal cannot postpone the exit. */
+  #exitWithin(ms: number): void {
+    // The timer is not unref'd, because it keeps the process alive while only a promise is pending.
     setTimeout(() => {
-      this.log.error('shutting down took too long: the process ends now');
+      this.log.error('shutting down took too long; exiting');
       this.#exit(this.#code ?? EXIT.stopped);
     }, ms);
   }
@@ -140,8 +140,8 @@ export class Service {
     if (this.#code !== null) return;
     const undo = this.settings.storage === 'wal' ? prepareDataDir(this.settings.dataDir) : () => undefined;
     try {
-      // For `localhost` Fastify would open a second server beside ours, on the name's other address, and without our limits. An IPv4 address
-      // first: clients that ask for the name try both, those that ask for 127.0.0.1 do not.
+      // For `localhost`, Fastify would open a second server on the other address, without our limits. IPv4 is preferred, because clients
+      // that use the name try both addresses, but clients that use 127.0.0.1 do not.
       const { address } = await lookup(host, { verbatim: false });
       await app.getHttpAdapter().getInstance().listen({ host: address, port });
     } catch (error) {
@@ -152,7 +152,7 @@ export class Service {
     this.log.info({ host: address.address, port: address.port }, 'listening');
     const isOpen = this.settings.apiTokens.length === 0 && this.settings.role !== 'worker';
     if (isOpen && !/^((::ffff:)?127[.]|::1$)/.test(address.address))
-      this.log.warn('any client that reaches this port may do everything: there is no --api-token');
+      this.log.warn('there is no --api-token, so any client that reaches this port has full access');
   }
 
   async #openStorage(app: NestFastifyApplication): Promise<void> {
@@ -161,7 +161,7 @@ export class Service {
     storage.subscribe((event) => {
       if (event.type === 'failed') this.#storageFailed(event.error);
     });
-    while (!(await this.#opens(storage))) {
+    while (!(await this.#tryOpen(storage))) {
       await setTimeoutAsync(SPACE_RETRY_MS);
       if (this.#code !== null) return;
     }
@@ -171,8 +171,8 @@ export class Service {
     this.#logStart(storage);
   }
 
-  /** False: the disk has no space even to begin. That passes, as it does for a service that runs. */
-  async #opens(storage: StorageAdapter): Promise<boolean> {
+  /** Returns false if the disk is too full to open the storage. As in a running service, that is treated as temporary. */
+  async #tryOpen(storage: StorageAdapter): Promise<boolean> {
     try {
       await storage.open();
       return true;

@@ -1,7 +1,7 @@
 import { OrchdError } from '@orchd/storage';
 import { EXIT, exitCodeOf, type ExitCode } from './exit-codes.js';
 
-/** Why the service did not start: one line for a person, one number for a supervisor. */
+/** Explains why the service did not start, with a one-line message and an exit code. */
 export class StartFailure extends Error {
   constructor(
     readonly exitCode: ExitCode,
@@ -12,14 +12,14 @@ export class StartFailure extends Error {
   }
 }
 
-/** What the storage refused when it was made or opened. */
+/** Converts an error from creating or opening the storage. */
 export function storageFailure(error: unknown): StartFailure {
   if (error instanceof StartFailure) return error;
   if (!(error instanceof OrchdError)) throw error;
   return new StartFailure(exitCodeOf(error.code), error.message, { cause: error });
 }
 
-/** What the operating system refused when the port was bound. */
+/** Converts an error from binding the port. */
 export function listenFailure(error: NodeJS.ErrnoException, host: string, port: number): StartFailure {
   const address = `${host}:${port}`;
   if (error.code === 'EADDRINUSE')

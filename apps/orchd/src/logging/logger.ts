@@ -3,25 +3,25 @@ import pretty from 'pino-pretty';
 
 export type { Logger };
 
-/** Characters kept for a reader that does not read; what comes after is dropped. */
+/** This many characters are buffered for a stalled reader. Further lines are dropped. */
 const MAX_UNREAD = 4 * 2 ** 20;
-/** A pipe takes so many bytes whole or not at all: what handlers print never gets into a line of ours. */
+/** Pipe writes up to this size are atomic, so the output of handlers never ends up inside a log line. */
 const MAX_WRITE = 4096;
-/** How long the end of the process waits for such a reader. */
+/** How long an exiting process waits for a stalled reader. */
 const LAST_LINES_MS = 500;
 
-/** JSON lines, or readable ones when a person looks at them. Payloads, results and keys of jobs are never logged. */
+/** Logs JSON lines, or readable lines on a terminal. Job payloads, results and keys are never logged. */
 export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: number }): {
   readonly log: Logger;
-  /** Resolves when the last lines are out, or will not get out; nothing is logged from then on. */
+  /** Stops logging, and resolves when the remaining lines have been written or given up on. */
   readonly end: () => Promise<void>;
 } {
   const stream: LogStream = stdout.isTTY
     ? prettyStream()
     : destination({ fd: stdout.fd, sync: false, maxLength: MAX_UNREAD, maxWrite: MAX_WRITE });
-  // A reader that goes away (`orchd | head`), or a disk that is full, costs lines, not the service.
+  // A closed pipe (`orchd | head`) or a full disk loses log lines, but must not stop the service.
   stream.on('error', () => undefined);
-  // Pino calls it behind a fatal line, and it tries for as long as a full pipe is not read, with the event loop standing still.
+  // Pino calls flushSync after a fatal line, which would block the event loop for as long as a full pipe is not read.
   Object.assign(stream, { flushSync: () => undefined });
   const log = pino({ base: null, timestamp: pino.stdTimeFunctions.isoTime, formatters: { level: (level) => ({ level }) } }, stream);
   let ended: Promise<void> | undefined;
@@ -29,8 +29,8 @@ export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: num
     log,
     end: () => {
       log.level = 'silent';
-      // Pino would else write what is left as the process ends, again and again for as long as that fails.
-      return (ended ??= lastLines(stream).then(() => stream.destroy()));
+      // Otherwise Pino would retry the remaining lines on exit for as long as the write fails.
+      return (ended ??= flush(stream).then(() => stream.destroy()));
     },
   };
 }
@@ -41,12 +41,12 @@ function prettyStream(): LogStream {
   return pretty({ colorize: true, translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname', sync: true });
 }
 
-/** Lines are written behind the event loop's back, so that a slow reader delays nothing; before the process ends they should be out. */
-function lastLines(stream: LogStream): Promise<void> {
+/** Lines are written asynchronously so that a slow reader delays nothing, which means that they must be flushed before exit. */
+function flush(stream: LogStream): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, LAST_LINES_MS);
-    for (const over of ['close', 'error']) {
-      stream.once(over, () => {
+    for (const event of ['close', 'error']) {
+      stream.once(event, () => {
         clearTimeout(timer);
         resolve();
       });

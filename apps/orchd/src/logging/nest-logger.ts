@@ -1,10 +1,10 @@
 import type { LoggerService } from '@nestjs/common';
 import type { Logger } from './logger.js';
 
-/** Nest tells every module and route it sets up; that is for developers. */
+/** These contexts log every module and route that Nest sets up, which only developers need. */
 const CHATTY = new Set(['NestFactory', 'InstanceLoader', 'RoutesResolver', 'RouterExplorer', 'NestApplication']);
 
-/** Puts what Nest and the libraries log through Nest's Logger into the service's log. */
+/** Forwards the output of Nest's Logger, which the libraries use too, to the service's logger. */
 export class NestLogger implements LoggerService {
   constructor(private readonly logger: Logger) {}
 
@@ -35,11 +35,11 @@ export class NestLogger implements LoggerService {
 
   #write(level: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal', message: unknown, context: string, stack?: string): void {
     const err = message instanceof Error ? message : undefined;
-    this.logger[level]({ context: context || undefined, err, stack }, err ? err.message : inWords(message));
+    this.logger[level]({ context: context || undefined, err, stack }, err ? err.message : toText(message));
   }
 }
 
-function inWords(message: unknown): string {
+function toText(message: unknown): string {
   return typeof message === 'string' ? message : JSON.stringify(message);
 }
 

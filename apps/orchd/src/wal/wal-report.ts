@@ -1,6 +1,6 @@
 import { fieldsOf, type BadPlace, type LogVerdict, type Loss, type WholeBatch } from '@orchd/storage/wal-tools';
 
-/** One line: the verdict, and what the next start makes of it. */
+/** Formats the verdict as one line, including what the next start will do. */
 export function verdictLine(dir: string, verdict: LogVerdict): string {
   if (verdict.verdict === 'damaged') return `${dir}: damaged. ${verdict.file}, offset ${verdict.offset}: ${verdict.reason}`;
   const { records, batches, segments } = verdict;
@@ -8,17 +8,17 @@ export function verdictLine(dir: string, verdict: LogVerdict): string {
   if (verdict.verdict === 'whole') return `${dir}: whole. ${contents}`;
   const { file, offset, bytes, batchesDropped } = verdict;
   const among = batchesDropped === 0 ? '' : ` (${count(batchesDropped, 'whole batch', 'whole batches')} among them)`;
-  return `${dir}: torn tail. ${file}, offset ${offset}: ${count(bytes, 'byte')}${among}, never acknowledged, put aside by the next start. Before: ${contents}`;
+  return `${dir}: torn tail. ${file}, offset ${offset}: ${count(bytes, 'byte')}${among}, never acknowledged; the next start sets them aside. Before the tail: ${contents}`;
 }
 
-/** A line of JSON for each record of a batch; what is no record, which no orchd has written, comes as a string. */
+/** Formats each record of a batch as a line of JSON. A line that is not a valid record, which orchd never writes, becomes a string. */
 export function recordLines({ file, segment, offset, batch, lines }: WholeBatch): string {
-  const place = JSON.stringify({ file, segment, offset }).slice(0, -1);
-  return lines.map((line, index) => `${place},"number":${batch.first + index},"record":${JSON.stringify(recordIn(line))}}\n`).join('');
+  const location = JSON.stringify({ file, segment, offset }).slice(0, -1);
+  return lines.map((line, index) => `${location},"number":${batch.first + index},"record":${JSON.stringify(recordIn(line))}}\n`).join('');
 }
 
 export function damageLine({ file, offset, bytes }: BadPlace): string {
-  return `${file}, offset ${offset}: ${count(bytes, 'byte')} that hold no whole record`;
+  return `${file}, offset ${offset}: ${count(bytes, 'byte')} without an intact record`;
 }
 
 export function lossLine({ file, offset, bytes, record, count: records }: Loss): string {
@@ -28,13 +28,13 @@ export function lossLine({ file, offset, bytes, record, count: records }: Loss):
 }
 
 function lostRecords(first: number | undefined, records: number | undefined): string {
-  if (first === undefined) return 'nothing tells how many records';
-  if (records === undefined) return `record ${first} and what came after it`;
+  if (first === undefined) return 'an unknown number of records';
+  if (records === undefined) return `record ${first} and all later ones`;
   if (records === 0) return 'no record';
   return records === 1 ? `record ${first}` : `records ${first} to ${first + records - 1}`;
 }
 
-/** To be copied into a shell, whatever the folder is called. */
+/** Builds a command that can be pasted into a shell, whatever characters the directory name contains. */
 export function salvageCommand(dir: string): string {
   const path = dir.startsWith('-') ? `./${dir}` : dir;
   const word = /^[\w./@%+=:,-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;

@@ -1,13 +1,13 @@
-/** The built-in type whose jobs compute. */
+/** The built-in job type for CPU-bound work. */
 export const CPU = 'cpu';
 
-/** Some minutes of one core. */
+/** This many rounds keep one core busy for a few minutes. */
 export const MAX_ROUNDS = 1_000_000_000;
 
 export interface CpuPayload {
-  /** Length of the chain: SHA-256 of the seed, then SHA-256 of the 32 bytes before, and so on. */
+  /** The length of the chain. The first round hashes the seed, and each further round hashes the previous digest. */
   readonly rounds: number;
-  /** What the chain begins with, as UTF-8; default empty. */
+  /** The first input, encoded as UTF-8. Default: the empty string. */
   readonly seed?: string;
 }
 

@@ -3,19 +3,19 @@ import type { CpuPayload } from './cpu-payload.js';
 import { Sha256Chain } from './sha256-chain.js';
 
 /*
- * Loaded by each thread that runs `cpu` jobs: types apart, nothing but the chain.
+ * Every thread that runs `cpu` jobs loads this file, so it imports only the hash chain at run time.
  */
 
-/** Rounds between two beats: about half a millisecond, and some ten while the code is not compiled yet. */
+/** This many rounds take about 0.5 ms, or about 10 ms before the code is compiled. */
 const ROUNDS_PER_BEAT = 2000;
-/** A job that takes longer tells how far it is. */
+/** A long job reports its progress at this interval. */
 const PROGRESS_MS = 1000;
 
 const chain = new Sha256Chain();
 
-/** The last digest of the chain, in hex. */
+/** Returns the last digest of the chain, in hex. */
 export function handle({ payload: { rounds, seed = '' } }: Job<CpuPayload>, ctx: JobContext): string {
-  let toldMs = performance.now();
+  let reportedAt = performance.now();
   chain.begin(seed);
   for (let done = 1; done < rounds;) {
     const slice = Math.min(ROUNDS_PER_BEAT, rounds - done);
@@ -23,8 +23,8 @@ export function handle({ payload: { rounds, seed = '' } }: Job<CpuPayload>, ctx:
     done += slice;
     ctx.heartbeat();
     ctx.signal.throwIfAborted();
-    if (performance.now() - toldMs < PROGRESS_MS) continue;
-    toldMs = performance.now();
+    if (performance.now() - reportedAt < PROGRESS_MS) continue;
+    reportedAt = performance.now();
     ctx.progress((done / rounds) * 100, `${done} of ${rounds} rounds`);
   }
   return chain.digest();

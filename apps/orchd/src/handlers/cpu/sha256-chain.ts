@@ -3,7 +3,7 @@ import { chainModule } from './sha256-module.js';
 
 const WORDS = 8;
 
-/** As much of it as is used here: @types/node has it not, and the types of the browser are not wanted. */
+/** Declares only what is used here, because @types/node lacks WebAssembly and the DOM types would add too much. */
 declare const WebAssembly: {
   readonly Module: new (code: Uint8Array<ArrayBuffer>) => object;
   readonly Instance: new (module: object) => { readonly exports: ChainExports };
@@ -15,8 +15,8 @@ interface ChainExports {
 }
 
 /**
- * SHA-256 of SHA-256 of ... of a seed. Why not node:crypto: a call of it costs ten times what hashing 32 bytes takes, and makes a Buffer.
- * Here a whole slice of the chain is one call into WebAssembly, which allocates nothing (`npm run bench -- cpu --only ways` compares them).
+ * Applies SHA-256 repeatedly to a seed. A call to node:crypto costs ten times as much as hashing 32 bytes, and allocates a Buffer. Here
+ * many rounds take a single call into WebAssembly, which allocates nothing. `npm run bench -- cpu --only ways` compares the two.
  */
 export class Sha256Chain {
   readonly #advance: (rounds: number) => void;
@@ -28,13 +28,13 @@ export class Sha256Chain {
     this.#words = new DataView(exports.memory.buffer);
   }
 
-  /** The first round: the digest of the seed. */
+  /** Runs the first round, which hashes the seed. */
   begin(seed: string): void {
     const digest = createHash('sha256').update(seed, 'utf8').digest();
     for (let i = 0; i < WORDS; i++) this.#words.setUint32(4 * i, digest.readUInt32BE(4 * i), true);
   }
 
-  /** So many more rounds, at least one. */
+  /** Runs more rounds. `rounds` must be at least 1. */
   advance(rounds: number): void {
     this.#advance(rounds);
   }

@@ -18,13 +18,13 @@ import {
 } from './wasm-code.js';
 
 /*
- * Writes the WebAssembly of a chain of SHA-256 (FIPS 180-4) over 32 bytes, as
+ * Generates the WebAssembly for a chain of SHA-256 (FIPS 180-4) over 32 bytes:
  *
  *     advance(rounds):  digest <- memory;  do digest <- SHA-256(digest) while (--rounds);  memory <- digest
  *
- * with all 64 steps of the compression written out. Everything lives in locals, which the compiler keeps in registers. 32 bytes are always one
- * block, and its second half is always the same (the padding), so what the message schedule makes of that half is computed here, once.
- * Sums are ordered so that what comes late is added last.
+ * All 64 compression steps are unrolled, and all values are locals, which the compiler keeps in registers. A 32-byte input is always one
+ * block whose second half is fixed padding, so that half's share of the message schedule is precomputed here. Sums are ordered so that
+ * the operand that is ready last is added last.
  */
 
 const STEPS = 64;
@@ -33,7 +33,7 @@ const BLOCK_WORDS = 16;
 
 type Code = readonly number[];
 
-// Locals; number 0 is the parameter.
+// These are the indexes of the locals. Index 0 is the parameter.
 const ROUNDS = 0;
 const digest = (i: number): number => 1 + i;
 const state = (i: number): number => 9 + i;
@@ -43,7 +43,7 @@ const LOCALS = 33;
 
 const [INITIAL, STEP_CONSTANTS] = fractionsOfPrimeRoots();
 
-/** The second half of the block: a one, zeroes, and the length in bits. */
+/** The second half of the block holds a one bit, zeros, and the length in bits. */
 const PADDING = new Map([[8, 0x80000000 | 0], ...Array.from({ length: 6 }, (_, i): [number, number] => [9 + i, 0]), [15, 256]]);
 
 export function chainModule(): Uint8Array<ArrayBuffer> {
@@ -60,7 +60,7 @@ export function chainModule(): Uint8Array<ArrayBuffer> {
   ]);
 }
 
-/** After 64 steps the names of the state's words are back where they were, so nothing is ever moved. */
+/** Rotates the names of the state words instead of moving their values. After 64 steps the names are back in place. */
 function compression(): number[] {
   const code: number[] = [];
   let names = [...Array(WORDS).keys()].map(state);
@@ -69,22 +69,22 @@ function compression(): number[] {
     const [a, b, c, d] = [named(0), named(1), named(2), named(3)];
     const [e, f, g, h] = [named(4), named(5), named(6), named(7)];
     code.push(...(i < BLOCK_WORDS ? [] : schedule(i)));
-    code.push(...h, ...input(i), ADD, ...choose(e, f, g), ADD, ...xor(turned(e, 6), turned(e, 11), turned(e, 25)), ADD, ...set(TEMP));
+    code.push(...h, ...input(i), ADD, ...choose(e, f, g), ADD, ...xor(rotated(e, 6), rotated(e, 11), rotated(e, 25)), ADD, ...set(TEMP));
     code.push(...d, ...get(TEMP), ADD, ...set(names[3]!));
-    code.push(...get(TEMP), ...xor(turned(a, 2), turned(a, 13), turned(a, 22)), ADD, ...majority(a, b, c), ADD, ...set(names[7]!));
+    code.push(...get(TEMP), ...xor(rotated(a, 2), rotated(a, 13), rotated(a, 22)), ADD, ...majority(a, b, c), ADD, ...set(names[7]!));
     names = [names[7]!, ...names.slice(0, 7)];
   }
   return code;
 }
 
-/** Word and constant of a step. */
+/** Returns the sum of a step's message word and constant. */
 function input(i: number): Code {
   const known = i < BLOCK_WORDS ? PADDING.get(i) : undefined;
   if (known !== undefined) return constant((STEP_CONSTANTS[i]! + known) | 0);
   return [...get(word(i)), ...constant(STEP_CONSTANTS[i]!), ADD];
 }
 
-/** w[i] = w[i-16] + s0(w[i-15]) + w[i-7] + s1(w[i-2]); what is known of it becomes one constant. */
+/** w[i] = w[i-16] + s0(w[i-15]) + w[i-7] + s1(w[i-2]); the terms that come from the padding are folded into one constant. */
 function schedule(i: number): Code {
   const terms: Code[] = [];
   let known = 0;
@@ -98,13 +98,13 @@ function schedule(i: number): Code {
   add(
     i - 15,
     (x) => ror(x, 7) ^ ror(x, 18) ^ (x >>> 3),
-    (x) => xor(turned(x, 7), turned(x, 18), [...x, ...shiftRight(3)]),
+    (x) => xor(rotated(x, 7), rotated(x, 18), [...x, ...shiftRight(3)]),
   );
   add(i - 7, same, same);
   add(
     i - 2,
     (x) => ror(x, 17) ^ ror(x, 19) ^ (x >>> 10),
-    (x) => xor(turned(x, 17), turned(x, 19), [...x, ...shiftRight(10)]),
+    (x) => xor(rotated(x, 17), rotated(x, 19), [...x, ...shiftRight(10)]),
   );
   const [first, ...rest] = terms;
   const constantTerm = known === 0 ? [] : [...constant(known), ADD];
@@ -123,7 +123,7 @@ function xor(x: Code, y: Code, z: Code): Code {
   return [...x, ...y, XOR, ...z, XOR];
 }
 
-function turned(x: Code, bits: number): Code {
+function rotated(x: Code, bits: number): Code {
   return [...x, ...rotateRight(bits)];
 }
 
@@ -131,7 +131,7 @@ function ror(x: number, bits: number): number {
   return (x >>> bits) | (x << (32 - bits));
 }
 
-/** The constants of SHA-256: the first 32 bits of the fractions of the square and cube roots of the first primes. */
+/** The SHA-256 constants are the first 32 bits of the fractional parts of the square and cube roots of the first primes. */
 function fractionsOfPrimeRoots(): [initial: number[], steps: number[]] {
   const primes: number[] = [];
   for (let n = 2; primes.length < STEPS; n++) if (primes.every((prime) => n % prime !== 0)) primes.push(n);

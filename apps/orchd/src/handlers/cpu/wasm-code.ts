@@ -1,4 +1,4 @@
-/** As much of the WebAssembly binary format (core specification 1.0, chapter 5) as one function on 32-bit integers takes. */
+/** The subset of the WebAssembly binary format (core specification 1.0, chapter 5) that one function on 32-bit integers needs. */
 const I32 = 0x7f;
 const NO_RESULT = 0x40;
 
@@ -8,14 +8,14 @@ export const AND = 0x71;
 export const XOR = 0x73;
 export const END = 0x0b;
 export const LOOP = [0x03, NO_RESULT];
-/** To the begin of the loop around. */
+/** Branches to the start of the enclosing loop. */
 export const BRANCH_IF = [0x0d, 0];
 
 const WORD_ALIGNED = 2;
 
 export const get = (local: number): number[] => [0x20, ...unsigned(local)];
 export const set = (local: number): number[] => [0x21, ...unsigned(local)];
-/** Set, and leave the value. */
+/** Sets a local and leaves the value on the stack. */
 export const tee = (local: number): number[] => [0x22, ...unsigned(local)];
 export const constant = (value: number): number[] => [0x41, ...signed(value)];
 export const rotateRight = (bits: number): number[] => [...constant(bits), 0x78];
@@ -29,7 +29,7 @@ export const store = (address: number, value: readonly number[]): number[] => [
   ...unsigned(address),
 ];
 
-/** A module with one page of memory, exported as `memory`, and a function of one integer that returns nothing. */
+/** Builds a module that exports one page of `memory`, and a function that takes an integer and returns nothing. */
 export function moduleOf(name: string, locals: number, code: readonly number[]): Uint8Array<ArrayBuffer> {
   const body = [1, ...unsigned(locals), I32, ...code, END];
   return Uint8Array.from([
@@ -50,7 +50,7 @@ function text(name: string): number[] {
   return [name.length, ...Buffer.from(name, 'ascii')];
 }
 
-/** LEB128. */
+/** Encodes an integer as LEB128. */
 function unsigned(value: number): number[] {
   const bytes: number[] = [];
   for (; value > 0x7f; value >>>= 7) bytes.push((value & 0x7f) | 0x80);

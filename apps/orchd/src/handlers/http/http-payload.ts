@@ -4,15 +4,15 @@ import { VERSION } from '../../config/version.js';
 import type { OutboundRequest } from './send-request.js';
 
 export interface HttpPayload extends Omit<OutboundRequest, 'body'> {
-  /** What is no text is sent as JSON. */
+  /** Anything but a string is sent as JSON. */
   readonly body: unknown;
   readonly timeoutMs: number;
 }
 
-/** The built-in type whose jobs send a request. */
+/** The built-in job type that sends an HTTP request. */
 export const HTTP = 'http';
 
-/** `field` is empty where the payload as a whole is wrong. */
+/** `field` is empty if the problem concerns the whole payload. */
 export interface PayloadProblem {
   readonly field: string;
   readonly problem: string;
@@ -22,25 +22,26 @@ const FIELDS = new Set(['method', 'url', 'headers', 'body', 'timeout_ms']);
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE'];
 const DEFAULT_TIMEOUT_MS = 30_000;
 const LONGEST_TIMEOUT_MS = 3_600_000;
-/** Said by the client itself, or the means to smuggle a second request. */
+/** These headers are set by the HTTP client, or could be used for request smuggling. */
 const OWN_HEADERS = /^(host|connection|content-length|transfer-encoding|upgrade|expect|te|trailer|keep-alive|proxy-connection)$/i;
 
-/** For the API: a payload that no attempt could send is refused at once. */
+/** Lets the API reject a payload that no attempt could send. */
 export const checkHttpPayload: Check = (payload, problems, path) => {
   const read = readHttpPayload(payload);
   if ('problem' in read) problems.set([path, read.field].filter(Boolean).join('.'), read.problem);
 };
 
-/** The request that a job describes, or what is wrong with it. With a body it is a POST. */
+/** Returns the request that a payload describes, or its first problem. The default method is POST if there is a body. */
 export function readHttpPayload(payload: unknown): HttpPayload | PayloadProblem {
   if (typeof payload !== 'object' || payload === null || Array.isArray(payload))
     return { field: '', problem: 'must be an object with a url' };
   const unknown = Object.keys(payload).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) return { field: unknown, problem: 'is not a field of this payload' };
   const { url, headers = {}, body = null, timeout_ms: timeoutMs = DEFAULT_TIMEOUT_MS } = payload as Record<string, unknown>;
-  const { method: asked = body === null ? 'GET' : 'POST' } = payload as Record<string, unknown>;
-  const method = String(asked).toUpperCase();
-  if (typeof asked !== 'string' || !METHODS.includes(method)) return { field: 'method', problem: `must be one of ${METHODS.join(', ')}` };
+  const { method: givenMethod = body === null ? 'GET' : 'POST' } = payload as Record<string, unknown>;
+  const method = String(givenMethod).toUpperCase();
+  if (typeof givenMethod !== 'string' || !METHODS.includes(method))
+    return { field: 'method', problem: `must be one of ${METHODS.join(', ')}` };
   if (typeof url !== 'string' || !isHttpUrl(url)) return { field: 'url', problem: 'must be an absolute http or https URL' };
   if (!Number.isSafeInteger(timeoutMs) || (timeoutMs as number) < 1 || (timeoutMs as number) > LONGEST_TIMEOUT_MS) {
     return { field: 'timeout_ms', problem: `must be an integer 1..${LONGEST_TIMEOUT_MS}` };
@@ -64,18 +65,18 @@ function isHttpUrl(url: string): boolean {
   return URL.canParse(url) && ['http:', 'https:'].includes(new URL(url).protocol);
 }
 
-/** The headers, or what is wrong with them. */
+/** Returns the headers, or a description of the problem. */
 function readHeaders(headers: unknown): Record<string, string> | string {
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) return 'must be an object of strings and numbers';
   const read: Record<string, string> = {};
   for (const [name, value] of Object.entries(headers)) {
-    if (OWN_HEADERS.test(name)) return `must not have ${name}, which the request gets by itself`;
-    if (typeof value !== 'string' && typeof value !== 'number') return `must have a string or a number as ${name}`;
+    if (OWN_HEADERS.test(name)) return `must not include ${name}, which is set automatically`;
+    if (typeof value !== 'string' && typeof value !== 'number') return `must have a string or a number for ${name}`;
     try {
       validateHeaderName(name);
       validateHeaderValue(name, String(value));
     } catch {
-      return `must not have ${name} with this name or value: HTTP does not allow it`;
+      return `must not include ${name}, because its name or value is not valid in HTTP`;
     }
     read[name] = String(value);
   }

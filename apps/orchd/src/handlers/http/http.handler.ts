@@ -6,26 +6,26 @@ import { HeartbeatTicker } from '../heartbeat-ticker.js';
 import { HTTP, readHttpPayload, type HttpPayload } from './http-payload.js';
 import { OutboundRefusal } from './outbound-rules.js';
 import { refusalText } from './refusal-text.js';
-import { sendRequest, type Answer } from './send-request.js';
+import { sendRequest, type OutboundResponse } from './send-request.js';
 
 export const HTTP_ALLOW = Symbol('HTTP_ALLOW');
 
 const BEAT_MS = 10;
 const BUSY = new Set([429, 503]);
-/** Of those with which a server blames the request: the same request may be taken later. */
-const PASSING = new Set([408, 425, 429]);
-/** A server that asks for patience gets it without an attempt being charged; but not for ever. */
-const MOST_SNOOZES = 20;
+/** These client errors are transient: the same request may succeed later. */
+const TRANSIENT = new Set([408, 425, 429]);
+/** `Retry-After` is honored without charging an attempt, but only this many times. */
+const MAX_SNOOZES = 20;
 const LONGEST_SNOOZE_MS = 86_400_000;
-/** `Retry-After: 0`, or a date that is past, is no leave to knock twenty times in a row. */
+/** `Retry-After: 0` or a date in the past must not cause twenty requests in quick succession. */
 const SHORTEST_SNOOZE_MS = 1000;
 const SECONDS = /^\d{1,9}$/;
-/** The two forms of RFC 9110, 5.6.7 that name their zone. `Date.parse` alone takes `1.5` for a day in 2001. */
+/** Matches the two date formats of RFC 9110, 5.6.7 that include a zone. `Date.parse` alone would read `1.5` as a day in 2001. */
 const HTTP_DATE = /^[A-Z][a-z]+, [\w: -]+ GMT$/;
 
 /**
- * Sends an HTTP request to one of the hosts of `--http-allow`. Done with a 2xx, over with a 4xx that another attempt would not change; anything
- * else is another attempt.
+ * Sends an HTTP request to a host in `--http-allow`. A 2xx response completes the job, and a permanent 4xx makes it dead at once. Anything
+ * else is retried.
  */
 @JobHandler(HTTP)
 export class HttpHandler implements Handler<unknown> {
@@ -38,36 +38,35 @@ export class HttpHandler implements Handler<unknown> {
     if ('problem' in payload) throw new DiscardJob(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
     const { status, body, retryAfter } = await this.#send(payload, ctx);
     if (status >= 200 && status < 300) return { status, body };
-    const patienceMs = BUSY.has(status) && job.releases < MOST_SNOOZES ? patience(retryAfter) : null;
-    if (patienceMs !== null) throw new SnoozeJob(Math.min(Math.max(patienceMs, SHORTEST_SNOOZE_MS), LONGEST_SNOOZE_MS));
+    const delayMs = BUSY.has(status) && job.releases < MAX_SNOOZES ? retryAfterMs(retryAfter) : null;
+    if (delayMs !== null) throw new SnoozeJob(Math.min(Math.max(delayMs, SHORTEST_SNOOZE_MS), LONGEST_SNOOZE_MS));
     const refusal = refusalText(status, body, payload);
-    throw status >= 400 && status < 500 && !PASSING.has(status) ? new DiscardJob(refusal) : new Error(refusal);
+    throw status >= 400 && status < 500 && !TRANSIENT.has(status) ? new DiscardJob(refusal) : new Error(refusal);
   }
 
-  async #send(payload: HttpPayload, ctx: JobContext): Promise<Answer> {
+  async #send(payload: HttpPayload, ctx: JobContext): Promise<OutboundResponse> {
     const stopBeating = this.#ticker.subscribe(() => ctx.heartbeat());
-    const tooLate = AbortSignal.timeout(payload.timeoutMs);
-    const signal = AbortSignal.any([ctx.signal, tooLate]);
+    const timeout = AbortSignal.timeout(payload.timeoutMs);
+    const signal = AbortSignal.any([ctx.signal, timeout]);
     const { body } = payload;
     const text = typeof body === 'string' || body === null ? body : JSON.stringify(body);
     try {
       return await sendRequest({ ...payload, body: text }, this.allowed, signal);
     } catch (error) {
       if (error instanceof OutboundRefusal) throw new DiscardJob(error.message);
-      throw tooLate.aborted ? tooLateError(payload) : error;
+      throw timeout.aborted ? timeoutError(payload) : error;
     } finally {
       stopBeating();
     }
   }
 }
 
-/** Without a cause: that is this very time limit. */
-function tooLateError({ timeoutMs }: HttpPayload): Error {
-  return new Error(`no whole answer within ${timeoutMs} ms`);
+function timeoutError({ timeoutMs }: HttpPayload): Error {
+  return new Error(`no complete response within ${timeoutMs} ms`);
 }
 
-/** Ms that `Retry-After` asks for, in seconds or as a date; null for nothing that can be read. */
-function patience(retryAfter: string | undefined): number | null {
+/** Parses `Retry-After`, which is in seconds or a date. Returns null if it is missing or invalid. */
+function retryAfterMs(retryAfter: string | undefined): number | null {
   if (retryAfter === undefined) return null;
   if (SECONDS.test(retryAfter)) return Number(retryAfter) * 1000;
   if (!HTTP_DATE.test(retryAfter)) return null;

@@ -2,12 +2,12 @@ import { lookup as systemLookup, type LookupAddress, type LookupOptions } from '
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { HttpHost } from '../../config/settings.js';
 
-/** Why a request is not made. Trying again would not help. */
+/** The request is not allowed, so a retry would not help. */
 export class OutboundRefusal extends Error {
   override readonly name = 'OutboundRefusal';
 }
 
-/** Link-local, where clouds keep the keys of a machine, their other addresses for that, and what is no host at all. Never, whatever is allowed. */
+/** These are blocked regardless of `--http-allow`: link-local and other cloud metadata addresses, and addresses that are not hosts. */
 const NEVER = new BlockList();
 for (const [net, prefix] of [
   ['169.254.0.0', 16],
@@ -18,13 +18,13 @@ for (const [net, prefix] of [
   ['224.0.0.0', 3],
 ] as const) {
   NEVER.addSubnet(net, prefix, 'ipv4');
-  // The same behind the NAT64 of a network that has no IPv4.
+  // An IPv6-only network reaches the same addresses through NAT64.
   NEVER.addSubnet(`64:ff9b::${net}`, 96 + prefix, 'ipv6');
 }
 for (const [net, prefix] of [
   ['fe80::', 10],
   ['fd00:ec2::254', 128], // AWS
-  ['fd00:ec2::23', 128], // AWS, of pods
+  ['fd00:ec2::23', 128], // AWS, for pods
   ['fd20:ce::254', 128], // Google
   ['fd00:c1::a9fe:a9fe', 128], // Oracle
   ['fd00:42::42', 128], // Scaleway
@@ -33,7 +33,7 @@ for (const [net, prefix] of [
 ] as const) {
   NEVER.addSubnet(net, prefix, 'ipv6');
 }
-/** Allowed only by name: a public host name must not lead to this machine. */
+/** Loopback must be listed explicitly, so that a public host name cannot lead to this machine. */
 const LOOPBACK = new BlockList();
 LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4');
 LOOPBACK.addAddress('::1', 'ipv6');
@@ -42,18 +42,17 @@ LOOPBACK.addAddress('::1', 'ipv6');
 export function assertAllowed(url: URL, allowed: readonly HttpHost[]): void {
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new OutboundRefusal(`${url.protocol} is neither http: nor https:`);
   const host = bareHost(url);
-  // A URL does not keep the port of its scheme, though it was written out.
-  const usual = url.protocol === 'https:' ? 443 : 80;
-  const port = url.port === '' ? usual : Number(url.port);
-  if (!allowed.some((entry) => (entry.port ?? usual) === port && matches(entry.host, host))) {
-    throw new OutboundRefusal(`${url.host} is not among the hosts of --http-allow`);
+  // A URL drops the default port of its scheme, even if it was written out.
+  const defaultPort = url.protocol === 'https:' ? 443 : 80;
+  const port = url.port === '' ? defaultPort : Number(url.port);
+  if (!allowed.some((entry) => (entry.port ?? defaultPort) === port && matches(entry.host, host))) {
+    throw new OutboundRefusal(`${url.host} is not listed in --http-allow`);
   }
   if (isIP(host) !== 0) assertAddress(host, host);
 }
 
 /**
- * The lookup of a connection: what it hands on is what is dialled, so a name cannot lead to one address when it is looked at and to another
- * when it is called.
+ * Resolves the host of a connection. The addresses that are checked here are the ones that are dialed, which prevents DNS rebinding.
  */
 export function guardedLookup(hostname: string, options: LookupOptions, done: (...args: unknown[]) => void): void {
   systemLookup(hostname, { ...options, all: true }, (error, addresses: LookupAddress[]) => {
@@ -70,16 +69,16 @@ export function guardedLookup(hostname: string, options: LookupOptions, done: (.
 
 function assertAddress(host: string, address: string): void {
   const family = isIPv6(address) ? 'ipv6' : 'ipv4';
-  if (NEVER.check(address, family)) throw new OutboundRefusal(`${host} is at ${address}, where no request may go`);
-  const namesItself = host === 'localhost' || isIP(host) !== 0;
-  if (LOOPBACK.check(address, family) && !namesItself) throw new OutboundRefusal(`${host} is at ${address}, which is this machine`);
+  if (NEVER.check(address, family)) throw new OutboundRefusal(`${host} resolves to ${address}, which is always blocked`);
+  const isExplicit = host === 'localhost' || isIP(host) !== 0;
+  if (LOOPBACK.check(address, family) && !isExplicit) throw new OutboundRefusal(`${host} resolves to ${address}, which is this machine`);
 }
 
 function matches(pattern: string, host: string): boolean {
   return pattern.startsWith('*.') ? host.endsWith(pattern.slice(1)) && host.length > pattern.length - 1 : host === pattern;
 }
 
-/** Without the brackets of an IPv6 address and the dot at the end of a full name. */
+/** Removes the brackets of an IPv6 address and the trailing dot of a fully qualified name. */
 function bareHost({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1').replace(/[.]$/, '');
 }

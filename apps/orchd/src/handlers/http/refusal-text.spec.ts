@@ -6,14 +6,14 @@ const text = (body: string, headers = {}): string => refusalText(400, body, { ur
 
 describe('the error of a refused request', () => {
   it('holds what the server said, in a line and of a bounded length', () => {
-    expect(text('{\r\n  "error": "no such\u001b[31m customer"\n}\n')).toBe('the answer was 400: { "error": "no such [31m customer" }');
+    expect(text('{\r\n  "error": "no such\u001b[31m customer"\n}\n')).toBe('the response was 400: { "error": "no such [31m customer" }');
     expect(text('x'.repeat(10_000)).length).toBeLessThan(600);
-    expect(text('')).toBe('the answer was 400');
+    expect(text('')).toBe('the response was 400');
   });
 
   it('leaves out what the request had shown as secret', () => {
     const headers = { Authorization: 'Bearer abc.def', Cookie: 'sid=12345', 'x-api-key': 'hunter2', accept: 'text/plain' };
     const said = text('k-123 abc.def 12345 hunter2 text/plain open sesame open%20sesame bWU6b3BlbiBzZXNhbWU=', headers);
-    expect(said).toBe('the answer was 400: [secret] [secret] [secret] [secret] text/plain [secret] [secret] [secret]');
+    expect(said).toBe('the response was 400: [secret] [secret] [secret] [secret] text/plain [secret] [secret] [secret]');
   });
 });

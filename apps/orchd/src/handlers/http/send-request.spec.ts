@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { sendRequest, type Answer } from './send-request.js';
+import { sendRequest, type OutboundResponse } from './send-request.js';
 
 describe('a request', () => {
   let server: Server;
@@ -9,7 +9,7 @@ describe('a request', () => {
   afterEach(() => new Promise<void>((resolve) => server.close(() => resolve())));
 
   /** To a server that does this with each connection once it was asked. */
-  async function send(answer: (socket: Socket) => void, signal = new AbortController().signal): Promise<Answer> {
+  async function send(answer: (socket: Socket) => void, signal = new AbortController().signal): Promise<OutboundResponse> {
     server = createServer((socket) => socket.on('error', () => undefined).once('data', () => answer(socket)));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const { port } = server.address() as AddressInfo;
@@ -19,7 +19,7 @@ describe('a request', () => {
 
   it('fails when the server wants to speak another protocol, and closes the connection', async () => {
     const answer = send((socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: other\r\n\r\n'));
-    await expect(answer).rejects.toThrow('the answer was 101');
+    await expect(answer).rejects.toThrow('the response was 101');
   });
 
   it('takes an answer without a length that ends with its connection', async () => {

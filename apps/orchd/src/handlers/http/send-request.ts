@@ -10,57 +10,57 @@ export interface OutboundRequest {
   readonly body: string | null;
 }
 
-export interface Answer {
+export interface OutboundResponse {
   readonly status: number;
   readonly retryAfter: string | undefined;
-  /** The beginning of the body, as text. */
+  /** The start of the body, decoded as UTF-8. */
   readonly body: string;
 }
 
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
-const MOST_REDIRECTS = 5;
-/** What is kept of an answer: it becomes the result of the job. */
+const MAX_REDIRECTS = 5;
+/** This much of a response is kept as the result of the job. */
 const BODY_BYTES = 16 * 1024;
-/** Belong to the host they were meant for. */
+/** These headers are not forwarded to another origin. */
 const CREDENTIALS = /^(authorization|cookie|proxy-authorization)$/i;
 
-/** Sends a request and follows redirects, each checked as if it had been asked for. Rejects `OutboundRefusal`, or with what went wrong. */
-export async function sendRequest(first: OutboundRequest, allowed: readonly HttpHost[], signal: AbortSignal): Promise<Answer> {
+/** Sends a request and follows redirects, checking each URL. Rejects with an `OutboundRefusal` or a network error. */
+export async function sendRequest(first: OutboundRequest, allowed: readonly HttpHost[], signal: AbortSignal): Promise<OutboundResponse> {
   let request = first;
-  for (let hop = 0; hop <= MOST_REDIRECTS; hop++) {
+  for (let hop = 0; hop <= MAX_REDIRECTS; hop++) {
     assertAllowed(request.url, allowed);
     const message = await exchange(request, signal);
     const { statusCode: status = 0, headers } = message;
     if (!REDIRECTS.has(status) || headers.location === undefined) {
-      return { status, retryAfter: headers['retry-after'], body: await beginning(message) };
+      return { status, retryAfter: headers['retry-after'], body: await readBodyStart(message) };
     }
     message.destroy();
     request = redirected(request, status, headers.location);
   }
-  throw new OutboundRefusal(`more than ${MOST_REDIRECTS} redirects`);
+  throw new OutboundRefusal(`more than ${MAX_REDIRECTS} redirects`);
 }
 
 function exchange({ method, url, headers, body }: OutboundRequest, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const send = url.protocol === 'https:' ? httpsRequest : httpRequest;
     const length: OutgoingHttpHeaders = body === null ? {} : { 'content-length': Buffer.byteLength(body) };
-    // No agent: a connection that another request has opened would not be looked up again.
+    // Connections are not pooled, because a reused one would skip the address check.
     const options = { method, headers: { ...headers, ...length }, signal, agent: false as const, lookup: guardedLookup as never };
     send(url, options, resolve)
       .once('error', reject)
       .once('upgrade', ({ statusCode }, socket) => {
         socket.destroy();
-        reject(new Error(`the answer was ${statusCode}`));
+        reject(new Error(`the response was ${statusCode}`));
       })
-      // Nothing that can be aborted is left then: without an answer by now there will be none.
-      .once('close', () => reject(new Error('the connection was closed without an answer')))
+      // After `close` the abort signal has no effect, so a request without a response has to fail here.
+      .once('close', () => reject(new Error('the connection was closed without a response')))
       .end(body ?? undefined);
   });
 }
 
-/** As browsers do it: 303, and 301 and 302 after a POST, lead to a GET without body. */
+/** As in browsers, a 303 leads to a GET without a body, and so does a 301 or 302 after a POST. */
 function redirected(request: OutboundRequest, status: number, location: string): OutboundRequest {
-  if (!URL.canParse(location, request.url.href)) throw new OutboundRefusal('a redirect leads nowhere');
+  if (!URL.canParse(location, request.url.href)) throw new OutboundRefusal('a redirect has an invalid location');
   const url = new URL(location, request.url);
   const drops = status === 303 || (status < 303 && request.method === 'POST');
   const kept = Object.entries(request.headers).filter(([name]) => {
@@ -71,15 +71,15 @@ function redirected(request: OutboundRequest, status: number, location: string):
   return drops ? { method: request.method === 'HEAD' ? 'HEAD' : 'GET', url, headers, body: null } : { ...request, url, headers };
 }
 
-async function beginning(message: IncomingMessage): Promise<string> {
+async function readBodyStart(message: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of message as AsyncIterable<Buffer>) {
     chunks.push(chunk);
     bytes += chunk.length;
-    if (bytes >= BODY_BYTES) return text(chunks); // leaving the loop closes the connection
+    if (bytes >= BODY_BYTES) return text(chunks); // Leaving the loop closes the connection.
   }
-  // An answer without a length ends with its connection, whichever side ended it: Node calls it complete.
+  // Node considers a response without a length complete when its connection closes, even if this side aborted it.
   const { headers, socket } = message;
   const hasLength = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
   if (!hasLength && socket.errored) throw socket.errored;
