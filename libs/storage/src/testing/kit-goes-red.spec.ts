@@ -8,6 +8,7 @@ import { composedWalk, walk } from './chapters/walk.js';
 import { within } from './expectations.js';
 import { runCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
+import { compositionMutations } from './mutations/composition-mutations.fixture.js';
 import { enqueueMutations } from './mutations/enqueue-mutations.fixture.js';
 import { leaseMutations } from './mutations/lease-mutations.fixture.js';
 import { operatorMutations, readingMutations } from './mutations/operator-mutations.fixture.js';
@@ -30,7 +31,7 @@ const MUTATIONS: readonly Mutation[] = [
   ...readingMutations,
   ...movingMutations,
 ];
-const SEEN_BY_A_WALK = MUTATIONS.filter((mutation) => mutation.walk !== false);
+const seenByWalk = (mutations: readonly Mutation[]) => mutations.filter((mutation) => mutation.walk !== false);
 
 /** Every way to break a storage, breaking nothing. */
 const HARMLESS = [shows(() => ({})), keeps(() => ({})), countsEpochs(({ epoch }) => epoch), settles(({ call }) => call())];
@@ -65,12 +66,15 @@ function inLog(fault: Fault): StorageFixture {
 
 /** A broken storage can make a case hang, which counts as a failure after this long. */
 const HANG_MS = 3000;
+const WALKS = [walk, composedWalk];
 
 /** Returns the title of the first case of the chapter that fails, or null if all of them pass. */
 async function firstRed(chapter: KitChapter, create: () => StorageFixture): Promise<string | null> {
   for (const kitCase of chapter.cases) {
     try {
-      await within(runCase(kitCase, { create }), kitCase.title, HANG_MS);
+      // A walk never waits, so it cannot hang, and it can take longer than the limit on a slow machine.
+      const run = runCase(kitCase, { create });
+      await (WALKS.includes(chapter) ? run : within(run, kitCase.title, HANG_MS));
     } catch {
       return kitCase.title;
     }
@@ -81,9 +85,7 @@ async function firstRed(chapter: KitChapter, create: () => StorageFixture): Prom
 const named = (mutations: readonly Mutation[]) => mutations.map((mutation) => [mutation.name, mutation] as const);
 
 /** One walk of several; the memory adapter's own spec walks them all. */
-const SHORT = chapters.map((chapter) =>
-  [walk, composedWalk].includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter,
-);
+const SHORT = chapters.map((chapter) => (WALKS.includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter));
 
 describe('The conformance kit', () => {
   it.each(SHORT.map((chapter) => [chapter.title, chapter] as const))(
@@ -93,7 +95,7 @@ describe('The conformance kit', () => {
     },
   );
 
-  it.each(named(MUTATIONS))('goes red when %s', async (_, mutation) => {
+  it.each(named([...MUTATIONS, ...compositionMutations]))('goes red when %s', async (_, mutation) => {
     expect(await firstRed(mutation.noticedBy, () => inMemory([mutation.fault]))).not.toBeNull();
   });
 
@@ -105,7 +107,11 @@ describe('The conformance kit', () => {
     expect(await firstRed(mutation.noticedBy, () => inLog(mutation.fault))).not.toBeNull();
   });
 
-  it.each(named(SEEN_BY_A_WALK))('goes red in a walk beside the model when %s', async (_, mutation) => {
+  it.each(named(seenByWalk(MUTATIONS)))('goes red in a walk when %s', async (_, mutation) => {
     expect(await firstRed(walk, () => inMemory([mutation.fault]))).not.toBeNull();
+  });
+
+  it.each(named(seenByWalk(compositionMutations)))('goes red in a composed walk when %s', async (_, mutation) => {
+    expect(await firstRed(composedWalk, () => inMemory([mutation.fault]))).not.toBeNull();
   });
 });
