@@ -11,6 +11,8 @@ const tsc = join(root, 'node_modules/typescript/bin/tsc');
 const args = [tsc, '-b', 'tsconfig.build.json', ...process.argv.slice(2)];
 const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
 if (status !== 0) process.exit(status ?? 1);
+// Installs and tests pass `--noCheck` and use the checked-in document, so that a stale one fails its test.
+if (!process.argv.includes('--noCheck')) await import('./openapi.mjs');
 // A clone whose node_modules predates esbuild can still compile.
 if (existsSync(join(root, 'node_modules/esbuild'))) await import('./package.mjs');
 // The examples import `orchd` by name, and npm does not link a package to itself.

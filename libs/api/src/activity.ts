@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import type { ActivityDto } from './dto/stats.dto.js';
 
 const MINUTE_MS = 60_000;
 const MINUTES = 60;
@@ -12,16 +13,6 @@ interface Figures {
   done: number;
   died: number;
   longestWaitMs: number;
-}
-
-export interface ActivityDto {
-  /** Of the process that answers: each tells of its own workers. */
-  readonly process: string;
-  /** Of the first minute, epoch ms. The last one is the present minute. */
-  readonly from: number;
-  readonly done: number[];
-  readonly died: number[];
-  readonly longest_wait_ms: number[];
 }
 
 /** What the workers of this process did in the last hour, by minute and queue. Longer histories are for a collector of metrics. */

@@ -1,13 +1,24 @@
 import { applyDecorators, Controller, SetMetadata, UseFilters, UseGuards, VERSION_NEUTRAL } from '@nestjs/common';
 import { ApiGuard, PAGE } from './access.js';
 import { HttpErrorFilter } from './http-error.filter.js';
+import { InputGuard } from './input.guard.js';
 
-/** A controller of the API: access is checked, and errors have one shape, whatever the application does with its own. */
-export function ApiController(path: string, { isPage = false } = {}): ClassDecorator {
+export const TAG = 'orchd:tag';
+
+interface ControllerOptions {
+  /** Groups the routes in the OpenAPI document. */
+  readonly tag?: string;
+  /** Whether the controller serves the dashboard's files, which need no token. */
+  readonly isPage?: boolean;
+}
+
+/** Declares a controller of the API. Access is checked, and errors keep orchd's format whatever filters the application has. */
+export function ApiController(path: string, { tag, isPage = false }: ControllerOptions = {}): ClassDecorator {
   return applyDecorators(
     Controller({ path, version: VERSION_NEUTRAL }),
-    UseGuards(ApiGuard),
+    UseGuards(ApiGuard, InputGuard),
     UseFilters(HttpErrorFilter),
     SetMetadata(PAGE, isPage),
+    SetMetadata(TAG, tag),
   );
 }

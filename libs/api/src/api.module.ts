@@ -2,16 +2,9 @@ import { Module, type DynamicModule } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage';
 import { API_GUARDS, API_OPTIONS, type OrchdApiOptions } from './api-options.js';
-import { DashboardController } from './dashboard.controller.js';
+import { JOB_CONTROLLERS, MONITORING_CONTROLLERS } from './controllers.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
-import { FiguresController } from './figures.controller.js';
-import { JobsController } from './jobs.controller.js';
-import { MetricsController } from './metrics.controller.js';
-import { OpenApiController } from './openapi.controller.js';
-import { QueuesController } from './queues.controller.js';
-import { SchedulesController } from './schedules.controller.js';
-import { StatsController } from './stats.controller.js';
 
 /**
  * The HTTP API of orchd, its dashboard and its metrics, for any Nest application with `StorageModule` and `QueueModule`, on Fastify and on
@@ -39,12 +32,7 @@ export class OrchdApiModule {
         { provide: API_OPTIONS, useValue: options },
         { provide: API_GUARDS, inject: guards, useFactory: (...made: unknown[]) => made },
       ],
-      controllers: [
-        StatsController,
-        MetricsController,
-        OpenApiController,
-        ...(takesJobs ? [JobsController, QueuesController, SchedulesController, FiguresController, DashboardController] : []),
-      ],
+      controllers: [...MONITORING_CONTROLLERS, ...(takesJobs ? JOB_CONTROLLERS : [])],
     };
   }
 }

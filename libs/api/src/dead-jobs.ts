@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { QueueService, type Job } from '@orchd/queue';
 import { LIMITS } from '@orchd/storage';
 import { CostlyAnswer } from './costly-answer.js';
+import type { ErrorGroupDto, ErrorsDto } from './dto/stats.dto.js';
 
 const HOUR_MS = 3_600_000;
 /** An error with so many wordings, or with several that came once, has something in it that differs from job to job, such as an id. */
@@ -9,28 +10,6 @@ const MANY_WORDINGS = 5;
 const LONGEST_ERROR = 300;
 /** Mail addresses, numbers, and what looks like an id. */
 const VARIES = /[\w.+-]{1,64}@[\w.-]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-z]*[0-9])[0-9a-z_-]{16,}|[0-9]+([.,:][0-9]+)*/gi;
-
-/** Jobs that died of the same. */
-export interface ErrorGroupDto {
-  /** First line of the last error; `…` stands for what differs from job to job. */
-  readonly error: string;
-  readonly queue: string;
-  readonly type: string;
-  readonly jobs: number;
-  /** How many of them died in the last hour, and the first and the last of these; of older ones the last. Epoch ms. */
-  readonly last_hour: number;
-  readonly first_at: number;
-  readonly last_at: number;
-}
-
-export interface ErrorsDto {
-  readonly errors: readonly ErrorGroupDto[];
-  /** Of all groups together. */
-  readonly last_hour: number;
-  /** How many dead jobs these are of, and whether there are older ones. */
-  readonly looked_at: number;
-  readonly has_more: boolean;
-}
 
 /** Dead jobs that are looked at, those that died last. */
 const MOST_DEAD = 10_000;

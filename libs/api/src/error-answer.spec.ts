@@ -3,7 +3,7 @@ import { describe, expect, it } from '@jest/globals';
 import { InvalidArgumentError, OrchdError, type ErrorCode } from '@orchd/storage';
 import { ERROR_STATUS, errorAnswer } from './error-answer.js';
 import { HttpProblem, invalidField, invalidFields, type HttpErrorCode } from './http-problem.js';
-import { OPENAPI } from './openapi.js';
+import { openApiDocument } from './openapi.js';
 
 describe('an error answer', () => {
   it('names the field of a refused argument as HTTP writes it', () => {
@@ -81,6 +81,6 @@ describe('an error answer', () => {
   });
 
   it('has one of the codes that the document of the API names', () => {
-    expect(OPENAPI.components.schemas.Error).toMatchObject({ properties: { code: { enum: Object.keys(ERROR_STATUS) } } });
+    expect(openApiDocument().components.schemas.Error).toMatchObject({ properties: { code: { enum: Object.keys(ERROR_STATUS).sort() } } });
   });
 });

@@ -1,5 +1,6 @@
 import { HttpException } from '@nestjs/common';
 import { InvalidArgumentError, OrchdError } from '@orchd/storage';
+import type { ErrorDto } from './dto/error.dto.js';
 import { HttpProblem, type HttpErrorCode } from './http-problem.js';
 
 /** The one table from what went wrong to what a client is told (R13, R15). Every 503 carries `Retry-After`. */
@@ -52,13 +53,7 @@ const OF_FRAMEWORKS = new Map<number, [HttpErrorCode, string]>([
 ]);
 
 export interface ErrorAnswer {
-  /** The one shape of an error body. */
-  readonly body: {
-    readonly statusCode: number;
-    readonly code: HttpErrorCode;
-    readonly message: string;
-    readonly fields?: Readonly<Record<string, string>>;
-  };
+  readonly body: ErrorDto;
   readonly headers: Readonly<Record<string, string>>;
 }
 
@@ -75,12 +70,7 @@ export function errorAnswer(error: unknown): ErrorAnswer {
   return answer(...(OF_FRAMEWORKS.get(Number(status)) ?? (['internal', 'internal error'] as const)));
 }
 
-function answer(
-  code: HttpErrorCode,
-  message: string,
-  fields?: ErrorAnswer['body']['fields'],
-  headers: ErrorAnswer['headers'] = {},
-): ErrorAnswer {
+function answer(code: HttpErrorCode, message: string, fields?: ErrorDto['fields'], headers: ErrorAnswer['headers'] = {}): ErrorAnswer {
   const statusCode = ERROR_STATUS[code];
   return {
     body: { statusCode, code, message, ...(fields && { fields }) },

@@ -1,17 +1,19 @@
-import { Get, Logger, Query, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
+import { Get, Logger, Req, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { LIMITS, StorageAdapter } from '@orchd/storage';
-import type { ActivityDto } from './activity.js';
 import { ApiController } from './api-controller.js';
-import { DeadJobs, type ErrorsDto } from './dead-jobs.js';
+import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
-import { invalidField } from './http-problem.js';
-import { readPage, refuseFields } from './query.js';
+import { ActivityQueryDto, ListErrorsQueryDto } from './dto/query.dto.js';
+import type { ActivityDto, ErrorsDto } from './dto/stats.dto.js';
+import type { HttpRequest } from './http-message.js';
+import { Operation } from './operation.js';
 import { listQueues } from './queue-list.js';
+import { readQuery } from './validation/read-input.js';
 
 const SAMPLE_MS = 30_000;
 
 /** What is wrong and what goes on, for operators. */
-@ApiController('')
+@ApiController('', { tag: 'Stats' })
 export class FiguresController implements OnModuleInit, OnModuleDestroy {
   readonly #log = new Logger('figures');
   #timer: NodeJS.Timeout | undefined;
@@ -30,19 +32,20 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     clearInterval(this.#timer);
   }
 
-  /** The errors of the jobs that died last. */
+  /** List the errors of dead jobs. The 10,000 jobs that died most recently are grouped by queue, type and error. */
   @Get('errors')
-  async errors(@Query() query: Record<string, unknown>): Promise<ErrorsDto> {
-    const { limit = LIMITS.list } = readPage(query, []);
+  @Operation({ id: 'listErrors', query: ListErrorsQueryDto, responses: { 200: 'The error groups.' } })
+  async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
+    const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
     const answer = await this.dead.errors();
     return { ...answer, errors: answer.errors.slice(0, limit) };
   }
 
-  /** The last hour of this process, minute by minute. */
+  /** Get the activity of this process in the last hour. */
   @Get('activity')
-  async activity(@Query() { queue, ...query }: Record<string, unknown>): Promise<ActivityDto> {
-    refuseFields(query);
-    if (queue !== undefined && typeof queue !== 'string') throw invalidField('queue', 'must stand once');
+  @Operation({ id: 'getActivity', query: ActivityQueryDto, responses: { 200: 'The activity in each minute.' } })
+  async activity(@Req() http: HttpRequest): Promise<ActivityDto> {
+    const { queue } = readQuery(ActivityQueryDto, http);
     await this.#lookAtWaiting();
     return this.metrics.activity.lastHour(queue);
   }

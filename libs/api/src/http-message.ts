@@ -1,10 +1,13 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 
 /** What the requests of Fastify and of Express have in common. */
-export interface HttpRequest {
+export interface HttpRequest<Param extends string = never> {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
+  readonly params: Readonly<Record<Param, string>>;
+  readonly query: Readonly<Record<string, unknown>>;
+  readonly body?: unknown;
   /** Fastify's alone; Express has Node's request itself. */
   readonly raw?: IncomingMessage;
 }

@@ -31,11 +31,11 @@ export class HttpProblem extends Error {
 }
 
 /** An answer lists no more problems than this: a batch may have 10,000 of them. */
-export const MOST_PROBLEMS_SHOWN = 50;
+export const MAX_PROBLEMS_SHOWN = 50;
 
 /** For one problem or more. */
 export function invalidFields(problems: FieldProblems): HttpProblem {
-  const shown = [...problems].slice(0, MOST_PROBLEMS_SHOWN);
+  const shown = [...problems].slice(0, MAX_PROBLEMS_SHOWN);
   const [name, problem] = shown[0]!;
   const more = problems.size > shown.length ? ' (and many more)' : problems.size > 1 ? ` (and ${problems.size - 1} more)` : '';
   return new HttpProblem('invalid_argument', `${name}: ${problem}${more}`, { fields: Object.fromEntries(shown) });

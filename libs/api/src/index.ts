@@ -1,16 +1,30 @@
 export type { OrchdApiOptions } from './api-options.js';
 export { OrchdApiModule } from './api.module.js';
-export type { JobDto, JobPageDto, ListedJobDto, RedrivenDto } from './job.dto.js';
 export type { PayloadRules } from './job-request.js';
-export type { ActivityDto } from './activity.js';
-export type { ErrorsDto } from './dead-jobs.js';
-export type { ListedScheduleDto, ScheduleDto, SchedulesDto } from './schedule.dto.js';
-export type { AllQueuesDto, QueueDto } from './queue-list.js';
-export type { StatsDto, UnservedJobsDto } from './stats.controller.js';
+export type { Check } from './validation/check.js';
+export { schemaCheck } from './validation/schema-check.js';
 
-// For a server in front of the module, such as the service's, which refuses before a body is read and answers in the same shape.
+// Clients can import the types of all requests and responses.
+export type { ErrorDto } from './dto/error.dto.js';
+export type { BackoffDto, BatchRequestDto, JobRequestDto } from './dto/job-request.dto.js';
+export type {
+  AcceptedBatchDto,
+  AcceptedJobDto,
+  JobDto,
+  JobErrorDto,
+  JobPageDto,
+  JobProgressDto,
+  ListedJobDto,
+  RedrivenDto,
+} from './dto/job.dto.js';
+export type * from './dto/query.dto.js';
+export type * from './dto/queue.dto.js';
+export type { ScheduleRequestDto, ScheduleTimingDto } from './dto/schedule-request.dto.js';
+export type { ListedScheduleDto, NextRunsDto, ScheduleDto, ScheduleRunDto, SchedulesDto } from './dto/schedule.dto.js';
+export type { ActivityDto, ErrorGroupDto, ErrorsDto, StatsDto, StorageStatsDto, UnservedJobsDto, WorkerStatsDto } from './dto/stats.dto.js';
+
+// A server that hosts the module can use these to reject a request before reading its body, in the same error format.
 export { accessProblem, foreignProblem } from './access.js';
 export { errorAnswer } from './error-answer.js';
 export { HttpErrorFilter } from './http-error.filter.js';
 export { HttpProblem, type HttpErrorCode } from './http-problem.js';
-export { schemaCheck, type Check } from './schema-check.js';

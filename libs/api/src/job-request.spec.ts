@@ -2,7 +2,7 @@ import { describe, expect, it } from '@jest/globals';
 import type { JobRequest } from '@orchd/queue';
 import { errorAnswer } from './error-answer.js';
 import { readBatch, readJob, type PayloadRules } from './job-request.js';
-import { schemaCheck } from './schema-check.js';
+import { schemaCheck } from './validation/schema-check.js';
 
 const PROBABILITY = { type: 'number', minimum: 0, maximum: 1, default: 0 };
 const FIELDS = { work_ms: { type: 'number', minimum: 0, maximum: 86_400_000, default: 0 }, fail_prob: PROBABILITY, hang_prob: PROBABILITY };

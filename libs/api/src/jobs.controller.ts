@@ -1,18 +1,31 @@
-import { Body, Delete, Get, HttpCode, Inject, Param, Post, Query, Req, Res } from '@nestjs/common';
+import { Get, Inject, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from './api-options.js';
+import { BatchRequestDto, JobRequestDto } from './dto/job-request.dto.js';
+import {
+  toAcceptedJobDto,
+  toJobDto,
+  toListedJobDto,
+  type AcceptedBatchDto,
+  type AcceptedJobDto,
+  type JobDto,
+  type JobPageDto,
+} from './dto/job.dto.js';
+import { GetJobQueryDto, ListJobsQueryDto } from './dto/query.dto.js';
 import { whenGone, type HttpReply, type HttpRequest } from './http-message.js';
-import { toJobDto, toListedJobDto, type JobDto, type JobPageDto, type RedrivenDto } from './job.dto.js';
-import { idempotencyKey, readBatch, readJob, refuseIdempotencyKey, type PayloadRules } from './job-request.js';
+import { idempotencyKey, rejectIdempotencyKey } from './idempotency-key.js';
+import { readBatch, readJob, type PayloadRules } from './job-request.js';
 import { searchJobs } from './job-search.js';
-import { readPage, readPatience, readText, readWait, refuseFields } from './query.js';
+import { Operation } from './operation.js';
+import { readQuery } from './validation/read-input.js';
 
 const NO_RULES: PayloadRules = { checks: new Map() };
+const KEY_CONFLICT = 'The id or key was used before with a different body.';
 
-/** What each call takes and answers: docs/openapi.json. */
-@ApiController('jobs')
+/** Enqueues and reads jobs. */
+@ApiController('jobs', { tag: 'Jobs' })
 export class JobsController {
   readonly #rules: PayloadRules;
 
@@ -23,74 +36,58 @@ export class JobsController {
     this.#rules = payloads;
   }
 
+  /** Enqueue a job. The response is sent once the job is durable. */
   @Post()
-  async accept(@Body() body: unknown, @Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<object> {
-    const { request, sentAs } = readJob(body, this.#rules, idempotencyKey(http));
-    const { id, state, queue, type, created } = await this.queue.enqueue(request, { sentAs });
-    reply.status(created ? 201 : 200).header('location', `${http.url.replace(/[/]?([?].*)?$/, '')}/${id}`);
-    return { id, state, queue, type };
+  @Operation({
+    id: 'acceptJob',
+    body: JobRequestDto,
+    lenient: true,
+    idempotencyKey: true,
+    headers: { Location: 'The path of the job.' },
+    responses: { 200: 'The same request was accepted before. This is its job.', 201: 'The job was enqueued.', 409: KEY_CONFLICT },
+  })
+  async enqueue(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
+    const { request, sentAs } = readJob(http.body, this.#rules, idempotencyKey(http));
+    const job = await this.queue.enqueue(request, { sentAs });
+    reply.status(job.created ? 201 : 200).header('location', `${http.url.replace(/[/]?([?].*)?$/, '')}/${job.id}`);
+    return toAcceptedJobDto(job);
   }
 
+  /** Enqueue a batch of jobs. Either all of them are enqueued, or none is. */
   @Post('batch')
-  async acceptBatch(@Body() body: unknown, @Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<object> {
-    refuseIdempotencyKey(http);
-    const batch = await readBatch(body, this.#rules);
+  @Operation({
+    id: 'acceptBatch',
+    body: BatchRequestDto,
+    lenient: true,
+    responses: { 200: 'All of the jobs were accepted before.', 201: 'The jobs were enqueued.', 409: KEY_CONFLICT },
+  })
+  async enqueueBatch(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedBatchDto> {
+    rejectIdempotencyKey(http);
+    const batch = await readBatch(http.body, this.#rules);
     const requests = batch.map(({ request }) => request);
     const outcomes = await this.queue.enqueueMany(requests, { sentAs: batch.map(({ sentAs }) => sentAs) });
     reply.status(outcomes.some(({ created }) => created) ? 201 : 200);
     return { ids: outcomes.map(({ id }) => id) };
   }
 
+  /** Get a job. With `wait_ms`, the request waits for the job to finish. */
   @Get(':id')
-  async get(
-    @Param('id') id: string,
-    @Query() query: Record<string, unknown>,
-    @Res({ passthrough: true }) reply: HttpReply,
-  ): Promise<JobDto> {
-    const timeoutMs = readWait(query);
+  @Operation({ id: 'getJob', query: GetJobQueryDto, lenient: true, responses: { 200: 'The job.', 404: 'The job does not exist.' } })
+  async get(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
+    const { id } = http.params;
+    const { wait_ms: timeoutMs = 0 } = readQuery(GetJobQueryDto, http);
     const job = timeoutMs === 0 ? await this.queue.get(id) : await this.queue.waitFor(id, { timeoutMs, signal: whenGone(reply) });
     if (job === null) throw new OrchdError('not_found', 'there is no such job');
     return toJobDto(job);
   }
 
+  /** List jobs. Payloads and results are omitted. */
   @Get()
-  async list(@Query() { text, patience_ms: patience, ...query }: Record<string, unknown>): Promise<JobPageDto> {
-    const page = { ...readPage(query, ['state', 'queue', 'type', 'order', 'cursor']), ...readPatience(patience), brief: true };
-    const { jobs, nextCursor } = await (text === undefined ? this.queue.list(page) : searchJobs(this.queue, page, readText(text)));
+  @Operation({ id: 'listJobs', query: ListJobsQueryDto, responses: { 200: 'A page of jobs.' } })
+  async list(@Req() http: HttpRequest): Promise<JobPageDto> {
+    const { text, patience_ms: patienceMs, ...filters } = readQuery(ListJobsQueryDto, http);
+    const query = { ...filters, patienceMs, brief: true };
+    const { jobs, nextCursor } = await (text === undefined ? this.queue.list(query) : searchJobs(this.queue, query, text));
     return { jobs: jobs.map(toListedJobDto), next_cursor: nextCursor };
-  }
-
-  @Delete(':id')
-  async cancel(@Param('id') id: string, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    const job = await this.queue.cancel(id);
-    reply.status(job.state === 'cancelled' ? 200 : 202);
-    return toJobDto(job);
-  }
-
-  @Post('redrive')
-  @HttpCode(200)
-  async redriveMany(@Query() query: Record<string, unknown>, @Body() body: unknown): Promise<RedrivenDto> {
-    // Overlooked, it would redrive all there are.
-    refuseFields(body, 'belongs into the query of this call');
-    const { ids, nextCursor } = await this.queue.redriveMany(readPage(query, ['queue', 'type', 'cursor']));
-    return { ids, next_cursor: nextCursor };
-  }
-
-  @Post(':id/run')
-  @HttpCode(200)
-  async run(@Param('id') id: string): Promise<JobDto> {
-    return toJobDto(await this.queue.promote(id));
-  }
-
-  @Post(':id/redrive')
-  @HttpCode(200)
-  async redrive(@Param('id') id: string): Promise<JobDto> {
-    return toJobDto(await this.queue.redrive(id));
-  }
-
-  @Post(':id/forget')
-  @HttpCode(200)
-  async forget(@Param('id') id: string): Promise<JobDto> {
-    return toJobDto(await this.queue.forget(id));
   }
 }

@@ -5,8 +5,10 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { ApiController } from './api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
-import { listQueues, type QueueDto } from './queue-list.js';
-import { toUnservedDto } from './stats.controller.js';
+import type { QueueDto } from './dto/queue.dto.js';
+import { toUnservedDto } from './dto/stats.dto.js';
+import { Operation } from './operation.js';
+import { listQueues } from './queue-list.js';
 
 const MS_PER_S = 1000;
 /** A queue for each tenant would make a scrape hold up everything else; those with the most to do are told, and all that are paused. */
@@ -51,7 +53,7 @@ const LABELLED = {
 } as const;
 
 /** The figures of `/stats`, those of the deliveries, and those of the Node process, for Prometheus. */
-@ApiController('metrics')
+@ApiController('metrics', { tag: 'Metrics' })
 export class MetricsController {
   readonly #registry: Registry;
   readonly #gauges: Readonly<Record<keyof typeof LABELLED, Gauge>>;
@@ -89,7 +91,9 @@ export class MetricsController {
     collectDefaultMetrics({ register: registry });
   }
 
+  /** Get metrics in the Prometheus text format. The request never waits for the disk. */
   @Get()
+  @Operation({ id: 'getMetrics', lenient: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
     // A storage that is away is what these figures are looked at for.

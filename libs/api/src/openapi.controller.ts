@@ -2,7 +2,7 @@ import { Get, Inject, Req } from '@nestjs/common';
 import { ApiController } from './api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from './api-options.js';
 import type { HttpRequest } from './http-message.js';
-import { OPENAPI, openApiBelow } from './openapi.js';
+import { embeddedOpenApiDocument, openApiDocument } from './openapi.js';
 
 @ApiController('openapi.json')
 export class OpenApiController {
@@ -10,6 +10,6 @@ export class OpenApiController {
 
   @Get()
   document(@Req() { url }: HttpRequest): object {
-    return this.options.payloads?.shortForm ? OPENAPI : openApiBelow(url.slice(0, url.indexOf('/openapi.json')));
+    return this.options.payloads?.shortForm ? openApiDocument() : embeddedOpenApiDocument(url.slice(0, url.indexOf('/openapi.json')));
   }
 }

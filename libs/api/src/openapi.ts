@@ -6,21 +6,27 @@ interface OpenApi {
   readonly components: { readonly schemas: Readonly<Record<string, object>> };
 }
 
-/** What the API takes and answers. Requests are checked by it, so that it cannot say one thing and the API do another. */
-export const OPENAPI = JSON.parse(readFileSync(OPENAPI_FILE, 'utf8')) as OpenApi;
+let document: OpenApi | undefined;
+
+/** Returns the service's OpenAPI document, which `npm run openapi` generates from the controllers and DTOs. */
+export function openApiDocument(): OpenApi {
+  document ??= JSON.parse(readFileSync(OPENAPI_FILE, 'utf8')) as OpenApi;
+  return document;
+}
 
 /**
- * For the module in an application, which has neither the probes nor the short form of job requests that the service has.
+ * Returns the document for the module inside an application, which has neither the service's probes nor its short form of a job.
  *
- * @param base the path before `/jobs`, empty at the root
+ * @param base The path that the module is mounted at. It is empty at the root.
  */
-export function openApiBelow(base: string): object {
-  const { '/healthz': _live, '/readyz': _ready, ...paths } = OPENAPI.paths;
-  const { JobRequest: _either, ShortJob: _short, Readiness: _readiness, ...schemas } = OPENAPI.components.schemas;
+export function embeddedOpenApiDocument(base: string): object {
+  const service = openApiDocument();
+  const { '/healthz': _live, '/readyz': _ready, ...paths } = service.paths;
+  const { JobRequest: _either, ShortJob: _short, Readiness: _readiness, ...schemas } = service.components.schemas;
   return {
-    ...OPENAPI,
+    ...service,
     ...(base !== '' && { servers: [{ url: base }] }),
     paths,
-    components: { ...OPENAPI.components, schemas: { ...schemas, JobRequest: { $ref: '#/components/schemas/GeneralJob' } } },
+    components: { ...service.components, schemas: { ...schemas, JobRequest: { $ref: '#/components/schemas/GeneralJob' } } },
   };
 }

@@ -1,13 +1,5 @@
-import { noJobs, type JobCounts, type JobState, type QueueStates, type StorageAdapter } from '@orchd/storage';
-
-export interface QueueDto {
-  readonly queue: string;
-  readonly paused: boolean;
-  readonly ready: number;
-  readonly active: number;
-  /** When the first of its ready jobs became due, epoch ms; null where none waits. */
-  readonly oldest_at: number | null;
-}
+import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage';
+import type { AllQueuesDto, QueueDto } from './dto/queue.dto.js';
 
 /** The queues that have ready or active jobs or are paused, by name. */
 export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
@@ -16,12 +8,6 @@ export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
   // Now at the latest: a job may have been made ready before its time.
   for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));
   return queues.map(({ queue, paused, ready, active }) => ({ queue, paused, ready, active, oldest_at: oldest.get(queue) ?? null }));
-}
-
-export interface AllQueuesDto {
-  readonly queues: readonly (QueueDto & JobCounts)[];
-  /** States whose numbers are lower bounds. */
-  readonly partial: readonly JobState[];
 }
 
 /** Adds the other states, and the queues that have only such jobs. The numbers of `busy` are the newer ones. */

@@ -1,16 +1,19 @@
-import { Body, Get, HttpCode, Inject, Logger, Optional, Param, Post, Query } from '@nestjs/common';
+import { Get, HttpCode, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
 import { StorageAdapter } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
 import { CostlyAnswer } from './costly-answer.js';
-import { invalidField } from './http-problem.js';
-import { refuseFields } from './query.js';
-import { listQueues, withAllStates, type QueueDto } from './queue-list.js';
+import { ListQueuesQueryDto } from './dto/query.dto.js';
+import type { PausableQueueDto, PausedQueueDto, QueueListDto } from './dto/queue.dto.js';
+import type { HttpRequest } from './http-message.js';
+import { Operation } from './operation.js';
+import { listQueues, withAllStates } from './queue-list.js';
+import { readQuery } from './validation/read-input.js';
 
 /** A pause does not wait longer for a job of its queue to be found; in doubt the queue is known. */
 const PATIENCE_MS = 1000;
 
-@ApiController('queues')
+@ApiController('queues', { tag: 'Queues' })
 export class QueuesController {
   readonly #log = new Logger('queues');
   readonly #states = new CostlyAnswer(() => this.storage.queueStates());
@@ -22,30 +25,32 @@ export class QueuesController {
     @Optional() @Inject(WorkerPool) private readonly pool: WorkerPool | null,
   ) {}
 
+  /** List queues. By default, only queues that are paused or have ready or active jobs are listed. */
   @Get()
-  async list(@Query() { states, ...query }: Record<string, unknown>): Promise<{ queues: readonly QueueDto[] }> {
-    refuseFields(query);
-    if (states === undefined) return { queues: await listQueues(this.storage) };
-    if (states !== 'all') throw invalidField('states', "must be 'all'");
+  @Operation({ id: 'listQueues', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
+  async list(@Req() http: HttpRequest): Promise<QueueListDto> {
+    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await listQueues(this.storage) };
     // In an incident the number of dead jobs is the one that must not lag.
     const allStates = this.storage.counts().then(({ dead }) => this.#states.get(dead));
     return withAllStates(...(await Promise.all([listQueues(this.storage), allStates])));
   }
 
+  /** Pause a queue. It delivers no jobs until it is resumed, but running jobs continue. */
   @Post(':queue/pause')
   @HttpCode(200)
-  async pause(@Param('queue') queue: string, @Query() query: object, @Body() body: object): Promise<object> {
-    refuseFields({ ...query, ...body });
+  @Operation({ id: 'pauseQueue', responses: { 200: 'The queue is paused, and stays paused across restarts.' } })
+  async pause(@Req() { params: { queue } }: HttpRequest<'queue'>): Promise<PausedQueueDto> {
     await this.queue.pause(queue);
     const known = await this.#isKnown(queue);
     this.#log.log(`the queue '${queue}' is paused${known ? '' : ', and nothing here knows it: it has no jobs, workers or schedule'}`);
     return { queue, paused: true, known };
   }
 
+  /** Resume a paused queue. */
   @Post(':queue/resume')
   @HttpCode(200)
-  async resume(@Param('queue') queue: string, @Query() query: object, @Body() body: object): Promise<object> {
-    refuseFields({ ...query, ...body });
+  @Operation({ id: 'resumeQueue', responses: { 200: 'The queue is not paused.' } })
+  async resume(@Req() { params: { queue } }: HttpRequest<'queue'>): Promise<PausableQueueDto> {
     await this.queue.resume(queue);
     this.#log.log(`the queue '${queue}' is resumed`);
     return { queue, paused: false };

@@ -1,30 +1,23 @@
-import { Body, Delete, Get, HttpCode, Inject, Logger, Param, Post, Put, Query, Req, Res } from '@nestjs/common';
-import { QueueService, type Schedule, type ScheduleRequest, type ScheduleTiming } from '@orchd/queue';
+import { Delete, Get, HttpCode, Inject, Logger, Post, Put, Req, Res } from '@nestjs/common';
+import { QueueService, type Schedule } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from './api-options.js';
+import { toAcceptedJobDto, type AcceptedJobDto } from './dto/job.dto.js';
+import { DeleteScheduleQueryDto, ListSchedulesQueryDto } from './dto/query.dto.js';
+import { ScheduleRequestDto, ScheduleTimingDto, toScheduleRequest, toScheduleTiming } from './dto/schedule-request.dto.js';
+import { toListedScheduleDto, type NextRunsDto, type ScheduleDto, type SchedulesDto } from './dto/schedule.dto.js';
 import type { HttpReply, HttpRequest } from './http-message.js';
-import { invalidField, invalidFields, type FieldProblems } from './http-problem.js';
-import { idempotencyKey } from './job-request.js';
-import { refuseFields, wholeNumber } from './query.js';
-import { toListedScheduleDto, type ScheduleDto, type SchedulesDto } from './schedule.dto.js';
-import { openApiCheck, type Check } from './schema-check.js';
+import { invalidField } from './http-problem.js';
+import { idempotencyKey } from './idempotency-key.js';
+import { Operation } from './operation.js';
+import { assertValid } from './validation/check.js';
+import { readBody, readQuery } from './validation/read-input.js';
 
-interface TimingBody {
-  readonly cron?: string | null;
-  readonly time_zone?: string | null;
-  readonly every_ms?: number | null;
-}
+const SCHEDULE = { 200: 'The schedule.', 404: 'The schedule does not exist.' };
+const CHANGED = { 409: 'The schedule no longer has the version `if_version`.' };
 
-interface ScheduleBody extends TimingBody, Omit<ScheduleRequest, keyof ScheduleTiming> {
-  readonly if_version?: number;
-}
-
-const checkSchedule = openApiCheck('ScheduleRequest');
-const checkTiming = openApiCheck('ScheduleTiming');
-
-/** What each call takes and answers: docs/openapi.json. */
-@ApiController('schedules')
+@ApiController('schedules', { tag: 'Schedules' })
 export class SchedulesController {
   readonly #log = new Logger('schedules');
 
@@ -33,104 +26,93 @@ export class SchedulesController {
     @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
   ) {}
 
+  /** List schedules. The list includes those that the handlers of this process declare. */
   @Get()
-  async list(@Query() { text, overdue, ...query }: Record<string, unknown>): Promise<SchedulesDto> {
-    refuseFields(query);
-    if (text !== undefined && typeof text !== 'string') throw invalidField('text', 'must be given only once');
-    if (overdue !== undefined && overdue !== 'true') throw invalidField('overdue', 'must be true');
+  @Operation({ id: 'listSchedules', query: ListSchedulesQueryDto, responses: { 200: 'The schedules.' } })
+  async list(@Req() http: HttpRequest): Promise<SchedulesDto> {
+    const { text, overdue } = readQuery(ListSchedulesQueryDto, http);
     if (overdue && text !== undefined) throw invalidField('text', 'cannot be combined with overdue');
     const schedules = await (overdue ? this.queue.schedules.overdue() : this.queue.schedules.list({ text }));
     return { schedules: schedules.map(toListedScheduleDto) };
   }
 
+  /** Preview the next three runs of a timing. Nothing is stored. */
   @Post('preview')
   @HttpCode(200)
-  preview(@Body() body: unknown): Pick<ScheduleDto, 'next_runs'> {
-    assertValid(checkTiming, body);
-    return { next_runs: this.queue.schedules.preview(timingOf(body as TimingBody), { strict: true }) };
+  @Operation({ id: 'previewSchedule', body: ScheduleTimingDto, lenient: true, responses: { 200: 'The runs.' } })
+  preview(@Req() http: HttpRequest): NextRunsDto {
+    return { next_runs: this.queue.schedules.preview(toScheduleTiming(readBody(ScheduleTimingDto, http)), { strict: true }) };
   }
 
+  /** Get a schedule with its payload. */
   @Get(':name')
-  async get(@Param('name') name: string): Promise<ScheduleDto> {
-    const schedule = await this.queue.schedules.get(name);
+  @Operation({ id: 'getSchedule', lenient: true, responses: SCHEDULE })
+  async get(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {
+    const schedule = await this.queue.schedules.get(params.name);
     if (schedule === null) throw new OrchdError('not_found', 'there is no such schedule');
-    return this.#dto(schedule);
+    return this.#toDto(schedule);
   }
 
+  /** Create or replace a schedule. Repeating the request changes nothing. */
   @Put(':name')
-  async put(
-    @Param('name') name: string,
-    @Query() query: unknown,
-    @Body() body: unknown,
-    @Res({ passthrough: true }) reply: HttpReply,
-  ): Promise<ScheduleDto> {
-    refuseFields(query, 'belongs into the body of this call');
-    assertValid(checkSchedule, body);
-    const { type, queue, payload, meta, missed, if_version: ifVersion, ...timing } = body as ScheduleBody;
-    assertValid(this.options.payloads?.checks.get(type), payload, 'payload');
-    const schedule = await this.queue.schedules.put(
-      name,
-      { type, queue, payload, meta, missed, ...timingOf(timing) },
-      { ifVersion, strict: true },
-    );
+  @Operation({
+    id: 'putSchedule',
+    body: ScheduleRequestDto,
+    responses: { 200: 'The schedule was replaced or is unchanged.', 201: 'The schedule was created.', ...CHANGED },
+  })
+  async put(@Req() http: HttpRequest<'name'>, @Res({ passthrough: true }) reply: HttpReply): Promise<ScheduleDto> {
+    const body = readBody(ScheduleRequestDto, http);
+    const checkPayload = this.options.payloads?.checks.get(body.type);
+    if (checkPayload) assertValid(checkPayload, body.payload, 'payload');
+    const schedule = await this.queue.schedules.put(http.params.name, toScheduleRequest(body), {
+      ifVersion: body.if_version,
+      strict: true,
+    });
     reply.status(schedule.created ? 201 : 200);
-    return this.#logged(schedule, 'saved');
+    return this.#logChange(schedule, 'saved');
   }
 
+  /** Delete a schedule. Its jobs are kept. */
   @Delete(':name')
-  async delete(
-    @Param('name') name: string,
-    @Query() { if_version: version, ...query }: Record<string, unknown>,
-    @Body() body: object,
-  ): Promise<ScheduleDto> {
-    refuseFields(query);
-    refuseFields(body, 'belongs into the query of this call');
-    const ifVersion = version === undefined ? undefined : wholeNumber('if_version', version, 0, Number.MAX_SAFE_INTEGER);
-    return this.#logged(await this.queue.schedules.delete(name, { ifVersion }), 'deleted');
+  @Operation({ id: 'deleteSchedule', query: DeleteScheduleQueryDto, responses: { ...SCHEDULE, ...CHANGED } })
+  async delete(@Req() http: HttpRequest<'name'>): Promise<ScheduleDto> {
+    const { if_version: ifVersion } = readQuery(DeleteScheduleQueryDto, http);
+    return this.#logChange(await this.queue.schedules.delete(http.params.name, { ifVersion }), 'deleted');
   }
 
+  /** Pause a schedule. It enqueues no jobs until it is resumed. */
   @Post(':name/pause')
   @HttpCode(200)
-  async pause(@Param('name') name: string, @Query() query: object, @Body() body: object): Promise<ScheduleDto> {
-    refuseFields({ ...query, ...body });
-    return this.#logged(await this.queue.schedules.pause(name), 'paused');
+  @Operation({ id: 'pauseSchedule', responses: SCHEDULE })
+  async pause(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {
+    return this.#logChange(await this.queue.schedules.pause(params.name), 'paused');
   }
 
+  /** Resume a schedule. Runs that were due during the pause are skipped. */
   @Post(':name/resume')
   @HttpCode(200)
-  async resume(@Param('name') name: string, @Query() query: object, @Body() body: object): Promise<ScheduleDto> {
-    refuseFields({ ...query, ...body });
-    return this.#logged(await this.queue.schedules.resume(name), 'resumed');
+  @Operation({ id: 'resumeSchedule', responses: SCHEDULE })
+  async resume(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {
+    return this.#logChange(await this.queue.schedules.resume(params.name), 'resumed');
   }
 
+  /** Run a schedule now. This enqueues one extra job. */
   @Post(':name/run')
   @HttpCode(200)
-  async run(@Param('name') name: string, @Query() query: object, @Body() body: object, @Req() http: HttpRequest): Promise<object> {
-    refuseFields({ ...query, ...body });
-    const { id, state, queue, type } = await this.queue.schedules.run(name, { dedupeKey: idempotencyKey(http) });
-    return { id, state, queue, type };
+  @Operation({ id: 'runSchedule', idempotencyKey: true, responses: { ...SCHEDULE, 200: 'The job was enqueued.' } })
+  async run(@Req() http: HttpRequest<'name'>): Promise<AcceptedJobDto> {
+    return toAcceptedJobDto(await this.queue.schedules.run(http.params.name, { dedupeKey: idempotencyKey(http) }));
   }
 
-  #logged(schedule: Schedule, what: string): ScheduleDto {
-    this.#log.log(`the schedule '${schedule.name}' is ${what}`);
-    return this.#dto(schedule);
+  #logChange(schedule: Schedule, change: string): ScheduleDto {
+    this.#log.log(`the schedule '${schedule.name}' is ${change}`);
+    return this.#toDto(schedule);
   }
 
-  #dto(schedule: Schedule): ScheduleDto {
-    const listed = toListedScheduleDto(schedule);
-    const { nextAt } = schedule;
-    const runs = nextAt === null ? [] : this.queue.schedules.preview(timingOf(listed)).filter((at) => at >= nextAt);
-    return { ...listed, payload: schedule.payload, meta: schedule.meta, next_runs: runs };
+  #toDto(schedule: Schedule): ScheduleDto {
+    const { cron, timeZone, everyMs, nextAt, payload, meta } = schedule;
+    const timing = { cron: cron ?? undefined, timeZone: timeZone ?? undefined, everyMs: everyMs ?? undefined };
+    const runs = nextAt === null ? [] : this.queue.schedules.preview(timing).filter((at) => at >= nextAt);
+    return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs };
   }
-}
-
-function assertValid(check: Check | undefined, value: unknown, path = ''): void {
-  const problems: FieldProblems = new Map();
-  check?.(value, problems, path);
-  if (problems.size > 0) throw invalidFields(problems);
-}
-
-function timingOf({ cron, time_zone: timeZone, every_ms: everyMs }: TimingBody): ScheduleTiming {
-  if ((cron == null) === (everyMs == null)) throw invalidField('cron', 'either this or every_ms is required, and not both');
-  return { cron: cron ?? undefined, timeZone: timeZone ?? undefined, everyMs: everyMs ?? undefined };
 }

@@ -1,23 +1,23 @@
 import { Get } from '@nestjs/common';
-import { QueueService, type UnservedJobs } from '@orchd/queue';
+import { QueueService } from '@orchd/queue';
 import { StorageAdapter } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
+import { toUnservedDto, type StatsDto } from './dto/stats.dto.js';
+import { Operation } from './operation.js';
 
 const MS_PER_S = 1000;
 
-export type StatsDto = Awaited<ReturnType<StatsController['get']>>;
-export type UnservedJobsDto = ReturnType<typeof toUnservedDto>;
-
-@ApiController('stats')
+@ApiController('stats', { tag: 'Stats' })
 export class StatsController {
   constructor(
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
   ) {}
 
-  /** A figure that this kind of storage does not have is left out. */
+  /** Get job counts and process statistics. The request never waits for the disk. */
   @Get()
-  async get() {
+  @Operation({ id: 'getStats', lenient: true, responses: { 200: 'The statistics.' } })
+  async get(): Promise<StatsDto> {
     const [stats, unserved] = await Promise.all([this.queue.stats(), this.queue.unserved()]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = stats;
     const { ready, delayed, active, done, dead, cancelled } = counts;
@@ -54,8 +54,4 @@ export class StatsController {
       uptime_s: Math.round(process.uptime() * MS_PER_S) / MS_PER_S,
     };
   }
-}
-
-export function toUnservedDto({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs) {
-  return { queue, type, jobs: ready, has_more: hasMore, oldest_s: Math.max(0, Date.now() - oldestAt) / MS_PER_S, reason };
 }

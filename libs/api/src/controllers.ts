@@ -1,0 +1,23 @@
+import type { Type } from '@nestjs/common';
+import { DashboardController } from './dashboard.controller.js';
+import { FiguresController } from './figures.controller.js';
+import { JobActionsController } from './job-actions.controller.js';
+import { JobsController } from './jobs.controller.js';
+import { MetricsController } from './metrics.controller.js';
+import { OpenApiController } from './openapi.controller.js';
+import { QueuesController } from './queues.controller.js';
+import { SchedulesController } from './schedules.controller.js';
+import { StatsController } from './stats.controller.js';
+
+/** The controllers that every process mounts. */
+export const MONITORING_CONTROLLERS: readonly Type[] = [StatsController, MetricsController, OpenApiController];
+
+/** The controllers that `takesJobs: false` omits. */
+export const JOB_CONTROLLERS: readonly Type[] = [
+  JobsController,
+  JobActionsController,
+  QueuesController,
+  SchedulesController,
+  FiguresController,
+  DashboardController,
+];

@@ -1,0 +1,47 @@
+import type { JobCounts, JobState } from '@orchd/storage';
+
+/** A queue and its job counts. */
+export interface QueueDto {
+  readonly queue: string;
+  /** A paused queue delivers no jobs to any process. */
+  readonly paused: boolean;
+  readonly ready: number;
+  readonly active: number;
+  /** When the oldest ready job became due, in epoch ms. It is null if no job is ready. */
+  readonly oldest_at: number | null;
+  /** Present with `states=all`. */
+  readonly delayed?: number;
+  /** Present with `states=all`. */
+  readonly done?: number;
+  /** Present with `states=all`. */
+  readonly dead?: number;
+  /** Present with `states=all`. */
+  readonly cancelled?: number;
+}
+
+/** The queues of all processes, sorted by name. */
+export interface QueueListDto {
+  readonly queues: readonly QueueDto[];
+  /** The states whose counts are lower bounds. Present with `states=all`. */
+  readonly partial?: readonly JobState[];
+}
+
+/** The response to `GET /queues?states=all`. */
+export interface AllQueuesDto {
+  readonly queues: readonly (QueueDto & JobCounts)[];
+  /** The states whose counts are lower bounds. */
+  readonly partial: readonly JobState[];
+}
+
+/** Whether a queue is paused. */
+export interface PausableQueueDto {
+  readonly queue: string;
+  /** A paused queue delivers no jobs to any process. */
+  readonly paused: boolean;
+}
+
+/** A queue that has just been paused. */
+export interface PausedQueueDto extends PausableQueueDto {
+  /** False if this process knows of no job, worker or schedule for the queue, which suggests a typo in the name. */
+  readonly known: boolean;
+}

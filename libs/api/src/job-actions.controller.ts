@@ -1,0 +1,95 @@
+import { Delete, HttpCode, Post, Req, Res } from '@nestjs/common';
+import { QueueService } from '@orchd/queue';
+import { ApiController } from './api-controller.js';
+import { toJobDto, type JobDto, type RedrivenDto } from './dto/job.dto.js';
+import { RetryJobsQueryDto } from './dto/query.dto.js';
+import type { HttpReply, HttpRequest } from './http-message.js';
+import { Operation } from './operation.js';
+import { readQuery } from './validation/read-input.js';
+
+const NOT_FOUND = { 404: 'The job does not exist.' };
+const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.' };
+const RETRY = { 200: 'The job is ready.', ...NOT_FOUND, 409: '`not_dead`: the job is not dead.' };
+const RETRY_MANY = { 200: 'The jobs that are ready again.' };
+const RUN = { 200: 'The job. It is unchanged if it was already ready or running.', ...FINISHED };
+const CANCEL = { 200: 'The job was cancelled.', 202: 'The job is running and was asked to stop.', ...FINISHED };
+const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job has not finished.' };
+
+/** Retries, runs, cancels and deletes jobs. */
+@ApiController('jobs', { tag: 'Jobs' })
+export class JobActionsController {
+  constructor(private readonly queue: QueueService) {}
+
+  /** Retry a dead job. It becomes ready, and its counters are reset to 0. */
+  @Post(':id/retry')
+  @HttpCode(200)
+  @Operation({ id: 'retryJob', responses: RETRY })
+  async retry(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
+    return toJobDto(await this.queue.retry(params.id));
+  }
+
+  /** Retry a page of dead jobs. Repeat the request with `next_cursor` until that is null. */
+  @Post('retry')
+  @HttpCode(200)
+  @Operation({ id: 'retryJobs', query: RetryJobsQueryDto, responses: RETRY_MANY })
+  async retryMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
+    const { ids, nextCursor } = await this.queue.redriveMany(readQuery(RetryJobsQueryDto, http));
+    return { ids, next_cursor: nextCursor };
+  }
+
+  /** Run a delayed job now. */
+  @Post(':id/run')
+  @HttpCode(200)
+  @Operation({ id: 'runJob', lenient: true, responses: RUN })
+  async runNow(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
+    return toJobDto(await this.queue.runNow(params.id));
+  }
+
+  /** Cancel a job. The job is kept, in the state `cancelled`. */
+  @Post(':id/cancel')
+  @Operation({ id: 'requestJobCancellation', responses: CANCEL })
+  async cancel(@Req() { params }: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
+    const job = await this.queue.cancel(params.id);
+    reply.status(job.state === 'cancelled' ? 200 : 202);
+    return toJobDto(job);
+  }
+
+  /** Delete a finished job. Its id and its dedupe key can then be used again. */
+  @Post(':id/delete')
+  @HttpCode(200)
+  @Operation({ id: 'deleteJob', responses: DELETE })
+  async delete(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
+    return toJobDto(await this.queue.delete(params.id));
+  }
+
+  /** Alias of `POST /jobs/{id}/retry`. */
+  @Post(':id/redrive')
+  @HttpCode(200)
+  @Operation({ id: 'redriveJob', lenient: true, responses: RETRY })
+  redrive(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
+    return this.retry(http);
+  }
+
+  /** Alias of `POST /jobs/retry`. */
+  @Post('redrive')
+  @HttpCode(200)
+  @Operation({ id: 'redriveJobs', query: RetryJobsQueryDto, responses: RETRY_MANY })
+  redriveMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
+    return this.retryMany(http);
+  }
+
+  /** Alias of `POST /jobs/{id}/cancel`. It does not delete the job. */
+  @Delete(':id')
+  @Operation({ id: 'cancelJob', lenient: true, responses: CANCEL })
+  cancelByDelete(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
+    return this.cancel(http, reply);
+  }
+
+  /** Alias of `POST /jobs/{id}/delete`. */
+  @Post(':id/forget')
+  @HttpCode(200)
+  @Operation({ id: 'forgetJob', lenient: true, responses: DELETE })
+  forget(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
+    return this.delete(http);
+  }
+}
