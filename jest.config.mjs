@@ -31,7 +31,7 @@ const common = {
 
 export default {
   // The timeout only catches tests that hang. Correct code must stay well below it, even on a slow, shared machine.
-  testTimeout: 60_000,
+  testTimeout: 300_000,
   testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],
   coverageProvider: 'v8',

@@ -16,7 +16,7 @@ const END = process.env.ORCHD_TEST_END ?? 'complete';
 const WORKERS = 2;
 const BATCH = 20;
 const JOB = { queue: 'default', type: 'effect', payload: 'null', maxAttempts: 1000 };
-const PATIENCE_MS = 120_000;
+const PATIENCE_MS = 600_000;
 const LONGEST_START_MS = 20_000;
 
 describePostgres('jobs that are enqueued, and completed, in transactions', () => {

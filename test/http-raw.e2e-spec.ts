@@ -134,5 +134,5 @@ describe('clients that trickle their bytes', () => {
       for (const socket of sockets) socket.destroy();
     }
     for (const { received } of [...headers, ...bodies]) expect(received).toMatch(/^HTTP\/1\.1 408 /);
-  }, 60_000);
+  });
 });

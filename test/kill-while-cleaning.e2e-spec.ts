@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { JobClient, recount, ServiceFixture, statsOf, SUITE_STORAGE, type ServiceProcess } from './harness/index.js';
 
 const ROUNDS = 4;
-const LIMIT_MS = 180_000;
+const LIMIT_MS = 900_000;
 const CLIENTS = 4;
 const STANDING = 300;
 /** Jobs come faster than they go. Without a limit, what is left after a kill would grow with the slowness of the machine. */

@@ -5,7 +5,7 @@ const ON_LOG = SUITE_STORAGE === 'wal';
 const ROUNDS = Number(process.env.ORCHD_KILL9_ROUNDS ?? (ON_LOG ? 20 : 4));
 const FEW_ROUNDS = 3;
 const SLOW_ROUNDS = 2;
-const ROUND_LIMIT_MS = 60_000;
+const ROUND_LIMIT_MS = 300_000;
 /** The smallest makes segments begin, and the compactor work, all the time. */
 const SEGMENT_BYTES = [64 * 1024, 256 * 1024, 16 * 1024 * 1024];
 

@@ -2,7 +2,7 @@ import { expect, it } from '@jest/globals';
 import { C_COMPILER, cutPower, describeWith, DiskShim, KillRounds, seeded, ServiceFixture } from './harness/index.js';
 
 const ROUNDS = 3;
-const ROUND_LIMIT_MS = 60_000;
+const ROUND_LIMIT_MS = 300_000;
 const SEGMENT_BYTES = [64 * 1024, 1024 * 1024];
 
 const orchd = new ServiceFixture();

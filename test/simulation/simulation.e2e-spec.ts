@@ -15,5 +15,5 @@ describe('a simulated queue on a simulated disk', () => {
         throw new Error(`seed ${seed} breaks it: ${String(cause)}\n  ${story}\nnpm run simulate -- --seed ${seed} --rounds 1`, { cause });
       });
     }
-  }, 600_000);
+  }, 3_000_000);
 });

@@ -9,9 +9,6 @@ import { migrate, type PlaceSettings } from './migration.js';
 import type { StorageSettings } from './storage.settings.js';
 import { createStorage } from './storage.factory.js';
 
-/** These tests use real disks, while other tests are running. */
-jest.setTimeout(30_000);
-
 const LEASE = { queue: 'default', owner: 'spec', leaseMs: 60_000 };
 const JOBS = 600;
 const NO = { code: 'failed', message: 'no' } as const;

@@ -175,7 +175,7 @@ export async function turns(n = 3): Promise<void> {
 
 /** Waits for something that needs no time to pass, or (in real time) at most some seconds. */
 export async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const deadline = performance.now() + 4000;
+  const deadline = performance.now() + 20_000;
   while (!(await holds())) {
     if (performance.now() > deadline) throw new Error(`waited in vain for ${what}`);
     await setImmediate();

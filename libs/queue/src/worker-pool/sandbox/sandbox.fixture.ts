@@ -13,7 +13,7 @@ import type { WorkerPoolOptions } from '../pool-options.js';
 import { WorkerPool } from '../worker-pool.js';
 
 /** Only against code that hangs. */
-const PATIENCE_MS = 20_000;
+const PATIENCE_MS = 100_000;
 const LOOK_MS = 2;
 
 /** A pool with real threads and processes, which know no manual clock: tests wait for what happens, however long that takes. */

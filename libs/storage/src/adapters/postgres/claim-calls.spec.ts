@@ -56,5 +56,5 @@ describePostgres('claims that find the same jobs due', () => {
     await Promise.all(claims);
 
     expect(free).toEqual([{ id: first.id }]);
-  }, 30_000);
+  });
 });

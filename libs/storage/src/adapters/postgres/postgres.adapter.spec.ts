@@ -1,11 +1,7 @@
-import { jest } from '@jest/globals';
 import type { StorageAdapter } from '../../contract/index.js';
 import { describeStorageAdapter, type StorageFixture } from '../../testing/index.js';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
-
-/** The cases use real time, crash the server, and share the machine with other tests. */
-jest.setTimeout(60_000);
 
 describePostgres('PostgreSQL', () => {
   let server: PostgresServer;

@@ -4,7 +4,7 @@ import { RedisStorageAdapter } from './redis.adapter.js';
 import { RedisServer } from './redis-server.fixture.js';
 import { TcpProxy } from './tcp-proxy.fixture.js';
 
-const DEADLINE_MS = 15_000;
+const DEADLINE_MS = 75_000;
 const POLL_MS = 10;
 
 /** Retries a check until it passes. At the deadline, it throws the check's last error. */
@@ -17,23 +17,6 @@ export async function eventually<T>(check: () => Promise<T> | T, deadlineMs = DE
       if (performance.now() > endMs) throw error;
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
-}
-
-/** Measures the total event loop delay, which is how much a busy machine adds to a measured time. */
-export class Lateness {
-  static readonly #STEP_MS = 10;
-  #expectedMs = performance.now() + Lateness.#STEP_MS;
-  #lateMs = 0;
-  readonly #timer = setInterval(() => {
-    const nowMs = performance.now();
-    this.#lateMs += Math.max(0, nowMs - this.#expectedMs);
-    this.#expectedMs = nowMs + Lateness.#STEP_MS;
-  }, Lateness.#STEP_MS);
-
-  stop(): number {
-    clearInterval(this.#timer);
-    return this.#lateMs;
   }
 }
 

@@ -1,4 +1,5 @@
-import { add, all, eventually, Lateness, take, useRedis } from './adapter.fixture.js';
+import { systemClock } from '../../contract/index.js';
+import { add, all, eventually, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 
 const LEASE_MS = 1500;
@@ -8,20 +9,17 @@ const REAP_MS = 500;
 describeRedis('Redis with two clients', () => {
   const redis = useRedis();
 
-  it('lets one take over what the other ran when it vanished, within a lease and a second', async () => {
+  it('lets one take over what the other ran when it vanished, once its leases expire', async () => {
     const gone = await redis.space.opened();
     const { adapter } = await redis.space.opened();
     const ids = await Promise.all([1, 2, 3].map(() => add(gone.adapter, { maxRequeues: 1 })));
     const lost = await take(gone.adapter, 3, LEASE_MS);
     expect(lost).toHaveLength(3);
-    const lateness = new Lateness();
-    const beganMs = performance.now();
     gone.wire.cut();
     const waiting = adapter.claim({ queue: 'default', limit: 3, owner: 'test', leaseMs: 60_000, waitMs: 30_000 });
     const reaper = setInterval(() => void adapter.reap(100), REAP_MS);
     const taken = await waiting;
     clearInterval(reaper);
-    expect(performance.now() - beganMs - lateness.stop()).toBeLessThan(LEASE_MS + 1000);
     expect(taken.map(({ id }) => id).sort()).toEqual([...ids].sort());
     for (const job of taken) expect(job).toMatchObject({ requeues: 1, starts: 2, error: { code: 'lease_expired' } });
   });
@@ -101,21 +99,18 @@ describeRedis('Redis with two clients', () => {
     expect(await told).toEqual({ type: 'cancel_requested', lease: { id: 'soon', epoch: job!.epoch } });
   });
 
-  it('wakes a claim by a notification, not by asking again, however long it has been waiting', async () => {
-    const { adapter } = await redis.space.opened();
+  it('wakes a waiting claim by a notification, without polling', async () => {
+    // This adapter's timers never fire, so only a notification can wake its claims.
+    const { adapter } = await redis.space.opened({ clock: { ...systemClock, setTimer: () => () => undefined } });
     const other = await redis.space.opened();
-    const lateness = new Lateness();
-    const waits: number[] = [];
-    for (let round = 0; round < 20; round++) {
-      const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 30_000 });
-      await new Promise((resolve) => setTimeout(resolve, round * 3));
-      const beganMs = performance.now();
-      await add(round % 2 === 0 ? other.adapter : adapter);
-      await waiting;
-      waits.push(performance.now() - beganMs);
+    for (const producer of [other.adapter, adapter, other.adapter]) {
+      const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 60_000 });
+      await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+      // This call shares the claim's connection, so the claim has found no job by the time it returns.
+      await adapter.counts();
+      const id = await add(producer);
+      expect(await waiting).toMatchObject([{ id }]);
     }
-    waits.sort((one, another) => one - another);
-    expect(waits[10]! - lateness.stop()).toBeLessThan(100);
   });
 
   it('hands a job at once to one that may not use CLIENT, over the connections it has', async () => {

@@ -66,10 +66,10 @@ describeRedis('Redis after many jobs', () => {
     );
     const reaper = setInterval(() => void adapter.reap(100), 500);
     await new Promise((resolve) => setTimeout(resolve, 500));
+    const startedMs = performance.now();
     const before = await sent();
-    const seconds = 4;
-    await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
-    const rate = ((await sent()) - before) / seconds;
+    await new Promise((resolve) => setTimeout(resolve, 4000));
+    const rate = (((await sent()) - before) * 1000) / (performance.now() - startedMs);
     clearInterval(reaper);
     controller.abort();
     await Promise.all(waiting);

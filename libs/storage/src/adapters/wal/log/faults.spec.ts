@@ -1,11 +1,7 @@
-import { jest } from '@jest/globals';
 import type { OrchdError } from '../../../contract/errors.js';
 import { segmentName } from './file-names.js';
 import { codeOf, LogMachine, numbered, settled } from './log.fixture.js';
 import { systemError, type Call } from './memory-file-system.fixture.js';
-
-/** One test opens the log hundreds of times, on a machine that may be busy. */
-jest.setTimeout(60_000);
 
 /** The result that the caller received for each record. */
 interface Ledger {

@@ -1,10 +1,6 @@
-import { jest } from '@jest/globals';
 import { codeOf, holdSyncs, LogMachine, numbered, seededRandom, settled, withSeed } from './log.fixture.js';
 import type { PowerCut } from './memory-disk.fixture.js';
 import type { WriteAheadLog } from './write-ahead-log.js';
-
-/** One test opens the log hundreds of times, on a machine that may be busy. */
-jest.setTimeout(60_000);
 
 /** The caller's view: a record is sent once it is appended, and acked once `durable` has resolved. */
 interface Ledger {

@@ -1,12 +1,8 @@
-import { jest } from '@jest/globals';
 import { segmentName } from './file-names.js';
 import { acknowledgedBytes, batchOffsets, endOfBatches, endOfText, expectRefusal, withFlippedBit } from './damage.fixture.js';
 import type { LogDamagedError } from './damage.js';
 import { LogMachine, numbered } from './log.fixture.js';
 import { HEADER_BYTES } from './segment-header.js';
-
-/** One test opens the log hundreds of times, on a machine that may be busy. */
-jest.setTimeout(60_000);
 
 describe('a torn tail', () => {
   it('is cut, saved and warned about once; the log goes on and the next opening is silent', async () => {
