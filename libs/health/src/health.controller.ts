@@ -3,7 +3,7 @@ import { HealthCheck, HealthCheckService, type HealthCheckResult } from '@nestjs
 import { StorageHealthIndicator } from './storage.health.js';
 import { WorkerPoolHealthIndicator } from './worker-pool.health.js';
 
-/** Two questions, never one: a process that is alive but not ready must get no requests, and must not be killed for it. */
+/** Serves separate liveness and readiness probes, because a process that is not ready should get no traffic but must not be killed. */
 @Controller({ version: VERSION_NEUTRAL })
 export class HealthController {
   constructor(
@@ -12,13 +12,13 @@ export class HealthController {
     private readonly workers: WorkerPoolHealthIndicator,
   ) {}
 
-  /** 200 while the event loop turns. Looks at nothing else, or a full disk would have the process restarted for ever. */
+  /** Returns 200 while the event loop runs. It checks nothing else, because a full disk would otherwise cause endless restarts. */
   @Get('healthz')
   live(): { status: 'ok' } {
     return { status: 'ok' };
   }
 
-  /** 200 when jobs are taken and done here; else 503. The body is Terminus' own, with the keys `storage` and `workers`. */
+  /** Returns 200 if this process can accept and run jobs, otherwise 503. The Terminus body has the keys `storage` and `workers`. */
   @Get('readyz')
   @HealthCheck({ swaggerDocumentation: false })
   ready(): Promise<HealthCheckResult> {

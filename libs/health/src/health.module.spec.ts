@@ -75,6 +75,15 @@ describe('HealthModule', () => {
     expect((await get('/readyz')).status).toBe(200);
   });
 
+  it('does not reveal the address of a database server', async () => {
+    const { storage, get } = await application([QueueModule.forRoot()]);
+    Object.defineProperty(storage, 'capabilities', { value: { ...storage.capabilities, shared: true } });
+    storage.unwell = { state: 'open', writable: false, reason: 'getaddrinfo ENOTFOUND db.internal' };
+    const { status, body } = await get('/readyz');
+    expect(status).toBe(503);
+    expect(JSON.stringify(body)).not.toContain('db.internal');
+  });
+
   it.each([
     ['is full', { state: 'full', writable: false, reason: 'the disk is full' } as const],
     ['has failed', { state: 'failed', writable: false, reason: 'fsync failed' } as const],

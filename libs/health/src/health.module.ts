@@ -5,16 +5,17 @@ import { StorageHealthIndicator } from './storage.health.js';
 import { WorkerPoolHealthIndicator } from './worker-pool.health.js';
 
 /**
- * `GET /healthz` and `GET /readyz` for any Nest application with `StorageModule`; `QueueModule` and `WorkerPoolModule` are looked at where
- * they are. The indicators are exported for applications that write their own controller: import the module without `forRoot` for that.
+ * Provides health indicators for a Nest application with `StorageModule`. They also check `QueueModule` and `WorkerPoolModule` if present.
+ * To use them in your own controller, import the module without `forRoot`.
  */
 @Module({
-  // A failed check is an answer, not an event to log: probes ask again every few seconds.
+  // Failed checks are not logged, because probes repeat every few seconds.
   imports: [TerminusModule.forRoot({ logger: false })],
   providers: [StorageHealthIndicator, WorkerPoolHealthIndicator],
   exports: [StorageHealthIndicator, WorkerPoolHealthIndicator, TerminusModule],
 })
 export class HealthModule {
+  /** Also mounts `GET /healthz` and `GET /readyz`. */
   static forRoot(): DynamicModule {
     return { module: HealthModule, controllers: [HealthController] };
   }

@@ -2,7 +2,7 @@ import { Injectable, Optional } from '@nestjs/common';
 import { HealthIndicatorService, type HealthIndicatorResult } from '@nestjs/terminus';
 import { QueueService, WorkerPool } from '@orchd/queue';
 
-/** Up while this process takes jobs and, where it has workers, at least one of them is healthy. */
+/** Reports up while this process accepts jobs and, if it has workers, at least one of them is healthy. */
 @Injectable()
 export class WorkerPoolHealthIndicator {
   constructor(
@@ -11,6 +11,7 @@ export class WorkerPoolHealthIndicator {
     @Optional() private readonly pool?: WorkerPool,
   ) {}
 
+  /** Returns the result under `key`, which defaults to `workers`. It does not throw. */
   check<const Key extends string = 'workers'>(key: Key = 'workers' as Key): HealthIndicatorResult<Key> {
     const indicator = this.indicators.check<Key>(key);
     if (this.queue?.draining || this.pool?.draining) return indicator.down({ message: 'draining' });
