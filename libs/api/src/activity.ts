@@ -15,7 +15,7 @@ interface Figures {
   longestWaitMs: number;
 }
 
-/** What the workers of this process did in the last hour, by minute and queue. Longer histories are for a collector of metrics. */
+/** Records the last hour of this process's work by minute and queue. Longer histories belong in a metrics system. */
 export class Activity {
   readonly #process = randomUUID();
   #minutes: Minute[] = [];
@@ -26,15 +26,15 @@ export class Activity {
     this.#figuresOf(queue)[how]++;
   }
 
-  /** Some job has waited for so long, whether or not it runs by now. */
+  /** Records that a job has waited this long, whether or not it has started since. */
   waited(queue: string, ms: number): void {
     const figures = this.#figuresOf(queue);
     if (ms > figures.longestWaitMs) figures.longestWaitMs = ms;
   }
 
-  /** Of one queue, or of all together. */
+  /** Reports on one queue, or on all queues combined. */
   lastHour(only?: string): ActivityDto {
-    const from = this.#present().at - (MINUTES - 1) * MINUTE_MS;
+    const from = this.#currentMinute().at - (MINUTES - 1) * MINUTE_MS;
     const zeroes = () => new Array<number>(MINUTES).fill(0);
     const [done, died, waits] = [zeroes(), zeroes(), zeroes()];
     for (const { at, queues } of this.#minutes) {
@@ -50,19 +50,19 @@ export class Activity {
   }
 
   #figuresOf(queue: string): Figures {
-    const { queues } = this.#present();
+    const { queues } = this.#currentMinute();
     let figures = queues.get(queue);
     if (figures === undefined) queues.set(queue, (figures = { done: 0, died: 0, longestWaitMs: 0 }));
     return figures;
   }
 
-  #present(): Minute {
+  #currentMinute(): Minute {
     const at = Math.floor(this.now() / MINUTE_MS) * MINUTE_MS;
     const last = this.#minutes.at(-1);
     if (last?.at === at) return last;
     const minute = { at, queues: new Map<string, Figures>() };
-    // The clock may have been set back: what it has not reached yet is no past.
-    this.#minutes = [...this.#minutes.filter((one) => one.at < at && one.at > at - MINUTES * MINUTE_MS), minute];
+    // The clock may have been set back, so minutes in the future are dropped too.
+    this.#minutes = [...this.#minutes.filter((past) => past.at < at && past.at > at - MINUTES * MINUTE_MS), minute];
     return minute;
   }
 }

@@ -1,4 +1,4 @@
-import { applyDecorators, Controller, SetMetadata, UseFilters, UseGuards, VERSION_NEUTRAL } from '@nestjs/common';
+import { applyDecorators, Controller, SetMetadata, UseFilters, UseGuards, VERSION_NEUTRAL, type ExecutionContext } from '@nestjs/common';
 import { ApiGuard, PAGE } from './access.js';
 import { HttpErrorFilter } from './http-error.filter.js';
 import { InputGuard } from './input.guard.js';
@@ -10,6 +10,11 @@ interface ControllerOptions {
   readonly tag?: string;
   /** Whether the controller serves the dashboard's files, which need no token. */
   readonly isPage?: boolean;
+}
+
+/** Returns whether a request is for a route of `OrchdApiModule`. A global guard can use it to let such requests through. */
+export function isOrchdRoute(context: Pick<ExecutionContext, 'getClass'>): boolean {
+  return Reflect.hasMetadata(PAGE, context.getClass());
 }
 
 /** Declares a controller of the API. Access is checked, and errors keep orchd's format whatever filters the application has. */

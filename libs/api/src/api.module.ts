@@ -1,24 +1,25 @@
-import { Module, type DynamicModule } from '@nestjs/common';
+import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
-import { InvalidArgumentError } from '@orchd/storage';
-import { API_GUARDS, API_OPTIONS, type OrchdApiOptions } from './api-options.js';
+import { API_GUARDS, API_OPTIONS, assertAccessControl, ignoredOptions, type OrchdApiOptions } from './api-options.js';
 import { JOB_CONTROLLERS, MONITORING_CONTROLLERS } from './controllers.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
+import { mountController } from './mount-controller.js';
 
-/**
- * The HTTP API of orchd, its dashboard and its metrics, for any Nest application with `StorageModule` and `QueueModule`, on Fastify and on
- * Express. The service mounts the same module.
- */
+/** Adds orchd's HTTP API, dashboard and metrics to a Nest application on Fastify or Express. It needs `StorageModule` and `QueueModule`. */
 @Module({})
 export class OrchdApiModule {
+  /**
+   * Configures the module. It logs a warning for each option that has no effect.
+   *
+   * @throws `InvalidArgumentError` if neither `token` nor `guards` is set, or if the token is too short.
+   */
   static forRoot(options: OrchdApiOptions): DynamicModule {
+    assertAccessControl(options);
+    for (const warning of ignoredOptions(options)) new Logger(OrchdApiModule.name).warn(warning);
     const { path = '', takesJobs = true } = options;
     const guards = 'guards' in options ? [...options.guards] : [];
-    if ('token' in options ? !options.token : !('guards' in options || 'isAccessChecked' in options))
-      throw new InvalidArgumentError('token', 'must be set, unless `guards` control the access');
-    if ('token' in options && !/^[!-~]{16,}$/.test(options.token))
-      throw new InvalidArgumentError('token', 'must have 16 or more characters, all of them ASCII and none a blank or a line end');
+    const controllers = [...MONITORING_CONTROLLERS, ...(takesJobs ? JOB_CONTROLLERS : [])];
     return {
       module: OrchdApiModule,
       imports: [
@@ -30,9 +31,9 @@ export class OrchdApiModule {
         DeliveryMetrics,
         DeadJobs,
         { provide: API_OPTIONS, useValue: options },
-        { provide: API_GUARDS, inject: guards, useFactory: (...made: unknown[]) => made },
+        { provide: API_GUARDS, inject: guards, useFactory: (...instances: unknown[]) => instances },
       ],
-      controllers: [...MONITORING_CONTROLLERS, ...(takesJobs ? JOB_CONTROLLERS : [])],
+      controllers: controllers.map((controller) => mountController(controller, options)),
     };
   }
 }

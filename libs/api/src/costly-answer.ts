@@ -1,10 +1,10 @@
-/** What takes less is asked anew each time. */
+/** A result that is computed faster than this is not cached. */
 const CHEAP_MS = 20;
-/** An answer serves for so many times as long as it took, which bounds the share of the storage's time that open pages take. */
+/** A result is cached for this multiple of the time it took, which limits the load that open dashboards put on the storage. */
 const REUSE = 100;
 const OLDEST_MS = 30_000;
 
-/** A figure that goes through many jobs, and that every open dashboard asks for. Callers that come while it is made share it. */
+/** Caches a result that scans many jobs and that every open dashboard requests. Concurrent callers share one computation. */
 export class CostlyAnswer<T> {
   #last: { readonly answer: Promise<T>; readonly key: unknown; untilMs: number } | null = null;
 
@@ -13,14 +13,14 @@ export class CostlyAnswer<T> {
     private readonly nowMs: () => number = () => performance.now(),
   ) {}
 
-  /** @param key something cheap that tells a change: an answer that was made with another key is outdated */
+  /** @param key A cheap value that changes with the data. A result that was computed with another key is stale. */
   get(key?: unknown): Promise<T> {
-    const begunMs = this.nowMs();
+    const startMs = this.nowMs();
     const last = this.#last;
-    if (last !== null && (last.untilMs === Infinity || (begunMs < last.untilMs && key === last.key))) return last.answer;
+    if (last !== null && (last.untilMs === Infinity || (startMs < last.untilMs && key === last.key))) return last.answer;
     const next = (this.#last = { answer: this.make(), key, untilMs: Infinity });
     const keep = (): void => {
-      const tookMs = this.nowMs() - begunMs;
+      const tookMs = this.nowMs() - startMs;
       next.untilMs = tookMs < CHEAP_MS ? 0 : this.nowMs() + Math.min(REUSE * tookMs, OLDEST_MS);
     };
     next.answer.then(keep, () => (next.untilMs = 0));

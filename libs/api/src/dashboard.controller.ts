@@ -9,7 +9,7 @@ import { PAGE_FOLDER } from './package-files.js';
 const FILE = /^[a-z-]+[.](js|css|svg)$/;
 const CONTENT_TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css', svg: 'image/svg+xml' } as const;
 
-/** Nothing from elsewhere, and into no other page: what it shows may be secret, and its buttons act. */
+/** The page loads nothing from other origins and cannot be framed, because it shows sensitive data and can change jobs. */
 const HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -18,12 +18,12 @@ const HEADERS = {
   'cache-control': 'no-cache',
 };
 
-/** The page for people. It holds no data: its script asks the API, with the token where there is one. */
+/** Serves the dashboard. Its files contain no data: the script calls the API, with the token if one is required. */
 @ApiController('dashboard', { isPage: true })
 export class DashboardController {
   @Get()
   async page(@Req() { url }: HttpRequest, @Res() reply: HttpReply): Promise<void> {
-    // Its files are named relative to the address without a slash at the end, so that it works under any path of a proxy.
+    // The page uses relative URLs so that it works under any proxy path. They resolve correctly only without a trailing slash.
     if (/^[^?]*[/]([?]|$)/.test(url)) {
       reply.redirect('../dashboard');
       return;

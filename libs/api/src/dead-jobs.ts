@@ -5,19 +5,18 @@ import { CostlyAnswer } from './costly-answer.js';
 import type { ErrorGroupDto, ErrorsDto } from './dto/stats.dto.js';
 
 const HOUR_MS = 3_600_000;
-/** An error with so many wordings, or with several that came once, has something in it that differs from job to job, such as an id. */
+/** An error with this many variants, or with several that occurred once, contains something job-specific such as an id. */
 const MANY_WORDINGS = 5;
-const LONGEST_ERROR = 300;
-/** Mail addresses, numbers, and what looks like an id. */
+const MAX_ERROR_LENGTH = 300;
+/** Matches email addresses, numbers and anything that looks like an id. */
 const VARIES = /[\w.+-]{1,64}@[\w.-]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-z]*[0-9])[0-9a-z_-]{16,}|[0-9]+([.,:][0-9]+)*/gi;
 
-/** Dead jobs that are looked at, those that died last. */
-const MOST_DEAD = 10_000;
+const MAX_JOBS_SCANNED = 10_000;
 
-/** The errors of the jobs that died last. */
+/** Summarizes the errors of the jobs that died most recently. */
 @Injectable()
 export class DeadJobs {
-  readonly #errors = new CostlyAnswer(() => this.#look());
+  readonly #errors = new CostlyAnswer(() => this.#scan());
 
   constructor(private readonly queue: QueueService) {}
 
@@ -26,14 +25,14 @@ export class DeadJobs {
     return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead);
   }
 
-  async #look(): Promise<ErrorsDto> {
+  async #scan(): Promise<ErrorsDto> {
     const dead: Job[] = [];
     let cursor: string | undefined;
     do {
       const page = await this.queue.list({ state: 'dead', order: 'ended', limit: LIMITS.list, brief: true, ...(cursor && { cursor }) });
       dead.push(...page.jobs);
       cursor = page.nextCursor ?? undefined;
-    } while (cursor !== undefined && dead.length < MOST_DEAD);
+    } while (cursor !== undefined && dead.length < MAX_JOBS_SCANNED);
     const errors = groupDeadJobs(dead, Date.now());
     return {
       errors,
@@ -44,13 +43,13 @@ export class DeadJobs {
   }
 }
 
-/** Jobs with one wording or pattern of their error. */
+/** Jobs whose errors have the same text or pattern. */
 interface Cause {
   readonly error: string;
   readonly jobs: readonly Job[];
 }
 
-/** Groups dead jobs by what they died of: 5,000 failures may have one cause. First the largest groups of the last hour, then of all time. */
+/** Groups dead jobs by cause, because 5,000 failures may have only one. Groups are sorted by size in the last hour, then in total. */
 export function groupDeadJobs(jobs: readonly Job[], now: number): ErrorGroupDto[] {
   const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`)
     .flatMap((ofType) => mergeWords(mergeNumbers(ofType)))
@@ -69,7 +68,7 @@ function mergeNumbers(jobs: readonly Job[]): Cause[] {
   });
 }
 
-/** Merges single errors that have most of their words in common: the others are probably names or paths. */
+/** Merges one-off errors that share most of their words. The remaining words are probably names or paths. */
 function mergeWords(causes: readonly Cause[]): Cause[] {
   const single = causes.filter(({ jobs }) => jobs.length === 1).map((cause) => ({ ...cause, words: cause.error.split(' ') }));
   const merged = groupsOf(single, ({ words }) => `${words.length} ${words[0]}`).flatMap((alike): Cause[] => {
@@ -93,7 +92,7 @@ function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
 }
 
 function firstLine({ error }: Job): string {
-  return (error?.message.split('\n', 1)[0] ?? '').slice(0, LONGEST_ERROR);
+  return (error?.message.split('\n', 1)[0] ?? '').slice(0, MAX_ERROR_LENGTH);
 }
 
 function group({ error, jobs }: Cause, now: number): ErrorGroupDto {

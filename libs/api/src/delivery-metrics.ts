@@ -4,24 +4,24 @@ import { Counter, Histogram, Registry } from 'prom-client';
 import { Activity } from './activity.js';
 
 const MS_PER_S = 1000;
-/** From a job that only writes a line to one that runs for an hour. */
+/** The buckets range from a job that writes one line to a job that runs for an hour. */
 const BUCKETS_S = [0.001, 0.005, 0.025, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600];
 
-/** What the workers of this process tell of each delivery, in the registry that `/metrics` shows. */
+/** Records each delivery of this process in the registry that `/metrics` serves. */
 @Injectable()
 export class DeliveryMetrics {
   readonly registry = new Registry();
   readonly activity = new Activity();
   readonly #waited = new Histogram({
     name: 'orchd_job_wait_seconds',
-    help: 'From the moment a job could begin until a worker first took it.',
+    help: 'Time from when a job became due until it first started.',
     labelNames: ['queue'],
     buckets: BUCKETS_S,
     registers: [this.registry],
   });
   readonly #ran = new Histogram({
     name: 'orchd_job_duration_seconds',
-    help: 'How long handlers ran, by type and how it ended.',
+    help: 'Handler run time, by job type and outcome.',
     labelNames: ['type', 'outcome'],
     buckets: BUCKETS_S,
     registers: [this.registry],

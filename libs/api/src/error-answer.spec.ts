@@ -61,7 +61,7 @@ describe('an error answer', () => {
     undefined,
     0,
     { statusCode: 200 },
-    new HttpException('teapot', 418),
+    new HttpException('secret', 500),
   ])('for anything else (%p) is 500 and tells nothing of it', (error) => {
     expect(errorAnswer(error)).toEqual({ body: { statusCode: 500, code: 'internal', message: 'internal error' }, headers: {} });
   });

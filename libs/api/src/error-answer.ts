@@ -3,7 +3,7 @@ import { InvalidArgumentError, OrchdError } from '@orchd/storage';
 import type { ErrorDto } from './dto/error.dto.js';
 import { HttpProblem, type HttpErrorCode } from './http-problem.js';
 
-/** The one table from what went wrong to what a client is told (R13, R15). Every 503 carries `Retry-After`. */
+/** The HTTP status of each error code (R13, R15). */
 export const ERROR_STATUS: Readonly<Record<HttpErrorCode, number>> = {
   invalid_argument: 400,
   malformed_request: 400,
@@ -23,6 +23,8 @@ export const ERROR_STATUS: Readonly<Record<HttpErrorCode, number>> = {
   unsupported_media_type: 415,
   expectation_failed: 417,
   headers_too_large: 431,
+  too_many_requests: 429,
+  rejected: 400, // The status that the application chose replaces this one.
   internal: 500,
   not_open: 503,
   storage_unavailable: 503,
@@ -39,8 +41,8 @@ export const ERROR_STATUS: Readonly<Record<HttpErrorCode, number>> = {
 
 const RETRY_AFTER_S = 1;
 
-/** Nest and its platforms refuse by status; their texts name their own parts, so they are not passed on. */
-const OF_FRAMEWORKS = new Map<number, [HttpErrorCode, string]>([
+/** Nest and its platforms report errors by status. Their messages mention their internals, so they are replaced. */
+const FRAMEWORK_ERRORS = new Map<number, [HttpErrorCode, string]>([
   [400, ['malformed_request', 'the request is malformed']],
   [401, ['unauthorized', 'the application requires authentication']],
   [403, ['forbidden', 'the application does not allow it']],
@@ -50,14 +52,16 @@ const OF_FRAMEWORKS = new Map<number, [HttpErrorCode, string]>([
   [414, ['uri_too_long', 'the address is too long']],
   [415, ['unsupported_media_type', 'the content type must be application/json']],
   [431, ['headers_too_large', 'the header fields are too large']],
+  [429, ['too_many_requests', "the application's rate limit was exceeded"]],
 ]);
 
+/** The body and headers of an error response. */
 export interface ErrorAnswer {
   readonly body: ErrorDto;
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** What a client is told about an error. What is unknown becomes `internal`, without its message: the log has it. */
+/** Converts an error to a response. An unknown error becomes `internal`, and its message is withheld from the client. */
 export function errorAnswer(error: unknown): ErrorAnswer {
   if (error instanceof HttpProblem) return answer(error.code, error.message, error.details.fields, error.details.headers);
   if (error instanceof InvalidArgumentError) {
@@ -67,7 +71,11 @@ export function errorAnswer(error: unknown): ErrorAnswer {
   }
   if (error instanceof OrchdError) return answer(error.code, error.message);
   const status = error instanceof HttpException ? error.getStatus() : (error as { statusCode?: unknown } | null)?.statusCode;
-  return answer(...(OF_FRAMEWORKS.get(Number(status)) ?? (['internal', 'internal error'] as const)));
+  const known = FRAMEWORK_ERRORS.get(Number(status));
+  if (known) return answer(...known);
+  if (!(error instanceof HttpException) || status === 500) return answer('internal', 'internal error');
+  // A guard or interceptor of the application chose this status.
+  return { body: { statusCode: error.getStatus(), code: 'rejected', message: 'the application rejected the request' }, headers: {} };
 }
 
 function answer(code: HttpErrorCode, message: string, fields?: ErrorDto['fields'], headers: ErrorAnswer['headers'] = {}): ErrorAnswer {
@@ -78,7 +86,7 @@ function answer(code: HttpErrorCode, message: string, fields?: ErrorDto['fields'
   };
 }
 
-/** `jobs[1].runAt` -> `jobs[1].run_at`; the names within payload and meta are the sender's. */
+/** Turns `jobs[1].runAt` into `jobs[1].run_at`. Names inside `payload` and `meta` belong to the client and are left alone. */
 function snakeCase(field: string): string {
   return field.replace(/^[^]*?(?=payload|meta\.|$)/, (ours) => ours.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`));
 }

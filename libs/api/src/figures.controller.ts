@@ -12,7 +12,7 @@ import { readQuery } from './validation/read-input.js';
 
 const SAMPLE_MS = 30_000;
 
-/** What is wrong and what goes on, for operators. */
+/** Reports errors and recent activity to operators. */
 @ApiController('', { tag: 'Stats' })
 export class FiguresController implements OnModuleInit, OnModuleDestroy {
   readonly #log = new Logger('figures');
@@ -25,7 +25,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   ) {}
 
   onModuleInit(): void {
-    this.#timer = setInterval(() => void this.#lookAtWaiting(), SAMPLE_MS).unref();
+    this.#timer = setInterval(() => void this.#sampleWaitTimes(), SAMPLE_MS).unref();
   }
 
   onModuleDestroy(): void {
@@ -46,18 +46,18 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   @Operation({ id: 'getActivity', query: ActivityQueryDto, responses: { 200: 'The activity in each minute.' } })
   async activity(@Req() http: HttpRequest): Promise<ActivityDto> {
     const { queue } = readQuery(ActivityQueryDto, http);
-    await this.#lookAtWaiting();
+    await this.#sampleWaitTimes();
     return this.metrics.activity.lastHour(queue);
   }
 
-  /** Jobs that no worker takes are in no worker's report. */
-  async #lookAtWaiting(): Promise<void> {
+  /** Workers report a wait only when they start a job, so jobs that are still waiting must be sampled. */
+  async #sampleWaitTimes(): Promise<void> {
     try {
       for (const { queue, paused, oldest_at: at } of await listQueues(this.storage)) {
         if (!paused && at !== null) this.metrics.activity.waited(queue, Date.now() - at);
       }
     } catch (error) {
-      this.#log.debug(`cannot tell how long jobs wait: ${String(error)}`);
+      this.#log.debug(`cannot sample wait times: ${String(error)}`);
     }
   }
 }

@@ -3,7 +3,14 @@ import { HttpAdapterHost } from '@nestjs/core';
 import { errorAnswer } from './error-answer.js';
 import { keepUntilRead, type HttpReply, type HttpRequest } from './http-message.js';
 
-/** Every error of a request ends here: refusals of the framework, of our own and of the storage. */
+const answered = new WeakSet<HttpReply>();
+
+/** Records that a response is on its way. Fastify may send it later, so `isHeadersSent` alone would allow a second one. */
+export function markAnswered(reply: HttpReply): void {
+  answered.add(reply);
+}
+
+/** Sends every error in the API's format, whether it comes from the framework, the API or the storage. It logs unexpected errors. */
 @Catch()
 export class HttpErrorFilter implements ExceptionFilter {
   readonly #logger = new Logger('HTTP');
@@ -12,7 +19,8 @@ export class HttpErrorFilter implements ExceptionFilter {
 
   catch(error: unknown, context: ArgumentsHost): void {
     const reply = context.switchToHttp().getResponse<HttpReply>();
-    if (this.host.httpAdapter.isHeadersSent(reply)) return;
+    if (answered.has(reply) || this.host.httpAdapter.isHeadersSent(reply)) return;
+    markAnswered(reply);
     const health = failedHealthCheck(error);
     if (health) {
       reply.status(503).send(health);
@@ -29,7 +37,7 @@ export class HttpErrorFilter implements ExceptionFilter {
   }
 }
 
-/** `/readyz` that is not ready: its body has Terminus' shape, which probes and people know. */
+/** A failed `/readyz` keeps the Terminus format, which probes and operators expect. */
 function failedHealthCheck(error: unknown): object | null {
   const body = error instanceof HttpException ? error.getResponse() : null;
   return typeof body === 'object' && body !== null && 'details' in body ? body : null;

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 
-/** What the requests of Fastify and of Express have in common. */
+/** The parts of a request that Fastify and Express have in common. */
 export interface HttpRequest<Param extends string = never> {
   readonly method: string;
   readonly url: string;
@@ -8,11 +8,11 @@ export interface HttpRequest<Param extends string = never> {
   readonly params: Readonly<Record<Param, string>>;
   readonly query: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
-  /** Fastify's alone; Express has Node's request itself. */
+  /** Only Fastify has this field. An Express request is the Node request itself. */
   readonly raw?: IncomingMessage;
 }
 
-/** What their replies have in common. */
+/** The parts of a reply that Fastify and Express have in common. */
 export interface HttpReply {
   status(code: number): HttpReply;
   header(name: string, value: string): HttpReply;
@@ -31,26 +31,27 @@ function nodeResponse(reply: HttpReply): ServerResponse {
 }
 
 /**
- * For an answer that leaves before its request has arrived. To close the connection with bytes unread would reset it, and a client that still
- * sends would meet that before the answer. So Node reads the rest and throws it away; then the connection is closed, where it was to be.
+ * Keeps the connection open when a response is sent before the whole request has arrived. Closing it with unread bytes would reset it, and
+ * a client that is still sending would miss the response. Node discards the rest of the request, and the connection is then closed if it
+ * was going to be.
  */
 export function keepUntilRead(reply: HttpReply): void {
   const response = nodeResponse(reply);
   if (response.req.complete) return;
   const closes = !response.shouldKeepAlive;
-  // Fastify wants a connection closed after every body that it refused.
+  // Fastify asks to close the connection whenever it rejects a body.
   reply.removeHeader('connection');
   response.shouldKeepAlive = true;
   if (closes) response.req.once('end', () => response.req.socket.end());
 }
 
-/** Fires when the client is gone, or has been answered. */
+/** Returns a signal that aborts when the client disconnects or the response has been sent. */
 export function whenGone(reply: HttpReply): AbortSignal {
   const gone = new AbortController();
   const response = nodeResponse(reply);
   const { socket } = response.req;
   const abort = (): void => gone.abort();
-  // A server that lets clients end their half of a connection sees by that alone that they are gone.
+  // On a server that allows half-open connections, this event is the only sign that the client has left.
   socket.once('end', abort);
   response.once('close', () => {
     socket.off('end', abort);

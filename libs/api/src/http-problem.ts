@@ -1,6 +1,6 @@
 import type { ErrorCode } from '@orchd/storage';
 
-/** Errors that only HTTP has; the others are the codes of the contract. */
+/** The `code` of an error response: a code of the storage contract, or one that exists only over HTTP. */
 export type HttpErrorCode =
   | ErrorCode
   | 'malformed_request'
@@ -14,12 +14,14 @@ export type HttpErrorCode =
   | 'unsupported_media_type'
   | 'expectation_failed'
   | 'headers_too_large'
+  | 'too_many_requests'
+  | 'rejected'
   | 'internal';
 
-/** Field as the sender wrote it (`backoff.base_ms`, `jobs[3].type`) -> what is wrong with it. */
+/** Maps each invalid field, as the client wrote it (`backoff.base_ms`, `jobs[3].type`), to its problem. */
 export type FieldProblems = Map<string, string>;
 
-/** A refusal that HTTP itself makes, before the queue is asked. */
+/** An error that the HTTP layer raises before it calls the queue. `errorAnswer` turns it into a response. */
 export class HttpProblem extends Error {
   constructor(
     readonly code: HttpErrorCode,
@@ -30,10 +32,10 @@ export class HttpProblem extends Error {
   }
 }
 
-/** An answer lists no more problems than this: a batch may have 10,000 of them. */
+/** Limits the size of an error response, because a batch may have 10,000 problems. */
 export const MAX_PROBLEMS_SHOWN = 50;
 
-/** For one problem or more. */
+/** `problems` must not be empty. */
 export function invalidFields(problems: FieldProblems): HttpProblem {
   const shown = [...problems].slice(0, MAX_PROBLEMS_SHOWN);
   const [name, problem] = shown[0]!;

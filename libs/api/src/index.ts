@@ -1,3 +1,4 @@
+export { isOrchdRoute } from './api-controller.js';
 export type { OrchdApiOptions } from './api-options.js';
 export { OrchdApiModule } from './api.module.js';
 export type { PayloadRules } from './job-request.js';

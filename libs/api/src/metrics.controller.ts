@@ -11,48 +11,48 @@ import { Operation } from './operation.js';
 import { listQueues } from './queue-list.js';
 
 const MS_PER_S = 1000;
-/** A queue for each tenant would make a scrape hold up everything else; those with the most to do are told, and all that are paused. */
-const MOST_QUEUES = 1000;
+/** With a queue per tenant, a scrape could block the process. Paused queues are reported first, then those with the most ready jobs. */
+const MAX_QUEUES = 1000;
 
-/** Undefined: this kind of storage has no such figure, and then the line is not there. */
+/** If the value is undefined, this kind of storage does not have the figure, and the metric is omitted. */
 type Figure = readonly [name: string, help: string, value: (stats: ProcessStats, health: StorageHealth) => number | undefined];
 
 const GAUGES: readonly Figure[] = [
-  ['orchd_workers_configured', 'Workers of this process.', ({ workers }) => workers.configured],
-  ['orchd_workers_healthy', 'Workers that run and are not silent.', ({ workers }) => workers.healthy],
-  ['orchd_workers_busy', 'Workers that hold a job.', ({ workers }) => workers.busy],
-  ['orchd_workers_zombies', 'Handlers left alone that have not come back.', ({ workers }) => workers.zombies],
-  ['orchd_workers_longest_run_seconds', 'How long the longest running handler has run.', ({ workers }) => seconds(workers.longestRunMs)],
-  ['orchd_storage_writable', '1 while the storage takes jobs.', (_, { writable }) => Number(writable)],
-  ['orchd_storage_segments', 'Segments of the log.', (_, { figures }) => figures.segments],
-  ['orchd_storage_bytes', 'Length of the log.', (_, { figures }) => figures.bytes],
-  ['orchd_storage_live_bytes', 'What of the log is still needed.', (_, { figures }) => figures.liveBytes],
-  ['orchd_storage_disk_free_bytes', 'Free on the disk of the log.', (_, { figures }) => figures.diskFreeBytes],
-  ['orchd_storage_fsync_p50_seconds', 'Median of the last syncs.', (_, { figures }) => seconds(figures.fsyncP50Ms)],
-  ['orchd_storage_fsync_p99_seconds', 'The slowest of a hundred syncs.', (_, { figures }) => seconds(figures.fsyncP99Ms)],
+  ['orchd_workers_configured', 'Workers configured in this process.', ({ workers }) => workers.configured],
+  ['orchd_workers_healthy', 'Workers that are running and responsive.', ({ workers }) => workers.healthy],
+  ['orchd_workers_busy', 'Workers that are running a job.', ({ workers }) => workers.busy],
+  ['orchd_workers_zombies', 'Abandoned handlers that have not returned.', ({ workers }) => workers.zombies],
+  ['orchd_workers_longest_run_seconds', 'Run time of the longest-running handler.', ({ workers }) => seconds(workers.longestRunMs)],
+  ['orchd_storage_writable', '1 while the storage accepts jobs.', (_, { writable }) => Number(writable)],
+  ['orchd_storage_segments', 'Number of WAL segments.', (_, { figures }) => figures.segments],
+  ['orchd_storage_bytes', 'Size of the WAL.', (_, { figures }) => figures.bytes],
+  ['orchd_storage_live_bytes', 'Size of the WAL records that are still needed.', (_, { figures }) => figures.liveBytes],
+  ['orchd_storage_disk_free_bytes', 'Free space on the disk that holds the WAL.', (_, { figures }) => figures.diskFreeBytes],
+  ['orchd_storage_fsync_p50_seconds', 'Median duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP50Ms)],
+  ['orchd_storage_fsync_p99_seconds', '99th percentile duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP99Ms)],
 ];
 
 const COUNTERS: readonly Figure[] = [
-  ['orchd_jobs_submitted_total', 'Jobs taken by this process.', ({ submitted }) => submitted],
+  ['orchd_jobs_submitted_total', 'Jobs enqueued by this process.', ({ submitted }) => submitted],
   ['orchd_jobs_retried_total', 'Failures that led to another attempt.', ({ retried }) => retried],
-  ['orchd_jobs_requeued_total', 'Deliveries taken away from silent or vanished workers.', ({ requeued }) => requeued],
-  ['orchd_stale_rejected_total', 'Results that came too late and were refused.', ({ staleRejected }) => staleRejected],
-  ['orchd_workers_replaced_total', 'Workers whose slot was given to a new one.', ({ workers }) => workers.replaced],
+  ['orchd_jobs_requeued_total', 'Jobs requeued because their worker hung or crashed.', ({ requeued }) => requeued],
+  ['orchd_stale_rejected_total', 'Results rejected because they arrived too late.', ({ staleRejected }) => staleRejected],
+  ['orchd_workers_replaced_total', 'Unresponsive workers that were replaced.', ({ workers }) => workers.replaced],
 ];
 
-/** Of the storage, and so the same in all processes that share it; but what is unserved depends on the handlers of each. */
+/** These describe the storage, so all processes that share it agree. The exception is unserved jobs, which depend on local handlers. */
 const LABELLED = {
   jobs: ['orchd_jobs', 'Jobs stored, by state.', ['state']],
   queueJobs: ['orchd_queue_jobs', 'Ready and active jobs, by queue.', ['queue', 'state']],
   queuePaused: ['orchd_queue_paused', '1 while a queue is paused.', ['queue']],
-  oldestReady: ['orchd_queue_oldest_ready_seconds', 'For how long the oldest ready job of a queue has waited.', ['queue']],
-  dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type; of more than 10,000 those that died last.', ['queue', 'type']],
-  unserved: ['orchd_unserved_jobs', 'Ready jobs that nothing here can run: handler or workers are missing.', ['queue', 'type', 'reason']],
-  unservedAge: ['orchd_unserved_oldest_seconds', 'For how long the oldest of them has waited.', ['queue', 'type', 'reason']],
+  oldestReady: ['orchd_queue_oldest_ready_seconds', 'How long the oldest ready job of a queue has waited.', ['queue']],
+  dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type. Only the 10,000 most recent are counted.', ['queue', 'type']],
+  unserved: ['orchd_unserved_jobs', 'Ready jobs for which this process has no handler or no workers.', ['queue', 'type', 'reason']],
+  unservedAge: ['orchd_unserved_oldest_seconds', 'How long the oldest unserved job has waited.', ['queue', 'type', 'reason']],
   overdue: ['orchd_schedules_overdue', 'Stored schedules whose run is over a minute late, by job type.', ['type']],
 } as const;
 
-/** The figures of `/stats`, those of the deliveries, and those of the Node process, for Prometheus. */
+/** Serves the figures of `/stats`, of deliveries and of the Node.js process to Prometheus. */
 @ApiController('metrics', { tag: 'Metrics' })
 export class MetricsController {
   readonly #registry: Registry;
@@ -96,7 +96,7 @@ export class MetricsController {
   @Operation({ id: 'getMetrics', lenient: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
-    // A storage that is away is what these figures are looked at for.
+    // Metrics matter most while the storage is down, so its errors must not fail the scrape.
     const [counts, queues, unserved, dead, overdue] = await Promise.all([
       this.storage.counts().catch(() => ({})),
       listQueues(this.storage).catch(() => []),
@@ -107,7 +107,7 @@ export class MetricsController {
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
     for (const [state, count] of Object.entries(counts)) gauges.jobs.set({ state }, count);
-    for (const { queue, paused, ready, active, oldest_at: oldestAt } of mostTelling(queues)) {
+    for (const { queue, paused, ready, active, oldest_at: oldestAt } of mostRelevant(queues)) {
       gauges.queueJobs.set({ queue, state: 'ready' }, ready);
       gauges.queueJobs.set({ queue, state: 'active' }, active);
       gauges.queuePaused.set({ queue }, Number(paused));
@@ -115,10 +115,10 @@ export class MetricsController {
     }
     const kinds = new Set<string>();
     for (const { queue, type, jobs } of dead?.errors ?? []) {
-      if (kinds.size < MOST_QUEUES) kinds.add(`${queue} ${type}`);
+      if (kinds.size < MAX_QUEUES) kinds.add(`${queue} ${type}`);
       if (kinds.has(`${queue} ${type}`)) gauges.dead.inc({ queue, type }, jobs);
     }
-    for (const { queue, type, reason, jobs, oldest_s: ageS } of unserved.slice(0, MOST_QUEUES).map(toUnservedDto)) {
+    for (const { queue, type, reason, jobs, oldest_s: ageS } of unserved.slice(0, MAX_QUEUES).map(toUnservedDto)) {
       gauges.unserved.set({ queue, type, reason }, jobs);
       gauges.unservedAge.set({ queue, type, reason }, ageS);
     }
@@ -128,9 +128,9 @@ export class MetricsController {
   }
 }
 
-function mostTelling(queues: readonly QueueDto[]): readonly QueueDto[] {
-  if (queues.length <= MOST_QUEUES) return queues;
-  return queues.toSorted((a, b) => Number(b.paused) - Number(a.paused) || b.ready - a.ready).slice(0, MOST_QUEUES);
+function mostRelevant(queues: readonly QueueDto[]): readonly QueueDto[] {
+  if (queues.length <= MAX_QUEUES) return queues;
+  return queues.toSorted((a, b) => Number(b.paused) - Number(a.paused) || b.ready - a.ready).slice(0, MAX_QUEUES);
 }
 
 function seconds(ms: number | undefined): number | undefined {

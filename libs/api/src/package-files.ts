@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url';
 
 const DOCUMENT = 'docs/openapi.json';
 
-/** The folder of the package, however deep a compiler or a bundler put this file within it. */
-function packageRoot(folder: string): string {
-  if (existsSync(join(folder, DOCUMENT))) return folder;
-  const parent = dirname(folder);
-  if (parent === folder) throw new Error(`the package orchd lacks its ${DOCUMENT}: it must not be bundled into an application`);
+/** Finds the package root, however deep a compiler or bundler has placed this file. */
+function packageRoot(directory: string): string {
+  if (existsSync(join(directory, DOCUMENT))) return directory;
+  const parent = dirname(directory);
+  if (parent === directory) throw new Error(`cannot find ${DOCUMENT} in the orchd package; do not bundle orchd into an application`);
   return packageRoot(parent);
 }
 

@@ -1,16 +1,16 @@
 import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage';
 import type { AllQueuesDto, QueueDto } from './dto/queue.dto.js';
 
-/** The queues that have ready or active jobs or are paused, by name. */
+/** Lists the queues that are paused or have ready or active jobs, sorted by name. */
 export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
   const [queues, backlogs] = await Promise.all([storage.queues(), storage.backlog()]);
   const oldest = new Map<string, number>();
-  // Now at the latest: a job may have been made ready before its time.
+  // The time is capped at now, because a job may have been made ready ahead of time.
   for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));
   return queues.map(({ queue, paused, ready, active }) => ({ queue, paused, ready, active, oldest_at: oldest.get(queue) ?? null }));
 }
 
-/** Adds the other states, and the queues that have only such jobs. The numbers of `busy` are the newer ones. */
+/** Adds the counts of the other states, and the queues that have only such jobs. The counts in `busy` are newer and take precedence. */
 export function withAllStates(busy: readonly QueueDto[], { queues, partial }: QueueStates): AllQueuesDto {
   const idle = { paused: false, ready: 0, active: 0, oldest_at: null };
   const rows = new Map<string, QueueDto & JobCounts>(queues.map(({ queue, counts }) => [queue, { queue, ...counts, ...idle }]));

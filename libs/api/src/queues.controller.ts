@@ -10,7 +10,7 @@ import { Operation } from './operation.js';
 import { listQueues, withAllStates } from './queue-list.js';
 import { readQuery } from './validation/read-input.js';
 
-/** A pause does not wait longer for a job of its queue to be found; in doubt the queue is known. */
+/** How long a pause searches for a job in its queue. If the search is inconclusive, the queue counts as known. */
 const PATIENCE_MS = 1000;
 
 @ApiController('queues', { tag: 'Queues' })
@@ -30,7 +30,7 @@ export class QueuesController {
   @Operation({ id: 'listQueues', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
     if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await listQueues(this.storage) };
-    // In an incident the number of dead jobs is the one that must not lag.
+    // The dead count is the cache key, because it must not lag during an incident.
     const allStates = this.storage.counts().then(({ dead }) => this.#states.get(dead));
     return withAllStates(...(await Promise.all([listQueues(this.storage), allStates])));
   }
@@ -41,8 +41,9 @@ export class QueuesController {
   @Operation({ id: 'pauseQueue', responses: { 200: 'The queue is paused, and stays paused across restarts.' } })
   async pause(@Req() { params: { queue } }: HttpRequest<'queue'>): Promise<PausedQueueDto> {
     await this.queue.pause(queue);
-    const known = await this.#isKnown(queue);
-    this.#log.log(`the queue '${queue}' is paused${known ? '' : ', and nothing here knows it: it has no jobs, workers or schedule'}`);
+    // The pause has taken effect, so a failed lookup must not turn the response into an error.
+    const known = await this.#isKnown(queue).catch(() => true);
+    this.#log.log(`the queue '${queue}' is paused${known ? '' : ', but it has no jobs, workers or schedule'}`);
     return { queue, paused: true, known };
   }
 
@@ -56,7 +57,7 @@ export class QueuesController {
     return { queue, paused: false };
   }
 
-  /** Whether anything but a pause has to do with this name, which may be a slip. */
+  /** Checks whether anything other than the pause uses this name, which may be a typo. */
   async #isKnown(queue: string): Promise<boolean> {
     if (queue === 'default' || this.pool?.serves(queue)) return true;
     if ([...this.handlers.all()].some(({ options }) => options.queue === queue)) return true;

@@ -202,7 +202,7 @@ export class QueueService implements OnModuleDestroy {
 
   /**
    * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
-   * which is null at the end. If it rejects, some jobs may already have been retried. Repeat the call to retry the rest.
+   * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
    */
   async redriveMany(
     query: Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'> = {},
@@ -218,7 +218,15 @@ export class QueueService implements OnModuleDestroy {
         throw error;
       }
     };
-    return { ids: (await Promise.all(jobs.map(redrive))).flat(), nextCursor };
+    const outcomes = await Promise.allSettled(jobs.map(redrive));
+    const ids = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
+    const errors = outcomes.flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []));
+    if (errors.length === 0) return { ids, nextCursor };
+    // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
+    const cause = errors.find((error) => hasCode(error, 'outcome_unknown') || hasCode(error, 'storage_slow'));
+    if (ids.length === 0 && cause === undefined) throw errors[0];
+    const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
+    throw new OrchdError('outcome_unknown', message, { cause: cause ?? errors[0] });
   }
 
   /** Lists the queues that are paused or have ready or active jobs, across all processes, sorted by name. */
