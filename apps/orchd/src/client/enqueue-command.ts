@@ -1,4 +1,4 @@
-import type { JobDto } from '@orchd/api';
+import type { JobDto, JobRequestDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import type { Command } from 'commander';
 import { report, warn } from '../cli/output.js';
@@ -7,7 +7,6 @@ import { EXIT } from '../life-cycle/exit-codes.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { describeJob, FINAL_STATES } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
-import type { JobRequestDto } from './requests.js';
 import { pathOf } from './service-client.js';
 import { addFlags, duration, freeText, META_FLAG, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 

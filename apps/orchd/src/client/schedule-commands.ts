@@ -1,11 +1,10 @@
-import type { JobDto, ScheduleDto, SchedulesDto } from '@orchd/api';
+import type { JobDto, ScheduleDto, ScheduleRequestDto, SchedulesDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { warn } from '../cli/output.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
-import type { ScheduleRequestDto } from './requests.js';
 import { describeSchedule, scheduleTable } from './schedule-text.js';
 import { pathOf, ServiceRejection, type ServiceClient } from './service-client.js';
 import { addFlags, duration, META_FLAG, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
