@@ -4,10 +4,22 @@ import prettier from 'eslint-config-prettier';
 import { defineConfig, globalIgnores } from 'eslint/config';
 import globals from 'globals';
 import tseslint from 'typescript-eslint';
+import voidOnlyOnPromises from './scripts/eslint/void-only-on-promises.mjs';
+
+const NAN_AS_STATE = 'Do not use NaN as a state. Use undefined, null or an explicit state instead.';
 
 export default defineConfig(
   globalIgnores(['**/dist/', '**/node_modules/', 'reports/', 'coverage/']),
   js.configs.recommended,
+  {
+    plugins: { orchd: { rules: { 'void-only-on-promises': voidOnlyOnPromises } } },
+    rules: {
+      'orchd/void-only-on-promises': 'error',
+      'no-sequences': ['error', { allowInParentheses: false }],
+      'no-restricted-globals': ['error', { name: 'NaN', message: NAN_AS_STATE }],
+      'no-restricted-properties': ['error', { object: 'Number', property: 'NaN', message: NAN_AS_STATE }],
+    },
+  },
   {
     files: ['**/*.{js,mjs,cjs}'],
     languageOptions: { globals: globals.nodeBuiltin },
@@ -48,6 +60,11 @@ export default defineConfig(
       '@typescript-eslint/no-unsafe-argument': 'off',
       '@typescript-eslint/unbound-method': 'off',
     },
+  },
+  {
+    // Tests pass NaN as invalid input.
+    files: ['**/*.spec.{ts,mjs}', '**/*.e2e-spec.ts', 'libs/storage/src/testing/**/*.ts'],
+    rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },
   prettier,
 );

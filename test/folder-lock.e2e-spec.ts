@@ -42,7 +42,9 @@ function together(book: string, killed: ReadonlySet<string>): string[] {
 
 describe('the lock of a folder', () => {
   let folder: string;
-  beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'orchd-lock-'))));
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'orchd-lock-'));
+  });
   afterEach(() => rmSync(folder, { recursive: true }));
 
   it.each([

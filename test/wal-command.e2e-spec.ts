@@ -70,7 +70,14 @@ function damaged(job: number, damage: (segment: SegmentFile, place: BatchOnDisk)
 
 const whole = () => damaged(0, () => undefined);
 const torn = () => damaged(JOBS - 1, ({ bytes }, { offset }) => bytes.subarray(0, offset + 100));
-const corrupt = (name?: string) => damaged(HIT, ({ bytes }, { offset }) => void (bytes[offset + 97]! ^= 0x10), name);
+const corrupt = (name?: string) =>
+  damaged(
+    HIT,
+    ({ bytes }, { offset }) => {
+      bytes[offset + 97]! ^= 0x10;
+    },
+    name,
+  );
 
 function contents(dir: string): Record<string, unknown> {
   return Object.fromEntries(

@@ -223,7 +223,9 @@ describe('a batch', () => {
   it('lets the event loop turn while it is read', async () => {
     const reading = readBatch({ jobs: Array.from({ length: 10_000 }, () => ({ type: 't' })) }, RULES);
     let turns = 0;
-    const count = () => void (turns++, turns < 50 && setImmediate(count));
+    const count = () => {
+      if (++turns < 50) setImmediate(count);
+    };
     setImmediate(count);
     await reading;
     expect(turns).toBe(50);

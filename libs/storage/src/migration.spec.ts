@@ -255,9 +255,13 @@ describe('Moving jobs from one log to another', () => {
 describeRedis('Moving jobs from a log to Redis', () => {
   let server: RedisServer;
   let namespaces = 0;
-  beforeAll(async () => void (server = await RedisServer.start()));
+  beforeAll(async () => {
+    server = await RedisServer.start();
+  });
   afterAll(() => server.stop());
-  beforeEach(() => void namespaces++);
+  beforeEach(() => {
+    namespaces++;
+  });
   const target = (): PlaceSettings => ({ storage: 'redis', redisUrl: server.url, redisPrefix: `moved-${namespaces}` });
 
   describeMoves(target);

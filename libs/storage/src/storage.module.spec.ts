@@ -64,7 +64,9 @@ describe('StorageModule', () => {
   it('keeps jobs in a write-ahead log over two applications', () =>
     withFolder(async (dataDir) => {
       const messages: string[] = [];
-      const warn = (message: string) => void messages.push(message);
+      const warn = (message: string) => {
+        messages.push(message);
+      };
       let id = '';
       await withApplication(StorageModule.forRoot({ storage: 'wal', dataDir, warn }), async (app) => {
         [{ id } = { id: '' }] = await app.get(StorageAdapter).enqueue([job]);
@@ -84,7 +86,9 @@ describe('StorageModule', () => {
       await expect(impatient).rejects.toMatchObject({ code: 'storage_locked' });
       let told!: (message: string) => void;
       const waiting = new Promise<string>((resolve) => (told = resolve));
-      const warn = (message: string) => void (message.includes('waiting') && told(message));
+      const warn = (message: string) => {
+        if (message.includes('waiting')) told(message);
+      };
       const second = withApplication(StorageModule.forRoot({ ...log, warn }), async (app) => {
         expect(app.get(StorageAdapter).health().state).toBe('open');
       });

@@ -57,7 +57,9 @@ describe('@OnJobEvent', () => {
       imports: [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot({ retryBaseMs: 0 }), WorkerPoolModule.forRoot()],
       providers: [listener],
     }).compile();
-    const note = (message: string): void => void logged.push(message);
+    const note = (message: string): void => {
+      logged.push(message);
+    };
     app.useLogger({ log: note, warn: note, error: note });
     await app.init();
     return { listener: app.get(listener), queue: app.get(QueueService), registry: app.get(HandlerRegistry) };
@@ -126,7 +128,9 @@ describe('@OnJobEvent', () => {
     }
     const { listener, queue, registry } = await start(FollowUp);
     let closed: Promise<void> | undefined;
-    registry.register('job', () => void (closed = app.close()));
+    registry.register('job', () => {
+      closed = app.close();
+    });
     await queue.enqueue({ type: 'job' });
     await until(() => closed !== undefined, 'the shutdown');
     await closed;

@@ -32,7 +32,9 @@ export class GoldenMachine {
 
   async boot(options: Partial<WalStorageOptions> = {}): Promise<WalStorageAdapter> {
     const newSalt = () => Buffer.from(`salt${String(++this.#salts).padStart(4, '0')}`);
-    const warn = (message: string) => void this.warnings.push(message);
+    const warn = (message: string) => {
+      this.warnings.push(message);
+    };
     const settings = { dir: DIR, fs: this.fs, clock: this.clock, random: () => 0.25, segmentBytes: 8192, warn, newSalt };
     const adapter = new WalStorageAdapter({ ...settings, ...options });
     await adapter.open();

@@ -242,7 +242,9 @@ export class FolderJournal implements Journal {
       const isFirst = this.#waitReason === null;
       this.#waitReason = `waiting for the data directory, held by ${holder}`;
       if (isFirst) warn?.(`${this.#waitReason}; to run several processes, use Redis or PostgreSQL (ORCHD_STORAGE)`, { dir });
-      await new Promise<void>((resolve) => void clock.setTimer(Math.min(LOCK_POLL_MS, leftMs), resolve));
+      await new Promise<void>((resolve) => {
+        clock.setTimer(Math.min(LOCK_POLL_MS, leftMs), resolve);
+      });
       if (owner.isClosing()) throw new OrchdError('not_open', `the storage was closed before ${dir} was free`);
       return true;
     };

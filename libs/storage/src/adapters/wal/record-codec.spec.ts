@@ -35,7 +35,9 @@ function live(seed: number) {
   const now = { wall: 1_700_000_000_000, mono: 0 };
   table.endReplay(now);
   const leases: JobRecord[] = [];
-  const keep = (event: JobEvent | null) => void (event !== null && lines.push(encodeEvent(event)));
+  const keep = (event: JobEvent | null) => {
+    if (event !== null) lines.push(encodeEvent(event));
+  };
   const quietly = (action: () => void) => {
     try {
       action();

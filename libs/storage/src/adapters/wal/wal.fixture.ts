@@ -49,7 +49,9 @@ export class WalFixture implements StorageFixture {
   }
 
   #boot(): WalStorageAdapter {
-    const warn = (message: string) => void this.warnings.push(message);
+    const warn = (message: string) => {
+      this.warnings.push(message);
+    };
     return new WalStorageAdapter({ dir: '/data', fs: this.fs, clock: this.clock, warn, ...this.settings });
   }
 }

@@ -45,7 +45,9 @@ export function batchAt(bytes: Buffer, offset: number): DecodedBatch | undefined
 
 /** Replaces the header of a segment with another valid one. */
 export function changeHeader(machine: LogMachine, segment: number, change: Partial<SegmentHeader>, version?: number): void {
-  machine.damage(segment, (bytes) => void encodeHeader({ ...headerOf(bytes), ...change }, version).copy(bytes));
+  machine.damage(segment, (bytes) => {
+    encodeHeader({ ...headerOf(bytes), ...change }, version).copy(bytes);
+  });
 }
 
 function headerOf(bytes: Buffer): SegmentHeader {

@@ -50,7 +50,12 @@ export class LogMachine {
         warn: (message, details) => warnings.push({ message, details }),
         ...options,
       },
-      { records: (lines) => void records.push(...lines), ...replay },
+      {
+        records: (lines) => {
+          records.push(...lines);
+        },
+        ...replay,
+      },
     );
     return { log, fs, clock, records, warnings, states };
   }

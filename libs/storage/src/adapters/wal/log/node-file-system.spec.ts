@@ -39,7 +39,11 @@ describe('the log on a real file system', () => {
         onStateChange: () => undefined,
         warn: () => undefined,
       },
-      { records: (lines) => void records.push(...lines) },
+      {
+        records: (lines) => {
+          records.push(...lines);
+        },
+      },
     );
   }
 

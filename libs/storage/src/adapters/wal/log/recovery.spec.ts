@@ -10,7 +10,9 @@ describe('a torn tail', () => {
     const records = numbered(5);
     await machine.writeAndKill(records);
     const last = batchOffsets(machine.bytesOfSegment(1)).at(-1) ?? 0;
-    machine.damage(1, (bytes) => void bytes.fill(0, last + 50));
+    machine.damage(1, (bytes) => {
+      bytes.fill(0, last + 50);
+    });
     const { log, records: kept, warnings } = await machine.open();
     expect(kept).toEqual(records.slice(0, 4));
     const saved = `wal-0000000001-${String(last).padStart(10, '0')}.broken`;
@@ -49,7 +51,9 @@ describe('a torn tail', () => {
     const offsets = batchOffsets(bytes);
     for (let length = offsets[1] ?? 0; length <= endOfBatches(bytes); length++) {
       const cut = machine.copy();
-      cut.damage(1, (whole) => void whole.fill(0, length));
+      cut.damage(1, (whole) => {
+        whole.fill(0, length);
+      });
       const whole = offsets.filter((_, index) => endOfText(bytes, offsets, index) <= length).length;
       expect((await cut.reopen()).records).toEqual(records.slice(0, whole));
     }
@@ -64,7 +68,9 @@ describe('a torn tail', () => {
     const end = endOfBatches(bytes);
     for (let sector = last - (last % 512) + 512; sector < end; sector += 512) {
       const torn = machine.copy();
-      torn.damage(1, (whole) => void whole.fill(0, sector, sector + 512));
+      torn.damage(1, (whole) => {
+        whole.fill(0, sector, sector + 512);
+      });
       expect((await torn.reopen()).records).toEqual(records.slice(0, 3));
     }
   });
@@ -84,7 +90,9 @@ describe('a torn tail', () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(4), { fsync: 'never' });
     const [, second = 0] = batchOffsets(machine.bytesOfSegment(1));
-    machine.damage(1, (bytes) => void bytes.fill(0, second, second + 10));
+    machine.damage(1, (bytes) => {
+      bytes.fill(0, second, second + 10);
+    });
     const { records, warnings } = await machine.reopen();
     expect(records).toEqual(numbered(1));
     expect(warnings).toMatchObject([{ details: { validBatchesDropped: 2 } }]);
@@ -94,7 +102,9 @@ describe('a torn tail', () => {
     const machine = new LogMachine();
     for (let round = 1; round <= 5; round++) {
       await machine.writeAndKill([`round ${round}`]);
-      machine.damage(round, (bytes) => void bytes.fill(0x55, endOfBatches(bytes), endOfBatches(bytes) + 10));
+      machine.damage(round, (bytes) => {
+        bytes.fill(0x55, endOfBatches(bytes), endOfBatches(bytes) + 10);
+      });
     }
     await machine.reopen();
     const saved = machine.files.filter((name) => name.endsWith('.broken'));
@@ -104,7 +114,9 @@ describe('a torn tail', () => {
   it('does not keep a full disk from opening', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
-    machine.damage(1, (bytes) => void bytes.fill(0x55, endOfBatches(bytes), endOfBatches(bytes) + 10));
+    machine.damage(1, (bytes) => {
+      bytes.fill(0x55, endOfBatches(bytes), endOfBatches(bytes) + 10);
+    });
     machine.disk.capacityBytes = machine.disk.usedBytes;
     const { records, warnings, states } = await machine.reopen();
     expect(records).toEqual(numbered(3));
@@ -119,9 +131,13 @@ describe('hostile bytes', () => {
     await machine.writeAndKill(numbered(4));
     const offsets = batchOffsets(machine.bytesOfSegment(1));
     const atEnd = machine.copy();
-    atEnd.damage(1, (bytes) => void bytes.writeUInt32LE(length, (offsets[3] ?? 0) + 8));
+    atEnd.damage(1, (bytes) => {
+      bytes.writeUInt32LE(length, (offsets[3] ?? 0) + 8);
+    });
     expect((await atEnd.reopen()).records).toEqual(numbered(3));
-    machine.damage(1, (bytes) => void bytes.writeUInt32LE(length, (offsets[1] ?? 0) + 8));
+    machine.damage(1, (bytes) => {
+      bytes.writeUInt32LE(length, (offsets[1] ?? 0) + 8);
+    });
     await expectRefusal(machine, 1, 'record 2 is damaged');
   });
 
@@ -174,7 +190,9 @@ describe('a flipped bit', () => {
   it('behind the end is junk, not a reason to refuse', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
-    machine.damage(1, (bytes) => void (bytes[bytes.length - 100] = 1));
+    machine.damage(1, (bytes) => {
+      bytes[bytes.length - 100] = 1;
+    });
     const { records, warnings } = await machine.reopen();
     expect(records).toEqual(numbered(3));
     expect(warnings).toHaveLength(1);

@@ -58,7 +58,9 @@ describe('refusals', () => {
   it('a last segment that is empty, although it was written', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(60, 150));
-    machine.damage(3, (bytes) => void bytes.fill(0));
+    machine.damage(3, (bytes) => {
+      bytes.fill(0);
+    });
     expect(await codeOf(machine.reopen())).toBe('storage_damaged');
     expect(machine.segments).toHaveLength(3);
   });
@@ -143,13 +145,17 @@ describe('refusals', () => {
 
   it('a header that is gone while batches follow', async () => {
     const machine = await threeBoots();
-    machine.damage(3, (bytes) => void bytes.fill(0, 0, HEADER_BYTES));
+    machine.damage(3, (bytes) => {
+      bytes.fill(0, 0, HEADER_BYTES);
+    });
     await expectRefusal(machine, 3, 'the header is damaged');
   });
 
   it('a header that is gone in a segment that has a successor', async () => {
     const machine = await threeBoots();
-    machine.damage(2, (bytes) => void bytes.fill(0));
+    machine.damage(2, (bytes) => {
+      bytes.fill(0);
+    });
     await expectRefusal(machine, 2, 'the header is damaged');
   });
 
@@ -159,7 +165,9 @@ describe('refusals', () => {
     await machine.open();
     machine.disk.kill();
     const last = batchOffsets(machine.bytesOfSegment(1)).at(-1) ?? 0;
-    machine.damage(1, (bytes) => void (bytes[last + 40] = 0));
+    machine.damage(1, (bytes) => {
+      bytes[last + 40] = 0;
+    });
     await expectRefusal(machine, 1, `${segmentName(2)} was created after it was synced`);
   });
 });
