@@ -73,6 +73,11 @@ export interface StorageFigures {
   readonly fsyncP99Ms?: number;
   /** The space that was available to this process on the storage's disk at the last check. */
   readonly diskFreeBytes?: number;
+  /**
+   * On PostgreSQL, the age of the oldest change whose effect on groups, parents or unique keys has not been applied yet, or 0 if there is
+   * none. It is normally below a second. While it grows, waiting jobs are not released.
+   */
+  readonly oldestHintAgeMs?: number;
 }
 
 /** A hint that lets a listener react without polling. Events can be missed, so only the adapter's methods report the true state. */

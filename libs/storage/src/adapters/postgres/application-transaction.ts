@@ -1,46 +1,64 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../contract/index.js';
-import { enqueueOne, type EnqueueReply, type JobRows, type KnownJob } from './enqueue-calls.js';
+import { insertedJobs, separateRequests, usesComposition, type ComposedRow } from './composed-rows.js';
+import { enqueueOne, type EnqueueReply, type InsertedJob, type JobRows } from './enqueue-calls.js';
 import { newJobRow } from './row-codec.js';
+import type { StepRow } from './saved-calls.js';
+import type { SchemaState } from './schema-state.js';
 import { isOutsideTransaction, transactionError } from './server-errors.js';
+import { SAVE_WITHIN } from './sql/composition.js';
+import { ENQUEUE_COMPOSED_NEW_WITHIN, ENQUEUE_COMPOSED_WITHIN } from './sql/enqueue-composed.js';
 import { ASSERT_IN_TRANSACTION, ENQUEUE_NEW_WITHIN, ENQUEUE_WITHIN, FIND_KNOWN_WITHIN } from './sql/enqueue.js';
 import { ACK_WITHIN } from './sql/settle.js';
-import { inSchema, RESULT_PREFIX } from './sql/statement.js';
+import { forVersion1, inSchema, RESULT_PREFIX } from './sql/statement.js';
 import { encodeJson, encodeText } from './text-codec.js';
 
 /** The latest call in each transaction. Calls run one at a time, so that their jobs keep their order. */
 const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
 
 /**
- * Enqueues and completes jobs in a transaction that the application owns. The application's statements may be interleaved with these, so this
+ * Enqueues jobs, saves steps and completes jobs in a transaction that the application owns. The application's statements may be interleaved with these, so this
  * class never rolls anything back.
  */
 export class ApplicationTransaction {
   readonly #transaction: Transaction;
-  readonly #schema: string;
+  readonly #schema: SchemaState;
 
-  constructor(transaction: Transaction, schema: string) {
+  constructor(transaction: Transaction, schema: SchemaState) {
     this.#transaction = transaction;
     this.#schema = schema;
   }
 
-  enqueue(jobs: readonly CheckedJob[]): Promise<EnqueueReply> {
+  /** `prepare` runs first, once the earlier calls in the transaction have finished. */
+  enqueue(jobs: readonly CheckedJob[], prepare: () => Promise<void>): Promise<EnqueueReply> {
     const rows: JobRows = {
       insert: async (fresh, areNew) => {
-        const sql = areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;
-        const inserted = await this.#select<KnownJob & { outcome?: string }>(sql, fresh.map(newJobRow));
-        const outcome = inserted[0]?.outcome;
-        if (outcome === 'busy') throw new OrchdError('storage_busy', 'another open transaction is using the same id or key');
-        return outcome === 'taken' ? [] : inserted;
+        if (!usesComposition(fresh)) return this.#insert<InsertedJob>(areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN, fresh.map(newJobRow));
+        const sql = areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
+        const inserted = await this.#insert<ComposedRow>(sql, separateRequests(fresh));
+        return inserted.length === 0 ? [] : insertedJobs(fresh, inserted);
       },
-      find: (all) => this.#select(FIND_KNOWN_WITHIN, all.map(newJobRow)),
+      find: (ids, keys) => this.#select(FIND_KNOWN_WITHIN, { ids, keys }),
       whyNotFound: "a job with the same id or key is newer than your transaction's snapshot: retry the transaction, or use READ COMMITTED",
     };
-    return this.#inOrder(() => enqueueOne(rows, jobs));
+    return this.#inOrder(() => prepare().then(() => enqueueOne(rows, jobs)));
+  }
+
+  /** Resolves with false, and changes nothing, if the lease was lost. */
+  async save(step: StepRow, prepare: () => Promise<void>): Promise<boolean> {
+    return (await this.#inOrder(() => prepare().then(() => this.#select(SAVE_WITHIN, [step])))).length > 0;
   }
 
   /** Resolves with false, and changes nothing, if the lease was lost or the job is being cancelled. */
   async ack({ id, epoch }: Lease, result: string | null): Promise<boolean> {
     return (await this.#inOrder(() => this.#select(ACK_WITHIN, { id, epoch, result: result && encodeText(result) }))).length > 0;
+  }
+
+  /** Resolves with [] if an id or a dedupe key is in use. */
+  async #insert<R>(sql: string, argument: unknown): Promise<R[]> {
+    const inserted = await this.#select<R & { outcome?: string }>(sql, argument);
+    const outcome = inserted[0]?.outcome;
+    if (outcome === 'busy') throw new OrchdError('storage_busy', 'another open transaction is using the same id or key');
+    return outcome === 'taken' ? [] : inserted;
   }
 
   #inOrder<T>(work: () => Promise<T>): Promise<T> {
@@ -67,7 +85,7 @@ export class ApplicationTransaction {
   }
 
   async #query(sql: string, values: unknown[]): Promise<unknown> {
-    const text = inSchema(sql, this.#schema);
+    const text = inSchema(this.#schema.isCurrent ? sql : forVersion1(sql), this.#schema.name);
     try {
       return await this.#transaction.query(text, values);
     } catch (error) {

@@ -1,29 +1,43 @@
-import { LIMITS, type ClaimRate, type ClaimRequest, type JobRecord } from '../../contract/index.js';
+import { LIMITS, type ClaimRequest, type JobRecord } from '../../contract/index.js';
 import type { ClaimReply } from '../../shared/pending-claims.js';
 import { CommandBatcher } from './command-batcher.js';
 import type { JobRow } from './job-fields.js';
 import type { PostgresConnections, Run } from './postgres-connections.js';
+import type { Reconcile } from './reconciler.js';
 import { decodeJob } from './row-codec.js';
-import { CLAIM, LOCK_RATE, PROMOTE, RATE_ROOM, RATE_USED } from './sql/claim.js';
+import { CLAIM, COUNT_ACTIVE, LOCK_RATE, PROMOTE, RATE_ROOM, RATE_USED } from './sql/claim.js';
 
-type ClaimRow = JobRow & { readonly until_due: number | null; readonly contended: boolean };
+type ClaimRow = JobRow & { readonly until_due: number | null; readonly has_hints: boolean; readonly contended: boolean };
+
+/** If `isDue` or `hasHints` is true, a claim that was not prepared has delivered nothing. */
+type Attempt = ClaimReply & { readonly isDue?: boolean; readonly hasHints?: boolean };
 
 /** Roughly how long competing claims need to commit. A claim that lost its jobs to them polls again after this time. */
 const CONTENDED_MS = 5;
+/** How often a claim polls while its queue is at `maxActive`. Settlements in other processes send no notification. */
+const AT_LIMIT_MS = 100;
 
 /** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
-  readonly #connections: PostgresConnections;
   readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply>>();
+  readonly #queuesAtLimit = new Set<string>();
 
-  constructor(connections: PostgresConnections) {
-    this.#connections = connections;
+  constructor(
+    private readonly connections: PostgresConnections,
+    private readonly reconcile: Reconcile,
+  ) {}
+
+  /** Calls `wake` for each queue in which a claim has reached `maxActive` since the last call. */
+  wakeQueuesAtLimit(wake: (queue: string) => void): void {
+    if (this.#queuesAtLimit.size === 0) return;
+    for (const queue of this.#queuesAtLimit) wake(queue);
+    this.#queuesAtLimit.clear();
   }
 
   async claim(request: ClaimRequest): Promise<ClaimReply> {
-    const { queue, types, leaseMs, owner, rate } = request;
-    if (rate !== undefined) return this.#claimAtRate(request, rate);
-    const key = [queue, leaseMs, owner, ...(types ?? ['*'])].join(' ');
+    const { queue, types, leaseMs, owner, rate, maxActive } = request;
+    if (rate !== undefined) return this.#claimPrepared(request);
+    const key = [queue, leaseMs, maxActive, owner, ...(types ?? ['*'])].join(' ');
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
       batcher = new CommandBatcher({
@@ -42,35 +56,48 @@ export class ClaimCalls {
 
   async #claimTogether(requests: readonly ClaimRequest[]): Promise<ClaimReply[]> {
     const limit = requests.reduce((sum, request) => sum + request.limit, 0);
-    const { jobs, lookAgainInMs } = await claimJobs(this.#connections.run, { ...requests[0]!, limit });
+    const { jobs, lookAgainInMs } = await this.#claimPrepared({ ...requests[0]!, limit });
     let at = 0;
     return requests.map((request) => ({ jobs: jobs.slice(at, (at += request.limit)), lookAgainInMs }));
   }
 
-  #claimAtRate(request: ClaimRequest, { jobs: maxJobs, perMs }: ClaimRate): Promise<ClaimReply> {
-    const { queue } = request;
-    return this.#connections.transaction('worker', async (run) => {
+  /** Promoting and reconciling take a lock for the whole schema, so they run outside the transaction of a limited claim. */
+  async #claimPrepared(request: ClaimRequest): Promise<ClaimReply> {
+    const first = await this.#attempt(request, false);
+    if (!first.isDue && !first.hasHints) return first;
+    // Hints come first, because a merged request may postpone a job that is due.
+    if (first.hasHints) await this.reconcile();
+    const promoted = first.isDue ? await this.connections.run<{ is_composed: boolean }>(PROMOTE) : [];
+    if (promoted.some(({ is_composed }) => is_composed)) await this.reconcile();
+    return this.#attempt(request, true);
+  }
+
+  #attempt(request: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
+    const { queue, rate, maxActive } = request;
+    if (rate === undefined && maxActive === undefined) return claimJobs(this.connections.run, request, isPrepared);
+    return this.connections.transaction('worker', async (run) => {
       await run(LOCK_RATE, [queue]);
-      const [rate] = await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, maxJobs, perMs]);
-      if (rate!.room <= 0) return { jobs: [], lookAgainInMs: rate!.until_room };
-      const reply = await claimJobs(run, { ...request, limit: Math.min(request.limit, rate!.room) });
-      const startedAt = Math.max(...reply.jobs.map((job) => job.startedAt!));
-      if (reply.jobs.length > 0) await run(RATE_USED, [queue, startedAt, reply.jobs.length, perMs]);
-      return reply;
+      const [allowed] = rate ? await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, rate.jobs, rate.perMs]) : [];
+      if (allowed !== undefined && allowed.room <= 0) return { jobs: [], lookAgainInMs: allowed.until_room };
+      const room = maxActive === undefined ? Infinity : Math.max(0, maxActive - (await countActive(run, queue)));
+      const reply = await claimJobs(run, { ...request, limit: Math.min(request.limit, room, allowed?.room ?? Infinity) }, isPrepared);
+      if (rate !== undefined && reply.jobs.length > 0)
+        await run(RATE_USED, [queue, Math.max(...reply.jobs.map((job) => job.startedAt!)), reply.jobs.length, rate.perMs]);
+      if (reply.jobs.length < room) return reply;
+      this.#queuesAtLimit.add(queue);
+      return { ...reply, lookAgainInMs: AT_LIMIT_MS };
     });
   }
 }
 
-async function claimJobs(run: Run, { queue, limit, leaseMs, owner, types }: ClaimRequest): Promise<ClaimReply> {
-  const claim = (isPromoted: boolean): Promise<ClaimRow[]> =>
-    run<ClaimRow>(CLAIM, [queue, limit, leaseMs, owner, types ?? null, isPromoted]);
-  let rows = await claim(false);
-  if ((rows[0]!.until_due ?? 1) <= 0) {
-    await run(PROMOTE);
-    rows = await claim(true);
-  }
-  const { until_due, contended, id } = rows[0]!;
+async function countActive(run: Run, queue: string): Promise<number> {
+  return (await run<{ jobs: number }>(COUNT_ACTIVE, [queue]))[0]!.jobs;
+}
+
+async function claimJobs(run: Run, { queue, limit, leaseMs, owner, types }: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
+  const rows = await run<ClaimRow>(CLAIM, [queue, limit, leaseMs, owner, types ?? null, isPrepared]);
+  const { until_due, has_hints, contended, id } = rows[0]!;
   // If no job was claimed, the statement returns one row with a null id.
   const jobs: JobRecord[] = id === null ? [] : rows.map(decodeJob);
-  return { jobs, lookAgainInMs: contended ? CONTENDED_MS : until_due };
+  return { jobs, lookAgainInMs: contended ? CONTENDED_MS : until_due, isDue: (until_due ?? 1) <= 0, hasHints: has_hints };
 }

@@ -11,7 +11,7 @@ describe('a batch that commits, after which the lookup of its skipped jobs fails
     if (statement === ACK || statement === EXTEND) return [{ ...held, state: 'done', cancel_requested: false }];
     throw new OrchdError('storage_unavailable', 'no connection');
   }) as Run;
-  const calls = new DeliveryCalls(run, new LockWaits(systemClock));
+  const calls = new DeliveryCalls(run, new LockWaits(systemClock), () => Promise.resolve());
 
   it('only fails the calls that it did not apply', async () => {
     const results = await Promise.allSettled([

@@ -4,6 +4,7 @@ import { CommandBatcher } from './command-batcher.js';
 import { encodeProgress } from './job-fields.js';
 import type { LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
+import type { Reconcile } from './reconciler.js';
 import { messageOf } from './server-errors.js';
 import { ACK, EXTEND, HELD, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './sql/settle.js';
 import type { Statement } from './sql/statement.js';
@@ -20,6 +21,7 @@ export interface Settle {
   readonly verb: 'nack' | 'release' | 'requeue';
   readonly dead?: boolean;
   readonly delayMs?: number;
+  readonly forChildren?: boolean;
   readonly error?: JobError;
   /** The arguments that must be equal for a call to count as a repeat (R4). */
   readonly sameCall: readonly unknown[];
@@ -27,6 +29,11 @@ export interface Settle {
 
 interface Extend extends ExtendRequest {
   readonly leaseMs: number;
+}
+
+interface EndedRow {
+  readonly id: string;
+  readonly is_composed: boolean;
 }
 
 interface LeaseRow extends Lease {
@@ -40,6 +47,9 @@ const JOBS_PER_STATEMENT = 1000;
 export class DeliveryCalls {
   readonly #run: Run;
   readonly #locks: LockWaits;
+  readonly #reconcile: Reconcile;
+  /** The jobs whose delivery has just ended and left a hint. Their calls reconcile outside the batch, so that the next batch is not delayed. */
+  readonly #hinted = new Set<string>();
   readonly #acks = new CommandBatcher<Ack, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
   readonly #settles = new CommandBatcher<Settle, boolean>({
     send: (settles) => this.#settleAll(settles),
@@ -53,19 +63,24 @@ export class DeliveryCalls {
   /** Pending writes of progress and log lines, by job id. A delivery does not end until they are stored. */
   readonly #pendingNotes = new Map<string, Promise<unknown>>();
 
-  constructor(run: Run, locks: LockWaits) {
+  constructor(run: Run, locks: LockWaits, reconcile: Reconcile) {
     this.#run = run;
     this.#locks = locks;
+    this.#reconcile = reconcile;
   }
 
   async ack(lease: Lease, result: string | null): Promise<boolean> {
     await this.#pendingNotes.get(lease.id);
-    return this.#acks.push({ lease, result });
+    const isDone = await this.#acks.push({ lease, result });
+    if (this.#hinted.delete(lease.id)) await this.#reconcile();
+    return isDone;
   }
 
   async settle(settle: Settle): Promise<boolean> {
     await this.#pendingNotes.get(settle.lease.id);
-    return (await this.#settles.push(settle)) || this.#settleLater(settle);
+    const isDone = (await this.#settles.push(settle)) || (await this.#settleLater(settle));
+    if (this.#hinted.delete(settle.lease.id)) await this.#reconcile();
+    return isDone;
   }
 
   async extend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
@@ -96,8 +111,14 @@ export class DeliveryCalls {
     await Promise.all([this.#acks.idle(), this.#settles.idle()]);
   }
 
+  async #end<R extends EndedRow>(statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    const rows = await this.#run<R>(statement, values);
+    for (const { id, is_composed } of rows) if (is_composed) this.#hinted.add(id);
+    return rows;
+  }
+
   async #ackAll(acks: readonly Ack[]): Promise<(boolean | Error)[]> {
-    const rows = await this.#run<{ id: string; state: string }>(ACK, ackColumns(acks));
+    const rows = await this.#end<EndedRow & { state: string }>(ACK, ackColumns(acks));
     const states = new Map(rows.map(({ id, state }) => [id, state]));
     const others = acks.filter(({ lease }) => !states.has(lease.id));
     const { rows: repeated, error } = await this.#followUp<{ id: string }>(REPEATED_ACKS, ackColumns(others));
@@ -115,7 +136,7 @@ export class DeliveryCalls {
   }
 
   async #settleAll(settles: readonly Settle[]): Promise<boolean[]> {
-    const rows = await this.#run<{ id: string }>(SETTLE, settleColumns(settles));
+    const rows = await this.#end(SETTLE, settleColumns(settles));
     const done = new Set(rows.map(({ id }) => id));
     return settles.map(({ lease }) => done.has(lease.id));
   }
@@ -124,7 +145,7 @@ export class DeliveryCalls {
   async #settleLater(settle: Settle): Promise<boolean> {
     const { id, epoch } = settle.lease;
     if ((await this.#run(HELD, [[id], [epoch]])).length > 0) {
-      const ended = await this.#locks.run((lockTimeout) => this.#run(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout]));
+      const ended = await this.#locks.run((lockTimeout) => this.#end(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout]));
       if (ended.length > 0) return true;
     }
     return (await this.#run(REPEATED_SETTLES, [[id], [digestOf(settle)]])).length > 0;
@@ -187,6 +208,7 @@ function settleColumns(settles: readonly Settle[]): unknown[][] {
     settles.map(({ error }) => (error === undefined ? null : encodeText(error.message))),
     settles.map(({ error }) => error?.place ?? null),
     settles.map(digestOf),
+    settles.map(({ forChildren = false }) => forChildren),
   ];
 }
 

@@ -1,7 +1,9 @@
 import { CommandBatcher } from './command-batcher.js';
+import { leasedChild, usesComposition } from './composed-rows.js';
 import { enqueueAll, enqueueOne, isNew, rowsOn, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
 import { BRIEF_WAIT, type LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
+import type { Reconcile } from './reconciler.js';
 import { isLocked } from './server-errors.js';
 
 /** A larger INSERT would be only slightly cheaper per job, and would delay the first callers. */
@@ -10,37 +12,46 @@ const JOBS_PER_STATEMENT = 1000;
 const CHARACTERS_PER_JOB = 16_384;
 /** The `lock_timeout` for jobs that cannot conflict with another transaction. */
 const NO_LIMIT = '0';
+/** The `lock_timeout` for jobs that only wait for orchd's own statements on the same unique key, except in a rare race. */
+const KEY_WAIT = '1s';
 
 /** Enqueues jobs on the storage's own connections. Concurrent calls share a statement when possible. */
 export class Enqueuer {
-  /** Batches calls whose jobs have no id or key of their own, and so cannot conflict. */
-  readonly #newJobs = this.#batcher(NO_LIMIT);
-  /** Batches calls that have a single job with an id or a key. */
-  readonly #namedJobs = this.#batcher(BRIEF_WAIT);
+  /**
+   * `new` batches calls whose jobs have no id or dedupe key of their own, and so cannot conflict. `named` batches calls that have a single job
+   * with an id or a dedupe key.
+   */
+  readonly #plain = { new: this.#batcher(NO_LIMIT), named: this.#batcher(BRIEF_WAIT) };
+  /** Composed jobs have their own batches, so that plain jobs never wait for a reconciliation. */
+  readonly #composed = { new: this.#batcher(KEY_WAIT), named: this.#batcher(BRIEF_WAIT) };
 
   constructor(
     private readonly run: Run,
     private readonly locks: LockWaits,
+    private readonly reconcile: Reconcile,
   ) {}
 
   async enqueue(call: EnqueueCall): Promise<EnqueueReply> {
-    if (isNew(call)) return this.#newJobs.push(call);
+    const batchers = usesComposition(call) ? this.#composed : this.#plain;
+    // A lost lease fails the whole statement.
+    const canShare = leasedChild(call) === undefined;
+    if (canShare && isNew(call)) return batchers.new.push(call);
     try {
-      if (call.length === 1) return await this.#namedJobs.push(call);
+      if (canShare && call.length === 1) return await batchers.named.push(call);
     } catch (error) {
       // An open transaction holds a key of one call in the batch. Each call continues on its own, so that the next batch is not delayed.
       if (!isLocked(error)) throw error;
     }
-    return this.locks.run((lockTimeout) => enqueueOne(rowsOn(this.run, lockTimeout), call));
+    return this.locks.run((lockTimeout) => enqueueOne(rowsOn(this.run, this.reconcile, lockTimeout), call));
   }
 
   async idle(): Promise<void> {
-    await Promise.all([this.#newJobs.idle(), this.#namedJobs.idle()]);
+    await Promise.all([this.#plain, this.#composed].flatMap((batchers) => [batchers.new.idle(), batchers.named.idle()]));
   }
 
   #batcher(lockTimeout: string): CommandBatcher<EnqueueCall, EnqueueReply> {
     return new CommandBatcher({
-      send: (calls) => enqueueAll(rowsOn(this.run, lockTimeout), calls),
+      send: (calls) => enqueueAll(rowsOn(this.run, this.reconcile, lockTimeout), calls),
       weigh: (jobs) => jobs.reduce((sum, { payload }) => sum + 1 + Math.floor(payload.length / CHARACTERS_PER_JOB), 0),
       limit: JOBS_PER_STATEMENT,
     });

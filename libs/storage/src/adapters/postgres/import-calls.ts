@@ -1,9 +1,16 @@
 import { InvalidArgumentError, OrchdError, type ImportOutcome, type MovedJob } from '../../contract/index.js';
+import { composedField } from './composed-rows.js';
 import type { Run } from './postgres-connections.js';
 import { movedJobRow } from './row-codec.js';
 import { messageOf } from './server-errors.js';
 import { CREATED_AT, IMPORT, RAISE_FLOOR } from './sql/import.js';
 import { encodeJson } from './text-codec.js';
+
+/** Returns a field that needs version 2 of the schema, if one of the jobs has such a field. */
+export function composedMovedField(jobs: readonly MovedJob[]): string | undefined {
+  const fields = jobs.map((job) => composedField(job) ?? (job.waitsFor && 'waitsFor') ?? (job.saved && 'saved'));
+  return fields.find((field) => field !== undefined);
+}
 
 /** Implements `JobImporter.importJobs`. One statement inserts the jobs, so the import is atomic. */
 export async function importJobs(run: Run, jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {

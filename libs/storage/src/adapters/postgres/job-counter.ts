@@ -4,7 +4,7 @@ import type { Run } from './postgres-connections.js';
 import { COUNT_ALL, COUNT_BUSY, PAUSED } from './sql/read.js';
 import type { Statement } from './sql/statement.js';
 
-type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'>;
+type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'> & { readonly parked: number };
 
 /** From this many jobs, counts are cached. `npm run bench -- dashboard` measures their cost. */
 const MANY_JOBS = 250_000;
@@ -33,11 +33,11 @@ export class JobCounter {
 
   async queues(): Promise<QueueCounts[]> {
     const [groups, pauses] = await Promise.all([this.#groups(COUNT_BUSY), this.run<{ queue: string }>(PAUSED)]);
-    const queues = new Map(pauses.map(({ queue }) => [queue, { queue, paused: true, ready: 0, active: 0 }]));
-    for (const { queue, state, jobs } of groups) {
-      if (state !== 'ready' && state !== 'active') continue;
-      if (!queues.has(queue)) queues.set(queue, { queue, paused: false, ready: 0, active: 0 });
-      queues.get(queue)![state] += jobs;
+    const queues = new Map<string, QueueCounts>(pauses.map(({ queue }) => [queue, { queue, paused: true, ready: 0, active: 0 }]));
+    for (const { queue, state, jobs, parked } of groups) {
+      const counts = queues.get(queue) ?? { queue, paused: false, ready: 0, active: 0 };
+      if (state === 'ready' || state === 'active') queues.set(queue, { ...counts, [state]: counts[state] + jobs });
+      else if (parked > 0) queues.set(queue, { ...counts, waitingForSlot: (counts.waitingForSlot ?? 0) + parked });
     }
     return [...queues.keys()].sort().map((queue) => queues.get(queue)!);
   }

@@ -1,4 +1,5 @@
 import type { BackoffBounds, CheckedJob, JobErrorCode, JobProgress, JobRecord, MovedJob, RecordedError } from '../../contract/index.js';
+import type { UniqueUntil, WaitReason } from '../../contract/index.js';
 import { decodeText, encodeText } from './text-codec.js';
 
 /*
@@ -24,12 +25,12 @@ export interface Field<T> {
 
 type Fields<Job, Key extends keyof Job> = { readonly [K in Key]: Field<Job[K]> };
 
-/** The fields of capabilities that this adapter does not declare. The contract rejects jobs that have them. */
-type Unsupported = 'group' | 'unique' | 'parent' | 'parentEpoch' | 'parentCreatedAt' | 'forChildren' | 'waitsFor' | 'children' | 'saved';
+/** The fields that need version 2 of the schema. `children` is counted on request, and the import statement stores `saved` separately. */
+type Composed = keyof typeof COMPOSED_FIELDS | 'waitsFor' | 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'children' | 'saved';
 
 /** `hasNewId` only selects the statement, and the two timing fields are in {@link TIMING_FIELDS}. */
-type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Unsupported>;
-type StateName = Exclude<keyof JobRecord, OptionName | Unsupported>;
+type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Composed>;
+type StateName = Exclude<keyof JobRecord, OptionName | Composed>;
 
 /** The fields that are stored as they were enqueued. A new job option goes here. */
 export const OPTION_FIELDS: Fields<MovedJob, OptionName> = {
@@ -53,6 +54,34 @@ export const OPTION_FIELDS: Fields<MovedJob, OptionName> = {
   meta: optionalJson('meta'),
 };
 
+/** The options that need version 2 of the schema. A row from version 1 lacks their columns. */
+export const COMPOSED_FIELDS: Fields<JobRecord, 'group' | 'unique' | 'parent'> = {
+  group: {
+    columns: [
+      { name: 'grp', type: 'text', encode: (group) => group && encodeText(group.key) },
+      { name: 'grp_limit', type: 'smallint', encode: (group) => group?.limit },
+    ],
+    decode: ({ grp, grp_limit }) => (grp ? { key: decodeText(grp as string), limit: grp_limit as number } : undefined),
+  },
+  unique: {
+    columns: [
+      { name: 'unique_key', type: 'text', encode: (unique) => unique && encodeText(unique.key) },
+      { name: 'unique_until', type: 'text', encode: (unique) => unique?.until },
+    ],
+    decode: ({ unique_key: key, unique_until: until }) =>
+      key ? { key: decodeText(key as string), until: until as UniqueUntil } : undefined,
+  },
+  parent: { ...plain('parent', 'text'), decode: ({ parent }) => (parent ?? undefined) as string | undefined },
+};
+
+/** The state that needs version 2 of the schema. The column keeps its value after a cancellation, and a wait for a key is not reported. */
+export const WAIT_FIELDS: Fields<JobRecord, 'waitsFor'> = {
+  waitsFor: {
+    ...plain('waits_for', 'text'),
+    decode: ({ state, waits_for: reason }) => (state === 'delayed' && reason && reason !== 'key' ? (reason as WaitReason) : undefined),
+  },
+};
+
 /** The options that are stored but are not part of a {@link JobRecord}. */
 export const HIDDEN_OPTIONS: Readonly<Record<Exclude<OptionName, keyof JobRecord>, true>> = { fingerprint: true };
 
@@ -66,7 +95,7 @@ export const STATE_FIELDS: Fields<JobRecord, StateName> = {
   releases: plain('releases', 'int', 0),
   cancelRequested: plain('cancel_requested', 'boolean', false),
   createdAt: plain('created_at', 'bigint'),
-  runAt: plain('run_at', 'bigint'),
+  runAt: { ...plain('run_at', 'bigint'), decode: (row) => (row.real_run_at ?? row.run_at) as number },
   startedAt: plain('started_at', 'bigint'),
   finishedAt: plain('finished_at', 'bigint'),
   progress: converted(
@@ -109,7 +138,7 @@ export const TIMING_FIELDS: Fields<CheckedJob, 'delayMs' | 'runAt'> = {
 };
 
 /** Inputs from which the import statement computes `run_at` and `finished_since`. They are not columns of the table. */
-export const MOVED_FIELDS: Fields<MovedJob, Exclude<keyof MovedJob, OptionName | StateName | Unsupported>> = {
+export const MOVED_FIELDS: Fields<MovedJob, Exclude<keyof MovedJob, OptionName | StateName | Composed>> = {
   delayMs: wholeMs('delay'),
   finishedForMs: wholeMs('age'),
 };

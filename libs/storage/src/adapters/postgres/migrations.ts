@@ -1,15 +1,19 @@
 import pg from 'pg';
 import type { Durability } from '../../contract/index.js';
 import { DEFAULT_SCHEMA, type Database, type SchemaMigration } from './postgres-options.js';
+import { upgradeSchema } from './schema-upgrade.js';
 import { sqlState } from './server-errors.js';
 import { durabilityOf, onServer, setupError, sharesSessions } from './server-facts.js';
-import { MIGRATIONS } from './sql/schema.js';
+import { CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
 import { inSchema } from './sql/statement.js';
 
 export interface PreparedServer {
   readonly durability: Durability;
   /** True behind a pooler in transaction mode. */
   readonly sharesSessions: boolean;
+  readonly format: FormatRow;
+  /** Whether the schema needs an upgrade that this user may perform. */
+  readonly mayUpgrade: boolean;
 }
 
 const PERMISSION_DENIED = '42501';
@@ -24,26 +28,34 @@ SELECT relname AS name FROM pg_class WHERE relnamespace = $1::regnamespace AND C
   ELSE false END
 ORDER BY relname`;
 
-/** Checks the server and creates or upgrades the schema. If the user lacks a privilege, the error gives the command that grants it. */
+export function migrateCommand(schema: string): string {
+  return `orchd postgres migrate${schema === DEFAULT_SCHEMA ? '' : ` --postgres-schema ${schema}`}`;
+}
+
+/** Checks the server and creates the schema if necessary. If the user lacks a privilege, the error gives the command that grants it. */
 export function prepareSchema(database: Database): Promise<PreparedServer> {
   return onServer(database, async (client, facts) => {
     const { user } = facts;
     const { schema } = database;
-    const command = `orchd postgres migrate${schema === DEFAULT_SCHEMA ? '' : ` --postgres-schema ${schema}`}`;
+    const command = migrateCommand(schema);
     let version: number | null = null;
     try {
       version = await versionOf(client, schema);
-      if (version !== MIGRATIONS.length) await migrate(client, schema);
+      if (version === null || version === 0) await create(client, schema);
       const { rows } = await client.query<{ name: string }>(MISSING_PRIVILEGES, [schema]);
-      if (rows.length === 0) return { durability: durabilityOf(facts), sharesSessions: await sharesSessions(client, database, facts) };
+      if (rows.length === 0) {
+        const format = await readFormat(client, schema);
+        const mayUpgrade = format.schema_version < SCHEMA_VERSION && (await ownsTables(client, schema));
+        return { durability: durabilityOf(facts), sharesSessions: await sharesSessions(client, database, facts), format, mayUpgrade };
+      }
     } catch (error) {
       if (sqlState(error) !== PERMISSION_DENIED) throw error;
       if (version === null && !(await exists(client, schema))) {
         const remedy = `run as a superuser: CREATE SCHEMA ${schema} AUTHORIZATION "${user}"`;
         throw setupError(`the database ${facts.database} has no schema ${schema}, and the user ${user} may not create it; ${remedy}`);
       }
-      if (version !== null && version !== MIGRATIONS.length) {
-        const problem = `has version ${version}, this orchd needs ${MIGRATIONS.length}, and the user ${user} may not change it`;
+      if (version === 0) {
+        const problem = `has version ${version}, this orchd needs ${SCHEMA_VERSION}, and the user ${user} may not change it`;
         throw setupError(`the schema ${schema} ${problem}; run as its owner: ${command}`);
       }
     }
@@ -51,16 +63,18 @@ export function prepareSchema(database: Database): Promise<PreparedServer> {
   });
 }
 
-/** Creates or upgrades the schema in one transaction. The role `grantTo` is allowed to use the tables, but not to alter them. */
-export function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
-  return onServer(database, async (client) => {
-    const before = await migrate(client, database.schema, grantTo);
-    return { before, after: MIGRATIONS.length };
-  });
+/** Creates or upgrades the schema. The role `grantTo` is allowed to use the tables, but not to alter them. */
+export async function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
+  const before = await onServer(database, (client) => create(client, database.schema, grantTo));
+  if (before === 1) await upgradeSchema(database);
+  return { before, after: Math.max(before ?? 0, SCHEMA_VERSION) };
 }
 
-/** Resolves with the previous version. A failure leaves nothing behind, and processes that start at the same time take turns. */
-async function migrate(client: pg.Client, schema: string, grantTo?: string): Promise<number | null> {
+/**
+ * Creates the schema and its tables unless they exist, and resolves with the previous version. A failure leaves nothing behind, and processes
+ * that start at the same time take turns.
+ */
+async function create(client: pg.Client, schema: string, grantTo?: string): Promise<number | null> {
   // At a stricter level, the transaction would not see a schema that was created while it waited for the lock.
   await client.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0');
   try {
@@ -69,8 +83,7 @@ async function migrate(client: pg.Client, schema: string, grantTo?: string): Pro
     if (keywords.length > 0) throw setupError(`the schema cannot be named ${schema}, which is a reserved word in SQL`);
     const before = await versionOf(client, schema);
     if (before === null) await client.query(`CREATE SCHEMA ${schema}`);
-    for (const step of MIGRATIONS.slice(before ?? 0)) await client.query(inSchema(step, schema));
-    if (before !== MIGRATIONS.length) await client.query(inSchema(`UPDATE orchd.format SET version = ${MIGRATIONS.length}`, schema));
+    if (before === null || before === 0) await client.query(inSchema(CREATE_TABLES, schema));
     if (grantTo !== undefined) await grant(client, schema, grantTo);
     await client.query('COMMIT');
     return before;
@@ -82,16 +95,23 @@ async function migrate(client: pg.Client, schema: string, grantTo?: string): Pro
 
 async function grant(client: pg.Client, schema: string, to: string): Promise<void> {
   // If the user may not grant, PostgreSQL only issues a warning.
-  const { rows } = await client.query(`SELECT FROM pg_class WHERE oid = $1::regclass AND pg_has_role(relowner, 'USAGE')`, [
-    `${schema}.job`,
-  ]);
-  if (rows.length === 0) throw setupError(`only the owner of the tables in the schema ${schema} can grant access to them`);
+  if (!(await ownsTables(client, schema)))
+    throw setupError(`only the owner of the tables in the schema ${schema} can grant access to them`);
   const role = pg.escapeIdentifier(to);
   await client.query(`
 GRANT USAGE ON SCHEMA ${schema} TO ${role};
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema} TO ${role};
 GRANT SELECT, USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA ${schema} TO ${role};
 GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema} TO ${role};`);
+}
+
+async function ownsTables(client: pg.Client, schema: string): Promise<boolean> {
+  const owned = `SELECT FROM pg_class WHERE oid = $1::regclass AND pg_has_role(relowner, 'USAGE')`;
+  return (await client.query(owned, [`${schema}.job`])).rows.length > 0;
+}
+
+async function readFormat(client: pg.Client, schema: string): Promise<FormatRow> {
+  return (await client.query<FormatRow>(inSchema(READ_FORMAT, schema))).rows[0]!;
 }
 
 async function exists(client: pg.Client, schema: string): Promise<boolean> {
@@ -115,8 +135,7 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
     // A schema-only dump has no rows, and test suites truncate every table.
     if (!VERSION_1_RELATIONS.every((name) => relations.has(name))) throw setupError(notOurs);
     await client.query(inSchema('INSERT INTO orchd.format VALUES (1) ON CONFLICT DO NOTHING', schema));
-    return 1;
   }
-  if (version <= MIGRATIONS.length) return version;
-  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${MIGRATIONS.length}`);
+  if ((version ?? 1) <= SCHEMA_VERSION) return (await readFormat(client, schema)).schema_version;
+  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${SCHEMA_VERSION}`);
 }

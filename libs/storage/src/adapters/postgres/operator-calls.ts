@@ -1,9 +1,19 @@
 import { InvalidArgumentError, LIMITS, OrchdError, tooManySchedules } from '../../contract/index.js';
-import type { ErrorCode, JobRecord, PrunePolicy, ScheduleChange, ScheduleQuery, ScheduleRecord } from '../../contract/index.js';
+import type {
+  ChildCounts,
+  ErrorCode,
+  JobRecord,
+  PrunePolicy,
+  ScheduleChange,
+  ScheduleQuery,
+  ScheduleRecord,
+} from '../../contract/index.js';
 import type { JobRow } from './job-fields.js';
 import type { LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
+import type { Reconcile } from './reconciler.js';
 import { decodeJob } from './row-codec.js';
+import { GET_BY_KEY } from './sql/composition.js';
 import { CANCEL, FORGET, GET_REPLICATED, PAUSE, PROMOTE_ONE, PRUNE, REDRIVE, RESUME } from './sql/operate.js';
 import { GET } from './sql/read.js';
 import { CHANGE_SCHEDULE, FIND_SCHEDULES } from './sql/schedules.js';
@@ -15,10 +25,21 @@ export class OperatorCalls {
   constructor(
     private readonly run: Run,
     private readonly locks: LockWaits,
+    private readonly reconcile: Reconcile,
   ) {}
 
-  get(id: string): Promise<JobRecord | null> {
-    return this.#job(GET, id);
+  async get(id: string): Promise<JobRecord | null> {
+    const [row] = await this.run<JobRow & { children: string | null }>(GET, [id]);
+    if (row === undefined) return null;
+    if (row.children === null) return decodeJob(row);
+    const counted = JSON.parse(row.children) as Partial<ChildCounts>;
+    return { ...decodeJob(row), children: { open: 0, done: 0, dead: 0, cancelled: 0, ...counted } };
+  }
+
+  async getByKey(type: string, key: string): Promise<JobRecord | null> {
+    // A job from an application's transaction may not have received its key yet.
+    await this.reconcile();
+    return this.#job(GET_BY_KEY, type, encodeText(key));
   }
 
   async cancel(id: string): Promise<JobRecord> {
@@ -27,18 +48,19 @@ export class OperatorCalls {
   }
 
   async promote(id: string): Promise<JobRecord> {
-    const job = (await this.#job(PROMOTE_ONE, id)) ?? (await this.#job(GET_REPLICATED, id));
+    const job = (await this.#makeDue(PROMOTE_ONE, id)) ?? (await this.#job(GET_REPLICATED, id));
     if (job === null) throw notFound(id);
     if (job.finishedAt !== null) throw new OrchdError('already_finished', `job ${id} is already ${job.state}`);
     return job;
   }
 
   async redrive(id: string): Promise<JobRecord> {
-    return (await this.#job(REDRIVE, id)) ?? this.#reject(id, 'not_dead', (state) => `is ${state}, not dead`);
+    return (await this.#makeDue(REDRIVE, id)) ?? this.#reject(id, 'not_dead', (state) => `is ${state}, not dead`);
   }
 
   async forget(id: string): Promise<JobRecord> {
-    return (await this.#job(FORGET, id)) ?? this.#reject(id, 'not_finished', (state) => `is ${state}`);
+    const job = await this.locks.run((lockTimeout) => this.#job(FORGET, id, lockTimeout));
+    return job ?? this.#reject(id, 'not_finished', (state) => `is ${state}`);
   }
 
   async pause(queue: string): Promise<void> {
@@ -69,7 +91,18 @@ export class OperatorCalls {
 
   async #job(statement: Statement, ...values: string[]): Promise<JobRecord | null> {
     const [row] = await this.run<JobRow>(statement, values);
+    if (row?.is_composed) await this.reconcile();
     return row === undefined ? null : decodeJob(row);
+  }
+
+  /** The trigger may change a composed job again after the statement has returned it, so such a job is read a second time. */
+  async #makeDue(statement: Statement, id: string): Promise<JobRecord | null> {
+    const [row] = await this.run<JobRow>(statement, [id]);
+    if (!row?.is_composed) return row === undefined ? null : decodeJob(row);
+    await this.reconcile();
+    // The change is committed, so the call succeeds even if this read fails or a worker has already finished the job.
+    const job = await this.#job(GET, id).catch(() => null);
+    return job?.finishedAt === null ? job : decodeJob(row);
   }
 
   /** Explains why a statement changed no row: the job does not exist, or its state does not allow the change. */

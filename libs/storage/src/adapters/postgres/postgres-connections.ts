@@ -5,12 +5,14 @@ import { ConnectionPool } from './connection-pool.js';
 import type { Database } from './postgres-options.js';
 import { connectionError, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
 import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './sql/session.js';
-import { inSchema, type Lane, type Statement } from './sql/statement.js';
+import { forVersion1, inSchema, type Lane, type Statement } from './sql/statement.js';
 
 export interface ConnectionOptions extends Database {
   readonly connections: number;
   /** True behind a pooler in transaction mode, where no setting or prepared statement may outlive a transaction. */
   readonly sharesSessions: boolean;
+  /** False while the schema has version 1. */
+  readonly isSchemaCurrent: () => boolean;
 }
 
 export type Row = Readonly<Record<string, unknown>>;
@@ -29,12 +31,15 @@ interface Connection {
 const MAX_TRIES = 5;
 const SESSION_SETTINGS = applySettings('session');
 const TRANSACTION_SETTINGS = applySettings('transaction');
+/** The statements of one message run as one transaction. */
+const OWN_TRANSACTION = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${TRANSACTION_SETTINGS}`;
 
 /** Runs statements and transactions on pooled connections. Every error is an {@link OrchdError} whose code says what happened (R15). */
 export class PostgresConnections {
   readonly #options: ConnectionOptions;
   readonly #pool: ConnectionPool<Connection>;
   readonly #queries = new Map<Statement, pg.QueryConfig>();
+  readonly #version1Queries = new Map<Statement, pg.QueryConfig>();
   /** Behind a pooler, the server on which the epochs were last raised. */
   #server: string | null = null;
 
@@ -46,7 +51,8 @@ export class PostgresConnections {
   /** Runs one statement as a transaction of its own. */
   readonly run: Run = (statement, values = []) => {
     const { lane } = statement;
-    if (this.#options.sharesSessions || lane === 'scan') return this.transaction(lane, (run) => run(statement, values));
+    const needsTransaction = this.#options.sharesSessions ? !statement.isSelfContained : lane === 'scan';
+    if (needsTransaction) return this.transaction(lane, (run) => run(statement, values));
     return this.#withConnection(lane, (connection) => {
       connection.mayHaveCommitted = lane !== 'read';
       return this.#send(connection.client, statement, values);
@@ -136,13 +142,24 @@ export class PostgresConnections {
   }
 
   async #send<R>(client: pg.Client, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    let query = this.#queries.get(statement);
-    if (query === undefined) {
-      query = { name: this.#options.sharesSessions ? undefined : statement.name, text: inSchema(statement.text, this.#options.schema) };
-      this.#queries.set(statement, query);
-    }
-    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...query, values: [...values] });
+    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...this.#queryFor(statement), values: [...values] });
     return [result].flat().at(-1)!.rows as R[];
+  }
+
+  #queryFor(statement: Statement): pg.QueryConfig {
+    const { schema, sharesSessions, isSchemaCurrent } = this.#options;
+    const isCurrent = isSchemaCurrent();
+    const queries = isCurrent ? this.#queries : this.#version1Queries;
+    let query = queries.get(statement);
+    if (query === undefined) {
+      const text = inSchema(isCurrent ? statement.text : forVersion1(statement.text), schema);
+      // A connection outlives an upgrade, so the two versions of a statement need different names.
+      const name = isCurrent ? statement.name : statement.name?.concat('_v1');
+      if (!sharesSessions) query = { name, text };
+      else query = { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text };
+      queries.set(statement, query);
+    }
+    return query;
   }
 }
 

@@ -4,7 +4,7 @@ import { describePostgres, freePort, PostgresServer } from './postgres-server.fi
 import { migrateSchema } from './migrations.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
 import { checkServer, type ServerFacts } from './server-facts.js';
-import { MIGRATIONS } from './sql/schema.js';
+import { SCHEMA_VERSION } from './sql/schema.js';
 
 const SECRET = 'pa55word';
 
@@ -105,7 +105,7 @@ describePostgres('opening a PostgreSQL', () => {
   it('needs no more than the rights that `migrateSchema` grants', async () => {
     const place = { url: server.url(), schema: 'granted' };
     await server.do('CREATE ROLE "the app" LOGIN; CREATE ROLE reader LOGIN');
-    expect(await migrateSchema(place)).toEqual({ before: null, after: MIGRATIONS.length });
+    expect(await migrateSchema(place)).toEqual({ before: null, after: SCHEMA_VERSION });
     expect(await openingError(server.url('the%20app'), 'granted')).toContain(
       'orchd postgres migrate --postgres-schema granted --grant the app',
     );
@@ -113,7 +113,7 @@ describePostgres('opening a PostgreSQL', () => {
     expect(await openingError(server.url('reader'), 'granted')).toContain(
       'orchd postgres migrate --postgres-schema granted --grant reader',
     );
-    expect(await migrateSchema(place, 'the app')).toEqual({ before: MIGRATIONS.length, after: MIGRATIONS.length });
+    expect(await migrateSchema(place, 'the app')).toEqual({ before: SCHEMA_VERSION, after: SCHEMA_VERSION });
     const adapter = new PostgresStorageAdapter({ url: server.url('the%20app'), schema: 'granted' });
     await adapter.open();
     await adapter.pause('default');
@@ -149,7 +149,7 @@ describePostgres('opening a PostgreSQL', () => {
   it('leaves an older schema alone if its user may not change it, and says who can', async () => {
     await server.do('CREATE SCHEMA old; GRANT USAGE ON SCHEMA old TO narrow');
     const message = await openingError(server.url('narrow'), 'old');
-    expect(message).toContain(`version 0, this orchd needs ${MIGRATIONS.length}, and the user narrow may not change it`);
+    expect(message).toContain(`version 0, this orchd needs ${SCHEMA_VERSION}, and the user narrow may not change it`);
     expect(message).toContain('orchd postgres migrate');
     expect(await server.do(`SELECT relname FROM pg_class WHERE relnamespace = 'old'::regnamespace`)).toEqual([]);
   });

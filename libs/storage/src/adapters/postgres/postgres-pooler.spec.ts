@@ -1,17 +1,27 @@
+import { jest } from '@jest/globals';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import type { JobRecord } from '../../contract/index.js';
+import { children } from '../../testing/chapters/children.js';
 import { claim } from '../../testing/chapters/claim.js';
 import { dedupe } from '../../testing/chapters/dedupe.js';
 import { enqueue } from '../../testing/chapters/enqueue.js';
 import { extend } from '../../testing/chapters/extend.js';
+import { groups } from '../../testing/chapters/groups.js';
+import { maxActive } from '../../testing/chapters/max-active.js';
+import { outcomes } from '../../testing/chapters/outcomes.js';
 import { rate } from '../../testing/chapters/rate.js';
 import { schedules } from '../../testing/chapters/schedules.js';
 import { settle } from '../../testing/chapters/settle.js';
+import { steps } from '../../testing/chapters/steps.js';
+import { unique } from '../../testing/chapters/unique.js';
 import { runCase } from '../../testing/kit-case.js';
 import { hasPgBouncer, PgBouncer } from './pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
+
+/** One test runs a whole chapter of the kit. */
+jest.setTimeout(120_000);
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
 
@@ -70,7 +80,7 @@ describePostgres('behind PgBouncer', () => {
     await other.end();
   });
 
-  const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules];
+  const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules, steps, groups, maxActive, unique, children, outcomes];
   itWithPgBouncer.each(chapters)('transaction mode passes the chapter $title of the kit', async (chapter) => {
     const url = await pooler('transaction');
     for (const [i, kitCase] of chapter.cases.entries()) {
@@ -80,8 +90,10 @@ describePostgres('behind PgBouncer', () => {
       const dispose = async () => {
         await Promise.all([adapter.close(), second.close()]);
       };
+      const openSecond = () => second.open().then(() => second);
+      // Some cases include a crash without depending on it. A new client stands in for it, which keeps the server running.
       await runCase(kitCase, {
-        create: () => ({ adapter, dispose, timeScale: 3, advance: (ms) => setTimeout(ms), second: () => second.open().then(() => second) }),
+        create: () => ({ adapter, dispose, timeScale: 3, advance: (ms) => setTimeout(ms), second: openSecond, crash: openSecond }),
       });
     }
   });

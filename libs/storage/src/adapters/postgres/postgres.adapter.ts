@@ -24,6 +24,8 @@ import type {
   QueueCounts,
   QueueStates,
   RequeueReason,
+  SavedPage,
+  SavedQuery,
   ScheduleChange,
   ScheduleQuery,
   ScheduleRecord,
@@ -34,9 +36,10 @@ import type {
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
 import { ApplicationTransaction } from './application-transaction.js';
 import { ClaimCalls } from './claim-calls.js';
+import { composedField } from './composed-rows.js';
 import { DeliveryCalls, type Settle } from './delivery-calls.js';
 import { Enqueuer } from './enqueuer.js';
-import { importJobs } from './import-calls.js';
+import { composedMovedField, importJobs } from './import-calls.js';
 import { JobCounter } from './job-counter.js';
 import { listJobs } from './job-lister.js';
 import { JobNotifier } from './job-notifier.js';
@@ -45,7 +48,10 @@ import { prepareSchema, type PreparedServer } from './migrations.js';
 import { OperatorCalls } from './operator-calls.js';
 import { PostgresConnections } from './postgres-connections.js';
 import { checkOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
-import { isTransient } from './server-errors.js';
+import { Reconciler } from './reconciler.js';
+import { SavedCalls, stepRow } from './saved-calls.js';
+import { SchemaState } from './schema-state.js';
+import { isTransient, leaseLost } from './server-errors.js';
 import { ServerWatch } from './server-watch.js';
 import { WAIT } from './sql/claim.js';
 import { REAP } from './sql/settle.js';
@@ -69,6 +75,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   readonly #options: CheckedOptions;
   readonly #warn: Warn;
   readonly #process = randomBytes(8).toString('hex');
+  readonly #schema: SchemaState;
   readonly #watch: ServerWatch;
   readonly #notifier: JobNotifier;
   /** The epoch of each job that this process holds, by id. Cancellations are only emitted for these leases. */
@@ -80,6 +87,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
   #operator!: OperatorCalls;
+  #saved!: SavedCalls;
+  #reconciler!: Reconciler;
   #durability: Durability = 'unknown';
 
   /** Throws `invalid_argument` for a bad option. It does not connect until `open()` is called. */
@@ -88,7 +97,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#clock = options.clock ?? systemClock;
     this.#options = checkOptions(options);
     this.#warn = options.warn ?? (() => undefined);
-    this.#watch = new ServerWatch(this.#clock, this.#warn);
+    this.#schema = new SchemaState(this.#options, this.#warn);
+    this.#watch = new ServerWatch(this.#clock, this.#warn, (probe) => {
+      this.#schema.observe(probe);
+      // This covers hints whose writer has died, and those that no claim has found.
+      if (probe.hint_age !== null) void this.#reconciler.reconcile();
+    });
     this.#notifier = new JobNotifier({
       database: this.#options,
       clock: this.#clock,
@@ -114,6 +128,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       earlierErrors: true,
       meta: true,
       schedules: true,
+      groups: true,
+      unique: true,
+      children: true,
+      steps: true,
     };
   }
 
@@ -124,10 +142,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override async doOpen(): Promise<void> {
     const { url, notify } = this.#options;
     for (const message of unusedParameterWarnings(url)) this.#warn(message, {});
-    const { durability, sharesSessions } = await this.#waitForServer();
+    const { durability, sharesSessions, format, mayUpgrade } = await this.#waitForServer();
+    await this.#schema.open(format, mayUpgrade);
     if (sharesSessions && notify) this.#warn('a pooler in transaction mode does not forward notifications, so workers poll for jobs', {});
     this.#durability = durability;
-    this.#connections = new PostgresConnections({ ...this.#options, sharesSessions });
+    this.#connections = new PostgresConnections({ ...this.#options, sharesSessions, isSchemaCurrent: () => this.#schema.isCurrent });
     const { run } = this.#connections;
     const locks = new LockWaits(this.#clock);
     this.#pending = new PendingClaims({
@@ -137,12 +156,16 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       announce: notify && !sharesSessions ? (queue, forMs) => run(WAIT, [queue, this.#process, forMs]) : null,
     });
     this.#counter = new JobCounter(run, this.#clock);
-    this.#claims = new ClaimCalls(this.#connections);
-    this.#enqueuer = new Enqueuer(run, locks);
-    this.#deliveries = new DeliveryCalls(run, locks);
-    this.#operator = new OperatorCalls(run, locks);
+    this.#reconciler = new Reconciler(run, (queue) => this.#pending.wake(queue), this.#warn);
+    const { reconcile } = this.#reconciler;
+    this.#claims = new ClaimCalls(this.#connections, reconcile);
+    this.#enqueuer = new Enqueuer(run, locks, reconcile);
+    this.#deliveries = new DeliveryCalls(run, locks, reconcile);
+    this.#operator = new OperatorCalls(run, locks, reconcile);
+    this.#saved = new SavedCalls(run, locks);
     // The pool connects first. If the server has only one connection left, calls need it more than the listener does.
     await this.#watch.start(run, this.#process);
+    await this.#reconciler.idle();
     if (!sharesSessions) await this.#notifier.start();
     this.#pending.open();
   }
@@ -164,13 +187,17 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override async doClose(): Promise<void> {
     this.#watch.stop();
     this.#pending.close();
-    await Promise.all([this.#enqueuer.idle(), this.#deliveries.idle(), this.#notifier.stop()]);
+    await Promise.all([this.#enqueuer.idle(), this.#deliveries.idle(), this.#saved.idle(), this.#notifier.stop(), this.#schema.close()]);
+    await this.#reconciler.idle();
     await this.#connections.close();
     this.#leases.clear();
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
-    if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#options.schema).enqueue(jobs))];
+    const field = jobs.map(composedField).find((name) => name !== undefined);
+    const prepare = (): Promise<void> => this.#prepareFor(field);
+    if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
+    if (field !== undefined) await prepare();
     try {
       return [...(await this.#enqueuer.enqueue(jobs))];
     } catch (error) {
@@ -180,7 +207,18 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
-    return this.call(() => importJobs(this.#connections.run, jobs, epochFloor));
+    return this.call(async () => {
+      const field = composedMovedField(jobs);
+      await this.#prepareFor(field);
+      const outcomes = await importJobs(this.#connections.run, jobs, epochFloor);
+      if (field !== undefined) await this.#reconciler.reconcile();
+      return outcomes;
+    });
+  }
+
+  /** `field` is an option of the call that needs version 2 of the schema, if the call has one. */
+  async #prepareFor(field: string | undefined): Promise<void> {
+    if (field !== undefined) await this.#schema.prepareFor(field, this.#connections.run);
   }
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
@@ -201,7 +239,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override async doAck(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
     if (transaction !== undefined) {
-      const isHeld = await new ApplicationTransaction(transaction, this.#options.schema).ack(lease, result);
+      const isHeld = await new ApplicationTransaction(transaction, this.#schema).ack(lease, result);
       // The row lock now blocks cancellations. After a rollback, the next renewal reports them instead.
       this.#leaseEnded(lease);
       if (isHeld) return;
@@ -219,6 +257,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#settle({ lease, verb: 'release', delayMs: inMs, sameCall: [inMs] });
   }
 
+  protected override async doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
+    await this.#prepareFor('forChildren');
+    return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forChildren: true, sameCall: [timeoutMs, 'children'] });
+  }
+
   protected override doRequeue(lease: Lease, reason: RequeueReason, message = REASONS[reason]): Promise<void> {
     return this.#settle({ lease, verb: 'requeue', error: { code: reason, message }, sameCall: [reason] });
   }
@@ -230,6 +273,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   async #endDelivery(lease: Lease, settled: Promise<boolean>): Promise<void> {
     const isDone = await settled;
     this.#leaseEnded(lease);
+    this.#claims.wakeQueuesAtLimit((queue) => this.#pending.wake(queue));
     this.emit({ type: 'ended', id: lease.id });
     if (!isDone) throw leaseLost(lease);
   }
@@ -239,13 +283,32 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doReap(limit: number): Promise<number> {
-    const jobs = await this.#connections.run<{ id: string }>(REAP, [limit, REASONS.lease_expired]);
+    const jobs = await this.#connections.run<{ id: string; is_composed: boolean }>(REAP, [limit, REASONS.lease_expired]);
+    if (jobs.some(({ is_composed }) => is_composed)) await this.#reconciler.reconcile();
     for (const { id } of jobs) this.emit({ type: 'ended', id });
     return jobs.length;
   }
 
   protected override doGet(id: string): Promise<JobRecord | null> {
     return this.#operator.get(id);
+  }
+
+  protected override async doGetByKey(type: string, key: string): Promise<JobRecord | null> {
+    return (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#operator.getByKey(type, key) : null;
+  }
+
+  protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction): Promise<void> {
+    const step = stepRow(lease, name, text);
+    const prepare = (): Promise<void> => this.#prepareFor('name');
+    const saving =
+      transaction === undefined
+        ? prepare().then(() => this.#saved.save(step))
+        : new ApplicationTransaction(transaction, this.#schema).save(step, prepare);
+    if (!(await saving)) throw leaseLost(lease);
+  }
+
+  protected override async doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
+    return (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#saved.list(id, query) : { values: [], nextCursor: null };
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -303,10 +366,6 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
     return this.#operator.changeSchedule(change);
   }
-}
-
-function leaseLost({ id, epoch }: Lease): OrchdError {
-  return new OrchdError('lease_lost', `the lease on job ${id} with epoch ${epoch} was lost`);
 }
 
 /** Creates an unopened adapter, for `StorageModule.forRoot({ adapter: postgres({ url }) })`. Throws `invalid_argument` for a bad option. */

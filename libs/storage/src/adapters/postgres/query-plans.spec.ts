@@ -2,6 +2,8 @@ import pg from 'pg';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
 import * as claim from './sql/claim.js';
+import * as composition from './sql/composition.js';
+import * as enqueueComposed from './sql/enqueue-composed.js';
 import * as enqueue from './sql/enqueue.js';
 import * as importing from './sql/import.js';
 import * as operate from './sql/operate.js';
@@ -18,16 +20,26 @@ interface PlanNode {
   readonly Plans?: readonly PlanNode[];
 }
 
-const PREPARED = [claim, enqueue, importing, operate, read, settle]
+const PREPARED = [claim, composition, enqueue, enqueueComposed, importing, operate, read, settle]
   .flatMap((module) => Object.values(module) as Partial<Statement>[])
-  .filter((statement): statement is Required<Statement> => statement.name !== undefined);
+  .filter((statement): statement is Required<Statement> => statement.name !== undefined && statement.text !== undefined);
 
-/** Lists the parts of a plan whose cost grows with the size of the job table. */
+/** The columns by which each index must be searched. */
+const LOOKUPS: Readonly<Record<string, RegExp>> = {
+  job_pkey: /\(id = /,
+  job_dead_id: /\(id = /,
+  job_key: /\(dedupe_key = /,
+  job_child: /\(parent = /,
+  job_unique: /\(type = .*\(unique_key = /,
+  saved_pkey: /\(job_id = /,
+};
+
+/** Lists the parts of a plan whose cost grows with the size of the job table or the table of saved values. */
 function unboundedScans(node: PlanNode, parent?: PlanNode): string[] {
-  const { 'Node Type': type, 'Relation Name': table, 'Index Name': index = '', 'Index Cond': condition, Plans = [] } = node;
-  const isLookup = ['job_pkey', 'job_key', 'job_dead_id'].includes(index) && condition !== undefined;
+  const { 'Node Type': type, 'Relation Name': table, 'Index Name': index = '', 'Index Cond': condition = '', Plans = [] } = node;
+  const isLookup = LOOKUPS[index]?.test(condition) === true;
   const isHead = ['job_ready', 'job_delayed'].includes(index) && ['Limit', 'LockRows'].includes(parent?.['Node Type'] ?? '');
-  const isUnbounded = table === 'job' && type.endsWith('Scan') && !isLookup && !isHead;
+  const isUnbounded = (table === 'job' || table === 'saved') && type.endsWith('Scan') && !isLookup && !isHead;
   return [...(isUnbounded ? [`${type} ${index}`] : []), ...Plans.flatMap((child) => unboundedScans(child, node))];
 }
 
@@ -51,7 +63,7 @@ describePostgres('prepared statements, which keep their plans while the table gr
       (await adapter.claim({ queue: 'default', limit: 20, owner: 'spec', leaseMs: 60_000 })).map((job) => adapter.ack(job)),
     );
     await adapter.close();
-    await server.do(`VACUUM ANALYZE ${schema}.job`);
+    await server.do(`VACUUM ANALYZE ${schema}.job, ${schema}.saved, ${schema}.hint`);
     const client = new pg.Client(server.url());
     await client.connect();
     const scans: string[] = [];
@@ -68,7 +80,7 @@ describePostgres('prepared statements, which keep their plans while the table gr
     } finally {
       await client.end();
     }
-    // The reaper has to check every active job.
-    expect(scans).toEqual(['orchd_reap: Index Scan job_active']);
+    // These two have to read every active job.
+    expect(scans).toEqual([expect.stringMatching(/^orchd_count_active: .* job_active$/), 'orchd_reap: Index Scan job_active']);
   });
 });

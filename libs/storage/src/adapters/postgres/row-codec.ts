@@ -1,6 +1,8 @@
 import type { CheckedJob, JobRecord, MovedJob } from '../../contract/index.js';
-import { HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS } from './job-fields.js';
+import { COMPOSED_FIELDS, HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS, WAIT_FIELDS } from './job-fields.js';
 import type { Column, Field, JobRow } from './job-fields.js';
+import { sinceVersion2 } from './sql/statement.js';
+import { encodeText } from './text-codec.js';
 
 /** Lists the columns of some fields. Their encoders take a whole job. */
 function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): Column<Job>[] {
@@ -9,17 +11,34 @@ function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): 
   );
 }
 
-const RECORD_FIELDS = Object.entries({ ...OPTION_FIELDS, ...STATE_FIELDS }).filter(([key]) => !(key in HIDDEN_OPTIONS));
-const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...OPTION_FIELDS, ...STATE_FIELDS, ...MOVED_FIELDS });
+const VERSION_1_FIELDS = Object.entries({ ...OPTION_FIELDS, ...STATE_FIELDS }).filter(([key]) => !(key in HIDDEN_OPTIONS));
+const VERSION_2_FIELDS = Object.entries({ ...COMPOSED_FIELDS, ...WAIT_FIELDS });
+const RECORD_FIELDS = [...VERSION_1_FIELDS, ...VERSION_2_FIELDS];
+const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...OPTION_FIELDS, ...COMPOSED_FIELDS, ...STATE_FIELDS, ...WAIT_FIELDS, ...MOVED_FIELDS });
+
+function selectList(fields: typeof RECORD_FIELDS): string {
+  return fields.flatMap(([, { columns }]) => columns.map(({ name }) => `job.${name}`)).join(', ');
+}
 
 /** The select list that {@link decodeJob} reads. */
-export const JOB_COLUMNS = RECORD_FIELDS.flatMap(([, { columns }]) => columns.map(({ name }) => `job.${name}`)).join(', ');
+export const JOB_COLUMNS = selectList(VERSION_1_FIELDS) + sinceVersion2(`, ${selectList(VERSION_2_FIELDS)}, job.real_run_at`);
 
 /** The columns that an enqueue copies into the table. */
 export const OPTION_COLUMNS = columnsOf<CheckedJob>(OPTION_FIELDS);
 
 /** Everything that an enqueue sends for a job. */
 export const NEW_JOB_COLUMNS = [...OPTION_COLUMNS, ...columnsOf<CheckedJob>(TIMING_FIELDS)];
+
+/** Like {@link OPTION_COLUMNS}, for jobs that use groups, unique keys or children. */
+export const COMPOSED_OPTION_COLUMNS = [...OPTION_COLUMNS, ...columnsOf<CheckedJob>(COMPOSED_FIELDS)];
+
+/** Like {@link NEW_JOB_COLUMNS}, for jobs that use groups, unique keys or children. */
+export const COMPOSED_JOB_COLUMNS: readonly Column<CheckedJob>[] = [
+  ...COMPOSED_OPTION_COLUMNS,
+  ...columnsOf<CheckedJob>(TIMING_FIELDS),
+  { name: 'for_children', type: 'boolean', encode: ({ forChildren }) => forChildren },
+  { name: 'replace_ms', type: 'bigint', encode: ({ unique }) => unique?.replace?.maxDelayMs },
+];
 
 /** The table's defaults, for a row that is built outside the table. */
 export const INITIAL_VALUES: JobRow = Object.fromEntries(columnsOf<JobRecord>(STATE_FIELDS).map(({ name, initial }) => [name, initial]));
@@ -40,9 +59,18 @@ export function newJobArrays(jobs: readonly CheckedJob[]): unknown[][] {
 }
 
 export function newJobRow(job: CheckedJob): JobRow {
-  return Object.fromEntries(NEW_JOB_COLUMNS.map(({ name, encode }) => [name, encode(job)]));
+  return rowOf(NEW_JOB_COLUMNS, job);
+}
+
+export function composedJobRow(job: CheckedJob): JobRow {
+  return rowOf(COMPOSED_JOB_COLUMNS, job);
 }
 
 export function movedJobRow(job: MovedJob): JobRow {
-  return Object.fromEntries(MOVED_JOB_COLUMNS.map(({ name, encode }) => [name, encode(job)]));
+  const saved = job.saved?.map((value) => ({ ...value, text: value.text && encodeText(value.text) }));
+  return { ...rowOf(MOVED_JOB_COLUMNS, job), parent_created_at: job.parentCreatedAt, saved };
+}
+
+function rowOf<Job>(columns: readonly Column<Job>[], job: Job): JobRow {
+  return Object.fromEntries(columns.map(({ name, encode }) => [name, encode(job)]));
 }

@@ -1,4 +1,4 @@
-import { hasCode, OrchdError, type ErrorCode } from '../../contract/index.js';
+import { hasCode, OrchdError, type ErrorCode, type Lease } from '../../contract/index.js';
 
 /* SQLSTATEs, from the appendix "PostgreSQL Error Codes". */
 const UNIQUE_VIOLATION = '23505';
@@ -8,7 +8,7 @@ const SERIALIZATION_FAILURE = '40001';
 const DEADLOCK = '40P01';
 const DISK_FULL = '53100';
 const TOO_MANY_CONNECTIONS = '53300';
-const LOCK_NOT_AVAILABLE = '55P03';
+export const LOCK_NOT_AVAILABLE = '55P03';
 const STATEMENT_TIMEOUT = '57014';
 
 const CODES: Readonly<Record<string, ErrorCode>> = {
@@ -78,6 +78,10 @@ export function isTransient(error: unknown): boolean {
   if (error.cause === undefined || WRONG_SETTING.test(messageOf(error.cause))) return false;
   const state = sqlState(error.cause);
   return state === '' || TRANSIENT.test(state);
+}
+
+export function leaseLost({ id, epoch }: Lease): OrchdError {
+  return new OrchdError('lease_lost', `the lease on job ${id} with epoch ${epoch} was lost`);
 }
 
 /** For a statement that may have reached the server. */

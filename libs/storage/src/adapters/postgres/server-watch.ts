@@ -3,8 +3,15 @@ import type { Run } from './postgres-connections.js';
 import type { Warn } from './postgres-options.js';
 import { messageOf } from './server-errors.js';
 import { PROBE } from './sql/claim.js';
+import type { FormatRow } from './sql/schema.js';
 
 const PROBE_MS = 1000;
+
+export interface Probe extends FormatRow {
+  readonly stalled: boolean;
+  /** The age of the oldest hint in ms, or null if there is none. */
+  readonly hint_age: number | null;
+}
 
 interface Problem {
   readonly reason: string;
@@ -15,13 +22,16 @@ interface Problem {
 export class ServerWatch {
   readonly #clock: Clock;
   readonly #warn: Warn;
+  readonly #onProbe: (probe: Probe) => void;
+  #oldestHintAgeMs = 0;
   #problem: Problem | null = null;
   #cancelTimer = (): void => undefined;
   #isRunning = false;
 
-  constructor(clock: Clock, warn: Warn) {
+  constructor(clock: Clock, warn: Warn, onProbe: (probe: Probe) => void) {
     this.#clock = clock;
     this.#warn = warn;
+    this.#onProbe = onProbe;
   }
 
   /** Resolves after the first probe, whether or not it succeeded. */
@@ -44,7 +54,7 @@ export class ServerWatch {
   }
 
   health(lifecycle: StorageState): StorageHealth {
-    const rest = { replay: null, figures: {} };
+    const rest = { replay: null, figures: { oldestHintAgeMs: this.#oldestHintAgeMs } };
     const problem = this.#problem;
     if (lifecycle === 'open') {
       return { state: problem?.isFull ? 'full' : 'open', writable: problem === null, reason: problem?.reason ?? null, ...rest };
@@ -55,7 +65,9 @@ export class ServerWatch {
 
   async #probe(run: Run, process: string): Promise<void> {
     try {
-      const [row] = await run<{ stalled: boolean }>(PROBE, [process]);
+      const [row] = await run<Probe>(PROBE, [process]);
+      this.#oldestHintAgeMs = Math.max(0, row!.hint_age ?? 0);
+      if (this.#isRunning) this.#onProbe(row!);
       if (row!.stalled) throw new OrchdError('storage_unavailable', 'commits are waiting for a synchronous standby');
       if (this.#problem !== null) this.#warn('PostgreSQL is accepting writes again', {});
       this.#problem = null;

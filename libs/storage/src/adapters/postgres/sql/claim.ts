@@ -1,24 +1,29 @@
 import { LIMITS } from '../../../contract/index.js';
 import { JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { matches, type Statement } from './statement.js';
+import { READ_FORMAT } from './schema.js';
+import { IS_COMPOSED } from './settle.js';
+import { matches, sinceVersion2, type Statement } from './statement.js';
 
 /**
- * Delivers ready jobs. $1 is the queue, $2 the limit, $3 the lease in ms, $4 the holder, $5 the types or null, and $6 whether due jobs were
- * already promoted for this claim.
+ * Delivers ready jobs. $1 is the queue, $2 the limit, $3 the lease in ms, $4 the holder, $5 the types or null, and $6 whether due jobs and
+ * hints were already processed for this claim.
  *
  * It always returns at least one row. `until_due` is the time until the next delayed job is due. If that time has passed, no job is delivered
- * until {@link PROMOTE} has run. `contended` means that ready jobs were visible, even if other claims took them first.
+ * until {@link PROMOTE} has run. Likewise, `has_hints` asks for a reconciliation that no other process is about to do (R18).
+ * `contended` means that ready jobs were visible, even if other claims took them first.
  */
 export const CLAIM: Statement = {
   name: 'orchd_claim',
   lane: 'worker',
   text: `
 WITH RECURSIVE due AS MATERIALIZED (
-  SELECT (SELECT run_at FROM orchd.job WHERE state = 'delayed' ORDER BY run_at LIMIT 1) - ${NOW} AS until_due
+  SELECT (SELECT run_at FROM orchd.job WHERE state = 'delayed' ORDER BY run_at LIMIT 1) - ${NOW} AS until_due,
+    ${sinceVersion2('(SELECT id FROM orchd.hint WHERE NOT attended ORDER BY id LIMIT 1) IS NOT NULL', 'false')} AS has_hints
 ),
 allowed AS MATERIALIZED (
-  SELECT until_due FROM due WHERE ($6 OR coalesce(until_due, 1) > 0) AND NOT EXISTS (SELECT FROM orchd.paused WHERE queue = $1)
+  SELECT until_due FROM due
+  WHERE ($6 OR (coalesce(until_due, 1) > 0 AND NOT has_hints)) AND NOT EXISTS (SELECT FROM orchd.paused WHERE queue = $1)
 ),
 -- Finds the types that have ready jobs, with one index lookup each. On a small table, min() would be planned as a full scan.
 waiting (type) AS (
@@ -50,7 +55,7 @@ job AS (
     holder = $4, progress = NULL, settle = NULL
   FROM picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
 )
-SELECT due.until_due, EXISTS (SELECT FROM share) AS contended, ${JOB_COLUMNS}
+SELECT due.until_due, due.has_hints, EXISTS (SELECT FROM share) AS contended, ${JOB_COLUMNS}
 FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`,
 };
 
@@ -63,10 +68,10 @@ export const PROMOTE: Statement = {
   text: `
 SELECT pg_advisory_xact_lock(hashtextextended('orchd.promote', 0));
 WITH due AS MATERIALIZED (
-  SELECT id FROM orchd.job WHERE state = 'delayed' AND run_at <= (SELECT ${NOW}) ORDER BY run_at, turn LIMIT ${LIMITS.promote} FOR UPDATE
+  SELECT id FROM orchd.job WHERE state = 'delayed' AND run_at <= (SELECT ${NOW}) ORDER BY run_at, turn LIMIT ${LIMITS.promote} FOR NO KEY UPDATE
 ),
 promoted AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM due)
-UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')}`,
+UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')} RETURNING ${IS_COMPOSED}`,
 };
 
 /** Registers process $2 to be notified of new jobs in queue $1 for the next $3 ms. */
@@ -80,7 +85,8 @@ ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`,
 
 /**
  * A small write by process $1, which also deletes the rows of processes that are gone. The table is unlogged, so this write never waits for a
- * standby. `stalled` reports whether other commits have been waiting for one for several seconds.
+ * standby. `stalled` reports whether other commits have been waiting for one for several seconds. The probe also returns the schema's
+ * version and the age of the oldest hint.
  */
 export const PROBE: Statement = {
   name: 'orchd_probe',
@@ -97,14 +103,22 @@ gone AS (
 SELECT EXISTS (
   SELECT FROM pg_stat_activity
   WHERE wait_event = 'SyncRep' AND application_name = current_setting('application_name') AND query_start < clock_timestamp() - interval '3s'
-) AS stalled`,
+) AS stalled, format.*, ${sinceVersion2(`${NOW} - (SELECT at FROM orchd.hint ORDER BY id LIMIT 1)`, 'NULL')} AS hint_age
+FROM (${READ_FORMAT}) AS format`,
 };
 
-/** Serializes the rate-limited claims of one queue. The lock is held until the transaction ends. */
+/** Serializes the claims of one queue that have a rate or `maxActive`. The lock is held until the transaction ends. */
 export const LOCK_RATE: Statement = {
   name: 'orchd_lock_rate',
   lane: 'worker',
   text: `SELECT pg_advisory_xact_lock(hashtextextended('orchd.rate ' || $1, 0))`,
+};
+
+/** Counts the active jobs of queue $1. It must be a later statement than {@link LOCK_RATE}, so that it sees the previous claim. */
+export const COUNT_ACTIVE: Statement = {
+  name: 'orchd_count_active',
+  lane: 'worker',
+  text: `SELECT count(*) AS jobs FROM orchd.job WHERE state = 'active' AND queue = $1`,
 };
 
 /** For queue $1 with a limit of $2 jobs per $3 ms, returns how many jobs may start now and the time until the next one may. */

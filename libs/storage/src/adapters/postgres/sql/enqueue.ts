@@ -1,10 +1,10 @@
 import { INITIAL_VALUES, NEW_JOB_COLUMNS, OPTION_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
+import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, sinceVersion2, type Statement } from './statement.js';
 
 const OPTIONS = OPTION_COLUMNS.map(({ name }) => name).join(', ');
 const INPUTS = NEW_JOB_COLUMNS.map(({ name }) => name);
-const KNOWN_JOB = 'id, state, queue, type, dedupe_key, fingerprint';
+const KNOWN_JOB = `id, state, queue, type, dedupe_key, fingerprint, created_at${sinceVersion2(', parent, parent_created_at')}`;
 
 /** Selects a new job for each of `rows`, which has the columns `NEW_JOB_COLUMNS`. `clock` selects one row with the column `now`. */
 function newRows(clock: string, rows: string): string {
@@ -82,7 +82,7 @@ ${asOpaqueResult(`SELECT id, state, outcome, ${NOTIFIED} FROM wanted, tried`)}`;
 /** Fails outside a transaction. The next statement would take the same lock anyway. */
 export const ASSERT_IN_TRANSACTION = 'LOCK TABLE orchd.job IN ACCESS SHARE MODE';
 
-/** Like {@link FIND_KNOWN}, for the ids and keys of the jobs in $1. */
+/** Like {@link FIND_KNOWN}, for the `ids` and `keys` in $1. */
 export const FIND_KNOWN_WITHIN = `
-WITH wanted AS MATERIALIZED (SELECT * FROM json_to_recordset($1::text::json) AS wanted (id text, dedupe_key text))
-${asOpaqueResult(knownJobs('ARRAY(SELECT id FROM wanted)', 'ARRAY(SELECT dedupe_key FROM wanted)'))}`;
+WITH wanted AS MATERIALIZED (SELECT * FROM json_to_record($1::text::json) AS wanted (ids text[], keys text[]))
+${asOpaqueResult(knownJobs('ARRAY(SELECT unnest(ids) FROM wanted)', 'ARRAY(SELECT unnest(keys) FROM wanted)'))}`;

@@ -1,6 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
+import { IS_COMPOSED } from './settle.js';
 import { AWAIT_STANDBY, hasState, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
 
 /** Returns no row if the job has finished or does not exist. The lease holder is notified once. $2 is how long to wait for a locked row. */
@@ -10,7 +11,7 @@ export const CANCEL: Statement = {
   text: `
 WITH before AS MATERIALIZED (
   SELECT id, epoch, state, cancel_requested FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, orchd.job
-  WHERE id = $1 AND state IN ('delayed', 'ready', 'active') FOR UPDATE OF job
+  WHERE id = $1 AND state IN ('delayed', 'ready', 'active') FOR NO KEY UPDATE OF job
 ),
 job AS (
   UPDATE orchd.job SET
@@ -22,7 +23,7 @@ job AS (
   FROM before WHERE job.id = $1 AND job.id = before.id RETURNING job.*
 ),
 notified AS (SELECT pg_notify('orchd.jobs', 'cancel ' || id || ' ' || epoch) FROM before WHERE state = 'active' AND NOT cancel_requested)
-SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
+SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED} FROM job`,
 };
 
 /** Returns no row unless the job is delayed. */
@@ -32,7 +33,7 @@ export const PROMOTE_ONE: Statement = {
   text: `
 WITH job AS (UPDATE orchd.job SET state = 'ready', turn = nextval('orchd.tick') WHERE id = $1 AND ${hasState('delayed')} RETURNING *),
 ${notifyWaiting('job')}
-SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
+SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED} FROM job`,
 };
 
 /** Reads a job in order to report that a change was already made. */
@@ -53,17 +54,19 @@ WITH job AS (
   WHERE id = $1 AND ${hasState('dead')} RETURNING *
 ),
 ${notifyWaiting('job')}
-SELECT ${JOB_COLUMNS}, ${NOTIFIED} FROM job`,
+SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED} FROM job`,
 };
 
-/** Returns no row unless the job has finished. */
+/** Returns no row unless the job has finished. $2 is how long to wait for an open transaction that has saved a step of the job. */
 export const FORGET: Statement = {
   name: 'orchd_forget',
   lane: 'write',
-  text: `DELETE FROM orchd.job WHERE id = $1 AND state IN ('done', 'dead', 'cancelled') RETURNING ${JOB_COLUMNS}`,
+  text: `
+DELETE FROM orchd.job USING (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout
+WHERE id = $1 AND state IN ('done', 'dead', 'cancelled') RETURNING ${JOB_COLUMNS}`,
 };
 
-/** $1 is keepFinishedMs, $2 keepFinished and $3 keepDeadMs. For each, 0 means no limit (R16). */
+/** $1 is keepFinishedMs, $2 keepFinished and $3 keepDeadMs. For each, 0 means no limit (R16). Locked jobs are skipped. */
 export const PRUNE: Statement = {
   lane: 'scan',
   text: `
@@ -80,7 +83,9 @@ old AS MATERIALIZED (
   (SELECT id FROM orchd.job, clock WHERE state = 'dead' AND $3::bigint > 0 AND coalesce(finished_since, finished_at) < now - $3 ORDER BY turn LIMIT ${LIMITS.prune})
   LIMIT ${LIMITS.prune}
 )
-DELETE FROM orchd.job USING old WHERE job.id = old.id AND job.state IN ('done', 'dead', 'cancelled') RETURNING job.id`,
+DELETE FROM orchd.job WHERE ctid = ANY (ARRAY(
+  SELECT ctid FROM orchd.job WHERE id = ANY (ARRAY(SELECT id FROM old)) AND finished_at IS NOT NULL FOR UPDATE SKIP LOCKED
+)) RETURNING id`,
 };
 
 /** `paused` is false if the limit on paused queues has been reached. */

@@ -1,11 +1,25 @@
 import type { JobState } from '../../../contract/index.js';
 import { JOB_COLUMNS } from '../row-codec.js';
-import type { Statement } from './statement.js';
+import { NEVER } from './composition-schema.js';
+import { sinceVersion2, type Statement } from './statement.js';
+
+/** Counts the children of `job` by state, as JSON, or is null if there are none. A child that is open again is not counted by its old outcome. */
+const CHILD_COUNTS = `(
+  SELECT json_object_agg(state, jobs) FROM (
+    SELECT state, count(*) AS jobs FROM (
+      SELECT CASE WHEN bool_or(state IS NULL) THEN 'open' ELSE min(state) END AS state FROM (
+        SELECT name, state FROM orchd.saved WHERE job_id = job.id AND job_created_at = job.created_at AND kind = 'outcomes'
+        UNION ALL
+        SELECT id, NULL FROM orchd.job AS child WHERE parent = job.id AND parent_created_at = job.created_at AND finished_at IS NULL
+      ) AS entry GROUP BY name
+    ) AS child GROUP BY state
+  ) AS counted
+)`;
 
 export const GET: Statement = {
   name: 'orchd_get',
   lane: 'read',
-  text: `SELECT ${JOB_COLUMNS} FROM orchd.job WHERE id = $1`,
+  text: `SELECT ${JOB_COLUMNS}, ${sinceVersion2(CHILD_COUNTS, 'NULL')} AS children FROM orchd.job WHERE id = $1`,
 };
 
 /** Omits the payload and the result if $6 is true. */
@@ -47,8 +61,11 @@ export const BY_INDEX: Statement = {
 
 export const LIST_ENDED = { done: listEnded('done'), dead: listEnded('dead'), cancelled: listEnded('cancelled') };
 
+const IS_PARKED = sinceVersion2(`state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`, 'false');
+
 const groups = (where: string): string => `
-SELECT queue, type, state, count(*) AS jobs, min(run_at) AS "oldestAt" FROM orchd.job WHERE ${where} GROUP BY queue, type, state`;
+SELECT queue, type, state, count(*) AS jobs, count(*) FILTER (WHERE ${IS_PARKED}) AS parked, min(run_at) AS "oldestAt"
+FROM orchd.job WHERE ${where} GROUP BY queue, type, state`;
 
 /** Reads the whole table. */
 export const COUNT_ALL: Statement = {
@@ -57,7 +74,7 @@ export const COUNT_ALL: Statement = {
 };
 export const COUNT_BUSY: Statement = {
   lane: 'scan',
-  text: `${groups(`state = 'ready'`)} UNION ALL ${groups(`state = 'active'`)}`,
+  text: [`state = 'ready'`, `state = 'active'`, IS_PARKED].map(groups).join(' UNION ALL '),
 };
 
 export const PAUSED: Statement = {

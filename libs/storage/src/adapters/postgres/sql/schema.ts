@@ -1,11 +1,35 @@
-/**
- * Step n upgrades a schema from version n to version n + 1, and an empty schema has version 0. Never change what a released step does: add a
- * new one. `orchd.` is replaced with the configured schema.
- */
-export const MIGRATIONS: readonly string[] = [
-  `
+import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2 } from './composition-schema.js';
+import { RECONCILE_FUNCTIONS } from './reconcile-functions.js';
+import type { Statement } from './statement.js';
+
+export const SCHEMA_VERSION = 2;
+
+export interface FormatRow {
+  /** The version that a process must support to use the stored data. It is raised when a feature of that version is first used. */
+  readonly version: number;
+  /** The version of the tables and functions. */
+  readonly schema_version: number;
+}
+
+/** Returns one {@link FormatRow}, even if the table has been truncated. Version 1 has no column `schema_version`. */
+export const READ_FORMAT = `
+SELECT coalesce((SELECT version FROM orchd.format), 1) AS version, coalesce(
+  (SELECT (to_jsonb(format) ->> 'schema_version')::int FROM orchd.format),
+  (SELECT 2 FROM pg_attribute WHERE attrelid = 'orchd.format'::regclass AND attname = 'schema_version'),
+  1
+) AS schema_version`;
+
+export const FORMAT: Statement = { lane: 'read', text: READ_FORMAT };
+
+export const RAISE_FORMAT: Statement = {
+  lane: 'write',
+  text: `UPDATE orchd.format SET version = ${SCHEMA_VERSION} WHERE version < ${SCHEMA_VERSION}`,
+};
+
+/** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
+const VERSION_1 = `
 CREATE TABLE orchd.format (version int PRIMARY KEY); -- Without a key, a database that publishes all tables would reject updates.
-INSERT INTO orchd.format VALUES (0);
+INSERT INTO orchd.format VALUES (1);
 
 -- Issues epochs (R3) and turns (R10), which only ever increase.
 CREATE SEQUENCE orchd.tick;
@@ -85,5 +109,34 @@ EXCEPTION
   WHEN unique_violation THEN RETURN 'taken';
   WHEN lock_not_available OR deadlock_detected THEN RETURN 'busy';
 END $$;
-`,
-];
+`;
+
+/** Creates the current version in an empty schema. schema-upgrade.ts reaches the same result from version 1. */
+export const CREATE_TABLES = [
+  VERSION_1,
+  COMPOSITION_OBJECTS,
+  RECONCILE_FUNCTIONS,
+  ...COMPOSITION_INDEXES.map(({ name, kind, definition }) => `CREATE ${kind} ${name} ON orchd.job ${definition}`),
+  MARK_VERSION_2,
+].join(';\n');
+
+/** Gives the objects of version 2 the owner and the privileges of the job table. Without them, other roles could no longer start. */
+export const COPY_PRIVILEGES = `
+DO $$
+DECLARE
+  job pg_class := (SELECT pg_class FROM pg_class WHERE oid = 'orchd.job'::regclass);
+  functions text[] := '{orchd.on_state_change, orchd.on_delete, orchd.take_hints, orchd.resolve_key, orchd.check_job, orchd.next_in_group, orchd.reconcile}';
+  name text;
+  given record;
+BEGIN
+  EXECUTE format('ALTER TABLE orchd.hint OWNER TO %1$s; ALTER TABLE orchd.saved OWNER TO %1$s', job.relowner::regrole);
+  FOREACH name IN ARRAY functions LOOP
+    EXECUTE format('ALTER FUNCTION %s OWNER TO %s', name, job.relowner::regrole);
+  END LOOP;
+  FOR given IN
+    SELECT privilege_type, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS role FROM aclexplode(job.relacl)
+  LOOP
+    EXECUTE format('GRANT %s ON orchd.hint, orchd.saved TO %s', given.privilege_type, given.role);
+    EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', array_to_string(functions, ', '), given.role);
+  END LOOP;
+END $$`;

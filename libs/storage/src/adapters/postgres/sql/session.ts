@@ -1,3 +1,5 @@
+import { ATTENDS_HINTS } from './composition-schema.js';
+
 /**
  * Most statements find a few rows through an index, in a table that grows and shrinks faster than the planner's statistics. Any other plan
  * would be a mistake, and planning each time would cost more than running the statement. See also `matches` in statement.ts.
@@ -24,6 +26,7 @@ const SETTINGS = {
   idle_in_transaction_session_timeout: STATEMENT_TIMEOUT_MS,
   // A cancelled wait for the synchronous standby is only reported as a warning.
   client_min_messages: 'warning',
+  [ATTENDS_HINTS]: 'on',
 };
 
 /** Applies orchd's settings. The `server` column changes after a restart or a failover. */

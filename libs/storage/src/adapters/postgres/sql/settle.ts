@@ -1,9 +1,13 @@
 import { LIMITS } from '../../../contract/index.js';
 import { NOW } from './clock.js';
-import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
+import { isComposed } from './composition-schema.js';
+import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, sinceVersion2, type Statement } from './statement.js';
 
 /** How many characters of an earlier error's message are kept. */
 const EARLIER_MESSAGE_LENGTH = 300;
+
+/** An output column that is true if the change to `job` may have left a hint. */
+export const IS_COMPOSED = `${sinceVersion2(isComposed('job'), 'false')} AS is_composed`;
 
 /** Takes one array per argument. A job is missing from the result if it is not held with this epoch. Its state is `done` or `cancelled`. */
 export const ACK: Statement = {
@@ -17,21 +21,23 @@ UPDATE orchd.job SET
 FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
 -- Testing the state instead of lease_until would use the index of active jobs, which is full of jobs that have just finished.
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-RETURNING job.id, job.state`,
+RETURNING job.id, job.state, ${IS_COMPOSED}`,
 };
 
 /**
  * Completes the job in $1 (JSON) in the application's transaction. It returns no row if the lease was lost or the job is being cancelled. The
- * job stays locked until the transaction ends, and renewals, settlements and the reaper skip it meanwhile.
+ * job stays locked until the transaction ends, and renewals, settlements and the reaper skip it meanwhile. If the job leaves a hint, a waiting
+ * worker is notified, and its claim reconciles.
  */
 export const ACK_WITHIN = `
 WITH call AS MATERIALIZED (SELECT * FROM json_to_record($1::text::json) AS call (id text, epoch bigint, result text)),
 done AS (
   UPDATE orchd.job SET state = 'done', result = call.result, finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
   FROM call WHERE job.id = call.id AND job.epoch = call.epoch AND job.lease_until IS NOT NULL AND NOT job.cancel_requested
-  RETURNING job.id
-)
-${asOpaqueResult('SELECT id FROM done')}`;
+  RETURNING job.id, job.queue, ${IS_COMPOSED}
+),
+${notifyWaiting('done WHERE is_composed')}
+${asOpaqueResult(`SELECT id, ${NOTIFIED} FROM done`)}`;
 
 /** Returns the acks that were already applied (R4). */
 export const REPEATED_ACKS: Statement = {
@@ -43,8 +49,8 @@ JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND
 };
 
 /**
- * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle and place, which is the
- * order in which the calls are applied.
+ * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, for_children and
+ * place, which is the order in which the calls are applied.
  */
 function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = ''): string {
   return `
@@ -74,6 +80,7 @@ decided AS MATERIALIZED (
 ended AS (
   UPDATE orchd.job SET
     state = next, turn = decided.turn, lease_until = NULL, settle = decided.settle,
+    ${sinceVersion2(`waits_for = CASE WHEN for_children AND next = 'delayed' THEN 'children' END,`)}
     epoch = CASE verb WHEN 'requeue' THEN nextval('orchd.tick') ELSE job.epoch END,
     attempts = job.attempts + (verb = 'nack' AND next <> 'cancelled')::int,
     requeues = job.requeues + (verb = 'requeue' AND next <> 'cancelled')::int,
@@ -89,15 +96,15 @@ ended AS (
     error_place = CASE WHEN code IS NULL THEN error_place ELSE failed_in END,
     error_at = CASE WHEN code IS NULL THEN error_at ELSE now END
   FROM decided WHERE ${matches('job.id', 'decided.id')}
-  RETURNING job.id, job.state, job.queue
+  RETURNING job.id, job.state, job.queue, ${IS_COMPOSED}
 ),
 ${notifyWaiting(`ended WHERE state IN ('ready', 'delayed')`)}
-SELECT id, ${NOTIFIED} FROM ended`;
+SELECT id, is_composed, ${NOTIFIED} FROM ended`;
 }
 
 const SETTLES = `
-  SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[])
-    WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, place)`;
+  SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[], $10::boolean[])
+    WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, for_children, place)`;
 
 /** Applies nacks, releases and requeues, with one array per argument. It skips jobs that are locked or are not held with this epoch. */
 export const SETTLE: Statement = {
@@ -106,11 +113,11 @@ export const SETTLE: Statement = {
   text: endDeliveries(SETTLES, 'SKIP LOCKED'),
 };
 
-/** Like {@link SETTLE}, but waits up to $10 for the transaction that has locked the job and may have completed it. */
+/** Like {@link SETTLE}, but waits up to $11 for the transaction that has locked the job and may have completed it. */
 export const SETTLE_LOCKED: Statement = {
   name: 'orchd_settle_locked',
   lane: 'worker',
-  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $10, true) OFFSET 0) AS timeout`),
+  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $11, true) OFFSET 0) AS timeout`),
 };
 
 /** Returns the leases that are still held according to committed data. `lasts` is false for those that have expired. */
@@ -135,7 +142,7 @@ export const REAP: Statement = {
   lane: 'worker',
   text: endDeliveries(`
   SELECT id, epoch, 'requeue' AS verb, false AS dead, 0 AS delay, 'lease_expired' AS code, $2::text AS message,
-    NULL AS failed_in, NULL AS settle, lease_until AS place
+    NULL AS failed_in, NULL AS settle, false AS for_children, lease_until AS place
   FROM orchd.job WHERE state = 'active' AND lease_until < (SELECT ${NOW}) LIMIT $1 FOR UPDATE SKIP LOCKED`),
 };
 

@@ -15,11 +15,23 @@ export interface Statement {
   readonly name?: string;
   readonly lane: Lane;
   readonly text: string;
+  /** Behind a pooler, the statement and its commit are sent as one message, so its locks are not held during a round trip. It has no values. */
+  readonly isSelfContained?: true;
 }
 
 /** Statements are written for the schema `orchd`. This adapts them to the configured one. */
 export function inSchema(text: string, schema: string): string {
   return text.replaceAll('orchd.', `${schema}.`);
+}
+
+/** Marks SQL that needs version 2 of the schema. {@link forVersion1} replaces it with `otherwise`. The marks cannot be nested. */
+export function sinceVersion2(sql: string, otherwise = ''): string {
+  return `/*v2*/${sql}/*v1 ${otherwise}*/`;
+}
+
+/** Adapts a statement to a schema that has not been upgraded. */
+export function forVersion1(text: string): string {
+  return text.replaceAll(/\/\*v2\*\/.*?\/\*v1 (.*?)\*\//gs, '$1');
 }
 
 /**

@@ -1,0 +1,96 @@
+import { setTimeout } from 'node:timers/promises';
+import { InvalidArgumentError, OrchdError } from '../../contract/index.js';
+import { migrateCommand } from './migrations.js';
+import type { Run } from './postgres-connections.js';
+import type { Database, Warn } from './postgres-options.js';
+import { upgradeSchema } from './schema-upgrade.js';
+import { messageOf } from './server-errors.js';
+import { FORMAT, RAISE_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
+
+/** An index build waits for every older transaction in the database, so an upgrade that takes longer continues in the background. */
+const UPGRADE_WAIT_MS = 3000;
+
+/**
+ * Tracks the version of the schema. A process can run on version 1, without the features of version 2, and switches to version 2 as soon as
+ * anyone has upgraded the schema.
+ */
+export class SchemaState {
+  #format: FormatRow = { version: 1, schema_version: 1 };
+  /** Concurrent first uses share one statement, which keeps their order. */
+  #raising: Promise<unknown> | null = null;
+  #upgrade: { readonly done: Promise<void>; readonly stop: AbortController } | null = null;
+
+  constructor(
+    private readonly database: Database,
+    private readonly warn: Warn,
+  ) {}
+
+  get name(): string {
+    return this.database.schema;
+  }
+
+  get isCurrent(): boolean {
+    return this.#format.schema_version >= SCHEMA_VERSION;
+  }
+
+  /** Starts the upgrade if the schema needs one and the user may change it. */
+  async open(format: FormatRow, mayUpgrade: boolean): Promise<void> {
+    this.#format = format;
+    if (this.isCurrent) return;
+    if (!mayUpgrade) return this.warn(this.#remedy(), {});
+    const stop = new AbortController();
+    const done = this.#runUpgrade(stop.signal);
+    this.#upgrade = { done, stop };
+    await Promise.race([done, setTimeout(UPGRADE_WAIT_MS, undefined, { ref: false })]);
+    if (this.#upgrade !== null) this.warn(`the upgrade of the schema ${this.name} continues in the background`, {});
+  }
+
+  async close(): Promise<void> {
+    this.#upgrade?.stop.abort();
+    await this.#upgrade?.done;
+  }
+
+  /** Replies can arrive out of order, so the versions never decrease. */
+  observe({ version, schema_version }: FormatRow): void {
+    this.#format = {
+      version: Math.max(version, this.#format.version),
+      schema_version: Math.max(schema_version, this.#format.schema_version),
+    };
+  }
+
+  /** Like `isCurrent`, but also notices an upgrade that another process has just finished. */
+  async checkIsCurrent(run: Run): Promise<boolean> {
+    if (!this.isCurrent) this.observe((await run<FormatRow>(FORMAT))[0]!);
+    return this.isCurrent;
+  }
+
+  /** Call this before storing a `field` that needs version 2. From then on, older versions of orchd do not start on the schema. */
+  async prepareFor(field: string, run: Run): Promise<void> {
+    if (this.#format.version >= SCHEMA_VERSION) return;
+    if (!(await this.checkIsCurrent(run))) {
+      if (this.#upgrade === null) throw new InvalidArgumentError(field, this.#remedy());
+      throw new OrchdError('storage_unavailable', `${field} cannot be used until the upgrade of the schema ${this.name} has finished`);
+    }
+    this.#raising ??= run(RAISE_FORMAT).finally(() => (this.#raising = null));
+    await this.#raising.catch((cause: unknown) => {
+      // Even if the outcome of this statement is unknown, the caller's own change has not been sent.
+      throw new OrchdError('storage_unavailable', messageOf(cause), { cause });
+    });
+    this.observe({ version: SCHEMA_VERSION, schema_version: SCHEMA_VERSION });
+  }
+
+  async #runUpgrade(signal: AbortSignal): Promise<void> {
+    try {
+      await upgradeSchema(this.database, signal);
+      this.observe({ ...this.#format, schema_version: SCHEMA_VERSION });
+    } catch (error) {
+      if (!signal.aborted) this.warn(`the upgrade failed, and ${this.#remedy()}`, { reason: messageOf(error) });
+    }
+    this.#upgrade = null;
+  }
+
+  #remedy(): string {
+    const problem = `groups, unique keys, children and steps need version ${SCHEMA_VERSION} of the schema ${this.name}`;
+    return `${problem}; run as its owner: ${migrateCommand(this.name)}`;
+  }
+}

@@ -1,0 +1,96 @@
+import { setTimeout } from 'node:timers/promises';
+import type pg from 'pg';
+import { MAX_TIMER_MS } from '../../contract/index.js';
+import { closeClient, connectClient } from './client.js';
+import type { Database } from './postgres-options.js';
+import { isWorthRetrying, LOCK_NOT_AVAILABLE, sqlState } from './server-errors.js';
+import { onServer, sharesSessions } from './server-facts.js';
+import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2 } from './sql/composition-schema.js';
+import { RECONCILE_FUNCTIONS } from './sql/reconcile-functions.js';
+import { COPY_PRIVILEGES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
+import { inSchema } from './sql/statement.js';
+
+/** While `ALTER TABLE` waits for its lock, all other statements on the table queue up behind it. */
+const STALL_MS = 200;
+const RETRY_MS = 500;
+
+/** Blocks no writes. It waits longer than `deadlock_timeout`, after which PostgreSQL cancels an autovacuum that holds the table. */
+const DISPLACE_AUTOVACUUM = `SET LOCAL lock_timeout = '5s'; LOCK TABLE orchd.job IN SHARE UPDATE EXCLUSIVE MODE`;
+const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
+
+/**
+ * Upgrades a schema from version 1 while other processes keep using it. Each step checks whether it is still needed, so any process can finish
+ * an upgrade that was interrupted. It resolves when the schema is up to date, even if another process did the work.
+ */
+export function upgradeSchema(database: Database, signal?: AbortSignal): Promise<void> {
+  return onServer(database, async (client, facts) => {
+    const disconnect = (): void => void closeClient(client);
+    signal?.addEventListener('abort', disconnect);
+    try {
+      // An index build cannot run in a transaction, and behind a pooler a session setting would leak to other clients.
+      if (!(await sharesSessions(client, database, facts))) await client.query('SET statement_timeout = 0; SET lock_timeout = 0');
+      const upgrade = new Upgrade(client, database);
+      while (!(await upgrade.isDone())) {
+        if (!(await upgrade.attempt())) await setTimeout(RETRY_MS, undefined, { signal });
+      }
+    } finally {
+      signal?.removeEventListener('abort', disconnect);
+    }
+  });
+}
+
+class Upgrade {
+  constructor(
+    private readonly client: pg.Client,
+    private readonly database: Database,
+  ) {}
+
+  async isDone(): Promise<boolean> {
+    const [format] = await this.#query<FormatRow>(READ_FORMAT);
+    return format!.schema_version >= SCHEMA_VERSION;
+  }
+
+  /** Resolves with false if another process is upgrading the schema, or if a lock was not available in time. */
+  async attempt(): Promise<boolean> {
+    // A transaction on a second connection holds the lock, which also works behind a pooler. Nobody waits for this lock inside a statement,
+    // because an index build would in turn wait for that statement.
+    const guard = await connectClient(this.database);
+    try {
+      await guard.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0');
+      const lock = `SELECT WHERE pg_try_advisory_xact_lock(hashtextextended('orchd.upgrade', 0))`;
+      if ((await guard.query(inSchema(lock, this.database.schema))).rows.length === 0) return false;
+      if (!(await this.isDone())) await this.#runSteps();
+      return true;
+    } catch (error) {
+      if (sqlState(error) !== LOCK_NOT_AVAILABLE && !isWorthRetrying(error)) throw error;
+      return false;
+    } finally {
+      await guard.query('ROLLBACK').catch(() => undefined);
+      await closeClient(guard);
+    }
+  }
+
+  async #runSteps(): Promise<void> {
+    // Several statements in one message run as one transaction, and no lock is held during a round trip.
+    if ((await this.#query(`SELECT WHERE to_regclass('orchd.hint') IS NULL`)).length > 0)
+      await this.#query([DISPLACE_AUTOVACUUM, LIMIT_STALL, COMPOSITION_OBJECTS, RECONCILE_FUNCTIONS, COPY_PRIVILEGES].join(';\n'));
+    for (const { name, kind, definition } of COMPOSITION_INDEXES) {
+      // The server continues the build of a process that was killed. This waits for it, and gives up before the two can deadlock.
+      await this.#query(`${LIMIT_STALL}; LOCK TABLE orchd.job IN SHARE UPDATE EXCLUSIVE MODE`).catch(() =>
+        this.#query(DISPLACE_AUTOVACUUM),
+      );
+      const [index] = await this.#query<{ is_valid: boolean }>(
+        `SELECT indisvalid AS is_valid FROM pg_index WHERE indexrelid = to_regclass('orchd.${name}')`,
+      );
+      if (index?.is_valid) continue;
+      if (index !== undefined) await this.#query(`DROP INDEX CONCURRENTLY orchd.${name}`);
+      await this.#query(`CREATE ${kind} CONCURRENTLY ${name} ON orchd.job ${definition}`);
+    }
+    await this.#query(`${LIMIT_STALL}; ${MARK_VERSION_2}`);
+  }
+
+  async #query<R>(text: string): Promise<R[]> {
+    const query = { text: inSchema(text, this.database.schema), query_timeout: MAX_TIMER_MS };
+    return (await this.client.query(query)).rows as R[];
+  }
+}
