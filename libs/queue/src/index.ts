@@ -16,9 +16,11 @@ export {
   type ListQuery,
   type QueueCounts,
   type RecordedError,
+  type SavedKind,
   type Transaction,
   type TransactionOption,
   type UniqueKey,
+  type UniqueRequest,
   type UniqueUntil,
   type WaitReason,
 } from '@orchd/storage';
@@ -39,14 +41,17 @@ export { JobHandler, type HandlerDecorator, type HandlerOptionsFactory, type Job
 export type { JobEventName, JobEvents, JobListener } from './handler/job-events.js';
 export { OnJobEvent } from './handler/on-job-event.decorator.js';
 export { DiscardJob, SnoozeJob } from './handler/thrown-outcomes.js';
+export type { Debounce } from './job/composition.js';
 export { readInstant, type Instant } from './job/instant.js';
 export type { JobRequest } from './job/job-request.js';
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
+export type { SavedEntry, SavedList, SavedListQuery } from './job/saved-values.js';
+export type { StepKind } from './job/step-format.js';
 export type { Log } from './maintenance/log.js';
 export { QueueModule } from './queue.module.js';
 export type { QueueOptions } from './queue-options.js';
-export { QueueService, type ProcessStats, type QueueStats } from './queue.service.js';
+export { QueueService, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
 export type { JobSchedule, JobSchedules } from './schedule/job-schedule.js';
 export type { Schedule, ScheduleRun } from './schedule/schedule.js';
 export type { Schedules, SchedulesHost, StrictOption, VersionOption } from './schedule/schedules.js';

@@ -1,8 +1,9 @@
-import { InvalidArgumentError, type NewJob } from '@orchd/storage';
+import { InvalidArgumentError, type NewJob, type StorageAdapter } from '@orchd/storage';
 import type { HandlerOptions } from './handler/handler.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import { declaredOptions } from './handler/handler-metadata.js';
 import type { IgnoredOptions } from './ignored-options.js';
+import { compositionOf, isComposed } from './job/composition.js';
 import { toNewJob, type JobDefaults, type JobRequest } from './job/job-request.js';
 import { jobDefaults, type QueueOptions } from './queue-options.js';
 import type { WorkerPool } from './worker-pool/worker-pool.js';
@@ -16,6 +17,7 @@ export class JobFactory {
   readonly #remoteOptions: ReadonlyMap<string, HandlerOptions>;
 
   constructor(
+    private readonly storage: StorageAdapter,
     private readonly registry: HandlerRegistry,
     options: QueueOptions,
     private readonly pool: WorkerPool | null,
@@ -40,6 +42,7 @@ export class JobFactory {
   create(request: JobRequest, sentAs: unknown): NewJob {
     const options = this.registry.get(request.type)?.options ?? this.#remoteOptions.get(request.type) ?? NO_OPTIONS;
     const job = toNewJob(request, options, this.#defaults, sentAs);
+    if (isComposed(request)) Object.assign(job, compositionOf(request, options.groupLimit, this.storage.capabilities));
     this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
     if (!this.pool || this.#remoteOptions.has(job.type)) return job;
     if (!this.pool.serves(job.queue)) throw new InvalidArgumentError('queue', `'${job.queue}' is not served by this process`);

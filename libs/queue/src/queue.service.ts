@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { Logger, type OnModuleDestroy } from '@nestjs/common';
 import {
   checkNewJob,
@@ -9,7 +8,6 @@ import {
   type EnqueueOutcome,
   type JobCounts,
   type ListQuery,
-  type NewJob,
   type QueueCounts,
   type StorageAdapter,
   type Transaction,
@@ -18,10 +16,15 @@ import {
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import { IgnoredOptions } from './ignored-options.js';
 import { integerOption } from './integer-option.js';
+import { JobBatch, type BatchEntry } from './job-batch.js';
 import { JobFactory } from './job-factory.js';
+import { cancelTree } from './job/cancel-tree.js';
+import { storedKey } from './job/job-keys.js';
+import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf } from './job/job-types.js';
 import { JobWatch } from './job/job-watch.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
+import { toSavedEntry, type SavedList, type SavedListQuery } from './job/saved-values.js';
 import type { QueueOptions } from './queue-options.js';
 import { Schedules } from './schedule/schedules.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
@@ -40,8 +43,9 @@ export interface QueueStats extends ProcessStats {
   readonly counts: JobCounts;
 }
 
-/** How many jobs of a batch are validated before yielding to the event loop. 10,000 large jobs with keys take more than a second. */
-const JOBS_PER_TURN = 100;
+/** Selects the dead jobs that {@link QueueService.retryMany} retries. */
+export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
+
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs'];
 const WAIT_OPTIONS = ['timeoutMs', 'signal'];
 
@@ -67,7 +71,7 @@ export class QueueService implements OnModuleDestroy {
     options: QueueOptions = {},
     private readonly pool: WorkerPool | null = null,
   ) {
-    this.#jobs = new JobFactory(registry, options, pool, this.#ignored);
+    this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
     this.#watch = new JobWatch(storage);
     this.schedules = new Schedules({
       storage,
@@ -89,54 +93,56 @@ export class QueueService implements OnModuleDestroy {
 
   /**
    * Adds a job and resolves when it is durable. `created` is false if an identical request with the same id or dedupe key has already
-   * created the job. Rejects with `invalid_argument` (which specifies the field), `conflict` or `draining`.
+   * created the job, or if another job holds the unique key. Rejects with `invalid_argument` (which specifies the field), `conflict` or `draining`.
    *
    * @param options.transaction an open PostgreSQL transaction. The job exists only if it commits.
    * @param options.sentAs the request as its sender wrote it, if that differs from `request`. Repeated requests are compared by this value.
    */
-  async enqueue<P, T extends string = string>(
-    request: JobRequestOf<T, P>,
+  async enqueue<P, T extends string = string, C extends string = string>(
+    request: JobRequestOf<T, P, C>,
     options: { sentAs?: unknown } & TransactionOption = {},
   ): Promise<EnqueueOutcome> {
     this.#assertAccepting();
     this.#ignored.check('second argument of enqueue', options, ENQUEUE_OPTIONS);
     const { sentAs = request, transaction } = options;
+    if (request.children !== undefined) return (await this.#enqueueBatch([{ request, sentAs, path: '' }], transaction))[0]!;
     const [outcome] = this.#count(await this.storage.enqueue([this.#jobs.create(request, sentAs)], within(transaction)));
     return outcome!;
   }
 
   /**
-   * Adds all of the jobs or none of them, and resolves with one outcome per request, in order. Options and errors are those of
+   * Adds all of the jobs or none of them, and resolves with one outcome per top-level request, in order. Options and errors are those of
    * {@link enqueue}, except that an invalid field is reported as `jobs[i].field`.
    */
-  async enqueueMany<const T extends readonly string[]>(
-    requests: { readonly [I in keyof T]: JobRequestOf<T[I]> },
+  async enqueueMany<const T extends readonly string[], C extends string = string>(
+    requests: { readonly [I in keyof T]: JobRequestOf<T[I]> } & readonly JobRequestOf<string, unknown, C>[],
     options: { sentAs?: readonly unknown[] } & TransactionOption = {},
   ): Promise<EnqueueOutcome[]> {
     if (requests.length === 0) return [];
     this.#assertAccepting();
     this.#ignored.check('second argument of enqueueMany', options, ENQUEUE_OPTIONS);
-    const jobs: NewJob[] = [];
-    for (const [i, request] of requests.entries()) {
-      if (i % JOBS_PER_TURN === JOBS_PER_TURN - 1) await setImmediate();
-      try {
-        jobs.push(this.#jobs.create(request, options.sentAs?.[i] ?? request));
-      } catch (error) {
-        throw error instanceof InvalidArgumentError ? error.inBatch(i) : error;
-      }
-    }
-    try {
-      return this.#count(await this.storage.enqueue(jobs, within(options.transaction)));
-    } catch (error) {
-      // The storage omits the index if the batch has only one job.
-      throw jobs.length === 1 && error instanceof InvalidArgumentError ? error.inBatch(0) : error;
-    }
+    const entries = Array.from(requests as readonly JobRequest[], (request, i) => {
+      return { request, sentAs: options.sentAs?.[i] ?? request, path: `jobs[${i}].` };
+    });
+    return this.#enqueueBatch(entries, options.transaction);
   }
 
   /** Resolves with the job, or with null if it does not exist. */
   async get<P = unknown, R = unknown>(id: string): Promise<Job<P, R> | null> {
     const record = await this.storage.get(id);
     return record && toJob<P, R>(record);
+  }
+
+  /** Resolves with the job of this type that holds a key of `unique` or `debounce`, or with null if the key is free. */
+  async getByKey<P = unknown, R = unknown>(type: string, key: string): Promise<Job<P, R> | null> {
+    const record = await this.storage.getByKey(type, storedKey('key', key));
+    return record && toJob<P, R>(record);
+  }
+
+  /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
+  async saved(id: string, query: SavedListQuery): Promise<SavedList> {
+    const { values, nextCursor } = await this.storage.saved(id, query);
+    return { values: values.map(toSavedEntry), nextCursor };
   }
 
   /**
@@ -164,9 +170,14 @@ export class QueueService implements OnModuleDestroy {
   /**
    * Cancels a job and resolves with it. A running job stays `active` with `cancelRequested` set: its `ctx.signal` fires, and the handler
    * has one second to stop. Rejects with `not_found` or `already_finished`.
+   *
+   * @param options.children also cancels all open descendants, and waits briefly for running jobs to stop. This is not atomic, so repeat the
+   * call if it fails. It therefore also accepts a job that has already finished.
    */
-  async cancel(id: string): Promise<Job> {
-    return toJob(await this.storage.cancel(id));
+  async cancel(id: string, options?: { children?: boolean }): Promise<Job> {
+    const children = options?.children ?? false;
+    if (typeof children !== 'boolean') throw new InvalidArgumentError('children', 'must be true or false');
+    return toJob(await (children ? cancelTree(this.storage, this.#watch, id) : this.storage.cancel(id)));
   }
 
   /** Makes a dead job ready again and resets its attempt counters. Rejects with `not_found`, `not_dead` or `draining`. */
@@ -204,9 +215,12 @@ export class QueueService implements OnModuleDestroy {
    * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
    * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
    */
-  async redriveMany(
-    query: Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'> = {},
-  ): Promise<{ ids: string[]; nextCursor: string | null }> {
+  retryMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
+    return this.redriveMany(query);
+  }
+
+  /** Alias of {@link retryMany}. A subclass that overrides this method changes both. */
+  async redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
     this.#assertAccepting();
     const { jobs, nextCursor } = await this.storage.list({ ...query, state: 'dead', brief: true });
     const redrive = async ({ id }: { id: string }): Promise<string[]> => {
@@ -268,6 +282,12 @@ export class QueueService implements OnModuleDestroy {
     this.#watch.close();
     // The pool's own hook may run later. Until then the pool would start jobs whose handlers cannot enqueue.
     this.pool?.drain();
+  }
+
+  async #enqueueBatch(entries: readonly BatchEntry[], transaction: Transaction | undefined): Promise<EnqueueOutcome[]> {
+    const batch = new JobBatch(this.#jobs);
+    await batch.add(entries);
+    return batch.topLevel(this.#count(await batch.store(this.storage, within(transaction))));
   }
 
   #count(outcomes: EnqueueOutcome[]): EnqueueOutcome[] {

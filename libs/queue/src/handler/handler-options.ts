@@ -11,6 +11,7 @@ const KNOWN: Readonly<Record<keyof HandlerOptions, true>> = {
   heartbeatTimeoutMs: true,
   timeoutMs: true,
   maxAttempts: true,
+  groupLimit: true,
   backoff: true,
   resourceLimits: true,
   recycleAfter: true,
@@ -48,6 +49,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   check('backoff.baseMs', backoff?.baseMs, 0);
   check('backoff.capMs', backoff?.capMs, 0);
   check('maxAttempts', maxAttempts, 1, LIMITS.attempts);
+  check('groupLimit', options.groupLimit, 1, LIMITS.groupLimit);
   // Modules loaded with `--handlers` are plain JavaScript, so their types cannot be trusted.
   if (resourceLimits !== undefined && (resourceLimits === null || typeof resourceLimits !== 'object')) {
     throw new InvalidArgumentError('resourceLimits', `of '${type}' must be an object`);

@@ -41,6 +41,8 @@ export interface HandlerOptions {
   readonly backoff?: Partial<BackoffBounds>;
   /** How many attempts may fail, for jobs that set no limit. It applies only if the enqueueing process knows this handler. */
   readonly maxAttempts?: number;
+  /** The limit, from 1 to 1,000, for jobs whose `group` is a string. The enqueueing process must know this handler. */
+  readonly groupLimit?: number;
   /**
    * Recurring jobs by name, such as `{ nightly: { cron: '0 3 * * *', timeZone: 'Europe/Berlin' } }`. The next run of each schedule is
    * always in the queue as a delayed job. It is created only once, however many processes run this handler.

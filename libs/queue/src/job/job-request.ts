@@ -1,4 +1,5 @@
-import { InvalidArgumentError, type BackoffBounds, type JobMeta, type NewJob } from '@orchd/storage';
+import { InvalidArgumentError, type BackoffBounds, type JobGroup, type JobMeta, type NewJob, type UniqueRequest } from '@orchd/storage';
+import { COMPOSITION_FIELDS, type Debounce } from './composition.js';
 import { fingerprintOf } from './fingerprint.js';
 import { readInstant, type Instant } from './instant.js';
 import { jsonText } from './json-text.js';
@@ -34,6 +35,25 @@ export interface JobRequest<P = unknown> {
   readonly dedupeKey?: string;
   /** Up to 16 strings of 512 characters, such as a request id or a tenant. They are ignored when requests are compared. */
   readonly meta?: JobMeta;
+  /**
+   * At most `limit` jobs of the queue with this `key` run at a time, across all processes. With a limit of 1 they run in order. A string is
+   * a key whose limit is the handler's `groupLimit`.
+   */
+  readonly group?: JobGroup | string;
+  /**
+   * While another job of this type holds the key, the request creates no job and returns the holder. The key can be any non-empty string.
+   * Cannot be combined with `id`, `dedupeKey` or `children`, and cannot be used on a child.
+   */
+  readonly unique?: UniqueRequest;
+  /** Combines a burst of requests into one job. It has the restrictions of `unique`, and cannot be combined with `delayMs` or `runAt`. */
+  readonly debounce?: Debounce;
+  /**
+   * Jobs that run first. This job runs when all of them are done, dead or cancelled, and reads their outcomes with `ctx.outcomes()`. They can
+   * be nested 100 deep, and one call can enqueue 10,000 jobs in total. Cannot be combined with `delayMs` or `runAt`.
+   */
+  readonly children?: readonly JobRequest[];
+  /** The job runs after this many milliseconds even if some of its `children` are still open. Defaults to no limit. */
+  readonly childrenTimeoutMs?: number;
 }
 
 /** The module's values for the options that a request may omit. */
@@ -47,10 +67,12 @@ export interface JobDefaults {
 /** The handler's values, which take precedence over the module's. */
 type HandlerDefaults = Partial<Omit<JobDefaults, 'backoff'>> & Pick<JobRequest, 'backoff'>;
 
-/** Requires every field of a request, so an option does not compile until `resolve` lists it and `NewJob` can store it. */
-type ResolvedJob = { -readonly [Field in keyof JobRequest | 'fingerprint']: Field extends keyof NewJob ? NewJob[Field] : never };
+type PlainField = Exclude<keyof JobRequest, (typeof COMPOSITION_FIELDS)[number]>;
 
-/** The one list of job options: each line gives an option its default and its stored form. The storage checks the ranges. */
+/** Requires every plain field of a request, so an option does not compile until `resolve` lists it and `NewJob` can store it. */
+type ResolvedJob = { -readonly [Field in PlainField | 'fingerprint']: Field extends keyof NewJob ? NewJob[Field] : never };
+
+/** The list of plain job options: each line gives an option its default and its stored form. The storage checks the ranges. */
 function resolve(request: JobRequest, handler: HandlerDefaults, defaults: JobDefaults): ResolvedJob {
   return {
     id: request.id,
@@ -70,20 +92,32 @@ function resolve(request: JobRequest, handler: HandlerDefaults, defaults: JobDef
   };
 }
 
-const REQUEST_FIELDS = new Set(Object.keys(resolve({ type: '' }, {}, {} as JobDefaults)).filter((field) => field !== 'fingerprint'));
+const REQUEST_FIELDS = new Set([
+  ...Object.keys(resolve({ type: '' }, {}, {} as JobDefaults)).filter((field) => field !== 'fingerprint'),
+  ...COMPOSITION_FIELDS,
+]);
 
 /** @param sentAs the request as its sender wrote it. Its fingerprint decides whether a reused id or key is the same request (R11). */
 export function toNewJob(request: JobRequest, handler: HandlerDefaults, defaults: JobDefaults, sentAs: unknown): NewJob {
   for (const name in request) if (!REQUEST_FIELDS.has(name)) throw new InvalidArgumentError(name, 'is not a job option');
   if (request.type === undefined) throw new InvalidArgumentError('type', 'is missing');
   const job = resolve(request, handler, defaults);
-  if (job.id !== undefined || job.dedupeKey !== undefined) job.fingerprint = fingerprintOf(withoutMeta(sentAs, request));
+  // `JobBatch` computes the fingerprint of a parent.
+  if (!request.children?.length) job.fingerprint = requestFingerprint(request, sentAs);
   return job;
 }
 
+/** Only a request with an id or a dedupe key can be repeated, so no other request needs a fingerprint. */
+export function requestFingerprint(request: JobRequest, sentAs: unknown): string | undefined {
+  return request.id === undefined && request.dedupeKey === undefined ? undefined : fingerprintOf(withoutMeta(sentAs, request));
+}
+
 /** A repeated request may carry a new request id or trace in `meta`. Every other field is part of the fingerprint. */
-function withoutMeta(sentAs: unknown, { meta }: JobRequest): unknown {
-  return meta !== undefined && typeof sentAs === 'object' && sentAs !== null && 'meta' in sentAs ? { ...sentAs, meta: undefined } : sentAs;
+function withoutMeta(sentAs: unknown, { meta, children }: JobRequest): unknown {
+  if (typeof sentAs !== 'object' || sentAs === null) return sentAs;
+  const own = meta !== undefined && 'meta' in sentAs ? { ...sentAs, meta: undefined } : sentAs;
+  if (children === undefined || !('children' in own) || !Array.isArray(own.children)) return own;
+  return { ...own, children: own.children.map((child: unknown, i) => (children[i] ? withoutMeta(child, children[i]) : child)) };
 }
 
 /** Serializes a payload. Throws `invalid_argument` with a path such as `payload.items[3].at` for a value that JSON would change. */

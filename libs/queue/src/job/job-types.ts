@@ -30,7 +30,22 @@ export type ResultOf<T extends string, Otherwise = unknown> = T extends keyof Jo
 /** The job that the handler of a type receives. */
 export type JobOf<T extends string> = Job<PayloadOf<T>, ResultOf<T>>;
 
-/** A request for a job of one type. The payload is required only if {@link JobTypes} requires it. */
-export type JobRequestOf<T extends string, P = unknown> = Omit<JobRequest, 'type' | 'payload'> & {
+/** The payload is required only if {@link JobTypes} requires it. */
+export type PayloadField<T extends string, P = unknown> =
+  undefined extends PayloadOf<T, undefined> ? { readonly payload?: PayloadOf<T, P> } : { readonly payload: PayloadOf<T, P> };
+
+/** Pairs each type of a union with its own payload. */
+export type TypeWithPayload<T extends string> = T extends unknown ? { readonly type: T } & PayloadField<T> : never;
+
+/** A request for a child. `C` is the union of the types of all children and their descendants, which TypeScript infers. */
+export type ChildRequest<C extends string = string> = Omit<JobRequest, 'type' | 'payload' | 'children'> & {
+  readonly type: C;
+  readonly children?: readonly ChildRequest<C>[];
+} & TypeWithPayload<C>;
+
+/** A request for a job of the type `T`, whose children have the types `C`. */
+export type JobRequestOf<T extends string, P = unknown, C extends string = string> = Omit<JobRequest, 'type' | 'payload' | 'children'> & {
   readonly type: T;
-} & (undefined extends PayloadOf<T, undefined> ? { readonly payload?: PayloadOf<T, P> } : { readonly payload: PayloadOf<T, P> });
+  /** Jobs that run first. See {@link JobRequest.children}. */
+  readonly children?: readonly ChildRequest<C>[];
+} & PayloadField<T, P>;

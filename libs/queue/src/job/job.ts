@@ -1,11 +1,13 @@
-import type { JobRecord } from '@orchd/storage';
+import type { ChildCounts, JobRecord } from '@orchd/storage';
 
 /** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
-export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result'> {
+export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result' | 'children'> {
   /** The value that was enqueued, after a round trip through JSON. */
   readonly payload: P;
   /** The value that the handler returned, or null if it returned nothing or the job is not done. */
   readonly result: R | null;
+  /** How many of the job's children are open, done, dead and cancelled. It is absent in lists and handlers, and if there are no children. */
+  readonly childCounts?: ChildCounts;
 }
 
 /** One page of jobs. */
@@ -20,9 +22,10 @@ export interface JobList {
 const parse = JSON.parse.bind(JSON);
 
 type OptionalField = { [Field in keyof JobRecord]-?: undefined extends JobRecord[Field] ? Field : never }[keyof JobRecord];
+type OptionalJobField = Exclude<OptionalField, 'children'> | 'childCounts';
 
 /** Copies field by field, because an adapter's records may have getters, which a spread would lose. */
-export function jobWith<P>(record: JobRecord, payload: P, result = record.result === null ? null : parsed(record.result)): Job<P> {
+export function jobWith<P>(record: JobRecord, payload: P, result = record.result === null ? null : parseStored(record.result)): Job<P> {
   const job: Job<P> = {
     id: record.id,
     queue: record.queue,
@@ -51,17 +54,17 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     error: record.error,
   };
   // A job has these fields only if its record does. The type makes the compiler report a new one that is missing here.
-  const optional: Record<OptionalField, unknown> = {
+  const optional: Record<OptionalJobField, unknown> = {
     meta: record.meta,
     earlierErrors: record.earlierErrors,
     group: record.group,
     unique: record.unique,
     parent: record.parent,
     waitsFor: record.waitsFor,
-    children: record.children,
+    childCounts: record.children,
   };
   for (const field in optional) {
-    const value = optional[field as OptionalField];
+    const value = optional[field as OptionalJobField];
     if (value != null) Object.assign(job, { [field]: value });
   }
   return job;
@@ -69,7 +72,7 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
 
 /** If other software has stored a payload or result that is not JSON, it is returned as a string, so that the job stays readable. */
 export function toJob<P = unknown, R = unknown>(record: JobRecord): Job<P, R> {
-  return jobWith(record, parsed(record.payload) as P) as Job<P, R>;
+  return jobWith(record, parseStored(record.payload) as P) as Job<P, R>;
 }
 
 /** Omits the payload and the result, which can be slow to parse. */
@@ -87,7 +90,8 @@ export function parsePayload(payload: string): unknown {
   }
 }
 
-function parsed(text: string): unknown {
+/** Parses JSON, and returns anything else as it is. */
+export function parseStored(text: string): unknown {
   try {
     return parse(text);
   } catch {

@@ -64,5 +64,8 @@ export class OrchdTestingModule {
 
 /** The clock does not move while jobs are ready, so a rate limit would block them forever. */
 function withoutRates(queues: WorkerPoolOptions['queues']): WorkerPoolOptions['queues'] {
-  return queues && Object.fromEntries(Object.entries(queues).map(([name, own]) => [name, typeof own === 'number' ? own : own.workers]));
+  return (
+    queues &&
+    Object.fromEntries(Object.entries(queues).map(([name, own]) => [name, typeof own === 'number' ? own : { ...own, rate: undefined }]))
+  );
 }

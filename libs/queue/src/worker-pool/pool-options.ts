@@ -46,7 +46,7 @@ export interface DeliveryReport {
   readonly thrown?: unknown;
 }
 
-/** The workers and the rate limit of one queue. */
+/** The workers and the limits of one queue. */
 export interface QueueWorkers {
   /** How many of the queue's jobs this process runs at a time, from 1 to 1,000. */
   readonly workers: number;
@@ -54,6 +54,11 @@ export interface QueueWorkers {
    * Allows at most `jobs` deliveries in any period of `perMs`, across all processes that set a rate for the queue. Defaults to no limit.
    */
   readonly rate?: ClaimRate | undefined;
+  /**
+   * At most this many of the queue's jobs are active at a time, across all processes. A process without this option is counted but not
+   * limited. From 1 to 100,000. Defaults to no limit.
+   */
+  readonly maxActive?: number | undefined;
 }
 
 /** The options of `WorkerPoolModule` and {@link WorkerPool}. All durations are in milliseconds. */
@@ -169,14 +174,15 @@ function workersOf({ queues, workers }: WorkerPoolOptions): ReadonlyMap<string, 
 
 function queueWorkers(field: string, own: number | QueueWorkers): QueueWorkers {
   if (typeof own !== 'object' || own === null) return { workers: integerOption(field, own, 1, LIMITS.claim) };
-  const { workers, rate, ...others } = own;
+  const { workers, rate, maxActive, ...others } = own;
   refuseUnknownOptions(field, others);
   integerOption(`${field}.workers`, workers, 1, LIMITS.claim);
-  if (rate === undefined) return { workers };
+  if (maxActive !== undefined) integerOption(`${field}.maxActive`, maxActive, 1, LIMITS.maxActive);
+  if (rate === undefined) return { workers, maxActive };
   if (typeof rate !== 'object' || rate === null) throw new InvalidArgumentError(`${field}.rate`, 'must be { jobs, perMs }');
   const { jobs, perMs, ...more } = rate;
   refuseUnknownOptions(`${field}.rate`, more);
   integerOption(`${field}.rate.jobs`, jobs, 1, LIMITS.rateJobs);
   integerOption(`${field}.rate.perMs`, perMs, 1, LIMITS.ratePerMs);
-  return { workers, rate };
+  return { workers, rate, maxActive };
 }

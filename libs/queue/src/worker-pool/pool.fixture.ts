@@ -27,7 +27,17 @@ export type Verb = 'claim' | 'extend' | 'ack' | 'nack' | 'release' | 'requeue';
 
 /** Memory storage whose verbs can be made to fail, or never to answer, and which counts what reaches it. */
 export class FaultyStorage extends MemoryStorageAdapter {
-  override capabilities: StorageCapabilities = { kind: 'memory', durability: 'memory', shared: false, persistent: false, types: true };
+  override capabilities: StorageCapabilities = {
+    kind: 'memory',
+    durability: 'memory',
+    shared: false,
+    persistent: false,
+    types: true,
+    groups: true,
+    unique: true,
+    children: true,
+    steps: true,
+  };
   readonly calls: Record<Verb, number> = { claim: 0, extend: 0, ack: 0, nack: 0, release: 0, requeue: 0 };
   readonly #faults = new Map<Verb, () => Promise<never>>();
 

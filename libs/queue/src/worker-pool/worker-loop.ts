@@ -55,11 +55,11 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   async #claim(queue: string, pacer: ClaimPacer, plan: ClaimPlan): Promise<void> {
     const { owner, leaseMs, clock, queues } = this.settings;
     const { limit, waitMs, signal } = plan;
-    const { rate } = queues.get(queue)!;
+    const { rate, maxActive } = queues.get(queue)!;
     const types = plan.types.length <= LIMITS.claimTypes ? plan.types : undefined;
     let jobs: JobRecord[];
     try {
-      jobs = await this.storage.claim({ queue, limit, owner, leaseMs, rate, types, waitMs, signal });
+      jobs = await this.storage.claim({ queue, limit, owner, leaseMs, rate, maxActive, types, waitMs, signal });
     } catch (error) {
       pacer.failed(plan, error);
       return this.onChange();

@@ -1,5 +1,13 @@
 import { clearInterval, setInterval } from 'node:timers';
-import { InvalidArgumentError, LIMITS, MAX_TIMER_MS, systemClock, type Clock, type StorageAdapter } from '@orchd/storage';
+import {
+  InvalidArgumentError,
+  LIMITS,
+  MAX_TIMER_MS,
+  requireCapability,
+  systemClock,
+  type Clock,
+  type StorageAdapter,
+} from '@orchd/storage';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { Pruner } from '../maintenance/pruner.js';
 import type { PeriodicService } from '../maintenance/periodic-service.js';
@@ -128,10 +136,13 @@ export class WorkerPool {
 
   /**
    * Starts claiming jobs from the storage, which should already be open. Does nothing if the pool has been started or drained. Throws
-   * `invalid_argument` if a handler has schedules and this process has no `QueueService`.
+   * `invalid_argument` if a handler has schedules and this process has no `QueueService`, or if the storage does not support `maxActive`.
    */
   start(): void {
     if (this.#state !== 'new') return;
+    for (const [queue, { maxActive }] of this.#settings.queues) {
+      if (maxActive !== undefined) requireCapability(this.storage.capabilities, 'groups', `queues.${queue}.maxActive`);
+    }
     this.#startScheduler();
     this.#addScheduleRunner();
     this.#warnAboutOptions();

@@ -1,0 +1,39 @@
+import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import type { JobWatch } from './job-watch.js';
+import { childIds } from './saved-values.js';
+
+/** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
+const STOP_TIMEOUT_MS = 3000;
+
+/** Cancels a job and its open descendants. Parents are cancelled first, because cancelling its last child would start a parent. */
+export async function cancelTree(storage: StorageAdapter, watch: JobWatch, id: string): Promise<JobRecord> {
+  requireCapability(storage.capabilities, 'children', 'children');
+
+  async function stop(jobId: string): Promise<void> {
+    try {
+      // A running job may be adding children right now. They can be listed only after it has stopped.
+      if ((await storage.cancel(jobId)).state === 'active') await watch.untilFinished(jobId, STOP_TIMEOUT_MS);
+    } catch (error) {
+      if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
+    }
+  }
+
+  async function cancelChildren(parent: string): Promise<void> {
+    for await (const ids of childIds(storage, parent, 'open')) await Promise.all(ids.map(stop));
+    // Finished children are searched too, because their own children continue without them.
+    for (const kind of ['open', 'outcomes'] as const) {
+      for await (const ids of childIds(storage, parent, kind)) {
+        for (const child of await Promise.all(ids.map((childId) => storage.get(childId)))) {
+          // An unrelated job may have reused the id of a deleted child.
+          if (child?.parent === parent && child.children) await cancelChildren(child.id);
+        }
+      }
+    }
+  }
+
+  await stop(id);
+  const job = await storage.get(id);
+  if (job === null) throw new OrchdError('not_found', `job ${id} does not exist`);
+  await cancelChildren(id);
+  return (await storage.get(id)) ?? job;
+}

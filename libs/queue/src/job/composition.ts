@@ -1,0 +1,92 @@
+import { InvalidArgumentError, LIMITS, requireCapability } from '@orchd/storage';
+import type { JobGroup, NewJob, StorageCapabilities, UniqueRequest } from '@orchd/storage';
+import { integerOption } from '../integer-option.js';
+import { debounceGroupKey, storedKey } from './job-keys.js';
+import type { JobRequest } from './job-request.js';
+
+/** Combines a burst of requests into one job, which gets the last payload. */
+export interface Debounce {
+  /** Requests with the same type and key are combined. Any non-empty string. */
+  readonly key: string;
+  /** The job runs once no request has arrived for this many milliseconds. */
+  readonly ms: number;
+  /** The job is due at most this many milliseconds after the first request. Defaults to ten times `ms`. */
+  readonly maxMs?: number;
+}
+
+/** The options of a request that relate its job to other jobs. */
+export const COMPOSITION_FIELDS = ['group', 'unique', 'debounce', 'children', 'childrenTimeoutMs'] as const;
+
+type Composition = { -readonly [Field in 'group' | 'unique' | 'delayMs' | 'forChildren']?: NewJob[Field] };
+
+export function isComposed({ group, unique, debounce, children, childrenTimeoutMs }: JobRequest): boolean {
+  return group !== undefined || unique !== undefined || debounce !== undefined || children !== undefined || childrenTimeoutMs !== undefined;
+}
+
+/** Translates the composition options into the fields of a stored job. `JobBatch` adds the children themselves. */
+export function compositionOf(request: JobRequest, groupLimit: number | undefined, capabilities: StorageCapabilities): Composition {
+  const fields: Composition = {};
+  if (request.group !== undefined) fields.group = groupOf(request.group, request.type, groupLimit);
+  if (request.unique !== undefined) {
+    rejectCombination(request, 'unique', ['id', 'dedupeKey', 'children']);
+    fields.unique = uniqueOf(request.unique);
+  }
+  if (request.debounce !== undefined) {
+    rejectCombination(request, 'debounce', ['id', 'dedupeKey', 'children', 'unique', 'delayMs', 'runAt']);
+    requireCapability(capabilities, 'unique', 'debounce');
+    requireCapability(capabilities, 'groups', 'debounce');
+    return { ...debounced(request.debounce, request.type), ...fields };
+  }
+  if (request.children !== undefined) return { ...fields, ...waitForChildren(request, capabilities) };
+  if (request.childrenTimeoutMs !== undefined) throw new InvalidArgumentError('childrenTimeoutMs', 'requires children');
+  return fields;
+}
+
+function groupOf(group: JobGroup | string, type: string, groupLimit: number | undefined): JobGroup {
+  if (typeof group !== 'string') {
+    checkMembers('group', group, ['key', 'limit']);
+    return { key: storedKey('group.key', group.key), limit: integerOption('group.limit', group.limit, 1, LIMITS.groupLimit) };
+  }
+  if (groupLimit === undefined) {
+    throw new InvalidArgumentError(
+      'group',
+      `must be { key, limit }, because this process knows no groupLimit for the handler of '${type}'`,
+    );
+  }
+  return { key: storedKey('group', group), limit: groupLimit };
+}
+
+function uniqueOf(unique: UniqueRequest): UniqueRequest {
+  checkMembers('unique', unique, ['key', 'until', 'replace']);
+  if (unique.replace !== undefined) checkMembers('unique.replace', unique.replace, ['maxDelayMs']);
+  return { key: storedKey('unique.key', unique.key), until: unique.until, replace: unique.replace };
+}
+
+function debounced(debounce: Debounce, type: string): Composition {
+  checkMembers('debounce', debounce, ['key', 'ms', 'maxMs']);
+  const key = storedKey('debounce.key', debounce.key);
+  const ms = integerOption('debounce.ms', debounce.ms, 0);
+  const maxDelayMs = integerOption('debounce.maxMs', debounce.maxMs ?? Math.min(10 * ms, LIMITS.durationMs), ms);
+  return { delayMs: ms, unique: { key, until: 'started', replace: { maxDelayMs } }, group: { key: debounceGroupKey(type, key), limit: 1 } };
+}
+
+function waitForChildren(request: JobRequest, capabilities: StorageCapabilities): Composition {
+  const { children, childrenTimeoutMs = LIMITS.durationMs } = request;
+  if (!Array.isArray(children)) throw new InvalidArgumentError('children', 'must be an array of job requests');
+  // The storage uses a parent's delay as the timeout of its wait.
+  rejectCombination(request, 'children', ['delayMs', 'runAt']);
+  requireCapability(capabilities, 'children', 'children');
+  const delayMs = integerOption('childrenTimeoutMs', childrenTimeoutMs, 1);
+  return children.length === 0 ? {} : { forChildren: true, delayMs };
+}
+
+function rejectCombination(request: JobRequest, field: keyof JobRequest, others: readonly (keyof JobRequest)[]): void {
+  const other = others.find((name) => request[name] != null);
+  if (other !== undefined) throw new InvalidArgumentError(field, `cannot be combined with ${other}`);
+}
+
+function checkMembers(field: string, value: object, known: readonly string[]): void {
+  if (typeof value !== 'object' || value === null) throw new InvalidArgumentError(field, `must be { ${known.join(', ')} }`);
+  const unknown = Object.keys(value).find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of ${field}`);
+}

@@ -1,0 +1,26 @@
+import { hash } from 'node:crypto';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage';
+
+/** Every key that orchd derives starts with this. A user's key that does so is hashed too, so the two kinds never collide. */
+const RESERVED = 'orchd:';
+
+/** Returns a group key or unique key in the form that the storage holds. */
+export function storedKey(field: string, key: string): string {
+  if (typeof key !== 'string' || key === '') throw new InvalidArgumentError(field, 'must be a non-empty string');
+  return isStorable(key) && !key.startsWith(RESERVED) ? key : `${RESERVED}sha256:${digest(key)}`;
+}
+
+/** The key of the group that keeps the runs of a debounced job from overlapping. A type cannot contain a slash. */
+export function debounceGroupKey(type: string, key: string): string {
+  const readable = `${RESERVED}debounce:${type}/${key}`;
+  return isStorable(readable) ? readable : `${RESERVED}debounce:${digest(readable)}`;
+}
+
+function isStorable(key: string): boolean {
+  return key.length <= LIMITS.key && key.isWellFormed();
+}
+
+/** Hashes UTF-16, because UTF-8 would turn all lone surrogates into the same character. */
+function digest(key: string): string {
+  return hash('sha256', Buffer.from(key, 'utf16le'), 'base64url');
+}

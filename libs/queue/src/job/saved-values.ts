@@ -1,0 +1,58 @@
+import type { JobState, SavedKind, SavedValue, StorageAdapter } from '@orchd/storage';
+import { parseStored } from './job.js';
+import { readStep, type StepKind } from './step-format.js';
+
+/** Selects a page of `QueueService.saved`. */
+export interface SavedListQuery {
+  /** What to list: the values that the handler saved, the outcomes of finished children, or the open children. */
+  readonly of: SavedKind;
+  /** The `nextCursor` of the previous page. */
+  readonly cursor?: string;
+  /** Defaults to 100, and is at most 1,000. */
+  readonly limit?: number;
+}
+
+/** A value that a job's handler saved, or one of the job's children. */
+export interface SavedEntry {
+  /** The name that the handler gave, `cursor` for the value of `ctx.save`, or the id of the child. */
+  readonly name: string;
+  /** Which `ctx` method saved the value, or `child`. */
+  readonly kind: StepKind | 'child';
+  /** The state of a child. It is null for the other kinds. */
+  readonly state: JobState | null;
+  /**
+   * The value of a step or cursor, or the result of a done child. A sleep has `{ until }` in epoch milliseconds, and `ctx.children` has
+   * `{ count, until }`, where `until` is its timeout. It is null if there is no value.
+   */
+  readonly value: unknown;
+  /** The error message of a dead child, and null otherwise. */
+  readonly error: string | null;
+  /** True if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  readonly omitted?: true;
+}
+
+/** One page of saved values. A page can be shorter than the limit, and the last page can be empty. */
+export interface SavedList {
+  /** Steps are ordered by kind and name, and children by id. */
+  readonly values: readonly SavedEntry[];
+  /** Pass this as `cursor` to get the next page. It is null on the last page. */
+  readonly nextCursor: string | null;
+}
+
+export function toSavedEntry({ name, state, text, omitted }: SavedValue): SavedEntry {
+  if (state === null) {
+    const step = readStep(name, text ?? '');
+    return { name: step.name, kind: step.kind, state, value: step.json === '' ? null : parseStored(step.json), error: null };
+  }
+  const value = state === 'done' && text !== null ? parseStored(text) : null;
+  return { name, kind: 'child', state, value, error: state === 'dead' ? text : null, ...(omitted && { omitted }) };
+}
+
+/** Yields the ids of a job's open or finished children, one page at a time. */
+export async function* childIds(storage: StorageAdapter, id: string, of: 'open' | 'outcomes'): AsyncGenerator<string[]> {
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const page = await storage.saved(id, { of, cursor });
+    yield page.values.map(({ name }) => name);
+    cursor = page.nextCursor;
+  }
+}

@@ -1,0 +1,35 @@
+// How the values that a handler saves are stored. Threads and processes load this file, so it must import very little.
+import { hash } from 'node:crypto';
+import { parseStored } from './job.js';
+import { stringify } from './json-text.js';
+
+/** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
+export type StepKind = 'step' | 'sleep' | 'children' | 'cursor';
+
+export interface Step {
+  readonly kind: StepKind;
+  readonly name: string;
+  /** JSON, or an empty string for `undefined`. */
+  readonly json: string;
+}
+
+/** A storage accepts names of up to 255 printable ASCII characters, which must also hold the kind. */
+const PLAIN_NAME = /^[ -~]{1,240}$/;
+const KEY = /^(step|sleep|children|cursor)([:#])(.*)$/;
+
+/** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */
+export function stepKey(kind: StepKind, name: string): string {
+  return PLAIN_NAME.test(name) ? `${kind}:${name}` : `${kind}#${hash('sha256', stringify(name), 'base64url')}`;
+}
+
+/** The stored value. If the key is a hash, the first line holds the name, so that operators can still see it. */
+export function stepText(name: string, json: string): string {
+  return PLAIN_NAME.test(name) ? json : `${stringify(name)}\n${json}`;
+}
+
+/** The inverse of `stepKey` and `stepText`. A value that other software has saved is read as a step with its stored name. */
+export function readStep(key: string, text: string): Step {
+  const [, kind = 'step', separator, name = key] = KEY.exec(key) ?? [];
+  const end = separator === '#' ? text.indexOf('\n') : -1;
+  return { kind: kind as StepKind, name: end < 0 ? name : String(parseStored(text.slice(0, end))), json: text.slice(end + 1) };
+}
