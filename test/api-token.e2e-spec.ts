@@ -8,7 +8,7 @@ const LOADGEN = join(import.meta.dirname, '../apps/loadgen/dist/main.js');
 const TOKEN = 'not-a-word-of-any-language';
 const orchd = new ServiceFixture();
 
-it('a service with a token answers its probes to everybody, and all else only with the token', async () => {
+it('with a token set, the probes are public and every other route requires the token', async () => {
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN } });
   const shows = (authorization: string) => ({ json: { work_ms: 1 }, headers: { authorization } });
   const refused = { status: 401, headers: { 'www-authenticate': 'Bearer' }, body: { code: 'unauthorized', statusCode: 401 } };
@@ -32,14 +32,14 @@ it('a service with a token answers its probes to everybody, and all else only wi
   expect(service.stdout + service.stderr).not.toContain(TOKEN);
 });
 
-it('a service takes an old and a new token while its clients change over', async () => {
+it('the service accepts an old and a new token while clients switch over', async () => {
   const [old, other] = [TOKEN, 'the-word-of-another-day'];
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: `${old}, ${other}\n` } });
   const status = async (token: string) => (await service.call('GET', '/stats', { headers: { authorization: `Bearer ${token}` } })).status;
   expect([await status(old), await status(other), await status(`${old},${other}`)]).toEqual([200, 200, 401]);
 });
 
-it('a token that could be guessed is a bad setting, and is not repeated', async () => {
+it('a guessable token is an invalid setting, and is not printed', async () => {
   const service = orchd.launchBare({ flags: ['--api-token', 'hunter2'] });
   expect(await service.exited).toMatchObject({ code: 78 });
   expect(service.stderr).toMatch(/--api-token .*16 or more/);

@@ -13,7 +13,7 @@ afterEach(async () => {
   }
 });
 
-/** Names itself to the service by the service's own address, as nginx does by `proxy_pass` alone. */
+/** Sets the Host header to the address of the service, as nginx does with a plain `proxy_pass`. */
 async function proxyBefore({ port }: ServiceProcess, added: (host: string) => OutgoingHttpHeaders = () => ({})): Promise<string> {
   const proxy = createServer((from, to) => {
     const headers = { ...from.headers, host: `127.0.0.1:${port}`, ...added(from.headers.host!) };
@@ -29,14 +29,14 @@ async function proxyBefore({ port }: ServiceProcess, added: (host: string) => Ou
   return `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 }
 
-/** What a button of the dashboard sends from a page on plain HTTP, where browsers name the origin alone. */
+/** Sends what a dashboard button sends from a page on plain HTTP, where the browser identifies the page only by its Origin header. */
 async function pause(origin: string, headers: Record<string, string> = {}) {
   const answer = await fetch(`${origin}/queues/default/pause`, { method: 'POST', headers: { origin, ...headers } });
   return { status: answer.status, body: (await answer.json()) as { message: string } };
 }
 
-describe('the page of a service behind a proxy', () => {
-  it('may act where the proxy tells its host, and is told else which header is missing', async () => {
+describe('the dashboard behind a proxy', () => {
+  it('can make changes if the proxy forwards its host, and otherwise gets an error that identifies the missing header', async () => {
     const service = await orchd.start({ storage: 'memory' });
     const refused = await pause(await proxyBefore(service));
     expect(refused).toMatchObject({ status: 403, body: { code: 'foreign_origin' } });
@@ -45,7 +45,7 @@ describe('the page of a service behind a proxy', () => {
       expect(await pause(await proxyBefore(service, (host) => ({ [name]: host })))).toMatchObject({ status: 200 });
   });
 
-  it('may act with the token, whatever the proxy tells', async () => {
+  it('can make changes with the token, whatever headers the proxy sends', async () => {
     const service = await orchd.start({ storage: 'memory', env: { ORCHD_API_TOKEN: TOKEN } });
     const proxy = await proxyBefore(service);
     expect(await pause(proxy, { authorization: `Bearer ${TOKEN}` })).toMatchObject({ status: 200 });
@@ -53,10 +53,10 @@ describe('the page of a service behind a proxy', () => {
   });
 });
 
-describe('a connection without requests', () => {
+describe('an idle connection', () => {
   const GET = 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n';
 
-  it('is kept longer than load balancers keep theirs', async () => {
+  it('stays open longer than the idle timeout of common load balancers', async () => {
     const service = await orchd.start({ storage: 'memory' });
     const socket = await RawSocket.open(service.port);
     socket.send(GET);
@@ -64,7 +64,7 @@ describe('a connection without requests', () => {
     socket.destroy();
   });
 
-  it('is closed after the time of the setting', async () => {
+  it('is closed after the configured timeout', async () => {
     const service = await orchd.start({ storage: 'memory', env: { ORCHD_KEEP_ALIVE_MS: '1s' } });
     const socket = await RawSocket.open(service.port);
     socket.send(GET);

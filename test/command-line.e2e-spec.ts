@@ -30,7 +30,7 @@ async function inShell(script: string, flags: string[], env: NodeJS.ProcessEnv =
   return { code, stdout: process.stdout, stderr: process.stderr };
 }
 
-/** Runs a command against a server that stands in for the service. */
+/** Runs a command against a fake service. */
 async function withStub(listener: RequestListener, flags: string[], login = ''): Promise<Ran> {
   const server = createServer(listener).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -42,7 +42,7 @@ async function withStub(listener: RequestListener, flags: string[], login = ''):
   }
 }
 
-it('an incident is seen, stopped and run again from a shell', async () => {
+it('an operator can inspect an incident, stop it and retry its jobs from a shell', async () => {
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN }, flags: ['--queues', 'default,mail'] });
   const run = speaker(service);
   const jobs = Array.from({ length: 30 }, () => ({ type: 'simulated', payload: { fail_prob: 1 }, queue: 'mail', max_attempts: 1 }));
@@ -74,7 +74,7 @@ it('an incident is seen, stopped and run again from a shell', async () => {
   expect((await run('top')).stdout).toMatch(/WAITING +SCHEDULED/);
 });
 
-it('a job is added, waited for and shown; what it says of itself does nothing to the terminal', async () => {
+it('adds a job, waits for it and shows it, without letting its text control the terminal', async () => {
   const service = await orchd.start();
   const run = speaker(service, {});
   expect((await run('enqueue', 'simulated', '{"work_ms":1}', '--wait')).code).toBe(0);
@@ -109,7 +109,7 @@ it.each([
   [['postgres', 'migrate', '--grant', 'a', '--grant', 'b'], 78, /--grant can be given only once/],
   [['wal'], 78, /Usage: orchd wal/],
   [['queues', '--url', 'http://127.0.0.1:9'], 69, /no response from http:\/\/127\.0\.0\.1:9/],
-])('%j is refused with a reason', async (flags, code, reason) => {
+])('rejects %j with a reason', async (flags, code, reason) => {
   const process = orchd.launchBare({ flags });
   expect({ ...(await process.exited), stderr: process.stderr }).toMatchObject({ code, stderr: expect.stringMatching(reason) });
 });
@@ -131,7 +131,7 @@ it.each([
   expect(execFileSync('bash', ['-c', script.stdout + ask], { encoding: 'utf8' }).trim()).toBe(offered);
 });
 
-it('two commands stop an incident and run its jobs again, and a scheduled job runs now', async () => {
+it('two commands stop an incident and retry its jobs, and a scheduled job can be run now', async () => {
   const service = await orchd.start();
   const run = speaker(service, {});
   const { id, epoch } = JSON.parse(
@@ -146,12 +146,12 @@ it('two commands stop an incident and run its jobs again, and a scheduled job ru
   expect((await service.call('GET', `/jobs/${later}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
 });
 
-it('a wrong token is said to be wrong', async () => {
+it('reports a wrong token', async () => {
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN } });
   expect(await speaker(service, {})('queues')).toMatchObject({ code: 77, stderr: expect.stringContaining('ORCHD_API_TOKEN') });
 });
 
-it('a schedule is made, paused, run and deleted from a shell', async () => {
+it('creates, pauses, runs and deletes a schedule from a shell', async () => {
   const run = speaker(await orchd.start(), {});
   const set = (...flags: string[]) => run('schedules', 'set', 'new-year', 'simulated', '{"work_ms":1}', '--meta', 'tenant=acme', ...flags);
   expect(await set('--cron', '0 25 * * *')).toMatchObject({ code: 78, stderr: expect.stringContaining('cron: ') });

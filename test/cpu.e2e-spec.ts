@@ -6,12 +6,12 @@ import { eventually, ServiceFixture, statsOf, type ServiceProcess } from './harn
 import { JobClient } from './harness/job-client.js';
 
 const WORKERS = 16;
-/** Other tests share the cores; a thread that beats only between its jobs would still be silent for longer. */
+/** Generous, because other tests share the cores. A thread that sent heartbeats only between jobs would still exceed it. */
 const PATIENT = ['--hb-timeout-ms', '1000'];
-/** Many minutes of work. */
+/** Takes many minutes. */
 const ENDLESS = { type: 'cpu', payload: { rounds: 1_000_000_000 } };
 
-/** Most tests share a service, and look at their own jobs only. */
+/** Most tests share one service and check only their own jobs. */
 const shared = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let service: ServiceProcess;
@@ -22,7 +22,7 @@ beforeAll(async () => {
   jobs = new JobClient(service);
 });
 
-/** The definition, by another implementation. */
+/** An independent implementation of the hash chain. */
 function chainOf(seed: string, rounds: number): string {
   let digest = createHash('sha256').update(seed, 'utf8').digest();
   for (let i = 1; i < rounds; i++) digest = createHash('sha256').update(digest).digest();
@@ -35,7 +35,7 @@ function threadsOf({ pid }: ServiceProcess): number {
 }
 
 describe('A cpu job', () => {
-  it('has the last digest of its chain as its result', async () => {
+  it('returns the last digest of its chain', async () => {
     const id = await jobs.accepted({ type: 'cpu', payload: { rounds: 50_000, seed: 'h\u00e9llo' } });
     expect(await jobs.reached(id, 'done')).toMatchObject({ starts: 1, result: chainOf('h\u00e9llo', 50_000) });
     const unseeded = await jobs.accepted({ type: 'cpu', payload: { rounds: 1 } });
@@ -54,12 +54,12 @@ describe('A cpu job', () => {
     ['payload.seed', { rounds: 1, seed: 7 }],
     ['payload.seed', { rounds: 1, seed: 'x'.repeat(1025) }],
     ['payload.other', { rounds: 1, other: 1 }],
-  ])('is refused by the field %s with the payload %j', async (field, payload) => {
+  ])('reports the field %s as invalid in the payload %j', async (field, payload) => {
     const { status, body } = await service.post<{ fields: object }>('/jobs', { type: 'cpu', payload });
     expect({ status, fields: Object.keys(body.fields) }).toEqual({ status: 400, fields: [field] });
   });
 
-  it('is never taken for hung, though its workers outnumber the cores, and keeps nobody from being served', async () => {
+  it('is never considered hung and does not block requests, even with more workers than cores', async () => {
     const before = await statsOf(service);
     const job = { type: 'cpu', payload: { rounds: 500_000 } };
     const { body } = await service.post<{ ids: string[] }>('/jobs/batch', { jobs: Array.from({ length: 2 * WORKERS }, () => job) });
@@ -71,7 +71,7 @@ describe('A cpu job', () => {
     expect([after.requeued, after.workers.replaced, after.workers.zombies]).toEqual([before.requeued, before.workers.replaced, 0]);
   });
 
-  it('stops within its loop when it is cancelled, and costs no worker', async () => {
+  it('stops inside its loop when it is cancelled, and its worker is not replaced', async () => {
     const { workers } = await statsOf(service);
     const id = await jobs.accepted(ENDLESS);
     await jobs.reached(id, 'active');
@@ -81,12 +81,12 @@ describe('A cpu job', () => {
     expect((await statsOf(service)).workers.replaced).toBe(workers.replaced);
   });
 
-  it('runs on a core of its own: the others wait, while jobs of other types go on', async () => {
+  it('gets its own core: further cpu jobs wait, while jobs of other types keep running', async () => {
     const cores = availableParallelism();
     const ids = await Promise.all(Array.from({ length: cores + 2 }, () => jobs.accepted(ENDLESS)));
     const begun = async () => (await Promise.all(ids.map((id) => jobs.get(id)))).filter(({ progress }) => progress !== null);
     const first = await eventually('one on each core', async () => (await begun()).length >= cores && begun());
-    // Any other would have told its progress by the time at which one of these tells it again.
+    // If another job were running, it would have reported progress by the time one of these reports again.
     const { id, progress } = first[0]!;
     await eventually('news of one', async () => (await jobs.get(id)).progress!.note !== progress!.note);
     expect(await begun()).toHaveLength(cores);
@@ -96,13 +96,13 @@ describe('A cpu job', () => {
     for (const id of ids) await jobs.reached(id, 'cancelled');
   });
 
-  it('ends at its time limit', async () => {
+  it('stops at its timeout', async () => {
     const id = await jobs.accepted({ ...ENDLESS, timeout_ms: 200, max_attempts: 1 });
     expect(await jobs.reached(id, 'dead')).toMatchObject({ attempts: 1, error: { code: 'timeout' } });
     await eventually('its thread to be gone', async () => (await statsOf(service)).workers.zombies === 0);
   });
 
-  it('tells how far it is, and that survives a kill -9', async () => {
+  it('reports progress, which survives a kill -9', async () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir });
     const id = await new JobClient(first).accepted(ENDLESS);
@@ -115,7 +115,7 @@ describe('A cpu job', () => {
     expect(job.progress!.note).toMatch(/^[0-9]+ of 1000000000 rounds$/);
   });
 
-  it('is given back when the service stops in the middle of it, and the service stops in time', async () => {
+  it('is released when the service stops while it runs, and the service stops in time', async () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir, flags: ['--shutdown-grace-ms', '100'] });
     const ids = await Promise.all([1, 2, 3, 4].map(() => new JobClient(first).accepted(ENDLESS)));
@@ -125,7 +125,7 @@ describe('A cpu job', () => {
     for (const id of ids) expect(await after.get(id)).toMatchObject({ state: 'ready', attempts: 0, requeues: 0 });
   });
 
-  it('that is cut off again and again leaves the number of threads as it was', async () => {
+  it('leaks no threads when it is terminated repeatedly', async () => {
     await jobs.reached(await jobs.accepted({ type: 'cpu', payload: { rounds: 1 } }), 'done');
     const before = threadsOf(service);
     const ids = await Promise.all(Array.from({ length: 20 }, () => jobs.accepted({ ...ENDLESS, timeout_ms: 30, max_attempts: 1 })));
@@ -134,8 +134,8 @@ describe('A cpu job', () => {
   });
 });
 
-describe('A process that only works', () => {
-  it('serves its probes and figures, and takes no jobs', async () => {
+describe('A worker-only process', () => {
+  it('serves its probes and metrics, and accepts no new jobs', async () => {
     const worker = await orchd.start({ storage: 'memory', flags: ['--role', 'worker'] });
     for (const path of ['/healthz', '/readyz', '/stats']) expect((await worker.call('GET', path)).status).toBe(200);
     expect(await statsOf(worker)).toMatchObject({ workers: { configured: 16, healthy: 16 } });

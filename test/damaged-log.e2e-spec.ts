@@ -14,21 +14,21 @@ const API = ['--role', 'api', '--wal-segment-bytes', '65536'];
 const original = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let sound: string;
-/** Batches that hold a job each, in order. */
+/** The batches that contain one job each, in order. */
 let batches: readonly BatchOnDisk[];
 
 beforeAll(async () => {
   sound = original.folder();
   const service = await original.start({ dataDir: sound, flags: API });
   const jobs = new JobClient(service);
-  // The payload of each spans a few sectors.
+  // Each payload spans a few sectors.
   for (let n = 0; n < JOBS; n++) await jobs.accepted({ id: `job-${n}`, type: 't', payload: 'x'.repeat(3 * SECTOR_BYTES) });
   await service.kill();
   batches = new SegmentFile(join(sound, SEGMENT)).batches.filter(({ lines }) => lines.some((line) => line.includes('"job-')));
   expect(batches).toHaveLength(JOBS);
 });
 
-/** A copy of the folder whose segment went through this. */
+/** Copies the data directory and applies a change to its segment. */
 function damaged(damage: (segment: SegmentFile) => Buffer | void): string {
   const dataDir = orchd.folder();
   cpSync(sound, dataDir, { recursive: true });
@@ -45,7 +45,7 @@ function warnings({ log }: ServiceProcess): unknown[] {
   return log.filter(({ level }) => level === 'warn');
 }
 
-/** Comes up by itself with the first jobs, has put the tail aside, and goes on appending. */
+/** Expects the service to start unaided with the earlier jobs, to set the tail aside and to continue appending. */
 async function expectTorn(dataDir: string, kept: number, offset: number | null): Promise<void> {
   const first = await orchd.start({ dataDir, flags: API });
   const expected = Array.from({ length: kept }, (_, n) => `job-${n}`);
@@ -60,14 +60,14 @@ async function expectTorn(dataDir: string, kept: number, offset: number | null):
   await first.kill();
 }
 
-/** The start after that has everything and nothing to say. */
+/** Expects the next start to find every job and to log no warning. */
 async function expectSound(dataDir: string, kept: number): Promise<void> {
   const service = await orchd.start({ dataDir, flags: API });
   expect(await ids(service)).toEqual([...Array.from({ length: kept }, (_, n) => `job-${n}`), 'later']);
   expect(warnings(service)).toEqual([]);
 }
 
-/** Exits 65, says where it is and how to go on, and has changed nothing. */
+/** Expects exit code 65, a message with the location of the damage and the next step, and unchanged files. */
 async function expectRefused(what: string, dataDir: string, offset: number): Promise<void> {
   const before = digests(dataDir);
   const service = orchd.launch({ dataDir, flags: API });
@@ -76,16 +76,16 @@ async function expectRefused(what: string, dataDir: string, offset: number): Pro
   expect(digests(dataDir)).toEqual(before);
 }
 
-/** Services start slowly: cases that have nothing to do with each other run side by side. */
+/** Runs independent cases concurrently, because services start slowly. */
 async function each<T>(cases: readonly T[], check: (one: T) => Promise<void>): Promise<void> {
   await Promise.all(cases.map(check));
 }
 
-describe('a log that ends in the middle of a record', () => {
+describe('a WAL that ends in the middle of a record', () => {
   const last = () => batches[JOBS - 1]!;
   const before = () => batches[JOBS - 2]!;
 
-  it('opens with the records before it, and goes on, wherever in the record it was cut', async () => {
+  it('opens with the preceding records and accepts new ones, wherever the record was cut', async () => {
     const cuts = [last().offset + 1, before().offset + 700, last().end - 9];
     await each(cuts, async (cut) => {
       const kept = batches.filter(({ end }) => end <= cut).length;
@@ -97,20 +97,20 @@ describe('a log that ends in the middle of a record', () => {
     });
   });
 
-  it('opens without a word when it was cut between two records, and so does the next start', async () => {
+  it('opens without a warning if it was cut between two records, and so does the next start', async () => {
     const dataDir = damaged(({ bytes }) => bytes.subarray(0, last().offset));
     await expectTorn(dataDir, JOBS - 1, null);
     await expectSound(dataDir, JOBS - 1);
   });
 
-  it('opens with everything and without a word when there are more zeroes at its end than there were', async () => {
+  it('opens with every record and without a warning if extra zeroes follow its end', async () => {
     await each([1, 4 * MIB], async (zeroes) => {
       const dataDir = damaged(({ bytes, end }) => Buffer.concat([bytes.subarray(0, end), Buffer.alloc(zeroes)]));
       await expectTorn(dataDir, JOBS, null);
     });
   });
 
-  it('opens without its last record, once and again, when a sector of that is zero', async () => {
+  it('opens without its last record, on every start, if a sector of that record is zeroed', async () => {
     const { offset, end } = last();
     await each([offset, end - 1], async (place) => {
       const sector = Math.floor(place / SECTOR_BYTES) * SECTOR_BYTES;
@@ -122,7 +122,7 @@ describe('a log that ends in the middle of a record', () => {
     });
   });
 
-  it('opens without its last record when the length of that is hostile', async () => {
+  it('opens without its last record if that record has an absurd length', async () => {
     const { offset } = last();
     await expectTorn(
       damaged(({ bytes }) => {
@@ -134,8 +134,8 @@ describe('a log that ends in the middle of a record', () => {
   });
 });
 
-describe('a log with damage before records that are whole', () => {
-  it('is refused for a flipped bit, wherever it is', async () => {
+describe('a WAL with damage before intact records', () => {
+  it('is rejected for a flipped bit at any position', async () => {
     const { offset, end } = batches[3]!;
     const places: [string, number, number][] = [
       ['the header', 97, 0],
@@ -154,7 +154,7 @@ describe('a log with damage before records that are whole', () => {
     });
   });
 
-  it('is refused for a length that is not true', async () => {
+  it('is rejected for a wrong record length', async () => {
     const { offset } = batches[3]!;
     await each([0, 0x7fffffff, 0xffffffff, batches[5]!.offset + 64 - offset], async (length) => {
       const dataDir = damaged(({ bytes }) => {
@@ -165,8 +165,8 @@ describe('a log with damage before records that are whole', () => {
   });
 });
 
-describe('a log that a newer orchd has written to', () => {
-  it('is refused, although all checksums are right', async () => {
+describe('a WAL that a newer orchd has written to', () => {
+  it('is rejected, although all checksums are correct', async () => {
     const end = batches[JOBS - 1]!.end;
     const signs: [string, number, (segment: SegmentFile) => void][] = [
       ['a record of an unknown type', end, (segment) => segment.append(1, '["zz","job-0"]\n')],

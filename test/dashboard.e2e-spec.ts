@@ -167,7 +167,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator(`a[href*="${lost}"]`).waitFor();
   });
 
-  it('questions the name of a paused queue that has no jobs', async () => {
+  it('warns that a paused queue without jobs may be misspelled', async () => {
     const service = await orchd.start();
     await service.post('/queues/defualt/pause');
     const { page } = await open(`${service.url}/dashboard`);
@@ -238,7 +238,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator('[inert] >> text=Ready for the first job').waitFor();
   });
 
-  it('works under a path of a proxy', async () => {
+  it('works under a path prefix behind a proxy', async () => {
     const service = await orchd.start();
     const proxy = createServer((incoming, outgoing) => {
       const url = service.url + incoming.url!.replace(/^[/]tools[/]orchd/, '');

@@ -15,13 +15,13 @@ import { JobClient } from './harness/job-client.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_S = 86_400;
-/** Node fires a timer above 2^31 - 1 ms after one millisecond, and says so on stderr. */
+/** Node fires a timer above 2^31 - 1 ms after one millisecond, and prints a warning to stderr. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
-/** Longest first, so that each of them is for a while the one that is due next. */
+/** Longest first, so that each delay is the next one due for a while. */
 const BEYOND_A_TIMER_MS = [3_155_760_000_000, 1e12, 2 ** 32, 2 ** 31];
 const orchd = new ServiceFixture();
 
-/** A short delay ends, and meanwhile none of these jobs was run, nor a timer too long. */
+/** Waits for a short delay to expire, and expects that none of these jobs ran and that no timer overflowed in the meantime. */
 async function expectKept(service: ServiceProcess, ids: readonly string[]): Promise<void> {
   const jobs = new JobClient(service);
   await jobs.reached(await jobs.accepted({ work_ms: 1, delay_ms: 50 }), 'done');
@@ -30,7 +30,7 @@ async function expectKept(service: ServiceProcess, ids: readonly string[]): Prom
 }
 
 describe('a delay', () => {
-  it('beyond what a timer can hold is kept, and no timer is set for it, before and after a restart', async () => {
+  it('that is too long for a timer is kept without overflowing one, before and after a restart', async () => {
     const dataDir = orchd.folder();
     let service = await orchd.start({ dataDir });
     const accept = (when: object) => new JobClient(service).accepted({ work_ms: 1, ...when });
@@ -41,13 +41,13 @@ describe('a delay', () => {
 
     service = await orchd.start({ dataDir });
     await expectKept(service, ids);
-    // Only now: an instant is looked for so often that no long timer would be set beside it.
+    // These jobs come last, because a `run_at` job causes frequent polling, which would prevent any long timer from being set.
     for (const ms of [...BEYOND_A_TIMER_MS, LONGEST_TIMER_MS])
       ids.push(await accept({ run_at: Date.now() + ms }), await accept({ delay_ms: ms }));
     await expectKept(service, ids);
   });
 
-  it('is over once, however often the process is killed around that moment', async () => {
+  it('expires exactly once, however often the process is killed around that moment', async () => {
     const dataDir = orchd.folder();
     const jobs = 200;
     let service = await orchd.start({ dataDir, flags: ['--workers', '4'] });
@@ -66,8 +66,8 @@ describe('a delay', () => {
   });
 });
 
-describe('a retry', () => {
-  it('of jobs that fail together comes at times that are spread over half the backoff, at the cap too', async () => {
+describe('retries', () => {
+  it('of jobs that fail together are spread over half the backoff, even at the maximum backoff', async () => {
     const service = await orchd.start({ storage: 'memory', flags: ['--workers', '64'] });
     const job = { work_ms: 0, fail_prob: 1, backoff: { base_ms: 10 * HOUR_MS, cap_ms: HOUR_MS }, max_attempts: 2 };
     const jobs = 1000;
@@ -80,20 +80,20 @@ describe('a retry', () => {
       expect(share).toBeLessThanOrEqual(1);
       slots[Math.min(9, Math.floor(share * 10))]!++;
     }
-    // A tenth of them each, 100; a slot with fewer than 40 or more than 160 comes once in many millions of runs.
+    // Each slot expects a tenth of the jobs, which is 100. Fewer than 40 or more than 160 happens once in many millions of runs.
     expect(Math.min(...slots)).toBeGreaterThan(40);
     expect(Math.max(...slots)).toBeLessThan(160);
   });
 });
 
-// Redis goes by its own clock, whatever is done to that of orchd.
+// Redis uses its own clock, whatever happens to the clock of orchd.
 const describeOnLog = SUITE_STORAGE === 'wal' ? describeWith : () => undefined;
 
-describeOnLog([C_COMPILER], 'a wall clock that is set', () => {
+describeOnLog([C_COMPILER], 'setting the wall clock', () => {
   it.each([
     ['a day ahead', DAY_S],
     ['a day back', -DAY_S],
-  ])('%s takes no job from its worker and ends no delay; what was to run at an instant follows it', async (_what, seconds) => {
+  ])('%s requeues no running job and shortens no delay, while run_at jobs follow the new time', async (_what, seconds) => {
     const clock = new ClockShim(orchd.folder());
     const service = await orchd.start({ env: clock.env, flags: ['--lease-ms', '1000'] });
     const jobs = new JobClient(service);

@@ -20,7 +20,7 @@ interface Manifest {
   readonly metadata: { readonly name: string; readonly labels: Record<string, string> };
 }
 
-/** Kubernetes' published schemas, compiled, by what they are for; `module` is where their types are. */
+/** The compiled Kubernetes schemas, by resource kind. `module` is the module that exports their types. */
 const MODELS: Record<string, { model: new (data: never) => { validate(): void }; module: string }> = {
   'apps/v1 Deployment': { model: Deployment, module: 'kubernetes-models/apps/v1' },
   'apps/v1 StatefulSet': { model: StatefulSet, module: 'kubernetes-models/apps/v1' },
@@ -41,7 +41,7 @@ function validate(manifest: Manifest): void {
   new model(manifest as never).validate();
 }
 
-/** The schemas take fields that they do not know; the types made from them do not. */
+/** The schemas accept unknown fields, but the types generated from them do not. */
 function unknownFields(objects: readonly Manifest[]): string[] {
   const modules = objects.map(
     (object) =>
@@ -92,7 +92,7 @@ const workloads = [workload('Deployment'), workload('StatefulSet')];
 
 describe('deploy/orchd.yaml', () => {
   it.each(manifests.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest] as const))(
-    '%s is valid by the schema of Kubernetes',
+    '%s is valid according to the Kubernetes schema',
     (_, manifest) => expect(() => validate(manifest)).not.toThrow(),
   );
 
@@ -100,7 +100,7 @@ describe('deploy/orchd.yaml', () => {
     expect(unknownFields(manifests)).toEqual([]);
   });
 
-  it('would be found wrong for a value of the wrong type and for a misspelt field', () => {
+  it('would fail these checks with a value of the wrong type or a misspelled field', () => {
     const [deployment] = workloads as [Workload];
     const wrong = { ...deployment, spec: { ...deployment.spec, replicas: 'two' } } as unknown as Manifest;
     expect(() => validate(wrong)).toThrow('replicas must be integer');
@@ -108,7 +108,7 @@ describe('deploy/orchd.yaml', () => {
     expect(unknownFields([misspelt])).toEqual([expect.stringMatching(/"replica".* does not exist/)]);
   });
 
-  it('has two variants, told apart by a label: two pods on Redis, one pod on a volume of its own', () => {
+  it('has two variants with different labels: two pods on Redis, and one pod with its own volume', () => {
     const kindsOf = (instance: string) =>
       manifests.filter(({ metadata }) => metadata.labels['app.kubernetes.io/instance'] === instance).map(({ kind }) => kind);
     expect(kindsOf('orchd')).toEqual(['Deployment', 'Service', 'PodDisruptionBudget', 'NetworkPolicy']);
@@ -123,7 +123,7 @@ describe('deploy/orchd.yaml', () => {
   });
 
   it.each(workloads.map((object) => [object.kind, object] as const))(
-    'gives the pods of the %s no rights, and probes that orchd answers',
+    'gives the pods of the %s no privileges, and probes that orchd serves',
     (_, { spec }) => {
       const { containers, securityContext } = spec.template.spec;
       const [container] = containers;
@@ -136,7 +136,7 @@ describe('deploy/orchd.yaml', () => {
     },
   );
 
-  it('selects with each Service, budget and policy the pods of its variant, reachable from inside the cluster only', () => {
+  it('has Services, budgets and policies that select the pods of their variant, and exposes nothing outside the cluster', () => {
     const others = manifests.filter(({ kind }) => !workloads.some((object) => object.kind === kind));
     for (const { kind, metadata, spec } of others as (Manifest & { spec: Record<string, unknown> })[]) {
       const instance = metadata.labels['app.kubernetes.io/instance'];
@@ -154,7 +154,7 @@ describe('deploy/orchd.yaml', () => {
       }
     }
     for (const { spec } of workloads) expect(spec.selector.matchLabels).toEqual(spec.template.metadata.labels);
-    // A StatefulSet needs a headless one.
+    // A StatefulSet needs a headless Service.
     expect(others.map(({ metadata }) => metadata.name)).toContain(workloads[1]!.spec.serviceName);
   });
 
@@ -168,13 +168,13 @@ describe('deploy/orchd.yaml', () => {
     }
   });
 
-  it('has a place for handlers, which are found there as a ConfigMap lays them out', async () => {
+  it('has a handler directory that works with the file layout of a ConfigMap', async () => {
     for (const object of workloads) {
       const { containers, volumes } = object.spec.template.spec;
       const { name } = containers[0].volumeMounts.find(({ mountPath }) => mountPath === envOf(object).ORCHD_HANDLERS)!;
       expect(volumes).toContainEqual({ name, configMap: { name: 'orchd-handlers', optional: true } });
     }
-    // Each file is a link into a hidden folder, which is a link itself.
+    // Each file is a symlink into a hidden directory, which is itself a symlink.
     const folder = orchd.folder();
     mkdirSync(join(folder, '..2030_01_31'));
     cpSync(join(ROOT, 'examples/handlers/word-count.mjs'), join(folder, '..2030_01_31/word-count.mjs'));
@@ -187,7 +187,7 @@ describe('deploy/orchd.yaml', () => {
     expect(service.log.filter(({ level }) => level === 'warn')).toEqual([]);
   });
 
-  it('lets a pod finish: its grace is longer than preStop, the grace of orchd and the forced end together', () => {
+  it('has a termination grace period longer than preStop, the grace period of orchd and the forced exit combined', () => {
     for (const object of workloads) {
       const { containers, terminationGracePeriodSeconds } = object.spec.template.spec;
       const preStopS = Number(containers[0].lifecycle.preStop.exec.command.at(-1));
@@ -196,7 +196,7 @@ describe('deploy/orchd.yaml', () => {
     }
   });
 
-  it('sets what orchd reads, and no service link in its way', async () => {
+  it('sets only variables that orchd reads, and disables service links', async () => {
     const help = orchd.launchBare({ flags: ['--help'] });
     await help.exited;
     for (const object of workloads) {

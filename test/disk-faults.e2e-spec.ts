@@ -20,14 +20,14 @@ import {
 import { Probe } from './harness/probe.js';
 
 const MIB = 1024 * 1024;
-/** What may wait for the disk; beyond it new jobs are refused. */
+/** How much data may wait for the disk before new jobs are rejected. */
 const WAITING_LIMIT_MIB = 64;
 const RESIDENT_LIMIT_MIB = 512;
-/** What the one write under way has taken out of the line. */
+/** How much data the write in progress has taken from the write queue. */
 const IN_FLIGHT_MIB = 2;
 const orchd = new ServiceFixture();
 
-/** Restarts on the folder, without the shim, and holds it against the ledger. */
+/** Restarts on the data directory without the shim, and checks the jobs against the ledger. */
 async function expectSound(dataDir: string, ledger: Ledger, seen: SeenJobs): Promise<void> {
   const service = await orchd.start({ dataDir });
   expect(violations(await recount(service), ledger, seen)).toEqual([]);
@@ -39,7 +39,7 @@ function bigJob(): Record<string, unknown> {
 }
 
 describeWith([C_COMPILER], 'a sync that fails once, with 64 clients waiting', () => {
-  it('ends the service with exit code 74; nothing acknowledged or shown is lost, nothing refused is there', async () => {
+  it('stops the service with exit code 74, keeps every job that was acknowledged or shown, and stores no rejected job', async () => {
     await seeded(async (random) => {
       const [dataDir, ledger, seen] = [orchd.folder(), new Ledger('eio'), new SeenJobs()];
       const shim = new DiskShim(orchd.folder());
@@ -52,15 +52,15 @@ describeWith([C_COMPILER], 'a sync that fails once, with 64 clients waiting', ()
       await traffic.stop();
       expect(traffic.client.surprises).toEqual([]);
       expect(ledger.with('unknown').length).toBeGreaterThan(0);
-      // What the failed sync did not make safe may be gone, and nothing else.
+      // Only data that the failed sync did not persist may be lost.
       cutPower(dataDir, shim.journal(), random);
       await expectSound(dataDir, ledger, seen);
     });
   });
 });
 
-describeWith([C_COMPILER], 'a disk that stands still', () => {
-  it('bounds what waits for it; reads say that it is slow, probes and figures do not wait; then all goes on', async () => {
+describeWith([C_COMPILER], 'a stalled disk', () => {
+  it('limits pending writes, makes reads report the slow disk, does not block probes or metrics, and then recovers', async () => {
     const [dataDir, ledger, seen] = [orchd.folder(), new Ledger('slow'), new SeenJobs()];
     const shim = new DiskShim(orchd.folder());
     const service = await orchd.start({ dataDir, env: shim.env(dataDir), flags: ['--role', 'api'] });
@@ -97,7 +97,7 @@ describeWith([C_COMPILER], 'a disk that stands still', () => {
 });
 
 describeWith([C_COMPILER], 'SIGTERM with a slow disk under load', () => {
-  it('ends with exit code 0, and what was acknowledged is on disk: a power cut then takes nothing', async () => {
+  it('exits with code 0 and every acknowledged job on disk, so a power cut afterwards loses nothing', async () => {
     await seeded(async (random) => {
       const [dataDir, ledger, seen] = [orchd.folder(), new Ledger('stop'), new SeenJobs()];
       const shim = new DiskShim(orchd.folder());
@@ -113,7 +113,7 @@ describeWith([C_COMPILER], 'SIGTERM with a slow disk under load', () => {
   });
 });
 
-describeWith([C_COMPILER], 'a disk that does not answer any more', () => {
+describeWith([C_COMPILER], 'a disk that has stopped responding', () => {
   async function stuckService(graceMs: string) {
     const dataDir = orchd.folder();
     const shim = new DiskShim(orchd.folder());
@@ -124,14 +124,14 @@ describeWith([C_COMPILER], 'a disk that does not answer any more', () => {
     return { service, waiting };
   }
 
-  it('does not hold up the end: the process is killed, for Node would wait', async () => {
+  it('does not block shutdown: the process is killed, because Node would wait for the disk', async () => {
     const { service, waiting } = await stuckService('0');
     expect(await service.stop()).toEqual({ code: null, signal: 'SIGKILL' });
     expect(service.stderr).toContain('is not responding');
     expect((await waiting)?.status ?? 503).toBe(503);
   });
 
-  it('does not hold up the end after a second signal, however long the grace time is', async () => {
+  it('does not block shutdown after a second signal, however long the grace period is', async () => {
     const { service, waiting } = await stuckService('600000');
     service.signal('SIGTERM');
     await service.logged(({ msg }) => msg.includes('shutting down'));
@@ -139,7 +139,7 @@ describeWith([C_COMPILER], 'a disk that does not answer any more', () => {
     await waiting;
   });
 
-  it('does not hold up the end of a service that is only just starting', async () => {
+  it('does not block the shutdown of a service that is still starting', async () => {
     const dataDir = orchd.folder();
     const shim = new DiskShim(orchd.folder());
     shim.slow({ syncMs: 600_000 });

@@ -5,7 +5,7 @@ import { typeErrors } from './harness/type-check.js';
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, '..', file), 'utf8');
 
-/** What the cells of the table take as given. */
+/** Declarations that the code in the table cells relies on. */
 const GIVEN = `
 import { DiscardJob, JobHandler, OnJobEvent, QueueModule, SnoozeJob, WorkerPoolModule } from 'orchd/queue';
 import type { Job, JobContext, QueueService } from 'orchd/queue';
@@ -20,18 +20,18 @@ describe('docs/from-bullmq.md', () => {
     .slice(1);
   const ours = rows.flatMap((row) => Array.from(row.split('|')[2]!.matchAll(/`([^`]+)`/g), ([, code]) => code!));
 
-  it('names on our side only what compiles', () => {
+  it('contains only orchd code that compiles', () => {
     expect(ours.length).toBeGreaterThanOrEqual(rows.length);
     expect(typeErrors(GIVEN + ours.map((code) => `async () => { ${code} };`).join('\n'))).toEqual([]);
   });
 
-  it('would be found wrong for an option that is none', () => {
+  it('would fail this check with an option that does not exist', () => {
     const wrong = `${GIVEN} async () => { await queue.enqueue({ type: 'mail.send', delay: 5000 }) };`;
     expect(typeErrors(wrong)).toEqual([expect.stringContaining("'delay' does not exist")]);
   });
 });
 
-describe('the examples of the documents', () => {
+describe('the examples in the docs', () => {
   const documents = [
     'README.md',
     'libs/queue/README.md',
@@ -43,7 +43,7 @@ describe('the examples of the documents', () => {
   ];
   const modules = documents.flatMap((file) => Array.from(read(file).matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code!));
 
-  it('compile, each as a file of its own', () => {
+  it('compile, each as a separate file', () => {
     expect(modules.length).toBeGreaterThanOrEqual(documents.length);
     expect(typeErrors(...modules)).toEqual([]);
   });

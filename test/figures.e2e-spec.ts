@@ -5,7 +5,7 @@ import { JobClient, ServiceFixture } from './harness/index.js';
 
 const orchd = new ServiceFixture();
 
-it('tells what jobs died of, since when, and what the last hour was like', async () => {
+it('reports why and since when jobs died, and the activity of the last hour', async () => {
   const service = await orchd.start();
   const jobs = new JobClient(service);
   const ids = await Promise.all([1, 2, 3].map(() => jobs.accepted({ type: 'simulated', payload: { fail_prob: 1 }, max_attempts: 1 })));
@@ -18,7 +18,7 @@ it('tells what jobs died of, since when, and what the last hour was like', async
   expect([done.length, sum(done), sum(died)]).toEqual([60, 1, 3]);
 });
 
-it('lists jobs newest first and by a text of their errors, and refuses what it does not know', async () => {
+it('lists jobs newest first, searches their errors, and rejects unknown parameters', async () => {
   const service = await orchd.start({ flags: ['--role', 'api'] });
   const jobs = new JobClient(service);
   for (const id of ['a-1', 'b-2', 'c-3']) await jobs.accepted({ id, work_ms: 1 });
@@ -68,7 +68,7 @@ it('lists the schedules that handlers declare', async () => {
   ]);
 });
 
-it('gives a handler the meta of its job, and keeps where each attempt failed', async () => {
+it('passes the meta of a job to its handler, and stores the location of each failure', async () => {
   const folder = orchd.folder();
   writeFileSync(
     join(folder, 'mail.mjs'),

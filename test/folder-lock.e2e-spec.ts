@@ -9,7 +9,10 @@ import { ServiceFixture } from './harness/index.js';
 import { NO_ADDON } from './harness/no-addon.js';
 
 const FILE_LOCK = pathToFileURL(join(import.meta.dirname, '../libs/storage/dist/adapters/wal/log/file-lock.js')).href;
-/** Tries until it has the lock, says so in the book, and keeps it for a moment or until it is killed. The book has one order for all. */
+/**
+ * Retries until it gets the lock, records that in a shared file, and holds the lock for a moment or until it is killed. The file orders the
+ * events of all processes.
+ */
 const CONTENDER = `
   import { appendFileSync, closeSync } from 'node:fs';
   import { openLocked } from ${JSON.stringify(FILE_LOCK)};
@@ -27,7 +30,7 @@ const CONTENDER = `
 
 const orchd = new ServiceFixture();
 
-/** Processes that were inside together, those that were killed there left out: a kill frees the lock. */
+/** Finds processes that held the lock at the same time. Processes that were killed are ignored, because a kill frees the lock. */
 function together(book: string, killed: ReadonlySet<string>): string[] {
   const found: string[] = [];
   let inside: string | null = null;
@@ -40,7 +43,7 @@ function together(book: string, killed: ReadonlySet<string>): string[] {
   return found;
 }
 
-describe('the lock of a folder', () => {
+describe('the lock on a data directory', () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'orchd-lock-'));
@@ -51,7 +54,7 @@ describe('the lock of a folder', () => {
     ['with the addon', () => []],
     ['without it', () => NO_ADDON],
     ['some with it, some without', (n: number) => (n % 2 ? NO_ADDON : [])],
-  ])('is had by one process at a time, and free when that one is killed: %s', async (_, flagsOf) => {
+  ])('is held by one process at a time, and is freed when that process is killed: %s', async (_, flagsOf) => {
     const [lock, book] = [join(folder, 'LOCK'), join(folder, 'book')];
     writeFileSync(book, '');
     const killed = new Set<string>();
@@ -75,7 +78,7 @@ describe('the lock of a folder', () => {
 });
 
 describe('orchd without the addon', () => {
-  it('starts, and keeps out one that has it', async () => {
+  it('starts, and locks out a process that has the addon', async () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir, nodeFlags: NO_ADDON });
     const second = orchd.launch({ dataDir, flags: ['--lock-wait', '0'] });
@@ -83,7 +86,7 @@ describe('orchd without the addon', () => {
     expect(second.stderr).toContain(`(pid ${first.pid})`);
   });
 
-  it('says what is missing where the program flock is not there either', async () => {
+  it('reports what is missing if the flock program is not installed either', async () => {
     const service = orchd.launch({ nodeFlags: NO_ADDON, env: { PATH: '/nowhere' } });
     expect(await service.exited).toMatchObject({ code: 74 });
     expect(service.stderr).toMatch(/^orchd: Cannot lock .*: install either the fs-native-extensions package or the flock program .*\n$/);

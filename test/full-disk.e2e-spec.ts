@@ -25,12 +25,12 @@ const FAR_MS = 3_600_000;
 const STORAGE_FULL = { status: 503, headers: { 'retry-after': '1' }, body: { code: 'storage_full' } };
 const orchd = new ServiceFixture();
 
-/** The clients of one test, at one service after the other. */
+/** The clients of one test, which connect to one service after another. */
 class Clients {
   readonly ledger = new Ledger('full');
   readonly #seen = new SeenJobs();
 
-  /** Resolves with the ids of jobs that run for so long. */
+  /** Starts jobs that run for `workMs`, and resolves with their IDs. */
   async run(service: ServiceProcess, workMs: number): Promise<string[]> {
     const client = this.#at(service);
     const outcomes = await Promise.all(Array.from({ length: RUNNING }, () => client.submit({ work_ms: workMs })));
@@ -39,7 +39,7 @@ class Clients {
     return ids;
   }
 
-  /** All enqueue at once, until each of them is refused. */
+  /** Enqueues from all clients at once, until each of them is rejected. */
   async fill(service: ServiceProcess): Promise<void> {
     const client = this.#at(service);
     const batch = Array.from({ length: BATCH }, () => ({ work_ms: 1, delay_ms: FAR_MS }));
@@ -51,7 +51,7 @@ class Clients {
     await Promise.all(Array.from({ length: CLIENTS }, enqueue));
   }
 
-  /** Nothing that was acknowledged is lost, and nothing that was refused is there. */
+  /** Expects that no acknowledged job is lost and that no rejected job is stored. */
   async expectSound(service: ServiceProcess): Promise<void> {
     expect(violations({ jobs: await listAll(service), stats: await statsOf(service) }, this.ledger, this.#seen)).toEqual([]);
   }
@@ -76,7 +76,7 @@ async function readyAgain(service: ServiceProcess): Promise<void> {
 }
 
 describeWith([ROOT, command('mount')], 'a full disk', () => onFullDisk('tmpfs'));
-describeWith([ROOT, command('mount'), BTRFS], 'a full disk that copies on write', () => onFullDisk('btrfs'));
+describeWith([ROOT, command('mount'), BTRFS], 'a full copy-on-write disk', () => onFullDisk('btrfs'));
 
 function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
   let disk: SmallDisk;
@@ -86,7 +86,7 @@ function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
   });
   afterEach(() => disk.unmount());
 
-  it('is no reason to lose, to end or to stop reading: running jobs end, and with space all goes on', async () => {
+  it('causes no loss, exit or failed read: running jobs finish, and the service recovers when space is freed', async () => {
     const service = await orchd.start({ dataDir: disk.folder });
     const clients = new Clients();
     const running = await clients.run(service, 3000);
@@ -95,7 +95,7 @@ function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
     await clients.fill(service);
     await expectFull(service);
     for (const id of running) expect(await new JobClient(service).reached(id, 'done')).toMatchObject({ starts: 1 });
-    // btrfs gives back late what was deleted before: the service may have found room by now.
+    // btrfs frees the space of deleted files late, so the service may have found room by now.
     if (kind === 'tmpfs') await expectFull(service);
     await clients.expectSound(service);
 
@@ -110,7 +110,7 @@ function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('is waited for at a start that finds no space at all', async () => {
+  it('makes a starting service wait if there is no space at all', async () => {
     disk.fill();
     const service = await orchd.launch({ dataDir: disk.folder }).listening();
     await service.logged(({ msg }) => msg.includes('waiting for space'));
@@ -120,7 +120,7 @@ function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('is what a start may find: it comes up full, with everything, and is ready once there is space', async () => {
+  it('lets a service start with all its jobs, report that it is full, and become ready once there is space', async () => {
     const service = await orchd.start({ dataDir: disk.folder });
     const clients = new Clients();
     const running = await clients.run(service, 600_000);
@@ -130,7 +130,7 @@ function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
 
     const second = await orchd.launch({ dataDir: disk.folder }).listening();
     await eventually('the replay to end', async () => (await second.call('GET', '/stats')).status === 200);
-    await clients.fill(second); // what the first one had reserved may be space now
+    await clients.fill(second); // The space that the first service reserved may be free now.
     await expectFull(second);
     await clients.expectSound(second);
     for (const id of running) expect(await new JobClient(second).get(id)).toMatchObject({ requeues: 1 });

@@ -6,7 +6,7 @@ import { JobClient } from './harness/job-client.js';
 
 const orchd = new ServiceFixture();
 
-/** A service with a handler that writes its process id, logs a line, and then does this. */
+/** Starts a service with a handler that writes its process ID, logs a line, and then runs the given code. */
 async function started(deed: string, ...flags: string[]): Promise<{ service: ServiceProcess; pidFile: string; dataDir: string }> {
   const handlers = orchd.folder();
   const dataDir = orchd.folder();
@@ -36,8 +36,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('A handler in a process of its own', () => {
-  it('does not outlive a service that is killed, though it loops and hears of nothing', async () => {
+describe('A handler in its own process', () => {
+  it('does not outlive a killed service, even in a busy loop that receives no events', async () => {
     const { service, pidFile } = await started('for (;;);');
     await new JobClient(service).accepted({ type: 'loop' });
     const pid = await pidIn(pidFile);
@@ -45,7 +45,7 @@ describe('A handler in a process of its own', () => {
     await eventually('the handler to be gone', () => !isAlive(pid));
   });
 
-  it("takes what it has started along when the service is killed, though it has put another `process` in the place of Node's", async () => {
+  it('is killed together with its child processes when the service is killed, even if it replaced the global `process`', async () => {
     const { service } = await started(
       `return import('node:child_process').then(({ spawn }) => {
          ctx.log(spawn('sleep', ['600'], { stdio: 'ignore' }).pid); globalThis.process = { env: {} }; return new Promise(() => {}) })`,
@@ -57,7 +57,7 @@ describe('A handler in a process of its own', () => {
     await eventually('it to be gone', () => !isAlive(pid));
   });
 
-  it('is gone when the service has stopped, and its job is given back', async () => {
+  it('has exited when the service has stopped, and its job is released', async () => {
     const { service, pidFile, dataDir } = await started('for (;;);', '--shutdown-grace-ms', '50');
     const id = await new JobClient(service).accepted({ type: 'loop' });
     const pid = await pidIn(pidFile);
@@ -67,7 +67,7 @@ describe('A handler in a process of its own', () => {
     expect(await after.get(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });
   });
 
-  it('that dies leaves its last lines, which survive a kill -9 of the service', async () => {
+  it('keeps its last log lines when it crashes, and they survive a kill -9 of the service', async () => {
     const { service, dataDir } = await started(`process.kill(process.pid, 'SIGKILL'); for (;;);`);
     const id = await new JobClient(service).accepted({ type: 'loop', max_attempts: 2 });
     const log = ['begun by 1', 'begun by 2'];

@@ -33,7 +33,7 @@ describe('--handlers', () => {
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('run in no more threads than --threads, and for no longer than --timeout-ms', async () => {
+  it('runs handlers in at most --threads threads, and for at most --timeout-ms', async () => {
     const folder = folderWith({ 'hang.mjs': `export const type = 'hang'; export const handle = () => new Promise(() => {});` });
     const service = await orchd.start({ flags: ['--handlers', folder, '--threads', '1', '--timeout-ms', '1s', '--max-attempts', '1'] });
     const client = new JobClient(service);
@@ -43,7 +43,7 @@ describe('--handlers', () => {
     expect(Number(second!.finished_at) - Number(first!.finished_at)).toBeGreaterThan(500);
   });
 
-  it('uses the whole modules of a folder, and says in a line what is wrong with each of the others', async () => {
+  it('uses the valid modules of a directory, and logs one line for each invalid one', async () => {
     const good = `export const type = 'good'; export const handle = async () => (await import('node:worker_threads')).isMainThread;`;
     const service = await orchd.start({
       flags: ['--handlers'].concat(
@@ -98,7 +98,7 @@ describe('--handlers', () => {
     );
   });
 
-  it('loads no more modules at a time than there are cores, so that none runs out of time for the others', async () => {
+  it('loads at most one module per core at a time, so that none times out because of the others', async () => {
     const cores = availableParallelism();
     const loads = join(orchd.folder(), 'loads');
     const module = (type: string): string =>
@@ -115,7 +115,7 @@ describe('--handlers', () => {
     expect(most).toBeLessThanOrEqual(cores);
   });
 
-  it('lets a thread print at its own cost: nothing piles up in memory, and no line is torn', async () => {
+  it('slows down a thread that prints a lot, so that no output piles up in memory and no line is torn', async () => {
     const lines = 20_000;
     const source = `export const type = 'printer';
       export const handle = (job, ctx) => { for (let i = 0; i < ${lines}; i++) { console.log('x'.repeat(500)); ctx.heartbeat(); } return process.stdout.writableLength; }`;
@@ -127,7 +127,7 @@ describe('--handlers', () => {
     expect(printed.every((line) => line.length === 500)).toBe(true);
   });
 
-  it('stops in time although a thread stands in native code, and gives its job back', async () => {
+  it('stops in time although a thread is blocked in native code, and releases its job', async () => {
     const [folder, dataDir] = [orchd.folder(), orchd.folder()];
     const fifo = join(orchd.folder(), 'fifo');
     execFileSync('mkfifo', [fifo]);
@@ -144,7 +144,7 @@ describe('--handlers', () => {
     expect(await next.get(id)).toMatchObject({ state: 'ready', attempts: 0, requeues: 0 });
   });
 
-  it('gives jobs the queue and the limits of their handler where none runs, and takes types that are not in the folder too', async () => {
+  it('applies the queue and limits of a handler in a process without workers, and also accepts types that have no module', async () => {
     const source = `export const type = 'mail.send'; export const options = { queue: 'mail', maxAttempts: 2 }; export const handle = () => 1;`;
     const client = new JobClient(await orchd.start({ flags: ['--role', 'api', '--handlers', folderWith({ 'mail.mjs': source })] }));
     expect(await client.get(await client.accepted({ type: 'mail.send' }))).toMatchObject({ queue: 'mail', max_attempts: 2 });
@@ -152,7 +152,7 @@ describe('--handlers', () => {
     expect((await client.stats()).workers.configured).toBe(0);
   });
 
-  it('refuses a folder that is not there, before it listens', async () => {
+  it('fails to start if the directory does not exist, before it listens', async () => {
     const service = orchd.launch({ flags: ['--handlers', join(orchd.folder(), 'none')] });
     expect(await service.exited).toEqual({ code: 78, signal: null });
   });

@@ -24,7 +24,7 @@ async function stats(): Promise<Record<string, unknown>> {
   return { ...body, uptime_s: 0 };
 }
 
-/** Every refusal has the one shape, tells no stack, and leaves no trace: neither in the counts nor in the log. */
+/** Expects the standard error format, no stack trace, and no effect on the counts or the log. */
 async function expectRefused(answer: Answer<unknown>, status: number, field?: string): Promise<void> {
   const body = answer.body as ErrorBody;
   expect(answer.status).toBe(status);
@@ -39,7 +39,7 @@ async function expectRefused(answer: Answer<unknown>, status: number, field?: st
 
 const post = (body: string, headers = {}, path = '/jobs') => service.call('POST', path, { body, headers: { ...JSON_TYPE, ...headers } });
 
-/** As they stand in the body: some of them no JSON library would write. */
+/** Values as raw JSON text, because no JSON library would write some of them. */
 const WRONG = ['null', 'true', '"3"', '[]', '{}', '-1', '1e999', '-1e999', '9007199254740993', '1e400'];
 const WRONG_INTEGERS = [...WRONG, '1.5', '0.1'];
 const WRONG_NAMES = [
@@ -71,21 +71,21 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
   dedupe_key: ['null', '1', 'true', '[]', '{}', '""', '"\\ud800"', `"${'k'.repeat(256)}"`],
 };
 
-describe('POST /jobs refuses', () => {
-  it.each(Object.keys(FIELDS))('every wrong %s with 400 and its name', async (field) => {
+describe('POST /jobs rejects', () => {
+  it.each(Object.keys(FIELDS))('every invalid %s with 400 and the field name', async (field) => {
     for (const value of FIELDS[field]!) {
       const others = field === 'type' ? '' : '"type":"simulated",';
       await expectRefused(await post(`{${others}"${field}":${value}}`), 400, field);
     }
   });
 
-  it.each(['base_ms', 'cap_ms'])('every wrong backoff.%s', async (field) => {
+  it.each(['base_ms', 'cap_ms'])('every invalid backoff.%s', async (field) => {
     for (const value of [...WRONG_INTEGERS, '86400001']) {
       await expectRefused(await post(`{"type":"simulated","backoff":{"${field}":${value}}}`), 400, `backoff.${field}`);
     }
   });
 
-  it.each(['work_ms', 'fail_prob', 'hang_prob'])('every wrong %s, in the short form and in the payload', async (field) => {
+  it.each(['work_ms', 'fail_prob', 'hang_prob'])('every invalid %s, in the short form and in the payload', async (field) => {
     for (const value of [...WRONG, field === 'work_ms' ? '86400001' : '1.01']) {
       await expectRefused(await post(`{"${field}":${value}}`), 400, field);
       await expectRefused(await post(`{"type":"simulated","payload":{"${field}":${value}}}`), 400, `payload.${field}`);
@@ -97,14 +97,14 @@ describe('POST /jobs refuses', () => {
     await expectRefused(await post(`{"work_ms":1,"${field}":1}`), 400, field);
   });
 
-  it('a payload that could not be given back, with the path of what is wrong in it', async () => {
+  it('a payload that could not be returned unchanged, with the path of the invalid value', async () => {
     await expectRefused(await post('{"type":"simulated","payload":1e999}'), 400, 'payload');
     await expectRefused(await post('{"type":"x.any","payload":{"orderId":[1,1e999]}}'), 400, 'payload.orderId[1]');
     const deep = await post(`{"type":"x.any","payload":${'{"a":'.repeat(50_000)}1${'}'.repeat(50_000)}}`);
     expect(deep).toMatchObject({ status: 400, body: { message: expect.stringContaining('more than 1000 levels') } });
   });
 
-  it('fields of both forms, delay_ms beside run_at, and a missing type', async () => {
+  it('fields of both forms, delay_ms combined with run_at, and a missing type', async () => {
     await expectRefused(await post('{"work_ms":1,"type":"simulated"}'), 400, 'type');
     await expectRefused(await post('{"work_ms":1,"payload":{}}'), 400, 'payload');
     await expectRefused(await post('{"type":"simulated","delay_ms":1,"run_at":1}'), 400, 'run_at');
@@ -116,7 +116,7 @@ describe('POST /jobs refuses', () => {
     '{"type":"simulated","payload":{"__proto__":{"x":1}}}',
     '{"type":"simulated","payload":{"a":[{"\\u005f_proto__":1}]}}',
     '{"type":"simulated","payload":{"constructor":{"prototype":{"x":1}}}}',
-  ])('a key that reaches for a prototype: %s', async (body) => {
+  ])('a key that could pollute a prototype: %s', async (body) => {
     await expectRefused(await post(body), 400, 'body');
   });
 
@@ -136,17 +136,17 @@ describe('POST /jobs refuses', () => {
     '1',
     'null',
     'true',
-  ])('a body that is no JSON object: %j', async (body) => {
+  ])('a body that is not a JSON object: %j', async (body) => {
     await expectRefused(await post(body), 400, 'body');
   });
 
-  it('a body that is no JSON with the place and what stands there, and says nothing of keys that it does not have', async () => {
+  it('invalid JSON with the location and text of the mistake, and does not mention keys that the body lacks', async () => {
     const answer = await post('{\n  "work_ms": NaN\n}');
     expect(answer.body).toMatchObject({ fields: { body: expect.stringMatching(/line 2, column 14 has NaN/) } });
     expect(JSON.stringify((await post('{"__proto__":{}}')).body)).toContain('__proto__');
   });
 
-  it('a body that is not UTF-8, and no body at all', async () => {
+  it('a body that is not UTF-8, and a missing body', async () => {
     const body = Buffer.concat([Buffer.from('{"type":"simulated","dedupe_key":"'), Buffer.from([0xff, 0xfe]), Buffer.from('"}')]);
     await expectRefused(await service.call('POST', '/jobs', { body, headers: JSON_TYPE }), 400, 'body');
     await expectRefused(await service.call('POST', '/jobs'), 400, 'body');
@@ -160,7 +160,7 @@ describe('POST /jobs refuses', () => {
     await expectRefused(await post('{"work_ms":1}', { 'idempotency-key': key }), 400, 'Idempotency-Key');
   });
 
-  it('an Idempotency-Key that stands twice or differs from dedupe_key', async () => {
+  it('an Idempotency-Key that appears twice or differs from dedupe_key', async () => {
     await expectRefused(await post('{"work_ms":1}', { 'idempotency-key': ['a', 'a'] }), 400, 'Idempotency-Key');
     await expectRefused(await post('{"work_ms":1,"dedupe_key":"a"}', { 'idempotency-key': 'b' }), 400, 'dedupe_key');
   });
@@ -172,19 +172,19 @@ describe('POST /jobs refuses', () => {
     },
   );
 
-  it('an encoded body with 415, however small it says to be', async () => {
+  it('a compressed body with 415, however small it is', async () => {
     await expectRefused(await post('{"work_ms":1}', { 'content-encoding': 'gzip' }), 415);
   });
 });
 
-describe('POST /jobs/batch refuses', () => {
+describe('POST /jobs/batch rejects', () => {
   const batch = (body: string, headers = {}) => post(body, headers, '/jobs/batch');
 
-  it('what would hold up everybody else while it is parsed', async () => {
+  it('a body that would block other requests while it is parsed', async () => {
     await expectRefused(await batch(`{"jobs":[{"type":"simulated","payload":[${'[],'.repeat(1_000_000)}0]}]}`), 413);
   });
 
-  it('the whole batch for one bad job, and tells which', async () => {
+  it('the whole batch if one job is invalid, and identifies that job', async () => {
     await expectRefused(await batch('{"jobs":[{"work_ms":1},{"type":"simulated","priority":10}]}'), 400, 'jobs[1].priority');
     await expectRefused(await batch('{"jobs":[{"work_ms":1},7]}'), 400, 'jobs[1]');
     await expectRefused(await batch('{"jobs":[{"work_ms":1},{"type":"nobody.does.this"}]}'), 400, 'jobs[1].type');
@@ -205,7 +205,7 @@ describe('POST /jobs/batch refuses', () => {
     await expectRefused(await batch(`{"jobs":[${'{"work_ms":1},'.repeat(10_000)}{"work_ms":1}]}`), 400, 'jobs');
   });
 
-  it('equal ids or keys with unequal bodies, with 409', async () => {
+  it('equal IDs or keys with different bodies, with 409', async () => {
     await expectRefused(await batch('{"jobs":[{"id":"a","work_ms":1},{"id":"a","work_ms":2}]}'), 409);
     await expectRefused(await batch('{"jobs":[{"dedupe_key":"a","work_ms":1},{"dedupe_key":"a","work_ms":2}]}'), 409);
   });
@@ -215,7 +215,7 @@ describe('POST /jobs/batch refuses', () => {
   });
 });
 
-describe('a body above the limit is refused with 413', () => {
+describe('a body above the limit is rejected with 413', () => {
   it.each([
     ['/jobs', MIB],
     ['/jobs/batch', 16 * MIB],
@@ -225,17 +225,17 @@ describe('a body above the limit is refused with 413', () => {
     await expectRefused(await post(sized(limit + 1), {}, path), 413);
   });
 
-  it('without waiting for a body that says to be larger', async () => {
+  it('without waiting for the body if its declared length is too large', async () => {
     const head = { ...JSON_TYPE, 'content-length': String(100 * MIB), expect: '100-continue' };
     await expectRefused(await service.call('POST', '/jobs', { headers: head, body: '' }), 413);
   });
 
-  it('at the limit when it does not say how large it is', async () => {
+  it('on reaching the limit if it declares no length', async () => {
     await expectRefused(await post('x'.repeat(2 * MIB), { 'transfer-encoding': 'chunked', 'content-length': [] }), 413);
   });
 });
 
-describe('an address', () => {
+describe('a URL', () => {
   it.each(['/', '/nope', '/jobs//', '/jobs/a/b', '/jobs/a/redrive/b', '/Jobs', '/jobs/../stats'])('%s is unknown: 404', async (path) => {
     await expectRefused(await service.call('GET', path), 404);
   });
@@ -248,14 +248,14 @@ describe('an address', () => {
     ['POST', '/stats', 'GET, HEAD'],
     ['DELETE', '/healthz', 'GET, HEAD'],
     ['OPTIONS', '/jobs', 'GET, HEAD, POST'],
-  ])('does not answer to %s %s: 405, and says to what', async (method, path, allow) => {
+  ])('does not support %s %s: 405 with the allowed methods', async (method, path, allow) => {
     const answer = await service.call(method, path);
     await expectRefused(answer, 405);
     expect(answer.headers.allow).toBe(allow);
   });
 
   it.each(['..%2f..%2fetc%2fpasswd', '%00', 'a%00b', '%20', '-a', 'ä', '__proto__', 'a'.repeat(129), 'a'.repeat(10_000)])(
-    '/jobs/%s has a bad id: 400 for every call',
+    '/jobs/%s has an invalid ID: 400 for every method',
     async (id) => {
       const path = `/jobs/${id === 'ä' ? encodeURIComponent(id) : id}`;
       await expectRefused(await service.call('GET', path), 400, 'id');
@@ -282,7 +282,7 @@ describe('an address', () => {
     ['nope=1', 'nope'],
     ['__proto__=1', '__proto__'],
     ['constructor=1', 'constructor'],
-  ])('/jobs?%s is refused by name', async (query, field) => {
+  ])('/jobs?%s is rejected with the name of the parameter', async (query, field) => {
     await expectRefused(await service.call('GET', `/jobs?${query}`), 400, field);
   });
 });

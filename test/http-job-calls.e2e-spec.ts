@@ -11,7 +11,7 @@ interface Redriven {
   next_cursor: string | null;
 }
 
-/** Jobs of one test are told apart by their ids, so these tests share a service; those that count have their own. */
+/** These tests share a service, because each uses its own job IDs. Tests that count jobs start their own service. */
 const shared = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let service: ServiceProcess;
@@ -23,24 +23,24 @@ beforeAll(async () => {
 });
 
 describe('GET /jobs/:id', () => {
-  it('answers 404 for a job that never was', async () => {
+  it('returns 404 for an unknown job', async () => {
     expect(await service.call('GET', '/jobs/nobody')).toMatchObject({ status: 404, body: { code: 'not_found' } });
     expect((await service.call('HEAD', '/jobs/nobody')).status).toBe(404);
   });
 });
 
 describe('GET /jobs/:id?wait_ms=', () => {
-  it('answers when the job is over, without being asked again', async () => {
+  it('responds as soon as the job finishes', async () => {
     const id = await jobs.accepted({ work_ms: 100 });
     expect(await service.call('GET', `/jobs/${id}?wait_ms=30000`)).toMatchObject({ status: 200, body: { id, state: 'done' } });
   });
 
-  it('answers with the job as it is when the time is over', async () => {
+  it('returns the job in its current state when the wait times out', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
     expect(await service.call('GET', `/jobs/${id}?wait_ms=20`)).toMatchObject({ status: 200, body: { id, state: 'delayed' } });
   });
 
-  it('does not hold up a shutdown', async () => {
+  it('does not delay a shutdown', async () => {
     const ending = await orchd.start();
     const id = await new JobClient(ending).accepted({ work_ms: 1, delay_ms: FAR_MS });
     const waiting = ending.call('GET', `/jobs/${id}?wait_ms=60000`);
@@ -49,18 +49,21 @@ describe('GET /jobs/:id?wait_ms=', () => {
     expect(await waiting).toMatchObject({ status: 200, body: { state: 'delayed' } });
   });
 
-  it.each(['-1', '60001', '1.5', 'x', ''])('refuses wait_ms=%s by its name, and minds no other parameter', async (value) => {
-    const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
-    expect(await service.call('GET', `/jobs/${id}?wait_ms=${value}`)).toMatchObject({
-      status: 400,
-      body: { fields: { wait_ms: 'must be an integer 0..60000' } },
-    });
-    expect((await service.call('GET', `/jobs/${id}?_=1`)).status).toBe(200);
-  });
+  it.each(['-1', '60001', '1.5', 'x', ''])(
+    'rejects wait_ms=%s with the name of the parameter, and ignores other parameters',
+    async (value) => {
+      const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
+      expect(await service.call('GET', `/jobs/${id}?wait_ms=${value}`)).toMatchObject({
+        status: 400,
+        body: { fields: { wait_ms: 'must be an integer 0..60000' } },
+      });
+      expect((await service.call('GET', `/jobs/${id}?_=1`)).status).toBe(200);
+    },
+  );
 });
 
 describe('GET /jobs', () => {
-  it('stops a search after patience_ms with a cursor that leads on', async () => {
+  it('stops a search after patience_ms and returns a cursor to continue from', async () => {
     const service = await orchd.start();
     await service.post('/jobs/batch', { jobs: new Array(6000).fill({ work_ms: 0, delay_ms: FAR_MS }) });
     const list = async (query: string) => (await service.call<{ next_cursor: string }>('GET', `/jobs?type=rare&${query}`)).body;
@@ -122,14 +125,14 @@ describe('DELETE /jobs/:id', () => {
     await there.reached(id, 'cancelled');
   });
 
-  it('answers 409 for a finished job and 404 for none', async () => {
+  it('returns 409 for a finished job and 404 for an unknown one', async () => {
     const id = await jobs.accepted({ work_ms: 1 });
     await jobs.reached(id, 'done');
     expect((await service.call('DELETE', `/jobs/${id}`)).status).toBe(409);
     expect((await service.call('DELETE', '/jobs/nobody')).status).toBe(404);
   });
 
-  it('does not mind the content type that some clients send without a body', async () => {
+  it('ignores the content type that some clients send without a body', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
     const headers = { 'content-type': 'application/json', 'content-length': '0' };
     expect((await service.call('DELETE', `/jobs/${id}`, { headers })).status).toBe(200);
@@ -137,7 +140,7 @@ describe('DELETE /jobs/:id', () => {
 });
 
 describe('POST /jobs/:id/redrive', () => {
-  it('makes a dead job ready again with its counters at 0; its last error stays', async () => {
+  it('makes a dead job ready again, resets its counters and keeps its last error', async () => {
     const id = await jobs.accepted({ work_ms: 1, fail_prob: 1, max_attempts: 2 });
     const dead = await jobs.reached(id, 'dead');
     expect(dead).toMatchObject({ attempts: 2, starts: 2, error: { code: 'failed', message: 'simulated failure', at: expect.any(Number) } });
@@ -149,7 +152,7 @@ describe('POST /jobs/:id/redrive', () => {
     expect((await jobs.reached(id, 'dead')).epoch).toBeGreaterThan(dead.epoch);
   });
 
-  it('answers 409 for a job that is not dead and 404 for none', async () => {
+  it('returns 409 for a job that is not dead and 404 for an unknown one', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
     expect(await service.post(`/jobs/${id}/redrive`)).toMatchObject({ status: 409, body: { code: 'not_dead' } });
     expect((await service.post('/jobs/nobody/redrive')).status).toBe(404);
@@ -157,7 +160,7 @@ describe('POST /jobs/:id/redrive', () => {
 });
 
 describe('POST /jobs/redrive', () => {
-  it('makes the dead jobs of a type ready again, a page at a time, and no other', async () => {
+  it('retries only the dead jobs of the given type, one page at a time', async () => {
     const dead = await orchd.start({ flags: ['--retry-base-ms', '0'] });
     const there = new JobClient(dead);
     const ids = await Promise.all(
@@ -183,7 +186,7 @@ describe('POST /jobs/redrive', () => {
 });
 
 describe('POST /jobs/:id/forget', () => {
-  it('takes a job away that is over, and its key with it', async () => {
+  it('deletes a finished job and frees its dedupe key', async () => {
     const request = { work_ms: 1, fail_prob: 1, max_attempts: 1, dedupe_key: 'forgotten' };
     const id = await jobs.accepted(request);
     const dead = await jobs.reached(id, 'dead');
@@ -193,7 +196,7 @@ describe('POST /jobs/:id/forget', () => {
     expect((await service.post('/jobs', { ...request, work_ms: 2 })).status).toBe(201);
   });
 
-  it('answers 409 for a job that is not over and 404 for none', async () => {
+  it('returns 409 for an unfinished job and 404 for an unknown one', async () => {
     const id = await jobs.accepted({ work_ms: 1, delay_ms: FAR_MS });
     expect(await service.post(`/jobs/${id}/forget`)).toMatchObject({ status: 409, body: { code: 'not_finished' } });
     expect((await service.post('/jobs/nobody/forget')).status).toBe(404);
@@ -201,7 +204,7 @@ describe('POST /jobs/:id/forget', () => {
 });
 
 describe('GET /metrics', () => {
-  it('has the figures of /stats and a histogram of the deliveries, as Prometheus reads them', async () => {
+  it('exposes the numbers of /stats and a delivery histogram in the Prometheus format', async () => {
     const counted = await orchd.start({ flags: ['--retry-base-ms', '0'] });
     const there = new JobClient(counted);
     await there.reached(await there.accepted({ work_ms: 1 }), 'done');
@@ -230,7 +233,7 @@ describe('GET /metrics', () => {
 });
 
 describe('GET /stats', () => {
-  it('has every figure, and its counts are those of a recount', async () => {
+  it('has every field, and its counts match a recount', async () => {
     const counted = await orchd.start({ flags: ['--retry-base-ms', '0'] });
     const there = new JobClient(counted);
     const ids = await Promise.all([
@@ -255,15 +258,15 @@ describe('GET /stats', () => {
   });
 });
 
-describe('what describes the service', () => {
-  it('/healthz and /readyz answer 200, readiness with the keys storage and workers', async () => {
+describe('the probes and the OpenAPI document', () => {
+  it('/healthz and /readyz return 200, and readiness has the keys storage and workers', async () => {
     expect((await service.call('GET', '/healthz')).status).toBe(200);
     const { status, body } = await service.call('GET', '/readyz');
     expect(status).toBe(200);
     expect(body).toMatchObject({ status: 'ok', details: { storage: { status: 'up' }, workers: { status: 'up' } } });
   });
 
-  it('/openapi.json is the document in docs, and describes every call there is', async () => {
+  it('/openapi.json equals the document in docs, and describes every route', async () => {
     const { body } = await service.call<{ paths: Record<string, object> }>('GET', '/openapi.json');
     expect(body).toEqual(JSON.parse(readFileSync(join(ROOT, 'docs/openapi.json'), 'utf8')));
     const calls = Object.entries(body.paths).flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
@@ -301,7 +304,7 @@ describe('what describes the service', () => {
     ]);
   });
 
-  it('/openapi.json describes the bodies of the probes, and where an accepted job is, as they are answered', async () => {
+  it('/openapi.json matches the actual probe bodies and the location of an accepted job', async () => {
     interface Described {
       paths: Record<string, Record<string, { responses: Record<string, object> }>>;
       components: { schemas: Record<string, { properties: object }> };

@@ -4,12 +4,12 @@ import { JobClient, ServiceFixture, type JobView, type ServiceProcess } from './
 const UUID_V7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const FAR_MS = 3_600_000;
 
-/** Jobs of one test are told apart by their ids, so these tests share a service; those that restart one have their own. */
+/** These tests share a service, because each uses its own job IDs. Tests that restart a service start their own. */
 const shared = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let service: ServiceProcess;
 let jobs: JobClient;
-/** A process without workers, which does not know the types it takes. */
+/** A process without workers, which accepts job types that it does not know. */
 let api: ServiceProcess;
 
 beforeAll(async () => {
@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 
 describe('POST /jobs', () => {
-  it('takes the short form as a job of type simulated, and it is done', async () => {
+  it('accepts the short form as a job of type simulated, and completes it', async () => {
     const { status, headers, body } = await service.post<JobView>('/jobs', { work_ms: 5 });
     expect(status).toBe(201);
     expect(Object.keys(body)).toEqual(['id', 'state', 'queue', 'type']);
@@ -27,7 +27,7 @@ describe('POST /jobs', () => {
     expect(await jobs.reached(body.id, 'done')).toMatchObject({ payload: { work_ms: 5, fail_prob: 0, hang_prob: 0 }, starts: 1 });
   });
 
-  it('takes the general form, and shows every field of the job in order, null where unset', async () => {
+  it('accepts the general form, and returns every field of the job in order, with null for unset fields', async () => {
     const request = {
       id: 'order:17.a',
       type: 'simulated',
@@ -77,20 +77,20 @@ describe('POST /jobs', () => {
     expect(shown.run_at).toBe(shown.created_at + FAR_MS);
   });
 
-  it('runs a job with a past run_at now, and keeps one with a future run_at', async () => {
+  it('runs a job with a past run_at now, and delays one with a future run_at', async () => {
     await jobs.reached(await jobs.accepted({ work_ms: 1, run_at: 0 }), 'done');
     const runAt = Date.now() + FAR_MS;
     for (const run_at of [runAt, new Date(runAt).toISOString()])
       expect(await jobs.get(await jobs.accepted({ work_ms: 1, run_at }))).toMatchObject({ state: 'delayed', run_at: runAt });
   });
 
-  it('gives a payload back as it was, big numbers, empty arrays and odd keys too', async () => {
+  it('returns a payload unchanged, including big numbers, empty arrays and unusual keys', async () => {
     const payload = { n: 2 ** 53 - 1, f: 1e300, e: [], o: {}, s: '\u0000\u2028\ud83d\ude00', toString: 'x', constructor: 1, null: null };
     const { body } = await api.post<JobView>('/jobs', { type: 'someone.elses', payload });
     expect((await new JobClient(api).get(body.id)).payload).toEqual(payload);
   });
 
-  it('to a process without workers may name any type and queue', async () => {
+  it('accepts any type and queue in a process without workers', async () => {
     const { body } = await api.post<JobView>('/jobs', { type: 'constructor', queue: 'constructor' });
     const shown = await new JobClient(api).get(body.id);
     expect(shown).toMatchObject({ state: 'ready', type: 'constructor', queue: 'constructor', payload: null });
@@ -102,7 +102,7 @@ describe('a repeated request', () => {
     ['the header Idempotency-Key', { work_ms: 1 }, { 'idempotency-key': 'k' }],
     ['a dedupe_key', { work_ms: 1, dedupe_key: 'k' }, {}],
     ['an id', { work_ms: 1, id: 'k' }, {}],
-  ])('with %s is the same job: 200, also when it is done, also after kill -9', async (_what, request, headers) => {
+  ])('with %s returns the same job with 200, even when it is done and after kill -9', async (_what, request, headers) => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir });
     const { status, body, headers: answered } = await first.post<JobView>('/jobs', request, headers);
@@ -118,13 +118,13 @@ describe('a repeated request', () => {
     expect(other).toMatchObject({ status: 409, body: { code: 'conflict' } });
   });
 
-  it('is the same whichever of header and field names the key, and in whatever order its fields are', async () => {
+  it('matches whether the key is in the header or the field, and in any field order', async () => {
     const { body } = await service.post<JobView>('/jobs', { work_ms: 1, priority: 3 }, { 'idempotency-key': 'either' });
     const again = await service.post<JobView>('/jobs', { dedupe_key: 'either', priority: 3, work_ms: 1 });
     expect(again).toMatchObject({ status: 200, body: { id: body.id } });
   });
 
-  it('is the same with its key in quotes, as the draft of the IETF writes it, and with a slash at the end of the address', async () => {
+  it('matches with a quoted key, as in the IETF draft, and with a trailing slash in the URL', async () => {
     const { body } = await service.post<JobView>('/jobs', { work_ms: 1 }, { 'idempotency-key': String.raw`"a \"quoted\" key"` });
     expect(await service.post('/jobs/', { work_ms: 1, dedupe_key: 'a "quoted" key' })).toMatchObject({
       status: 200,
@@ -133,12 +133,12 @@ describe('a repeated request', () => {
     expect(await service.call('GET', `/jobs/${body.id}/`)).toMatchObject({ status: 200, body: { id: body.id } });
   });
 
-  it('is another one when a default is written out', async () => {
+  it('counts as a different request if it spells out a default value', async () => {
     await jobs.accepted({ id: 'plain', work_ms: 1 });
     expect((await service.post('/jobs', { id: 'plain', work_ms: 1, priority: 5 })).status).toBe(409);
   });
 
-  it('sent fifty times at once makes one job', async () => {
+  it('creates one job when it is sent fifty times at once', async () => {
     const { jobs: stored } = await jobs.stats();
     const equal = await Promise.all(Array.from({ length: 50 }, () => service.post('/jobs', { id: 'one', work_ms: 1 })));
     expect(equal.map(({ status }) => status).sort()).toEqual([...Array<number>(49).fill(200), 201]);
@@ -149,7 +149,7 @@ describe('a repeated request', () => {
 });
 
 describe('POST /jobs/batch', () => {
-  it('takes all jobs and answers their ids in order; equal duplicates are one job', async () => {
+  it('accepts all jobs, returns their IDs in order, and merges identical duplicates', async () => {
     const { jobs: stored } = await jobs.stats();
     const duplicate = { id: 'c', work_ms: 1 };
     const { status, body } = await service.post<{ ids: string[] }>('/jobs/batch', { jobs: [duplicate, { type: 'simulated' }, duplicate] });
@@ -159,7 +159,7 @@ describe('POST /jobs/batch', () => {
     expect((await jobs.stats()).jobs).toBe(stored + 2);
   });
 
-  it('takes 10,000 jobs', async () => {
+  it('accepts 10,000 jobs', async () => {
     const batch = Array.from({ length: 10_000 }, (_, n) => ({ type: 't', payload: { n } }));
     const { status, body } = await api.post<{ ids: string[] }>('/jobs/batch', { jobs: batch });
     expect(status).toBe(201);
@@ -167,7 +167,7 @@ describe('POST /jobs/batch', () => {
     expect(await new JobClient(api).get(body.ids[9_999]!)).toMatchObject({ payload: { n: 9_999 } });
   });
 
-  it('takes none when one of them conflicts with a job there is', async () => {
+  it('accepts no job if one of them conflicts with an existing job', async () => {
     await jobs.accepted({ id: 'there', work_ms: 1 });
     const batch = [
       { id: 'new', work_ms: 1 },

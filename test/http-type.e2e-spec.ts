@@ -18,7 +18,7 @@ interface Seen {
   readonly body: string;
 }
 
-/** A server somewhere; `answer` gets the number of the request. */
+/** Starts a target server. `answer` receives the number of the request. */
 async function target(answer: (n: number, response: ServerResponse, request: IncomingMessage) => void) {
   const seen: Seen[] = [];
   const server = createServer((request, response) => {
@@ -41,7 +41,7 @@ async function run(service: ServiceProcess, payload: object, state: 'done' | 'de
 }
 
 describe('a job of type http', () => {
-  it('sends its request and keeps the answer; another status is another attempt', async () => {
+  it('sends its request, stores the response, and retries after an error status', async () => {
     const server = await target((n, response) => response.writeHead(n === 1 ? 500 : 201).end('thanks'));
     const service = await orchd.start({ flags: ['--http-allow', server.host] });
     const job = await run(service, { method: 'POST', url: server.url, headers: { Authorization: 'me' }, body: { a: 1 } });
@@ -49,13 +49,13 @@ describe('a job of type http', () => {
     expect(server.seen).toEqual(Array(2).fill({ method: 'POST', authorization: 'me', body: '{"a":1}' }));
   });
 
-  it('waits as long as Retry-After says, and is charged no attempt for it', async () => {
+  it('waits as long as Retry-After specifies, without using an attempt', async () => {
     const server = await target((n, response) => response.writeHead(n === 1 ? 503 : 200, { 'retry-after': '1' }).end());
     const service = await orchd.start({ flags: ['--http-allow', server.host] });
     expect(await run(service, { url: server.url })).toMatchObject({ attempts: 0, releases: 1, starts: 2 });
   });
 
-  it('takes a Retry-After that says nothing for a failed attempt, and waits a second where it says at once', async () => {
+  it('counts an unreadable Retry-After as a failed attempt, and waits one second if it asks for no wait', async () => {
     const said = (retryAfter: string, status: (n: number) => number) =>
       target((n, response) => response.writeHead(status(n), { 'retry-after': retryAfter }).end());
     const unreadable = await Promise.all(['1.5', '-5', 'soon', 'Sun Nov 6'].map((text) => said(text, () => 503)));
@@ -70,7 +70,7 @@ describe('a job of type http', () => {
     }
   });
 
-  it('is not taken for hung while a slow answer is on its way, but ended by its own time limit', async () => {
+  it('is not considered hung while it waits for a slow response, but fails at its own timeout', async () => {
     const server = await target((n, response) => {
       if (n === 1) setTimeout(() => response.end('late'), 1000);
     });
@@ -80,7 +80,7 @@ describe('a job of type http', () => {
     expect(cut).toMatchObject({ attempts: 3, requeues: 0, error: { code: 'failed', message: 'no complete response within 50 ms' } });
   });
 
-  it('follows a redirect to another allowed host, without the credentials; one that is not allowed is refused at once', async () => {
+  it('follows a redirect to another allowed host without the credentials, and fails at once if the host is not allowed', async () => {
     const end = await target((_, response) => response.end('there'));
     const start = await target((_, response) => response.writeHead(302, { location: end.url }).end());
     const request = { method: 'POST', url: start.url, headers: { authorization: 'me' }, body: 'text' };
@@ -94,14 +94,14 @@ describe('a job of type http', () => {
     expect(end.seen).toHaveLength(1);
   });
 
-  it('may speak to nobody unless it is said', async () => {
+  it('cannot connect to a host that is not on the allowlist', async () => {
     const server = await target((_, response) => response.end());
     const service = await orchd.start({ flags: ['--http-allow', 'example.org'] });
     expect(await run(service, { url: server.url }, 'dead')).toMatchObject({ error: { code: 'discarded' }, starts: 1 });
     expect(server.seen).toEqual([]);
   });
 
-  it('is over with a refusal that another attempt would not change, and says what the server said', async () => {
+  it('is not retried after a permanent rejection, and reports the response of the server', async () => {
     const statuses = await Promise.all(
       [400, 404, 422, 408, 425, 429, 500].map(async (status) => ({
         status,
@@ -119,7 +119,7 @@ describe('a job of type http', () => {
     }
   });
 
-  it('is a POST where it has a body, names orchd, and takes numbers as header values', async () => {
+  it('uses POST if it has a body, identifies itself as orchd, and accepts numbers as header values', async () => {
     const heads: unknown[] = [];
     const server = await target((_, response, { method, headers }) => {
       heads.push([method, headers['user-agent'], headers['content-type'], headers['x-retries']]);
@@ -134,7 +134,7 @@ describe('a job of type http', () => {
     ]);
   });
 
-  it('is refused with the field that is wrong', async () => {
+  it('is rejected with the name of the invalid field', async () => {
     const service = await orchd.start({ storage: 'memory' });
     for (const [field, payload] of [
       ['payload', undefined],

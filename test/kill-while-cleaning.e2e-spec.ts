@@ -7,13 +7,13 @@ const ROUNDS = 4;
 const LIMIT_MS = 900_000;
 const CLIENTS = 4;
 const STANDING = 300;
-/** Jobs come faster than they go. Without a limit, what is left after a kill would grow with the slowness of the machine. */
+/** Jobs are enqueued faster than they finish. Without a limit, a slower machine would have more jobs left after a kill. */
 const BACKLOG = 2000;
 const FAR_MS = 3_600_000;
 const FLAGS = ['--wal-segment-bytes', '65536', '--keep-finished', '50'];
 const orchd = new ServiceFixture();
 
-/** Jobs come and go until the process is gone. */
+/** Enqueues short-lived jobs until the process exits. */
 async function churn(service: ServiceProcess): Promise<void> {
   const jobs = Array.from({ length: 200 }, () => ({ work_ms: 0 }));
   for (;;) {
@@ -49,7 +49,7 @@ function removed(folder: string, n: number): Promise<void> {
 const onLog = SUITE_STORAGE === 'wal' ? it : it.skip;
 
 onLog(
-  'a service that is killed while it cleans its log, again and again, loses no job that stands and miscounts none',
+  'a service that is killed repeatedly during WAL compaction loses no live job and keeps its counts correct',
   async () => {
     const dataDir = orchd.folder();
     let service = await orchd.start({ dataDir, flags: FLAGS });
@@ -68,7 +68,7 @@ onLog(
       const byId = new Map(jobs.map((job) => [job.id, job]));
       for (const id of ids) expect(byId.get(id)).toMatchObject({ state: 'delayed', starts: 0 });
       const count = (state: string) => jobs.filter((job) => job.state === state).length;
-      // Finished ones may be forgotten between the two questions.
+      // Finished jobs may be deleted between the two requests.
       for (const state of ['ready', 'delayed', 'active', 'dead', 'cancelled'] as const) expect(stats[state]).toBe(count(state));
       expect(count('done')).toBeLessThanOrEqual(stats.done);
     }

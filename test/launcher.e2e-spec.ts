@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const DIST = join(import.meta.dirname, '../apps/orchd/dist');
 
-/** Stands in for the compiled app: uses libuv's pool and tells how many threads the process then has. */
+/** Replaces the compiled app. It uses the libuv thread pool and then prints how many threads the process has. */
 const PROBE = `
 import { pbkdf2 } from 'node:crypto';
 import { readdirSync } from 'node:fs';
@@ -38,7 +38,7 @@ onLinux('the launcher', () => {
     expect((await threads({})) - (await threads({ UV_THREADPOOL_SIZE: '4' }))).toBe(12);
   });
 
-  it('leaves a pool size that the environment sets alone', async () => {
+  it('keeps a pool size that is set in the environment', async () => {
     expect((await threads({ UV_THREADPOOL_SIZE: '20' })) - (await threads({ UV_THREADPOOL_SIZE: '4' }))).toBe(16);
   });
 });

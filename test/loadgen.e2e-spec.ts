@@ -15,7 +15,7 @@ interface LedgerLine {
   readonly id: string;
 }
 
-it('the load generator sees every job done, although the service is killed in the middle and comes back', async () => {
+it('the load generator sees every job complete, although the service is killed and restarted during the run', async () => {
   const dataDir = orchd.folder();
   const ledger = join(orchd.folder(), 'ledger');
   const first = await orchd.start({ dataDir });

@@ -4,7 +4,7 @@ import { listAll, ServiceFixture } from './harness/index.js';
 const HEAP_MIB = 200;
 const orchd = new ServiceFixture();
 
-it('jobs that would fill the memory are refused, and those that were accepted are there after a restart', async () => {
+it('jobs that would exhaust the memory are rejected, and the accepted ones survive a restart', async () => {
   const options = { storage: 'wal', dataDir: orchd.folder(), flags: ['--role', 'api'], nodeFlags: [`--max-old-space-size=${HEAP_MIB}`] };
   const service = await orchd.start(options);
   const accepted: string[] = [];

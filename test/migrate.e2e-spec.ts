@@ -5,15 +5,15 @@ import { describeWith, eventually, JobClient, listAll, ServiceFixture, type JobV
 import { REDIS, RedisFixture } from './harness/redis.js';
 
 const API = ['--role', 'api'];
-/** More than one call to the target moves. */
+/** More jobs than one call to the target can move. */
 const WAITING = 400;
 const original = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let used: string;
-/** Its jobs, as the API showed them. */
+/** The jobs of the WAL, as the API returned them. */
 let before: ReadonlyMap<string, JobView>;
 
-/** A log as kill -9 leaves it: a job running, one of each kind that has ended, and many that wait. */
+/** Creates a WAL as kill -9 leaves it, with one running job, one job in each final state, and many waiting jobs. */
 beforeAll(async () => {
   used = original.folder();
   const service = await original.start({ dataDir: used, flags: ['--workers', '4', '--hb-timeout-ms', '60000'] });
@@ -44,17 +44,17 @@ async function migrate(...args: string[]): Promise<ServiceProcess & { code: numb
   return Object.assign(process, { code: (await process.exited).code });
 }
 
-describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
+describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
   const redis = new RedisFixture();
   let namespaces = 0;
   const target = () => ['--to', `redis:${redis.server.url}`, '--redis-prefix', `moved-${++namespaces}`];
   const onRedis = (to: readonly string[]) => ['--redis-url', redis.server.url, '--redis-prefix', to.at(-1)!];
 
-  it('moves every job as it was; what ran is requeued, and orchd on Redis goes on with all of them', async () => {
+  it('moves every job unchanged, requeues the running one, and lets orchd on Redis continue with all of them', async () => {
     const dataDir = usedLog();
     const to = target();
     const moved = await migrate('--from', `wal:${dataDir}`, ...to);
-    // Where it takes more than a second it tells how far it is.
+    // The command prints its progress if it takes more than a second.
     expect({ code: moved.code, stderr: moved.stderr.replace(/^orchd: \d+ of \d+ jobs\n/gm, '') }).toEqual({
       code: 0,
       stderr: 'orchd: Redis has no append-only file, so restarting it loses jobs\n',
@@ -81,7 +81,7 @@ describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
     expect(await new JobClient(worker).reached('dead', 'dead')).toMatchObject({ attempts: 1 });
   });
 
-  it('copies what is missing after a kill -9, and nothing twice', async () => {
+  it('copies the remaining jobs after a kill -9, and none twice', async () => {
     const dataDir = usedLog();
     const to = target();
     const first = orchd.launchBare({ flags: ['migrate', '--from', `wal:${dataDir}`, ...to] });
@@ -94,7 +94,7 @@ describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
     expect((await listAll(service)).map(({ id }) => id).sort()).toEqual([...before.keys()].sort());
   });
 
-  it('leaves a folder on which orchd does not start, with one clear line and exit code 78, unless it is forced', async () => {
+  it('marks the data directory, so that orchd exits with code 78 and one clear line unless it is forced', async () => {
     const dataDir = usedLog();
     await migrate('--from', `wal:${dataDir}`, ...target());
     const refused = orchd.launch({ dataDir });
@@ -104,7 +104,7 @@ describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
     expect(await listAll(forced)).toHaveLength(before.size);
   });
 
-  it('refuses a log that an orchd has with exit code 75, and touches neither', async () => {
+  it('exits with code 75 if a running orchd has the WAL open, and changes neither storage', async () => {
     const dataDir = usedLog();
     await orchd.start({ dataDir, flags: API });
     const to = target();
@@ -119,7 +119,7 @@ describeWith([REDIS], 'orchd migrate from a log to Redis', () => {
 });
 
 describe('orchd migrate', () => {
-  it('gives up on a Redis that is not there, with exit code 74 and the folder unmarked', async () => {
+  it('exits with code 74 if Redis is unreachable, and does not mark the data directory', async () => {
     const dataDir = usedLog();
     const refused = await migrate('--from', `wal:${dataDir}`, '--to', 'redis://127.0.0.1:1');
     expect(refused.code).toBe(74);

@@ -20,14 +20,14 @@ const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
 const alerts = (parse(read('deploy/alerts.yaml')) as Alerts).groups.flatMap(({ rules }) => rules.map(({ expr }) => expr));
 const charts = (JSON.parse(read('deploy/grafana.json')) as Dashboard).panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
 
-/** Its complaints; empty when it has none. */
+/** Returns the problems that the tool reports, or an empty string if there are none. */
 function promtool(...args: string[]): string {
   const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: ROOT, encoding: 'utf8' });
   return status === 0 ? '' : `${stdout}${stderr}`;
 }
 
 describe('GET /metrics', () => {
-  it('tells what is looked for at night: what waits for how long, what is dead, and how full the disk is', async () => {
+  it('reports what an on-call operator needs: waiting jobs and their age, dead jobs, and disk usage', async () => {
     const service = await orchd.start();
     const client = new JobClient(service);
     const text = async () => (await service.call<string>('GET', '/metrics')).body;
@@ -53,13 +53,13 @@ describe('GET /metrics', () => {
   });
 });
 
-describeWith([command('promtool')], 'what is shipped for Prometheus', () => {
-  it('alerts when something is wrong, and not when all is well', () => {
+describeWith([command('promtool')], 'the bundled Prometheus configuration', () => {
+  it('fires alerts when something is wrong, and none when all is well', () => {
     expect(promtool('check', 'rules', 'deploy/alerts.yaml')).toBe('');
     expect(promtool('test', 'rules', 'test/alerts.test.yaml')).toBe('');
   });
 
-  it('asks in charts what Prometheus understands', () => {
+  it('uses only valid PromQL in its charts', () => {
     const folder = mkdtempSync(join(tmpdir(), 'orchd-charts-'));
     const rules = charts.map((expr, i) => ({ record: `chart_${i}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
     const file = join(folder, 'rules.yaml');

@@ -15,7 +15,7 @@ const MODULES = ['storage', 'queue', 'health'];
 const app = new InstalledApp();
 let files: string[];
 
-/** Sends a mail in one process and looks for its job in another. */
+/** Enqueues a mail job in one process and looks it up in another. */
 async function sendAndShow(env: Record<string, string>): Promise<void> {
   const sent = lastLine(await app.run(['dist/main.js', 'send', 'ada@example.org'], env)) as { id: string };
   expect(sent).toMatchObject({
@@ -27,7 +27,7 @@ async function sendAndShow(env: Record<string, string>): Promise<void> {
   expect(lastLine(await app.run(['dist/main.js', 'show', sent.id], env))).toEqual(sent);
 }
 
-/** What the application says; Nest may have warned before. */
+/** Returns the output of the application, which warnings from Nest may precede. */
 function lastLine(output: string): unknown {
   return JSON.parse(output.trimEnd().split('\n').at(-1)!);
 }
@@ -39,7 +39,7 @@ beforeAll(async () => {
 afterAll(() => app.remove());
 
 describe('the package, installed from its tarball', () => {
-  it('holds what it promises, and nothing of the workspace', () => {
+  it('contains the files that it declares, and nothing from the workspace', () => {
     const modules = Object.values(app.manifest.exports).filter((file) => file.endsWith('.js'));
     expect(modules).toContain('./dist/queue/index.js');
     for (const file of modules) for (const part of [file, file.replace('.js', '.d.ts')]) expect(files).toContain(part.slice('./'.length));
@@ -56,7 +56,7 @@ describe('the package, installed from its tarball', () => {
     expect(files.filter((file) => /[.](spec|fixture|tsbuildinfo|map)|^src[/]|^test[/]/.test(file))).toEqual([]);
   });
 
-  it('asks for the packages that its modules ask for, in the same versions', () => {
+  it('declares the dependencies of its modules, with the same versions', () => {
     const own = app.manifest;
     const asked = { ...own.dependencies, ...own.optionalDependencies, ...own.peerDependencies };
     for (const name of MODULES) {
@@ -65,19 +65,19 @@ describe('the package, installed from its tarball', () => {
         if (!needed.startsWith('@orchd/')) expect([name, needed, asked[needed]]).toEqual([name, needed, range]);
       }
     }
-    // Native code, and its 1.6.0 crashed Node 20: only a version that was tried.
+    // This package has native code and its version 1.6.0 crashed Node 20, so a tested version is pinned.
     expect(own.optionalDependencies['fs-native-extensions']).toMatch(/^\d/);
   });
 
-  it('brings the licence of each package that is bundled', () => {
+  it('includes the license of each bundled package', () => {
     const licences = readFileSync(join(app.orchd, 'dist/service/licences.txt'), 'utf8').split(`\n${'-'.repeat(80)}\n\n`);
     expect(licences.map((text) => text.split(' ')[0])).toEqual(expect.arrayContaining(['fastify', '@nestjs/core', 'ioredis', 'lit-html']));
-    // Their packages have no text.
+    // These packages ship no license text.
     const named = licences.filter((text) => text.split('\n').length < 5);
     expect(named.map((text) => text.replace(/ [0-9.]+, MIT\n$/, ''))).toEqual(['abstract-logging', 'pg-types', 'pgpass']);
   });
 
-  it('carries an application on the log, over a restart', async () => {
+  it('runs an application on the WAL, across a restart', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'orchd-data-'));
     try {
       await sendAndShow({ ORCHD_STORAGE: 'wal', ORCHD_DATA_DIR: dataDir });
@@ -86,7 +86,7 @@ describe('the package, installed from its tarball', () => {
     }
   });
 
-  it('has one copy of each class, by whatever name and in whatever way it is loaded', async () => {
+  it('has one copy of each class, whichever entry point and module system loads it', async () => {
     const program = `
       import { createRequire } from 'node:module';
       import { QueueService } from 'orchd/queue';
@@ -118,13 +118,13 @@ describe('an installation that cannot work', () => {
     ['@nestjs/terminus', 'orchd/health', 'orchd/health needs @nestjs/terminus: npm install @nestjs/terminus@12'],
     ['@nestjs/core', 'orchd/queue/testing', 'orchd/queue/testing needs @nestjs/core: npm install @nestjs/core@12'],
     ['ioredis', 'orchd/storage/redis', 'orchd/storage/redis needs ioredis: npm install ioredis'],
-  ])('without %s says what to install', async (missing, module, message) => {
+  ])('reports what to install if %s is missing', async (missing, module, message) => {
     await app.without(missing, async () => {
       await expect(app.run(['--eval', `require('${module}')`])).rejects.toThrow(`Error: ${message}\n`);
     });
   });
 
-  it('with two copies of Nest says so', async () => {
+  it('reports two copies of Nest', async () => {
     const copy = join(app.orchd, 'node_modules/@nestjs/core');
     cpSync(join(WORKSPACE, 'node_modules/@nestjs/core'), copy, { recursive: true });
     try {
@@ -134,7 +134,7 @@ describe('an installation that cannot work', () => {
     }
   });
 
-  it('on an old Node names the version that is needed', async () => {
+  it('reports the required version on an old Node', async () => {
     const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.18.3'})`;
     const sentence = 'orchd needs Node 20.19 or newer, and this is ';
     await expect(app.run([older, join(app.orchd, 'dist/service/main.js')])).rejects.toThrow(sentence);
@@ -148,9 +148,9 @@ describeWith([REDIS], 'the same application with another configuration', () => {
 
   const env = () => ({ ORCHD_STORAGE: 'redis', ORCHD_REDIS_URL: redis.server.url });
 
-  it('has its jobs in Redis', () => sendAndShow(env()));
+  it('stores its jobs in Redis', () => sendAndShow(env()));
 
-  it('waits for a Redis that is not there yet', async () => {
+  it('waits for a Redis that has not started yet', async () => {
     await redis.server.kill();
     const nothing = createServer().listen(redis.server.port, '127.0.0.1');
     const done = sendAndShow(env());
@@ -162,7 +162,7 @@ describeWith([REDIS], 'the same application with another configuration', () => {
     await done;
   });
 
-  it('is told the name of the client that it has not installed', async () => {
+  it('reports the name of the client package if it is not installed', async () => {
     await app.without('ioredis', async () => {
       await expect(app.run(['dist/main.js', 'show', 'x'], env())).rejects.toThrow('npm install ioredis');
     });

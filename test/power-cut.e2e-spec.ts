@@ -9,7 +9,7 @@ const orchd = new ServiceFixture();
 
 describeWith([C_COMPILER], 'a power cut at a random moment, every sync taking 10 ms', () => {
   it(
-    `loses nothing that was acknowledged or shown, ${ROUNDS} times on one folder`,
+    `loses nothing that was acknowledged or shown, ${ROUNDS} times on one data directory`,
     async () => {
       const dataDir = orchd.folder();
       const shim = new DiskShim(orchd.folder());

@@ -3,8 +3,8 @@ import { JobClient, ServiceFixture } from './harness/index.js';
 
 const orchd = new ServiceFixture();
 
-describe('a queue that is paused', () => {
-  it('keeps its jobs, over a kill -9 too, until it is resumed; others go on', async () => {
+describe('a paused queue', () => {
+  it('keeps its jobs until it is resumed, even across a kill -9, while other queues keep running', async () => {
     const dataDir = orchd.folder();
     const flags = ['--queues', 'default,mail'];
     let service = await orchd.start({ dataDir, flags });
@@ -27,7 +27,7 @@ describe('a queue that is paused', () => {
     await jobs.reached(id, 'done');
   });
 
-  it('is told to be unknown where nothing has to do with it, for its name may be a slip', async () => {
+  it('is reported as unknown if nothing uses it, because its name may be a typo', async () => {
     const service = await orchd.start({ flags: ['--queues', 'default,mail'] });
     const known = async (queue: string) => (await service.post<{ known: boolean }>(`/queues/${queue}/pause`)).body.known;
     expect([await known('defualt'), await known('default'), await known('mail')]).toEqual([false, true, true]);
@@ -37,7 +37,7 @@ describe('a queue that is paused', () => {
     expect(body).toEqual({ queue: 'later', paused: true, known: true });
   });
 
-  it('is refused by its name where that is none', async () => {
+  it('is rejected if its name is invalid', async () => {
     const service = await orchd.start();
     const answer = { status: 400, body: { code: 'invalid_argument', fields: { queue: expect.any(String) } } };
     for (const verb of ['pause', 'resume']) expect(await service.post(`/queues/a.b/${verb}`)).toMatchObject(answer);

@@ -11,7 +11,7 @@ const LEASE_MS = 10_000;
 const SHORT_LEASE_MS = 500;
 const HOUR_S = 3600;
 
-describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
+describeWith([REDIS, C_COMPILER], 'Redis with its clock set', () => {
   let folder: string;
   let clock: ClockShim;
   let server: RedisServer;
@@ -36,7 +36,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     await space.dispose();
   });
 
-  it('forward: takes no job from a living worker, whichever process reaps, and those of a dead one a lease later (R7, R8)', async () => {
+  it('forward: live workers keep their jobs whichever process reaps, and a dead worker loses them one lease later (R7, R8)', async () => {
     clock.setAhead(0);
     const { adapter } = await space.opened();
     const other = (await space.opened()).adapter;
@@ -55,7 +55,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     expect(space.warnings).toContain('the Redis clock jumped');
   });
 
-  it('forward, before a process has looked for dead workers: takes no job from a living one (R7)', async () => {
+  it('forward, before any process has scanned for dead workers: a live worker keeps its job (R7)', async () => {
     clock.setAhead(0);
     const { adapter } = await space.opened();
     await add(adapter, { id: 'living' });
@@ -65,7 +65,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     expect(await adapter.extend([{ lease: living! }], LEASE_MS)).toEqual(['held']);
   });
 
-  it('back: recovers the job of a dead worker after what is left of its lease (R9)', async () => {
+  it('back: recovers the job of a dead worker after the rest of its lease (R9)', async () => {
     clock.setAhead(HOUR_S);
     const { adapter } = await space.opened();
     await add(adapter, { id: 'dead' });
@@ -78,7 +78,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     });
   });
 
-  it('back while no process was there: recovers the jobs they ran all the same (R9)', async () => {
+  it('back while no process was running: still recovers the jobs that were active (R9)', async () => {
     clock.setAhead(HOUR_S);
     const gone = await space.opened();
     await add(gone.adapter, { id: 'dead' });
@@ -94,7 +94,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     });
   });
 
-  it('forward, and back while no process was there: recovers jobs whose leases had moved along (R9)', async () => {
+  it('forward, then back while no process was running: recovers jobs whose leases had been shifted (R9)', async () => {
     clock.setAhead(0);
     const gone = await space.opened();
     await add(gone.adapter, { id: 'dead' });
@@ -112,7 +112,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     });
   });
 
-  it('back: lets a new job wait no longer than its delay, but for its instant (R9)', async () => {
+  it('back: a new job waits no longer than its delay, while a runAt job waits for its timestamp (R9)', async () => {
     clock.setAhead(HOUR_S);
     const { adapter } = await space.opened();
     await add(adapter, { id: 'delay', delayMs: 1000 });
@@ -124,7 +124,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     expect(await adapter.get('instant')).toMatchObject({ state: 'delayed' });
   });
 
-  it('back: lets a new job wait no longer than its delay, however many others there are (R9)', async () => {
+  it('back: a new job waits no longer than its delay, however many other jobs there are (R9)', async () => {
     clock.setAhead(HOUR_S);
     const { adapter } = await space.opened();
     for (let i = 0; i < 10; i++) await adapter.enqueue(Array.from({ length: 5000 }, () => newJob({ queue: 'others' })));
@@ -135,7 +135,7 @@ describeWith([REDIS, C_COMPILER], 'Redis whose clock is set', () => {
     expect(job).toMatchObject({ id: 'delay' });
   });
 
-  it('back: lets a retry wait no longer than its backoff (R9)', async () => {
+  it('back: a retry waits no longer than its backoff (R9)', async () => {
     clock.setAhead(HOUR_S);
     const { adapter } = await space.opened();
     await add(adapter, { id: 'failed' });

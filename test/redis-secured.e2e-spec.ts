@@ -4,7 +4,7 @@ import { freePort, RedisServer } from '../libs/storage/src/adapters/redis/redis-
 import { command, describeWith, ServiceFixture } from './harness/index.js';
 import { REDIS } from './harness/redis.js';
 
-describeWith([REDIS, command('openssl')], 'a Redis that lets in only clients with a certificate', () => {
+describeWith([REDIS, command('openssl')], 'a Redis that requires client certificates', () => {
   const orchd = new ServiceFixture();
   let certificates: Certificates;
   let port: number;
@@ -29,13 +29,13 @@ describeWith([REDIS, command('openssl')], 'a Redis that lets in only clients wit
     ORCHD_REDIS_TLS_NAME: SERVER_NAME,
   });
 
-  it('is the storage of a service that was given one', async () => {
+  it('accepts a service that has a client certificate', async () => {
     const env = { ...secrets(), ORCHD_REDIS_URL: `rediss://:of-the-master@127.0.0.1:${port}` };
     const service = await orchd.start({ storage: 'redis', env });
     expect((await service.post('/jobs', { work_ms: 1 })).status).toBe(201);
   });
 
-  it('is found by Sentinels behind TLS with a password of their own', async () => {
+  it('is found through Sentinels that use TLS and their own password', async () => {
     const sentinelPort = await freePort();
     const settings = certificates.serverSettings(sentinelPort).map((setting) => setting.join(' '));
     const monitor = [`sentinel monitor jobs 127.0.0.1 ${port} 1`, 'sentinel auth-pass jobs of-the-master', 'requirepass of-the-sentinel'];
@@ -54,7 +54,7 @@ describeWith([REDIS, command('openssl')], 'a Redis that lets in only clients wit
     }
   });
 
-  it('is not tried with half of a certificate', async () => {
+  it('is not contacted if the certificate or its key is missing', async () => {
     const env = { ...secrets(), ORCHD_REDIS_URL: `rediss://127.0.0.1:${port}`, ORCHD_REDIS_KEY: '' };
     const service = orchd.launch({ storage: 'redis', env });
     expect((await service.exited).code).toBe(78);

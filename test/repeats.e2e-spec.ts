@@ -7,14 +7,14 @@ const orchd = new ServiceFixture();
 
 type Sent = (service: ServiceProcess, workMs: number) => Promise<Answer<JobView>>;
 
-/** Two ways to name a job, so that a repetition is known as one. */
+/** The two ways to identify a job so that a repeated request is recognized. */
 const WAYS: [string, Sent][] = [
   ['an id', (service, work_ms) => service.post<JobView>('/jobs', { id: 'duplicate', work_ms })],
   ['an Idempotency-Key', (service, work_ms) => service.post<JobView>('/jobs', { work_ms }, { 'idempotency-key': 'duplicate' })],
 ];
 
-describe.each(WAYS)('%s sent fifty times at once, with one body or the other', (_way, send) => {
-  it('makes one job: its own body is answered with it, the other with 409, also when it is done and after a restart', async () => {
+describe.each(WAYS)('%s sent fifty times at once, with two different bodies', (_way, send) => {
+  it('creates one job, returned for the matching body, with 409 for the other, even when it is done and after a restart', async () => {
     const dataDir = orchd.folder();
     let service = await orchd.start({ dataDir });
     const bodies = Array.from({ length: AT_ONCE }, (_, n) => 1 + (n % 2));

@@ -17,14 +17,14 @@ const RELEASE = '8cce19e';
 const HISTORY: Need = {
   name: `the history up to ${RELEASE}`,
   met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-  optional: true, // a shallow clone is a clone
+  optional: true, // A shallow clone may not contain the commit.
 };
 
 const JOBS = 400;
 
 type AdapterClass = new (options: { url: string; prefix: string }) => StorageAdapter;
 
-describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on one log', () => {
+describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or one WAL', () => {
   let folder: string;
   let server: RedisServer;
   let Released: AdapterClass;
@@ -70,7 +70,7 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
     ['the successor first', () => [RedisStorageAdapter, Released]],
   ];
 
-  it.each(directions)('read every job alike, whichever of them wrote it: %s', async (_, classes) => {
+  it.each(directions)('read every job the same way, whichever version wrote it: %s', async (_, classes) => {
     const [First, Second] = classes();
     const [writer, reader] = [await opened(First), await opened(Second)];
     const one = async (id: string, fields = {}): Promise<JobRecord> => {
@@ -95,7 +95,7 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
     expect(await reader.counts()).toEqual(await writer.counts());
   });
 
-  it.each(directions)('tell each other of new jobs, of cancellations and of what exists already: %s', async (_, classes) => {
+  it.each(directions)('see the new jobs, cancellations and duplicates of the other version: %s', async (_, classes) => {
     const [First, Second] = classes();
     const [one, other] = [await opened(First), await opened(Second)];
     const waiting = one.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 60_000 });
@@ -108,7 +108,7 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
     expect(await told).toBe('job');
   });
 
-  it('keep meta and schedules while the release works beside them, and show no place with an error of the release', async () => {
+  it('keep meta and schedules while the old version runs too, and show no location for an error that it wrote', async () => {
     const successor = await opened(RedisStorageAdapter);
     await successor.changeSchedule({ name: 'nightly', expected: null, next: { text: 'text', dueAt: 1 } });
     const id = await add(successor, { meta: { tenant: 'acme' } });
@@ -120,7 +120,7 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
     expect(await successor.schedules()).toHaveLength(1);
   });
 
-  it('can go back to the release with a log, until a schedule is stored in it', async () => {
+  it('allow a WAL to be rolled back to the old version, until a schedule is stored in it', async () => {
     const released = (await import(join(folder, 'src/libs/storage/src/adapters/wal/index.ts'))) as {
       WalStorageAdapter: typeof WalStorageAdapter;
     };
@@ -141,14 +141,14 @@ describeWith([REDIS, HISTORY], 'a release and its successor, on one Redis and on
     await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
   });
 
-  it('run every job to its end, and give no epoch out twice, while workers of both come and go', () =>
+  it('finish every job and never reuse an epoch, while workers of both versions start and stop', () =>
     seeded(async (random) => {
       const producers = [await opened(Released), await opened(RedisStorageAdapter)];
       const options = { maxAttempts: 1000, maxRequeues: 1000, backoff: { baseMs: 1, capMs: 5 } };
       for (let i = 0; i < JOBS; i++) {
         await add(producers[i % 2]!, { ...options, priority: random.between(0, 9), delayMs: Math.max(0, random.between(-50, 50)) });
       }
-      // Both make the indexes again meanwhile, each in its way.
+      // Meanwhile, both versions rebuild the indexes, each in its own way.
       await server.do('hdel', `{${prefix}}:fmt`, 'audited');
       const deliveries = new Set<string>();
       const done = new Set<string>();

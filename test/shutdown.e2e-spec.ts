@@ -11,7 +11,7 @@ function draining(service: ServiceProcess): Promise<unknown> {
   return service.logged(({ msg }) => msg.includes('shutting down'));
 }
 
-/** A service with a job that runs until it is told to stop, and asked to stop. */
+/** Starts a service with a job that runs until it is aborted, and then asks the service to stop. */
 async function drainingService(flags: readonly string[] = []): Promise<{ service: ServiceProcess; jobs: JobClient; id: string }> {
   const service = await orchd.start({ flags: ['--shutdown-grace-ms', '60000', ...flags] });
   const jobs = new JobClient(service);
@@ -23,20 +23,20 @@ async function drainingService(flags: readonly string[] = []): Promise<{ service
 }
 
 describe('a signal', () => {
-  it.each(['SIGTERM', 'SIGINT'] as const)('%s ends an idle service with exit code 0', async (signal) => {
+  it.each(['SIGTERM', 'SIGINT'] as const)('%s stops an idle service with exit code 0', async (signal) => {
     const service = await orchd.start();
     service.signal(signal);
     expect(await service.exited).toEqual(STOPPED);
     expect(service.stderr).toBe('');
   });
 
-  it('ends a service that is only just starting with exit code 0', async () => {
+  it('stops a service that is still starting with exit code 0', async () => {
     const service = await orchd.launch().listening();
     expect(await service.stop()).toEqual(STOPPED);
   });
 
   it('is not lost while the event loop is busy loading the frameworks', async () => {
-    // The root module is decorated in the turn in which the service comes to be.
+    // The root module is decorated in the same event loop turn in which the service is created.
     const source = `const define = Object.defineProperty;
       const signalling = (decorate) => (decorators, target, ...rest) => {
         if (target.name === 'AppModule') {
@@ -74,7 +74,7 @@ describe('a signal', () => {
 });
 
 describe('a draining service', () => {
-  it('refuses new jobs and redrives with 503 draining and Retry-After, and says so in readiness', async () => {
+  it('rejects new jobs and retries with 503 draining and Retry-After, and reports draining in its readiness probe', async () => {
     const { service, id } = await drainingService();
     for (const path of ['/jobs', '/jobs/batch', `/jobs/${id}/redrive`]) {
       const { status, headers, body } = await service.post(path, { work_ms: 1 });
@@ -87,7 +87,7 @@ describe('a draining service', () => {
     expect((await service.call('GET', '/healthz')).status).toBe(200);
   });
 
-  it('shows jobs, cancels them, and ends when the last one is cancelled', async () => {
+  it('still shows and cancels jobs, and exits when the last one is cancelled', async () => {
     const { service, jobs, id } = await drainingService();
     expect(await jobs.get(id)).toMatchObject({ state: 'active' });
     expect((await service.call('GET', '/jobs?state=active')).body).toMatchObject({ jobs: [{ id }] });
@@ -96,7 +96,7 @@ describe('a draining service', () => {
     expect(await service.exited).toEqual(STOPPED);
   });
 
-  it('closes kept connections with their next answer', async () => {
+  it('closes keep-alive connections with their next response', async () => {
     const service = await orchd.start({ flags: ['--shutdown-grace-ms', '60000'] });
     const jobs = new JobClient(service);
     await jobs.reached(await jobs.accepted({ work_ms: 600_000 }), 'active');
@@ -109,7 +109,7 @@ describe('a draining service', () => {
     agent.destroy();
   });
 
-  it('gives its running jobs back at the second signal', async () => {
+  it('releases its running jobs at the second signal', async () => {
     const dataDir = orchd.folder();
     const service = await orchd.start({ dataDir, flags: ['--shutdown-grace-ms', '600000', '--hb-timeout-ms', '600000'] });
     const jobs = new JobClient(service);
@@ -124,8 +124,8 @@ describe('a draining service', () => {
   });
 });
 
-describe('what is open when a service ends', () => {
-  it('does not hold it up: a pipe that takes its log and is full', async () => {
+describe('shutdown', () => {
+  it('is not blocked by a full pipe for log output', async () => {
     const pipe = join(orchd.folder(), 'pipe');
     execFileSync('mkfifo', [pipe]);
     const port = await freePort();
@@ -143,7 +143,7 @@ describe('what is open when a service ends', () => {
     expect(service.stderr).toBe('');
   });
 
-  it('does not hold it up: idle connections, and uploads that do not end', async () => {
+  it('is not blocked by idle connections or endless uploads', async () => {
     const service = await orchd.start();
     const idle = await RawSocket.open(service.port);
     const kept = await RawSocket.open(service.port);
@@ -151,13 +151,13 @@ describe('what is open when a service ends', () => {
     await kept.responses(1);
     const upload = await RawSocket.open(service.port);
     upload.send('POST /jobs HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{"work_ms":1');
-    // The server has read the head when it has answered a later request.
+    // Once the server has answered a later request, it has read these headers.
     await service.call('GET', '/healthz');
     expect(await service.stop()).toEqual(STOPPED);
     await Promise.all([idle.closed, kept.closed, upload.closed]);
   });
 
-  it('is answered truly under load: every 201 is there after the restart, every 503 draining is not', async () => {
+  it('responds accurately under load: after the restart, every job with a 201 exists and none with a 503 draining does', async () => {
     const dataDir = orchd.folder();
     const service = await orchd.start({ dataDir });
     const kept: string[] = [];

@@ -8,7 +8,7 @@ const MIB = 1024 * 1024;
 const UPLOAD_MIB = 100;
 const orchd = new ServiceFixture();
 
-/** Sends a body in chunks that never says how long it is, until the server answers or has taken all. */
+/** Sends a chunked body without a declared length, until the server responds or has read all of it. */
 async function upload(port: number, path: string): Promise<{ received: string; sentMib: number }> {
   const socket = connect(port, '127.0.0.1').setEncoding('latin1');
   const closed = once(socket, 'close');
@@ -27,26 +27,26 @@ async function upload(port: number, path: string): Promise<{ received: string; s
   return { received, sentMib };
 }
 
-describe('an upload of 100 MiB that does not say how large it is', () => {
+describe('an upload of 100 MiB without a declared length', () => {
   it.each([
     ['/jobs', 1],
     ['/jobs/batch', 16],
-  ])('to %s is answered 413 early, and its bytes are not kept', async (path, limitMib) => {
+  ])('to %s gets 413 early, and is not buffered', async (path, limitMib) => {
     const service = await orchd.start({ storage: 'memory' });
     await upload(service.port, path);
     const before = service.peakMib;
     for (let n = 0; n < 5; n++) {
       const { received, sentMib } = await upload(service.port, path);
       expect(received).toMatch(/^HTTP\/1\.1 413 /);
-      // What lies in the buffers of both sockets has been sent and not been read.
+      // The bytes in the buffers of the two sockets have been sent but not read.
       expect(sentMib).toBeLessThan(limitMib + UPLOAD_MIB / 4);
     }
     expect(service.peakMib - before).toBeLessThan(UPLOAD_MIB / 2);
   });
 });
 
-describe('an upload that a shutdown overtakes', () => {
-  it('is refused, and what is refused is not there', async () => {
+describe('an upload that is still in progress when shutdown starts', () => {
+  it('is rejected, and its job is not stored', async () => {
     const dataDir = orchd.folder();
     const service = await orchd.start({ dataDir, flags: ['--shutdown-grace-ms', '60000'] });
     const jobs = new JobClient(service);
@@ -70,8 +70,8 @@ describe('an upload that a shutdown overtakes', () => {
   });
 });
 
-describe('a thousand clients that come back at once after a crash', () => {
-  it('are all served, while probes are answered and no worker is taken for hung', async () => {
+describe('a thousand clients that reconnect at once after a crash', () => {
+  it('are all served, while probes respond and no worker is considered hung', async () => {
     const dataDir = orchd.folder();
     const clients = 1000;
     const first = await orchd.start({ dataDir });
@@ -89,7 +89,7 @@ describe('a thousand clients that come back at once after a crash', () => {
     await Promise.all(
       Array.from({ length: clients }, async () => {
         const [submission] = (await client.submit({ work_ms: 1 })).submissions;
-        // As Retry-After asks them to, they do not come back at once.
+        // The clients wait before they try again, as Retry-After asks them to.
         while (submission!.standing !== 'acked') {
           await ready;
           await client.repeat(submission!);

@@ -10,7 +10,7 @@ const ROOT = join(import.meta.dirname, '..');
 const SOURCE = join(ROOT, 'examples/sqlite-adapter/src');
 const CACHE = join(ROOT, 'node_modules/.cache');
 
-/** Enqueues, acks every second job, and says of each when it was answered. */
+/** Enqueues jobs, acks every second one, and prints a line when each call resolves. */
 const WORKER = `
 import { SqliteStorageAdapter } from './sqlite.adapter.js';
 const storage = new SqliteStorageAdapter({ path: 'jobs.db' });
@@ -26,7 +26,7 @@ for (let i = 0; process.argv[2] === 'work'; i++) {
 await storage.close();
 `;
 
-describe('examples/sqlite-adapter, in a process of its own', () => {
+describe('examples/sqlite-adapter, in its own process', () => {
   let folder: string;
   const started: ChildProcess[] = [];
 
@@ -51,7 +51,7 @@ describe('examples/sqlite-adapter, in a process of its own', () => {
     return lines;
   }
 
-  it('keeps what it has answered over kill -9, and its file to one process', async () => {
+  it('keeps acknowledged changes across kill -9, and lets only one process open its file', async () => {
     mkdirSync(CACHE, { recursive: true });
     folder = mkdtempSync(join(CACHE, 'sqlite-adapter-'));
     writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');

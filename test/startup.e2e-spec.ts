@@ -11,7 +11,7 @@ const NOBODY = 65_534;
 
 const orchd = new ServiceFixture();
 
-/** Every byte and name of a folder, and when each file was last written. */
+/** Captures the name, contents and modification time of every file in a directory. */
 function contents(folder: string): unknown {
   return readdirSync(folder)
     .sort()
@@ -46,8 +46,8 @@ describe('--help and --version', () => {
   });
 });
 
-describe('bad settings', () => {
-  it('are all told, one a line with flag and variable, and exit 78 with nothing made', async () => {
+describe('invalid settings', () => {
+  it('are all reported, one per line with flag and variable, and cause exit code 78 before anything is created', async () => {
     const cwd = orchd.folder();
     const service = orchd.launchBare({ flags: ['--port', '1e3', '--wrong', '--fsync=maybe'], env: { ORCHD_WORKERS: '0' }, cwd });
     const lines = await expectRefusal(service, 78);
@@ -59,7 +59,7 @@ describe('bad settings', () => {
     expect(readdirSync(cwd)).toEqual([]);
   });
 
-  it('include a host that is not of this machine, for which no folder is made', async () => {
+  it('include a host address that this machine does not have, and no data directory is created', async () => {
     const parent = orchd.folder();
     const service = orchd.launch({ flags: ['--host', '203.0.113.1'], dataDir: join(parent, 'a/b') });
     expect(await expectRefusal(service, 78)).toEqual([expect.stringContaining('203.0.113.1')]);
@@ -67,7 +67,7 @@ describe('bad settings', () => {
   });
 });
 
-describe('a start', () => {
+describe('startup', () => {
   it('logs one line with version, address, storage, durability and workers', async () => {
     const service = await orchd.start({ flags: ['--workers', '3'] });
     const line = await service.logged(({ msg }) => msg.includes('is ready'));
@@ -81,13 +81,13 @@ describe('a start', () => {
     });
   });
 
-  it('makes the data folder, for its owner only', async () => {
+  it('creates the data directory, accessible only to its owner', async () => {
     const dataDir = join(orchd.folder(), 'a/b');
     await orchd.start({ dataDir });
     expect(statSync(dataDir).mode & 0o777).toBe(0o700);
   });
 
-  it('takes its settings from the environment, flags first', async () => {
+  it('reads settings from the environment, and lets flags override them', async () => {
     const service = await orchd.start({
       flags: ['--workers', '2'],
       env: { ORCHD_WORKERS: '7', ORCHD_STORAGE: 'redis' },
@@ -99,8 +99,8 @@ describe('a start', () => {
   });
 });
 
-describe('a folder that another process has', () => {
-  it('is left as it is, to the byte: exit 75 and one line', async () => {
+describe('a data directory that another process has locked', () => {
+  it('causes exit code 75 and one line of output, and no byte of it changes', async () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir, flags: ['--hb-timeout-ms', '60000'] });
     const jobs = new JobClient(first);
@@ -119,7 +119,7 @@ describe('a folder that another process has', () => {
 });
 
 describe('a port that is in use', () => {
-  it('is exit 75 and one line, and nobody is requeued', async () => {
+  it('causes exit code 75 and one line of output, and no job is requeued', async () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir, flags: ['--hb-timeout-ms', '60000'] });
     const id = await new JobClient(first).accepted({ hang_prob: 1 });
@@ -137,8 +137,8 @@ describe('a port that is in use', () => {
   });
 });
 
-describe('a folder that cannot be used', () => {
-  it('because it is a file is exit 74 before anything listens', async () => {
+describe('an unusable data directory', () => {
+  it('causes exit code 74 before the service listens, if it is a file', async () => {
     const file = join(orchd.folder(), 'file');
     writeFileSync(file, 'mine');
     for (const dataDir of [file, join(file, 'below')]) {
@@ -149,10 +149,10 @@ describe('a folder that cannot be used', () => {
     expect(readFileSync(file, 'utf8')).toBe('mine');
   });
 
-  it('because its mode forbids it is exit 74 before anything listens', async () => {
+  it('causes exit code 74 before the service listens, if its permissions deny access', async () => {
     const dataDir = orchd.folder();
     chmodSync(dataDir, IS_ROOT ? 0o700 : 0o000);
-    // Root may do everything, so there the service runs as somebody else.
+    // Permissions do not apply to root, so the service runs as another user in that case.
     const service = orchd.launch({ dataDir, ...(IS_ROOT && { uid: NOBODY }) });
     expect(await expectRefusal(service, 74)).toEqual([expect.stringContaining('permission denied')]);
     expect(service.stdout).toBe('');

@@ -6,8 +6,8 @@ import { C_COMPILER, DiskShim, JobClient, ServiceFixture, describeWith, eventual
 const FAR_MS = 3_600_000;
 const orchd = new ServiceFixture();
 
-describeWith([C_COMPILER], 'a disk that fails one sync and then says all is well', () => {
-  it('ends the service with exit code 74; what was promised is there, what was refused is not', async () => {
+describeWith([C_COMPILER], 'a disk that fails one sync and then reports success', () => {
+  it('stops the service with exit code 74, keeps every acknowledged job, and stores no rejected job', async () => {
     const dataDir = orchd.folder();
     const shim = new DiskShim(orchd.folder());
     const service = await orchd.start({
@@ -20,7 +20,7 @@ describeWith([C_COMPILER], 'a disk that fails one sync and then says all is well
     await jobs.reached(await jobs.accepted({ hang_prob: 1 }), 'active');
 
     shim.failOneSync();
-    // The sync that fails is this one's, or that of a mark which the log wrote by itself just before.
+    // The failing sync belongs either to this request or to a mark that the WAL wrote on its own just before.
     const unknown = await service.post<{ code: string }>('/jobs', { id: 'unknown', work_ms: 1, delay_ms: FAR_MS });
     expect(unknown).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
     expect(['outcome_unknown', 'storage_unavailable']).toContain(unknown.body.code);
@@ -34,11 +34,11 @@ describeWith([C_COMPILER], 'a disk that fails one sync and then says all is well
   });
 });
 
-describeWith([C_COMPILER], 'a disk that fails while the service ends', () => {
-  it('is exit code 74, and said in the log', async () => {
+describeWith([C_COMPILER], 'a disk that fails during shutdown', () => {
+  it('causes exit code 74 and is logged', async () => {
     const dataDir = orchd.folder();
     const shim = new DiskShim(orchd.folder());
-    // Without syncs of its own the log meets the failure only when it is closed.
+    // Because the WAL does not sync while it runs, it only sees the failure when it is closed.
     const service = await orchd.start({ dataDir, env: shim.env(dataDir), flags: ['--fsync', 'never'] });
     await new JobClient(service).accepted({ work_ms: 1, delay_ms: FAR_MS });
     shim.failOneSync();
@@ -47,7 +47,7 @@ describeWith([C_COMPILER], 'a disk that fails while the service ends', () => {
   });
 });
 
-/** Tries to get jobs in until the service is gone; resolves with the ids that it answered, none of them 201. */
+/** Keeps enqueueing until the service exits. Resolves with the IDs that got a response, none of which may be 201. */
 async function afterwards(service: ServiceProcess): Promise<string[]> {
   const refused: string[] = [];
   for (let n = 0; ; n++) {
@@ -61,7 +61,7 @@ async function afterwards(service: ServiceProcess): Promise<string[]> {
 }
 
 describeWith([C_COMPILER], 'a disk that takes a second for every sync', () => {
-  it('makes answers slow, and neither probes nor figures, and no worker is taken for hung', async () => {
+  it('slows down responses, but not probes or metrics, and no worker is considered hung', async () => {
     const dataDir = orchd.folder();
     const shim = new DiskShim(orchd.folder());
     const service = await orchd.start({ dataDir, env: shim.env(dataDir) });
@@ -86,7 +86,7 @@ describeWith([C_COMPILER], 'a disk that takes a second for every sync', () => {
   });
 });
 
-it('a data folder that is deleted ends the service with exit code 74', async () => {
+it('deleting the data directory stops the service with exit code 74', async () => {
   const dataDir = join(orchd.folder(), 'data');
   const service = await orchd.start({ dataDir });
   await new JobClient(service).accepted({ work_ms: 1, delay_ms: FAR_MS });

@@ -17,7 +17,7 @@ async function expectOccupied(service: ServiceProcess, holder = /pid \d+/): Prom
   );
 }
 
-/** A service that runs a job, and moves no byte until it may go on. */
+/** Starts a service that runs a job, and that writes nothing until it is allowed to continue. */
 async function stoodStill(dataDir: string): Promise<{ service: ServiceProcess; id: string }> {
   const service = await orchd.start({ dataDir });
   const jobs = new JobClient(service);
@@ -27,8 +27,8 @@ async function stoodStill(dataDir: string): Promise<{ service: ServiceProcess; i
   return { service, id };
 }
 
-describe('a second process on a folder', () => {
-  it('waits for it: alive, not ready, with one word in its log; it takes over when the first one is gone', async () => {
+describe('a second process on the same data directory', () => {
+  it('waits, alive but not ready, logs that once, and takes over when the first process exits', async () => {
     const dataDir = orchd.folder();
     const { service: first, id } = await stoodStill(dataDir);
     const before = digests(dataDir);
@@ -51,7 +51,7 @@ describe('a second process on a folder', () => {
     ]);
   });
 
-  it('ends at once when it is told to while it waits', async () => {
+  it('exits at once if it receives a signal while it waits', async () => {
     const dataDir = orchd.folder();
     await orchd.start({ dataDir });
     const second = await orchd.launch({ dataDir }).listening();
@@ -59,7 +59,7 @@ describe('a second process on a folder', () => {
     expect(await second.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('ends with exit code 75 where it may not wait, and has touched no byte, also while the first stands still with a job', async () => {
+  it('exits with code 75 and changes nothing if it may not wait, even while the first process is frozen with a job', async () => {
     const dataDir = orchd.folder();
     const { service, id } = await stoodStill(dataDir);
     const before = digests(dataDir);
@@ -70,7 +70,7 @@ describe('a second process on a folder', () => {
     expect(await new JobClient(service).reached(id, 'done')).toMatchObject({ starts: 1, requeues: 0 });
   });
 
-  it('gets it as soon as the first was killed', async () => {
+  it('gets the lock as soon as the first process is killed', async () => {
     const dataDir = orchd.folder();
     const { service, id } = await stoodStill(dataDir);
     await service.kill();
@@ -78,7 +78,7 @@ describe('a second process on a folder', () => {
     expect(await new JobClient(second).reached(id, 'done')).toMatchObject({ starts: 2, requeues: 1 });
   });
 
-  it('gets it whatever a LOCK that nobody holds says: the pid of a living process, or nonsense', async () => {
+  it('gets a lock that nobody holds, whether the LOCK file contains the pid of a live process or garbage', async () => {
     const dataDir = orchd.folder();
     for (const line of [`boot 1 pid ${process.pid}`, 'nonsense', '']) {
       const service = await orchd.start({ dataDir });
@@ -90,7 +90,7 @@ describe('a second process on a folder', () => {
     expect(await listAll(last)).toHaveLength(3);
   });
 
-  it('is never one of two: of several that start at once where one was killed, one comes up, and the others end with exit code 75', async () => {
+  it('never shares it: if several start at once after a kill, one comes up and the others exit with code 75', async () => {
     const dataDir = orchd.folder();
     await (await orchd.start({ dataDir })).kill();
     const services = Array.from({ length: 4 }, () => orchd.launch({ dataDir, flags: ['--lock-wait', '0'] }));
@@ -105,7 +105,10 @@ describe('a second process on a folder', () => {
 });
 
 describeWith([ROOT, command('unshare')], 'a second process in another container', () => {
-  /** Mounts, processes, host name and network of its own; the folder is mounted elsewhere, as two containers have one volume. */
+  /**
+   * Gives the process its own mounts, pids, host name and network. The data directory is mounted at another path, as when two containers
+   * share a volume.
+   */
   const container = (dataDir: string, mountedAt: string): string[] => {
     const script = `mount --bind ${dataDir} ${mountedAt} && echo other > /proc/sys/kernel/hostname && exec "$@"`;
     return ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--uts', '--net', 'sh', '-c', script, 'sh'];
@@ -114,7 +117,7 @@ describeWith([ROOT, command('unshare')], 'a second process in another container'
   it.each([
     ['with the addon', []],
     ['without it', NO_ADDON],
-  ])('ends with exit code 75 too, and has touched no byte: the lock is one of the file system (%s)', async (_, nodeFlags) => {
+  ])('also exits with code 75 and changes nothing, because the file system holds the lock (%s)', async (_, nodeFlags) => {
     const dataDir = orchd.folder();
     const { service } = await stoodStill(dataDir);
     const before = digests(dataDir);

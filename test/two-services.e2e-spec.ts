@@ -23,7 +23,7 @@ describeWith([REDIS], 'two services on one Redis', () => {
     return Promise.all([orchd.start({ storage: 'redis', dataDir, flags: all }), orchd.start({ storage: 'redis', dataDir, flags: all })]);
   }
 
-  /** The ids of `batches` batches, sent to the services in turn. */
+  /** Sends `batches` batches to the services in turn, and returns the job IDs. */
   async function submit(services: readonly ServiceProcess[], batches: number, job: object): Promise<string[]> {
     const ids: string[] = [];
     for (let batch = 0; batch < batches; batch++) {
@@ -35,7 +35,7 @@ describeWith([REDIS], 'two services on one Redis', () => {
     return ids;
   }
 
-  /** Each job is there once, was finished, and has a count for every start after its first. */
+  /** Expects that each job exists once, has finished, and has a counter that explains every start after its first. */
   async function expectAllDone(service: ServiceProcess, ids: readonly string[]): Promise<readonly JobView[]> {
     const { jobs } = await recount(service);
     expect(jobs.map(({ id }) => id)).toEqual([...ids].sort());
@@ -44,14 +44,14 @@ describeWith([REDIS], 'two services on one Redis', () => {
     return jobs;
   }
 
-  it('share its jobs, and start none twice without a count that says why', async () => {
+  it('share its jobs, and start none twice without a counter that explains why', async () => {
     const services = await startTwo(['--hb-timeout-ms', '2000']);
     const ids = await submit(services, 8, { work_ms: 1, fail_prob: 0.1, hang_prob: 0.002, max_attempts: 20, max_requeues: 20 });
     await expectAllDone(services[0], ids);
     for (const service of services) expect(await statsOf(service)).toMatchObject({ done: ids.length });
   });
 
-  it('are one where the other was killed: it finishes everything, what the other ran too', async () => {
+  it('finish every job when one of them is killed, including the jobs that it was running', async () => {
     const [first, second] = await startTwo();
     const ids = await submit([first, second], 2, { work_ms: 200 });
     await eventually('the first has jobs of its own', async () => (await statsOf(first)).workers.busy > 0);

@@ -8,7 +8,7 @@ import { eventually, freePort, ServiceFixture } from './harness/index.js';
 const orchd = new ServiceFixture();
 const PRINTED = 100_000;
 
-/** More than a pipe holds, in a process that ends after each job, and in a thread. */
+/** Handlers that print more than a pipe can hold: one in a process that exits after each job, and one in a thread. */
 function writeHandlers(folder: string): void {
   const handle = `export function handle() { for (let n = 0; n < ${PRINTED / 100}; n++) console.log('x'.repeat(99)); return 'printed'; }`;
   writeFileSync(
@@ -18,28 +18,31 @@ function writeHandlers(folder: string): void {
   writeFileSync(join(folder, 'thread.mjs'), `export const type = 'thread'; ${handle}`);
 }
 
-it.each(['stopped', 'gone'])('jobs that print are done, and the service ends, when the reader of its log has %s', async (reader) => {
-  const [pipe, handlers, port] = [join(orchd.folder(), 'pipe'), orchd.folder(), await freePort()];
-  execFileSync('mkfifo', [pipe]);
-  writeHandlers(handlers);
-  const descriptor = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
-  const service = orchd.launch({
-    storage: 'memory',
-    port,
-    flags: ['--handlers', handlers, '--workers', '2'],
-    wrapper: ['sh', '-c', `exec "$@" 1>'${pipe}'`, 'sh'],
-  });
-  await eventually('the service is ready', async () => (await call(port, 'GET', '/readyz').catch(() => null))?.status === 200);
-  if (reader === 'gone') closeSync(descriptor);
-  // The second of a process meets what the end of the first has left of the pipe.
-  for (const type of ['process', 'thread', 'thread', 'thread']) {
-    const { body } = await call<{ id: string }>(port, 'POST', '/jobs', { json: { type, max_attempts: 1 } });
-    await eventually(`the ${type} is done`, async () => {
-      const job = await call<{ state: string; error: unknown }>(port, 'GET', `/jobs/${body.id}`);
-      expect(job.body.error).toBeNull();
-      return job.body.state === 'done';
+it.each(['stopped', 'gone'])(
+  'jobs that print complete, and the service can exit, when the reader of its log output has %s',
+  async (reader) => {
+    const [pipe, handlers, port] = [join(orchd.folder(), 'pipe'), orchd.folder(), await freePort()];
+    execFileSync('mkfifo', [pipe]);
+    writeHandlers(handlers);
+    const descriptor = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
+    const service = orchd.launch({
+      storage: 'memory',
+      port,
+      flags: ['--handlers', handlers, '--workers', '2'],
+      wrapper: ['sh', '-c', `exec "$@" 1>'${pipe}'`, 'sh'],
     });
-  }
-  expect(await service.stop()).toEqual({ code: 0, signal: null });
-  if (reader === 'stopped') closeSync(descriptor);
-});
+    await eventually('the service is ready', async () => (await call(port, 'GET', '/readyz').catch(() => null))?.status === 200);
+    if (reader === 'gone') closeSync(descriptor);
+    // Later jobs write to the pipe in whatever state the exit of the first process left it.
+    for (const type of ['process', 'thread', 'thread', 'thread']) {
+      const { body } = await call<{ id: string }>(port, 'POST', '/jobs', { json: { type, max_attempts: 1 } });
+      await eventually(`the ${type} is done`, async () => {
+        const job = await call<{ state: string; error: unknown }>(port, 'GET', `/jobs/${body.id}`);
+        expect(job.body.error).toBeNull();
+        return job.body.state === 'done';
+      });
+    }
+    expect(await service.stop()).toEqual({ code: 0, signal: null });
+    if (reader === 'stopped') closeSync(descriptor);
+  },
+);

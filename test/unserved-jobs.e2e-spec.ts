@@ -7,7 +7,7 @@ import { REDIS, RedisFixture } from './harness/redis.js';
 const JOBS = 500;
 const orchd = new ServiceFixture();
 
-/** A folder with a handler for the type `mail`. */
+/** Creates a directory with a handler for the type `mail`. */
 function mailFolder(source = ''): string {
   const folder = orchd.folder();
   writeFileSync(join(folder, 'mail.mjs'), `${source}; export const type = 'mail'; export const handle = () => 'sent';`);
@@ -27,7 +27,7 @@ async function expectAllSent(service: ServiceProcess): Promise<void> {
 }
 
 describe('jobs that cannot run here', () => {
-  it('wait, uncharged, while the module of their handler does not load, and others run', async () => {
+  it('wait without using an attempt while their handler module fails to load, and other jobs run', async () => {
     const broken = join(orchd.folder(), 'broken');
     const flags = [
       '--handlers',
@@ -47,7 +47,7 @@ describe('jobs that cannot run here', () => {
     await expectAllSent(service);
   });
 
-  it('wait, uncharged and named, after a restart without their module', async () => {
+  it('wait without using an attempt, and are reported, after a restart without their module', async () => {
     const dataDir = orchd.folder();
     const flags = ['--handlers', mailFolder()];
     const before = await orchd.start({ dataDir, flags: [...flags, '--role', 'api'] });
@@ -64,7 +64,7 @@ describe('jobs that cannot run here', () => {
     await expectAllSent(await orchd.start({ dataDir, flags }));
   });
 
-  it('are told when their queue was renamed and no worker serves it', async () => {
+  it('are reported when their queue was renamed and no worker serves it', async () => {
     const dataDir = orchd.folder();
     const flags = ['--handlers', mailFolder()];
     const before = await orchd.start({ dataDir, flags: [...flags, '--role', 'api'] });
@@ -82,7 +82,7 @@ describe('jobs that cannot run here', () => {
 describeWith([REDIS], 'a rolling deploy on Redis', () => {
   const redis = new RedisFixture();
 
-  it('leaves the jobs of a new type to the processes that have it, uncharged and never handed out in vain', async () => {
+  it('delivers jobs of a new type only to processes that have its handler, and wastes no attempt', async () => {
     const dataDir = orchd.folder();
     const options = { storage: 'redis', dataDir, flags: redis.flagsFor(dataDir) };
     const [older, newer] = await Promise.all([

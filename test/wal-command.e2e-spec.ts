@@ -6,12 +6,12 @@ import { SegmentFile, type BatchOnDisk } from './harness/segment-file.js';
 
 const NOBODY = 65_534;
 const JOBS = 8;
-/** The job whose batch is damaged: neither the first nor the last of its segment. */
+/** The job whose batch is damaged. It is neither the first nor the last in its segment. */
 const HIT = 1;
-/** All of them together overfill a pipe, and no segment takes more than a few. */
+/** Together, the payloads overflow a pipe, and a segment holds only a few of them. */
 const PAYLOAD = 'x'.repeat(20_000);
 const API = ['--role', 'api', '--wal-segment-bytes', '65536'];
-/** The service is a bundle: loading the part of it that holds Nest ends the process. */
+/** The service is a bundle. This makes the process exit if it loads the chunk that contains Nest. */
 const HOOK = `export const load = async (url, context, next) => {
   const module = await next(url, context);
   if (String(module.source).includes('NestFactoryStatic')) throw new Error('Nest was loaded');
@@ -25,7 +25,7 @@ const WITHOUT_FRAMEWORKS = [
 const original = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let sound: string;
-/** Where each job was put. */
+/** The location of each job in the WAL. */
 let places: readonly (BatchOnDisk & { readonly file: string })[];
 
 beforeAll(async () => {
@@ -58,7 +58,7 @@ function jobBatches(dir: string): (BatchOnDisk & { file: string })[] {
   );
 }
 
-/** A copy of the folder with this done to the segment that holds the job. */
+/** Copies the data directory and applies a change to the segment that contains the job. */
 function damaged(job: number, damage: (segment: SegmentFile, place: BatchOnDisk) => Buffer | void, name = 'data'): string {
   const dir = join(orchd.folder(), name);
   cpSync(sound, dir, { recursive: true });
@@ -90,7 +90,7 @@ async function wal(...args: string[]): Promise<ServiceProcess & { code: number |
   return Object.assign(process, { code: (await process.exited).code });
 }
 
-/** The same, and the folder is as it was, to the byte and the time. */
+/** Runs the command, and also expects the contents and timestamps of the directory to be unchanged. */
 async function look(command: string, dir: string, ...more: string[]): Promise<ServiceProcess & { code: number | null }> {
   const before = contents(dir);
   const process = await wal(command, dir, ...more);
@@ -98,7 +98,7 @@ async function look(command: string, dir: string, ...more: string[]): Promise<Se
   return process;
 }
 
-/** What a person gets who copies the command from the message, with a folder of their own for the last word. */
+/** Runs the command from the message as a user would, with `newDir` in place of the final placeholder. */
 async function runPrinted(text: string, newDir: string): Promise<number | null> {
   const printed = /orchd wal salvage .*$/m.exec(text)![0].replace(/NEW_\w+$/, `'${newDir}'`);
   const shell = `node=$0 main=$1; orchd() { "$node" "$main" "$@"; }; ${printed}`;
@@ -113,19 +113,19 @@ async function idsIn(dataDir: string): Promise<string[]> {
 const ids = Array.from({ length: JOBS }, (_, n) => `job-${n}`);
 
 describe('orchd wal verify', () => {
-  it('takes a log that was killed for whole', async () => {
+  it('reports the WAL of a killed process as intact', async () => {
     const { code, stdout, stderr } = await look('verify', whole());
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toMatch(/: whole\. \d+ records in \d+ batches, \d+ segments\n$/);
   });
 
-  it('names the place of a torn tail, which is no damage', async () => {
+  it('reports the location of a torn tail, which does not count as damage', async () => {
     const { code, stdout } = await look('verify', torn());
     expect(code).toBe(0);
     expect(stdout).toContain(`torn tail. ${places[JOBS - 1]!.file}, offset ${places[JOBS - 1]!.offset}: `);
   });
 
-  it('names the place of damage as a start does, and prints a salvage command that a shell can run', async () => {
+  it('reports the location of damage as startup does, and prints a salvage command that a shell can run', async () => {
     const dir = corrupt("it's here");
     const { code, stdout } = await look('verify', dir);
     const place = `${places[HIT]!.file}, offset ${places[HIT]!.offset}: record ${places[HIT]!.first} is damaged`;
@@ -139,7 +139,7 @@ describe('orchd wal verify', () => {
     expect(await idsIn(to)).toEqual(ids.toSpliced(HIT, 1));
   });
 
-  it('refuses a record that only a newer orchd can read, as a start does', async () => {
+  it('rejects a record that only a newer orchd can read, as startup does', async () => {
     let end = 0;
     const dir = damaged(JOBS - 1, (segment) => {
       end = segment.end;
@@ -167,14 +167,14 @@ describe('orchd wal dump', () => {
       .split('\n')
       .map((line) => JSON.parse(line) as Line);
 
-  /** The payload of a job stands behind its array. */
+  /** The payload of a job follows its array. */
   const recordIn = (line: string) => {
     const [array, payload] = line.split('\t');
     const fields = JSON.parse(array!) as unknown[];
     return payload === undefined ? fields : fields.with(4, payload);
   };
 
-  it('prints every record with its place', async () => {
+  it('prints every record with its location', async () => {
     const dump = await look('dump', whole());
     expect({ code: dump.code, stderr: dump.stderr }).toEqual({ code: 0, stderr: '' });
     const expected = segmentsOf(sound).flatMap(({ path, batches }, index) =>
@@ -193,7 +193,7 @@ describe('orchd wal dump', () => {
     expect(linesOf(dump)).toEqual(expected);
   });
 
-  it('goes on behind damage, and tells of it on stderr', async () => {
+  it('continues past damage, and reports it on stderr', async () => {
     const dump = await look('dump', corrupt());
     const { file, offset, end } = places[HIT]!;
     expect(dump.code).toBe(0);
@@ -202,7 +202,7 @@ describe('orchd wal dump', () => {
     expect(jobs.map(({ record }) => record[1])).toEqual(ids.toSpliced(HIT, 1));
   });
 
-  it('ends in silence when its reader has seen enough', async () => {
+  it('exits silently when its reader closes the pipe', async () => {
     const shell = '{ "$0" "$@"; echo "exit $?" >&2; } | head -n 1';
     const process = orchd.launchBare({ wrapper: ['sh', '-c', shell], flags: ['wal', 'dump', whole()] });
     await process.exited;
@@ -212,7 +212,7 @@ describe('orchd wal dump', () => {
 });
 
 describe('orchd wal salvage', () => {
-  it('as the refused start prints it, copies all but what is damaged', async () => {
+  it('copies everything except the damage, when it is run as the failed startup printed it', async () => {
     const dir = corrupt();
     const { LOCK: _held, ...before } = contents(dir);
     const start = orchd.launch({ dataDir: dir, flags: API });
@@ -235,7 +235,7 @@ describe('orchd wal salvage', () => {
     expect(stdout).toContain(`${to}: whole. `);
   });
 
-  it('writes neither into a folder that holds a log nor into the one it reads', async () => {
+  it('writes neither into a directory that contains a WAL nor into the one it reads', async () => {
     const dir = corrupt();
     const other = whole();
     const untouched = contents(other);
@@ -248,11 +248,11 @@ describe('orchd wal salvage', () => {
   });
 });
 
-describe('a folder that orchd wal cannot use', () => {
+describe('a directory that orchd wal cannot use', () => {
   const commands = ['verify', 'dump', 'salvage'];
   const target = (command: string) => (command === 'salvage' ? ['--to', join(orchd.folder(), 'saved')] : []);
 
-  it.each(commands)('%s: because an orchd runs on it is exit 75, and that one goes on', async (command) => {
+  it.each(commands)('%s: exits with code 75 if an orchd is running on it, and that orchd keeps running', async (command) => {
     const dataDir = whole();
     const service = await orchd.start({ dataDir, flags: API });
     const { code, stdout, stderr } = await wal(command, dataDir, ...target(command));
@@ -263,7 +263,7 @@ describe('a folder that orchd wal cannot use', () => {
     await new JobClient(service).accepted({ id: 'later', type: 't' });
   });
 
-  it.each(commands)('%s: because it is not there, holds no log or is a file is exit 78, and nothing is made', async (command) => {
+  it.each(commands)('%s: exits with code 78 and creates nothing if it is missing, contains no WAL or is a file', async (command) => {
     const empty = orchd.folder();
     const file = join(whole(), places[0]!.file);
     for (const dir of [join(empty, 'none'), empty, file]) {
@@ -276,13 +276,13 @@ describe('a folder that orchd wal cannot use', () => {
 });
 
 describeWith([ROOT], 'orchd wal as another user', () => {
-  it('without the right to read the folder is exit 74', async () => {
+  it('exits with code 74 without read permission on the directory', async () => {
     const process = orchd.launchBare({ flags: ['wal', 'verify', whole()], uid: NOBODY });
     expect(await process.exited).toEqual({ code: 74, signal: null });
     expect(process.stderr).toMatch(/^orchd: Cannot read .*\n$/);
   });
 
-  it('needs no right to write', async () => {
+  it('needs no write permission', async () => {
     const dir = whole();
     for (const name of readdirSync(dir)) chmodSync(join(dir, name), 0o444);
     for (const folder of [dir, join(dir, '..')]) chmodSync(folder, 0o555);
@@ -292,9 +292,9 @@ describeWith([ROOT], 'orchd wal as another user', () => {
   });
 });
 
-describe('the words of orchd wal', () => {
+describe('the arguments of orchd wal', () => {
   it.each([[['fix', 'data']], [['verify']], [['salvage', 'data']], [['dump', 'data', '--to', 'x']]])(
-    '%j are refused: exit 78',
+    '%j are rejected with exit code 78',
     async (args) => {
       const { code, stdout, stderr } = await wal(...args);
       expect({ code, stdout }).toEqual({ code: 78, stdout: '' });
@@ -302,7 +302,7 @@ describe('the words of orchd wal', () => {
     },
   );
 
-  it('--help is printed to stdout: exit 0', async () => {
+  it('--help prints to stdout and exits with code 0', async () => {
     const { code, stdout } = await wal('--help');
     expect(code).toBe(0);
     expect(stdout).toContain('orchd wal salvage DIR --to NEW_DIR');

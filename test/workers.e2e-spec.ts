@@ -16,7 +16,7 @@ import { JobClient } from './harness/job-client.js';
 const WORKERS = 4;
 const HB_TIMEOUT_MS = 100;
 
-/** Most tests share a service, and look at their own jobs only. */
+/** Most tests share one service and check only their own jobs. */
 const shared = new ServiceFixture('file');
 const orchd = new ServiceFixture();
 let service: ServiceProcess;
@@ -45,7 +45,7 @@ function finished(ids: readonly string[]): Promise<JobView[]> {
   });
 }
 
-/** Looks at `/stats` again and again until the promise resolves. */
+/** Polls `/stats` until the promise resolves. */
 async function watched(until: Promise<unknown>): Promise<StatsView[]> {
   const looks: StatsView[] = [];
   let over = false;
@@ -56,9 +56,9 @@ async function watched(until: Promise<unknown>): Promise<StatsView[]> {
 }
 
 describe('jobs', () => {
-  it('are all completed, each by one start, and never more at once than there are workers', async () => {
+  it('all complete with one start each, and never more run at once than there are workers', async () => {
     const ids = await enqueue(300, { work_ms: 5 });
-    // In Redis a job is active until its ack has got there; its worker has gone on by then.
+    // In Redis, a job is active until its ack arrives. By then, its worker has started the next job.
     const most = SUITE_STORAGE === 'wal' ? WORKERS : 2 * WORKERS;
     for (const { active } of await watched(finished(ids))) expect(active).toBeLessThanOrEqual(most);
     const found = await all(ids);
@@ -66,7 +66,7 @@ describe('jobs', () => {
     for (const job of found) expect(job).toMatchObject({ state: 'done', starts: 1, attempts: 0, requeues: 0 });
   });
 
-  it('that always fail are dead after their attempts: five, or as many as they say', async () => {
+  it('that always fail are dead after their last attempt: the fifth, unless they set their own limit', async () => {
     const { retried } = await statsOf(service);
     const usual = await jobs.accepted({ work_ms: 1, fail_prob: 1 });
     const single = await jobs.accepted({ work_ms: 1, fail_prob: 1, max_attempts: 1 });
@@ -75,12 +75,12 @@ describe('jobs', () => {
     expect(await statsOf(service)).toMatchObject({ retried: retried + 4 });
   });
 
-  it('that work for five heartbeat time-outs, and beat, are started once', async () => {
+  it('that run for five heartbeat timeouts and send heartbeats are started only once', async () => {
     const ids = await enqueue(2 * WORKERS, { work_ms: 5 * HB_TIMEOUT_MS });
     for (const job of await finished(ids)) expect(job).toMatchObject({ state: 'done', starts: 1, requeues: 0 });
   });
 
-  it('are not taken away because the whole process stood still for ten heartbeat time-outs', async () => {
+  it('are not requeued because the whole process was frozen for ten heartbeat timeouts', async () => {
     const ids = await enqueue(WORKERS, { work_ms: 15 * HB_TIMEOUT_MS });
     await eventually('all to run', async () => (await statsOf(service)).active === ids.length);
     service.signal('SIGSTOP');
@@ -89,7 +89,7 @@ describe('jobs', () => {
     for (const job of await finished(ids)) expect(job).toMatchObject({ state: 'done', starts: 1, requeues: 0 });
   });
 
-  it('that exceed their timeout_ms are failed, although they beat, and their workers replaced', async () => {
+  it('that exceed their timeout_ms fail despite heartbeats, and their workers are replaced', async () => {
     const { workers } = await statsOf(service);
     const id = await jobs.accepted({ type: 'simulated', payload: { work_ms: 600_000 }, timeout_ms: 50, max_attempts: 2 });
     expect(await jobs.reached(id, 'dead')).toMatchObject({ attempts: 2, starts: 2, error: { code: 'timeout' } });
@@ -98,7 +98,7 @@ describe('jobs', () => {
 });
 
 describe('a hung worker', () => {
-  it('is replaced, and its job requeued or given up, while there are never more workers than configured', async () => {
+  it('is replaced and its job is requeued or marked dead, without exceeding the configured number of workers', async () => {
     const before = await statsOf(service);
     const hanging = await enqueue(2 * WORKERS, { hang_prob: 1, max_requeues: 2 });
     const good = await enqueue(100, { work_ms: 5 });
@@ -117,7 +117,7 @@ describe('a hung worker', () => {
     });
   });
 
-  it('gives its job to another one, again and again until it is done', async () => {
+  it('loses its job to another worker, repeatedly, until the job is done', async () => {
     const ids = await enqueue(8, { hang_prob: 0.5, work_ms: 1, max_requeues: 1000 });
     for (const { state, starts, requeues } of await finished(ids)) {
       expect(state).toBe('done');
@@ -137,7 +137,7 @@ describe('a hung worker', () => {
 });
 
 describe('DELETE', () => {
-  it('keeps a ready job from ever being started, and stops a hung one after a second of grace', async () => {
+  it('prevents a ready job from starting, and stops a hung job after a grace period of one second', async () => {
     const patient = await orchd.start({ flags: ['--workers', '1', '--hb-timeout-ms', '600000'] });
     const patientJobs = new JobClient(patient);
     const hung = await patientJobs.accepted({ hang_prob: 1 });
@@ -156,8 +156,8 @@ describe('DELETE', () => {
   });
 });
 
-describe('a process that is killed with a job', () => {
-  it('costs the job no attempt, also when it was the last one', async () => {
+describe('a process that is killed while it runs a job', () => {
+  it('does not use up an attempt of the job, even the last one', async () => {
     const dataDir = orchd.folder();
     const doomed = await orchd.start({ dataDir });
     const before = new JobClient(doomed);

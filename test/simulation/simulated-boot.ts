@@ -19,11 +19,14 @@ export interface Surroundings {
   readonly segmentBytes: number;
 }
 
-/** One process of a round: storage, pool and queue on the round's disk and clock, with handlers that work, fail, hang, or give up at random. */
+/**
+ * One process of a round. It runs a storage, a pool and a queue on the disk and clock of the round, with handlers that succeed, fail, hang
+ * or give up at random.
+ */
 export class SimulatedBoot {
   readonly fs: MemoryFileSystem;
   readonly queue: QueueService;
-  /** The process is no more; what its remains still say is heard by nobody. */
+  /** Whether the process has died. Anything that its leftover objects report afterwards is ignored. */
   dead = false;
   /** From now on every handler succeeds. */
   kind = false;
@@ -51,7 +54,10 @@ export class SimulatedBoot {
     this.#pool.start();
   }
 
-  /** Ends in order, or clears away what a crash has left. Time passes until it is over. On a disk that may fail, close may say that it did. */
+  /**
+   * Shuts down gracefully, or cleans up after a crash, advancing the clock until that is done. On a faulty disk, `close` may report the
+   * failure.
+   */
   async end(diskMayFail = false): Promise<void> {
     let over = false;
     const ended = this.#pool
@@ -65,7 +71,7 @@ export class SimulatedBoot {
     await ended;
   }
 
-  /** Lets time pass, and everything happen that it brings about. */
+  /** Advances the clock and runs everything that becomes due. */
   async pass(ms: number): Promise<void> {
     this.world.clock.advance(ms);
     for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
@@ -85,14 +91,14 @@ export class SimulatedBoot {
     return { epoch: ctx.epoch };
   }
 
-  /** Hangs, and comes back when the job may long be somebody else's. */
+  /** Hangs, and resumes when another worker may have long since taken over the job. */
   #silence(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.world.clock.setTimer(ms, resolve);
     });
   }
 
-  /** Beats often enough, until the work is done or nobody wants it any more. */
+  /** Sends heartbeats in time, until the work is done or aborted. */
   async #workFor(ms: number, ctx: JobContext): Promise<void> {
     for (let left = ms; left > 0 && !ctx.signal.aborted; left -= HB_TIMEOUT_MS / 2) {
       await new Promise<void>((resolve) => {
@@ -104,7 +110,7 @@ export class SimulatedBoot {
   }
 }
 
-/** R15: the answers that promise that nothing was done. */
+/** Whether the error guarantees that nothing was changed (R15). */
 export function isRefusal(error: unknown): boolean {
   return (['storage_unavailable', 'storage_full', 'storage_busy', 'draining', 'starting', 'not_open', 'conflict'] as const).some((code) =>
     hasCode(error, code),

@@ -3,7 +3,7 @@ import type { JobRecord } from '@orchd/storage';
 
 type Fate = 'sent' | 'acked' | 'refused' | 'unknown';
 
-/** What one client knows of one job: what it asked for, what it was answered, and what it was shown since. */
+/** What a client knows about one job: its request, the response, and what it has read since. */
 interface Line {
   readonly payload: string;
   fate: Fate;
@@ -12,7 +12,7 @@ interface Line {
   delivered: number;
 }
 
-/** The client's side of a round: written before every request and after every answer, and held against what the storage says later. */
+/** The client's record of a round. It is updated before every request and after every response, and later compared with the storage. */
 export class SimulatedLedger {
   readonly #lines = new Map<string, Line>();
 
@@ -28,19 +28,19 @@ export class SimulatedLedger {
     this.#lines.set(id, { payload, fate: 'sent', seen: null, delivered: 0 });
   }
 
-  /** An answer came. One to a repeated request does not take back an earlier one. */
+  /** Records a response. The response to a repeated request does not override an earlier one. */
   answered(id: string, fate: Exclude<Fate, 'sent'>): void {
     const line = this.#lines.get(id)!;
     if (line.fate === 'acked' || (line.fate === 'unknown' && fate === 'refused')) return;
     line.fate = fate;
   }
 
-  /** A call that waits for an answer when the process dies will never have one. */
+  /** A call that is pending when the process dies never gets a response. */
   hungUp(): void {
     for (const line of this.#lines.values()) if (line.fate === 'sent') line.fate = 'unknown';
   }
 
-  /** A handler was entered. I4: epochs rise with every delivery, over every crash. */
+  /** Records that a handler started. Epochs must increase with every delivery, even across crashes (I4). */
   delivered(id: string, epoch: number): void {
     const line = this.#lines.get(id);
     assert.ok(line, `a handler got ${id}, which nobody has sent`);
@@ -48,13 +48,13 @@ export class SimulatedLedger {
     line.delivered = epoch;
   }
 
-  /** The job was acknowledged or shown: it can never be gone again. */
+  /** Whether the job was acknowledged or shown, after which it must never disappear. */
   isKnown(id: string): boolean {
     const { fate, seen } = this.#lines.get(id)!;
     return fate === 'acked' || seen !== null;
   }
 
-  /** A reader was shown a job, or that there is none. */
+  /** Records the result of a read, which is either a job or its absence. */
   shown(id: string, record: JobRecord | null): void {
     const line = this.#lines.get(id)!;
     const before = line.seen;

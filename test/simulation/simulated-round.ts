@@ -10,20 +10,20 @@ import { SimulatedLedger } from './simulated-ledger.js';
 
 const STEPS_OF_A_BOOT = 30;
 const MOST_BOOTS = 4;
-/** I/O calls within which a fault strikes, counted from the start of the process: opening takes some 30 of them. */
+/** A fault occurs within this many I/O calls from the start of the process. Opening the storage takes about 30 of them. */
 const FAULT_WITHIN_CALLS = 150;
 /** Far more time than any chain of retries takes. */
 const HEALING_STEPS = 3000;
 
-/** A sync that fails late has let time pass, and more calls come, before it does. */
+/** With `late EIO`, time passes and more calls arrive before the sync fails. */
 type Fault = 'none' | 'power cut' | 'kill' | 'EIO' | 'late EIO' | 'short' | 'full';
 const FAULTS: readonly Fault[] = ['none', 'power cut', 'power cut', 'kill', 'EIO', 'late EIO', 'short', 'full'];
-/** Turns of the event loop that a sync on a slow disk takes at most. */
+/** The maximum number of event loop turns that a sync takes on a slow disk. */
 const SLOW_SYNC_TURNS = 6;
 
 /**
- * One round: a disk, a clock, a client, and a few processes one after the other that die in various ways, all driven by one seed. At the end
- * one process runs without faults until everything is final, and the client's ledger is held against what is there (I1-I7).
+ * One round has a disk, a clock, a client, and a series of processes that die in various ways, all driven by one seed. The last process
+ * runs without faults until every job has finished, and then the client's ledger is compared with the storage (I1-I7).
  */
 export class SimulatedRound {
   readonly #random: () => number;
@@ -41,7 +41,7 @@ export class SimulatedRound {
     this.#segmentBytes = 4096 * (1 + this.#below(4));
   }
 
-  /** What happened, for a failure. */
+  /** The events of the round, for the failure message. */
   get trace(): readonly string[] {
     return this.#trace;
   }
@@ -66,12 +66,12 @@ export class SimulatedRound {
     this.#disk.capacityBytes = Infinity;
     this.#say(boot.dead ? 'the process is dead' : 'the process ends in order');
     await boot.end(fault !== 'none');
-    this.#disk.capacityBytes = Infinity; // it may have become full only now
+    this.#disk.capacityBytes = Infinity; // The disk may have become full only now.
     this.#ledger.hungUp();
-    if (fault !== 'none') this.#disk.kill(); // a process that saw its disk fail has let go of nothing in order
+    if (fault !== 'none') this.#disk.kill(); // A process whose disk failed has not released anything cleanly.
   }
 
-  /** The n-th I/O call of the process brings the fault. */
+  /** Schedules the fault for a random I/O call of the process. */
   #arm(boot: SimulatedBoot, fault: Fault): void {
     const strikesAt = 1 + this.#below(FAULT_WITHIN_CALLS);
     this.#say(`a process starts; ${fault} at I/O call ${strikesAt}`);
@@ -80,7 +80,7 @@ export class SimulatedRound {
     boot.fs.gate = async () => {
       for (let turns = this.#below(slowest + 1); turns > 0; turns--) await setImmediate();
       if (!syncFails) return;
-      syncFails = false; // as Linux has it: the next one succeeds, without what this one has lost
+      syncFails = false; // As on Linux, the next sync succeeds without the data that this one lost.
       throw Object.assign(new Error('EIO: a sync'), { code: 'EIO' });
     };
     boot.fs.fault = ({ number }) => {
@@ -141,13 +141,13 @@ export class SimulatedRound {
   #read(boot: SimulatedBoot): void {
     const id = this.#someId();
     if (id === undefined) return;
-    // What is acknowledged or shown only while this reader waits for its answer may well be unknown to it.
+    // This read may miss a job that is first acknowledged or shown while the read is pending.
     const known = this.#ledger.isKnown(id);
     boot.storage.get(id).then(
       (record) => {
         if (!boot.dead && (known || record !== null)) this.#observe(id, record);
       },
-      () => undefined, // 503: nothing was shown
+      () => undefined, // The read failed with a 503, so nothing was shown.
     );
   }
 
@@ -190,7 +190,7 @@ export class SimulatedRound {
     assert.deepEqual(await boot.storage.counts(), recount, 'the counts equal a recount (I7)');
   }
 
-  /** Runs also where nobody waits for it, so a failure is kept for the end of the round. */
+  /** Also runs when nothing awaits it, so a failure is saved for the end of the round. */
   #observe(id: string, record: JobRecord | null): void {
     try {
       this.#ledger.shown(id, record);

@@ -1,13 +1,13 @@
 import { SimulatedRound } from './simulated-round.js';
 
 const FIRST_SEED = Number(process.env.ORCHD_SIM_SEED ?? 1);
-/** `npm run simulate` runs 2,000. */
+/** `npm run simulate` runs 2,000 rounds. */
 const ROUNDS = Number(process.env.ORCHD_SIM_ROUNDS ?? 500);
-/** The end of a long story is what one looks at. */
+/** Only the last events of a long round are useful for debugging. */
 const TRACE_LINES = 80;
 
 describe('a simulated queue on a simulated disk', () => {
-  it(`keeps every promise in ${ROUNDS} rounds from seed ${FIRST_SEED} on`, async () => {
+  it(`upholds every invariant in ${ROUNDS} rounds, starting from seed ${FIRST_SEED}`, async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed++) {
       const round = new SimulatedRound(seed);
       await round.run().catch((cause: unknown) => {
