@@ -32,7 +32,7 @@ it('formats timestamps relative to now', () => {
   ]);
 });
 
-it('keeps all that is filtered in the address, also in links from before there were views', () => {
+it('keeps every filter in the URL, and supports links that predate views', () => {
   const address = { view: 'jobs', state: 'dead', text: 'a&b=#é …', job: 'x:1' } as const;
   expect(readAddress(linkTo(address))).toEqual(address);
   expect(readAddress('#state=dead&queue=mail')).toEqual({ view: 'jobs', state: 'dead', queue: 'mail' });
@@ -96,7 +96,7 @@ it('offers to pause a queue whose jobs die, and to resume it after that', () => 
   expect(dying(true)).toMatchObject({ queue: 'mail', isPaused: true, text: expect.stringContaining('No more jobs will die') });
 });
 
-it('retries the jobs of a group alone, though a search for its text finds more', () => {
+it('retries only the jobs of a group, although a search for its text finds more', () => {
   const groups = ['code 1', 'code … of …', 'code 7 of 7', ''].map((error) => group({ error }));
   const taken = (index: number) =>
     ['code 1', 'code 10', 'code 2 of 3\n at x', 'code 7 of 7', ''].filter(groupMatcher(groups[index]!, groups));
@@ -130,7 +130,7 @@ it('adds up what the processes behind a proxy report, minute by minute', () => {
   expect(mergeActivity(report('b', MIN, [10, 20, 30]), NOW + 3 * MIN).done).toEqual([10, 20, 30]);
 });
 
-it('moves no row under the pointer: new ones wait, changed ones change, gone ones are marked', () => {
+it('keeps rows in place: holds back new jobs, updates changed ones and marks missing ones', () => {
   const job = (id: string, state = 'ready') => ({ id, state }) as ListedJobDto;
   const page = (...jobs: ListedJobDto[]) => ({ jobs, next_cursor: null });
   const first = keepRows(null, page(job('b'), job('a')));

@@ -7,8 +7,8 @@ function ask(headers: Record<string, string>, { method = 'POST', tokens = [] as 
   return accessProblem({ method, headers: { host: 'x:8080', ...headers } }, tokens)?.code ?? null;
 }
 
-describe('a page of another origin', () => {
-  it('may look and change nothing', () => {
+describe('a page from another origin', () => {
+  it('can read but cannot change anything', () => {
     for (const site of ['cross-site', 'same-site'])
       expect(['POST', 'DELETE', 'GET'].map((method) => ask({ 'sec-fetch-site': site }, { method }))).toEqual([
         'foreign_origin',
@@ -20,7 +20,7 @@ describe('a page of another origin', () => {
   });
 });
 
-describe('the page of the service itself may act', () => {
+describe('a page from the service itself can make changes', () => {
   it.each([
     { 'sec-fetch-site': 'same-origin' },
     { 'sec-fetch-site': 'none' },
@@ -29,7 +29,7 @@ describe('the page of the service itself may act', () => {
     { origin: 'http://jobs.test:81', 'x-forwarded-host': 'Jobs.test:81, inner' },
     { origin: 'http://jobs.test', host: 'jobs.test:80' },
     { origin: 'https://jobs.test', host: 'jobs.test:443' },
-  ] as Record<string, string>[])('behind proxies that pass its host on: %j', (headers) => {
+  ] as Record<string, string>[])('behind proxies that forward its host: %j', (headers) => {
     expect(ask(headers)).toBeNull();
   });
 

@@ -3,7 +3,7 @@ import { Activity } from './activity.js';
 
 const MINUTE = 60_000;
 
-it('tells of the last sixty minutes, the present one last', () => {
+it('reports the last sixty minutes, with the current one last', () => {
   let now = 1000 * MINUTE + 5;
   const activity = new Activity(() => now);
   activity.ended('mail', 'done');
@@ -18,7 +18,7 @@ it('tells of the last sixty minutes, the present one last', () => {
   expect(activity.lastHour().died[58]).toBe(1);
 });
 
-it('begins anew where the clock was set back', () => {
+it('starts over when the clock is set back', () => {
   let now = 1000 * MINUTE;
   const activity = new Activity(() => now);
   activity.ended('mail', 'done');
@@ -29,7 +29,7 @@ it('begins anew where the clock was set back', () => {
   expect(activity.lastHour().done).toEqual(new Array(60).fill(0));
 });
 
-it('tells of one queue, or of all together', () => {
+it('reports one queue, or all queues combined', () => {
   const activity = new Activity(() => 1000 * MINUTE);
   for (const queue of ['mail', 'mail', 'bills']) activity.ended(queue, 'done');
   expect(['mail', 'bills', 'other', undefined].map((queue) => activity.lastHour(queue).done[59])).toEqual([2, 1, 0, 3]);

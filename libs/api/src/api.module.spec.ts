@@ -66,7 +66,7 @@ describe.each([
   ['Fastify', () => new FastifyAdapter()],
   ['Express', () => new ExpressAdapter()],
 ])('the API in an application on %s', (_name, adapter) => {
-  it('takes, shows and repeats jobs below its path, for requests with the token', async () => {
+  it('accepts, shows and deduplicates jobs under its path, for requests with the token', async () => {
     const call = await mount(adapter(), { path: '/orchd', token: TOKEN });
     const authorization = `Bearer ${TOKEN}`;
     const job = { type: 'email.send', payload: { to: 'ada@example.org' } };
@@ -89,7 +89,7 @@ describe.each([
     expect(wrong).toMatchObject({ status: 400, body: { fields: { type: 'is required', priority: 'must be an integer 0..9' } } });
   });
 
-  it('has its page, its figures and its description there too', async () => {
+  it('serves its dashboard, metrics and OpenAPI document under that path too', async () => {
     const call = await mount(adapter(), { path: 'orchd', token: TOKEN });
     const authorization = `Bearer ${TOKEN}`;
     expect((await call('GET', '/orchd/dashboard')).text).toContain('<!doctype html>');
@@ -105,7 +105,7 @@ describe.each([
     ]);
   });
 
-  it('asks the guards of the application, and lets no foreign page act', async () => {
+  it('applies the guards of the application, and rejects changes from other origins', async () => {
     const call = await mount(adapter(), { guards: [WordGuard], imports: [DoorModule] });
     expect(await call('GET', '/stats')).toMatchObject({ status: 403, body: { code: 'forbidden' } });
     expect((await call('GET', '/stats', undefined, { word: 'friend' })).status).toBe(200);
@@ -119,7 +119,7 @@ describe.each([
   });
 });
 
-it('is not mounted for everybody by mistake', () => {
+it('cannot be mounted without access control by mistake', () => {
   expect(() => OrchdApiModule.forRoot({ token: '' })).toThrow('token: must be set');
   for (const token of ['short', `${TOKEN}\n`]) expect(() => OrchdApiModule.forRoot({ token })).toThrow('token: must have 16');
   expect(() => OrchdApiModule.forRoot({ path: '/x' } as OrchdApiOptions)).toThrow('token: must be set');

@@ -10,7 +10,7 @@ function dead(message: string, ago = 0, type = 'mail.send'): Job {
   return { queue: 'mail', type, finishedAt, error: { code: 'failed', message, at: finishedAt } } as Job;
 }
 
-it('groups by queue, type and first line, and tells since when it is new', () => {
+it('groups by queue, type and first line, and reports when a new group first appeared', () => {
   const jobs = [
     dead('SMTP 535\n  at a', 10),
     dead('SMTP 535\n  at b', 5),
@@ -34,12 +34,12 @@ it('groups by queue, type and first line, and tells since when it is new', () =>
   ]);
 });
 
-it('makes one group of errors that differ by numbers and ids alone', () => {
+it('groups errors that differ only by numbers and IDs', () => {
   const jobs = Array.from({ length: 40 }, (_, i) => dead(`user ${i} of 018f-${'a1b2c3d4'.repeat(2)}${i} is gone after ${i}.5 s`));
   expect(groupDeadJobs(jobs, NOW)).toMatchObject([{ jobs: 40, error: 'user … of … is gone after … s' }]);
 });
 
-it('tells codes that come again and again from numbers that come once', () => {
+it('distinguishes recurring error codes from numbers that appear once', () => {
   const jobs = [1, 1, 1, 2, 2, 77, 78].map((code) => dead(`code ${code}`));
   expect(groupDeadJobs(jobs, NOW).map(({ error, jobs }) => [error, jobs])).toEqual([
     ['code 1', 3],
@@ -48,7 +48,7 @@ it('tells codes that come again and again from numbers that come once', () => {
   ]);
 });
 
-it('makes one group of errors that differ by an address or a name', () => {
+it('groups errors that differ only by an address or a name', () => {
   const names = ['ada', 'bob', 'cleo', 'dan', 'eve', 'fay'];
   const jobs = names.flatMap((name) => [dead(`relay denied for <${name}@example.org>`), dead(`no folder of ${name} here`)]);
   expect(groupDeadJobs([...jobs, dead('no space')], NOW).map(({ error, jobs }) => [error, jobs])).toEqual([
@@ -65,12 +65,12 @@ it('keeps errors apart that have little more than their first word in common', (
   expect(groupDeadJobs(jobs, NOW)).toHaveLength(5);
 });
 
-it('puts what dies now before larger groups of the past', () => {
+it('lists groups whose jobs are dying now before larger, older groups', () => {
   const jobs = [...new Array<Job>(100).fill(dead('old', 2 * HOUR)), dead('new')];
   expect(groupDeadJobs(jobs, NOW).map(({ error }) => error)).toEqual(['new', 'old']);
 });
 
-it('knows jobs that say nothing of their end', () => {
+it('handles jobs that have no error and no finish time', () => {
   expect(groupDeadJobs([{ ...dead(''), error: null, finishedAt: null }], NOW)).toMatchObject([
     { error: '', jobs: 1, last_hour: 0, last_at: 0 },
   ]);

@@ -5,8 +5,8 @@ import { ERROR_STATUS, errorAnswer } from './error-answer.js';
 import { HttpProblem, invalidField, invalidFields, type HttpErrorCode } from './http-problem.js';
 import { openApiDocument } from './openapi.js';
 
-describe('an error answer', () => {
-  it('names the field of a refused argument as HTTP writes it', () => {
+describe('an error response', () => {
+  it('uses the HTTP name of an invalid field', () => {
     const { body } = errorAnswer(new InvalidArgumentError('backoff.baseMs', 'must be an integer'));
     expect(body).toEqual({
       statusCode: 400,
@@ -36,7 +36,7 @@ describe('an error answer', () => {
     expect(errorAnswer(new OrchdError(code, 'why')).body).toEqual({ statusCode, code, message: 'why' });
   });
 
-  it.each(Object.entries(ERROR_STATUS))('for %s (%d) says when to come back exactly if it is a 503', (code, status) => {
+  it.each(Object.entries(ERROR_STATUS))('for %s (%d) has Retry-After if and only if it is a 503', (code, status) => {
     const { headers } = errorAnswer(new HttpProblem(code as HttpErrorCode, 'why'));
     expect('retry-after' in headers).toBe(status === 503);
   });
@@ -47,7 +47,7 @@ describe('an error answer', () => {
     [new HttpException('FST_ERR_CTP_BODY_TOO_LARGE', 413), 413, 'payload_too_large'],
     [new HttpException('FST_ERR_CTP_INVALID_MEDIA_TYPE', 415), 415, 'unsupported_media_type'],
     [Object.assign(new Error('FST_ERR_BAD_URL'), { statusCode: 400 }), 400, 'malformed_request'],
-  ])('for a refusal of the framework (%s) has its status and none of its words', (error, statusCode, code) => {
+  ])('for a framework error (%s) keeps its status but not its message', (error, statusCode, code) => {
     const { body } = errorAnswer(error);
     expect(body).toMatchObject({ statusCode, code });
     expect(body.message).not.toContain(error.message);
@@ -62,17 +62,17 @@ describe('an error answer', () => {
     0,
     { statusCode: 200 },
     new HttpException('secret', 500),
-  ])('for anything else (%p) is 500 and tells nothing of it', (error) => {
+  ])('for anything else (%p) is a 500 that reveals no details', (error) => {
     expect(errorAnswer(error)).toEqual({ body: { statusCode: 500, code: 'internal', message: 'internal error' }, headers: {} });
   });
 
-  it('keeps field names that are names of every object', () => {
+  it('keeps field names that are also properties of Object.prototype', () => {
     const { body } = errorAnswer(invalidField('__proto__', 'no'));
     expect(JSON.stringify(body)).toContain('"fields":{"__proto__":"no"}');
     expect(({} as { no?: unknown }).no).toBeUndefined();
   });
 
-  it('lists some of a great many problems', () => {
+  it('truncates a very long list of problems', () => {
     const refused = (count: number) =>
       errorAnswer(invalidFields(new Map(Array.from({ length: count }, (_, i) => [`jobs[${i}]`, 'must be a JSON object'])))).body;
     expect(refused(3)).toMatchObject({ message: 'jobs[0]: must be a JSON object (and 2 more)' });
@@ -80,7 +80,7 @@ describe('an error answer', () => {
     expect(Object.keys(refused(10_000).fields!)).toHaveLength(50);
   });
 
-  it('has one of the codes that the document of the API names', () => {
+  it('has one of the codes that the OpenAPI document lists', () => {
     expect(openApiDocument().components.schemas.Error).toMatchObject({ properties: { code: { enum: Object.keys(ERROR_STATUS).sort() } } });
   });
 });

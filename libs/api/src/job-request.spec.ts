@@ -11,7 +11,7 @@ const RULES: PayloadRules = {
   shortForm: { type: 'simulated', fields: FIELDS },
 };
 
-/** As it comes off the wire, so that `__proto__` is an own key. */
+/** Parses the body from JSON text, so that `__proto__` is an own key. */
 function request(json: string | object): JobRequest {
   return readJob(typeof json === 'string' ? JSON.parse(json) : json, RULES).request;
 }
@@ -30,29 +30,29 @@ function badFields(read: () => unknown): string[] {
 const GENERAL = { type: 'simulated', payload: {} };
 
 describe('the short form', () => {
-  it('stands for type and payload', () => {
+  it('expands to a type and a payload', () => {
     expect(request({ work_ms: 20, fail_prob: 0.2, hang_prob: 0.01 })).toMatchObject({
       type: 'simulated',
       payload: { work_ms: 20, fail_prob: 0.2, hang_prob: 0.01 },
     });
   });
 
-  it('needs one of its three fields; the others are 0', () => {
+  it('requires one of its three fields, and defaults the others to 0', () => {
     expect(request({ fail_prob: 1 })).toMatchObject({ type: 'simulated', payload: { work_ms: 0, fail_prob: 1, hang_prob: 0 } });
     expect(badFields(() => request({}))).toEqual(['type']);
   });
 
-  it('takes the fields that both forms share', () => {
+  it('accepts the fields that both forms share', () => {
     expect(request({ work_ms: 1, priority: 9, delay_ms: 5, queue: 'q' })).toMatchObject({ priority: 9, delayMs: 5, queue: 'q' });
   });
 
-  it.each(['type', 'payload'])('does not stand beside %s', (field) => {
+  it.each(['type', 'payload'])('cannot be combined with %s', (field) => {
     expect(badFields(() => request({ work_ms: 1, [field]: 'simulated' }))).toEqual([field]);
   });
 });
 
 describe('the general form', () => {
-  it('is handed on in the words of the library, what was left out left out', () => {
+  it('is converted to the field names of the library, and omitted fields stay omitted', () => {
     const sent = {
       id: 'a.b:c-d_1',
       type: 't',
@@ -83,12 +83,12 @@ describe('the general form', () => {
     expect(request({ type: 't' })).toEqual({ type: 't' });
   });
 
-  it.each([null, 0, '', false, [], {}, 'text'])('takes the payload %j', (payload) => {
+  it.each([null, 0, '', false, [], {}, 'text'])('accepts the payload %j', (payload) => {
     expect(request({ type: 't', payload }).payload).toEqual(payload);
   });
 });
 
-describe('a value of the right field is refused when it is wrong', () => {
+describe('an invalid value in a known field is rejected', () => {
   const NOT_INTEGERS = ['3', 1.5, NaN, Infinity, -Infinity, null, true, [], {}, [5], 2 ** 53, -1];
   const NOT_NAMES = [null, 1, true, [], {}, '', ' ', '../x', 'a/b', 'a\0b', 'ä', 'a b', '__proto__', '-a', 'a'.repeat(10_000)];
   const TABLE: [string, unknown[]][] = [
@@ -133,7 +133,7 @@ describe('a value of the right field is refused when it is wrong', () => {
   });
 });
 
-describe('the limits themselves are allowed', () => {
+describe('values at the limits are accepted', () => {
   it.each([
     { id: 'a'.repeat(128) },
     { type: 'a'.repeat(128) },
@@ -157,7 +157,7 @@ describe('the limits themselves are allowed', () => {
 
 describe('unknown fields', () => {
   it.each(['nope', '__proto__', 'constructor', 'hasOwnProperty', 'toString', 'isPrototypeOf', '__defineGetter__', ''])(
-    'are refused: %j',
+    'are rejected: %j',
     (field) => {
       for (const json of [`{"type":"t",${JSON.stringify(field)}:1}`, `{"work_ms":1,${JSON.stringify(field)}:1}`]) {
         expect(badFields(() => request(json))).toEqual([field]);
@@ -168,29 +168,29 @@ describe('unknown fields', () => {
     },
   );
 
-  it('are cut in the answer when their name is very long', () => {
+  it('are truncated in the response if their name is very long', () => {
     expect(badFields(() => request({ ...GENERAL, ['x'.repeat(10_000)]: 1 }))).toEqual([`${'x'.repeat(64)}...`]);
   });
 });
 
 describe('a body', () => {
-  it.each([undefined, null, [], [GENERAL], 'text', 1, true])('that is no object is refused: %j', (body) => {
+  it.each([undefined, null, [], [GENERAL], 'text', 1, true])('that is not an object is rejected: %j', (body) => {
     expect(badFields(() => readJob(body, RULES))).toEqual(['body']);
   });
 
-  it('is told every problem at once', () => {
+  it('has all its problems reported at once', () => {
     expect(badFields(() => request({ type: 1, priority: -1, nope: 1 })).sort()).toEqual(['nope', 'priority', 'type']);
   });
 });
 
-describe('the key of the header', () => {
-  it('stands for the field, in the request and in what is compared', () => {
+describe('the key in the header', () => {
+  it('is equivalent to the field, both in the request and when requests are compared', () => {
     const { request: job, sentAs } = readJob({ work_ms: 1 }, RULES, 'k');
     expect(job.dedupeKey).toBe('k');
     expect(sentAs).toEqual({ work_ms: 1, dedupe_key: 'k' });
   });
 
-  it('may stand beside the field only when they agree', () => {
+  it('can be combined with the field only if they are equal', () => {
     const body = { work_ms: 1, dedupe_key: 'k' };
     expect(readJob(body, RULES, 'k').request.dedupeKey).toBe('k');
     expect(badFields(() => readJob(body, RULES, 'other'))).toEqual(['dedupe_key']);
@@ -205,13 +205,13 @@ describe('a batch', () => {
     });
   }
 
-  it('is read in order, both forms mixed', async () => {
+  it('is read in order, and can mix both forms', async () => {
     const batch = await readBatch({ jobs: [{ work_ms: 1 }, { type: 't' }] }, RULES);
     expect(batch.map(({ request: { type } }) => type)).toEqual(['simulated', 't']);
     expect(batch.map(({ sentAs }) => sentAs)).toEqual([{ work_ms: 1 }, { type: 't' }]);
   });
 
-  it('is refused whole, with each bad field and its place', async () => {
+  it('is rejected as a whole, with each invalid field and its location', async () => {
     expect(await batchFields({ jobs: [{ work_ms: 1 }, { type: 't', priority: 10 }, null] })).toEqual(['jobs[1].priority', 'jobs[2]']);
   });
 
@@ -220,7 +220,7 @@ describe('a batch', () => {
     expect(await batchFields({ jobs: Array.from({ length: 10_001 }, () => ({ type: 't' })) })).toEqual(['jobs']);
   });
 
-  it('lets the event loop turn while it is read', async () => {
+  it('yields to the event loop while it is read', async () => {
     const reading = readBatch({ jobs: Array.from({ length: 10_000 }, () => ({ type: 't' })) }, RULES);
     let turns = 0;
     const count = () => {
@@ -238,7 +238,7 @@ describe('a batch', () => {
     [{ jobs: {} }, 'jobs'],
     [{ jobs: [] }, 'jobs'],
     [{ jobs: [GENERAL], queue: 'q' }, 'queue'],
-  ])('%j is refused', async (body, field) => {
+  ])('%j is rejected', async (body, field) => {
     expect(await batchFields(body)).toEqual([field]);
   });
 });

@@ -4,13 +4,13 @@ import { searchJobs, textFilter } from './job-search.js';
 
 const job = (id: string, message: string) => ({ id, type: 'mail.send', error: { code: 'failed', message, at: 0 } }) as Job;
 
-it('looks into type, id and error, in any case, with … for anything', () => {
+it('searches type, ID and error, ignores case, and treats … as a wildcard', () => {
   const one = job('a-77', 'User 12 of ACME is gone\n  at send');
   for (const text of ['MAIL.', 'a-77', 'user … gone', 'acme', '…']) expect([text, textFilter(text)(one)]).toEqual([text, true]);
   for (const text of ['user 13', 'gone … user', 'a-78']) expect([text, textFilter(text)(one)]).toEqual([text, false]);
 });
 
-it('gives pages that begin where the last one ended, each job once', async () => {
+it('returns consecutive pages that contain each job once', async () => {
   const all = Array.from({ length: 2500 }, (_, i) => job(`j${String(i).padStart(5, '0')}`, i % 5 === 0 ? 'timeout' : 'refused'));
   const list = ({ cursor = '', limit = 100 }) => {
     const rest = all.filter(({ id }) => id > cursor);

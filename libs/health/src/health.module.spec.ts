@@ -45,7 +45,7 @@ describe('HealthModule', () => {
     fixture = null;
   });
 
-  it('answers /healthz without a look at the storage', async () => {
+  it('serves /healthz without querying the storage', async () => {
     const { storage, get } = await application();
     storage.health = () => {
       throw new Error('the storage was touched');
@@ -53,7 +53,7 @@ describe('HealthModule', () => {
     expect(await get('/healthz')).toEqual({ status: 200, body: { status: 'ok' } });
   });
 
-  it('is ready with an open storage and workers, and names both', async () => {
+  it('is ready with an open storage and workers, and reports both', async () => {
     const { get } = await application([QueueModule.forRoot(), WorkerPoolModule.forRoot({ workers: 2 })]);
     const { status, body } = await get('/readyz');
     expect(status).toBe(200);
@@ -63,14 +63,14 @@ describe('HealthModule', () => {
     });
   });
 
-  it('is ready in a process without workers, and says so', async () => {
+  it('is ready in a process without workers, and reports that it has none', async () => {
     const { get } = await application([QueueModule.forRoot()]);
     const { status, body } = await get('/readyz');
     expect(status).toBe(200);
     expect(body.details.workers).toEqual({ status: 'up', message: 'no workers here' });
   });
 
-  it('needs nothing but a storage', async () => {
+  it('requires only a storage', async () => {
     const { get } = await application();
     expect((await get('/readyz')).status).toBe(200);
   });
@@ -98,7 +98,7 @@ describe('HealthModule', () => {
     expect((await get('/healthz')).status).toBe(200);
   });
 
-  it('shows how far the replay is, and is not ready before its end', async () => {
+  it('shows the progress of the replay, and is not ready until it has finished', async () => {
     const { storage, get } = await application();
     storage.unwell = { state: 'opening', writable: false, reason: 'replaying', replay: { done: 10, total: 40 } };
     const { status, body } = await get('/readyz');
@@ -114,7 +114,7 @@ describe('HealthModule', () => {
     expect((await get('/readyz')).status).toBe(200);
   });
 
-  it('is not ready while it drains, but alive', async () => {
+  it('is alive but not ready while it drains', async () => {
     const { app, get } = await application([QueueModule.forRoot(), WorkerPoolModule.forRoot()]);
     app.get(WorkerPool).drain();
     const { status, body } = await get('/readyz');
@@ -153,7 +153,7 @@ describe('HealthModule', () => {
     await module.close();
   });
 
-  it('turns a health() that throws into an answer', async () => {
+  it('still responds when health() throws', async () => {
     const { storage, get } = await application();
     storage.health = () => {
       throw new Error('gone');

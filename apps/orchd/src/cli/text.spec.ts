@@ -1,12 +1,12 @@
 import { age, firstLine, plain, table } from './text.js';
 
-describe('Texts on a terminal', () => {
-  it('show what would act on it', () => {
+describe('terminal text', () => {
+  it('escapes characters that would control the terminal', () => {
     expect(plain('a\u001b[2Jb\u202ec\nd')).toBe('a\\u{1b}[2Jb\\u{202e}c\\u{a}d');
     expect(plain('क्‍ष 👩‍🚒 mañana')).toBe('क्‍ष 👩‍🚒 mañana');
   });
 
-  it('have the first line of an error, cut to its place', () => {
+  it('shows the first line of an error, truncated to the available width', () => {
     expect(firstLine('\n550 no such user\n  at Smtp.send', 60)).toBe('550 no such user');
     expect(firstLine('x'.repeat(61), 60)).toHaveLength(60);
   });
@@ -17,9 +17,9 @@ describe('Texts on a terminal', () => {
     [250_000, '4 min 10 s'],
     [7_200_000, '2 h'],
     [90_000_000, '1 d 1 h'],
-  ])('say %i ms as %s', (ms, text) => expect(age(ms)).toBe(text));
+  ])('formats %i ms as %s', (ms, text) => expect(age(ms)).toBe(text));
 
-  it('stand in columns, numbers at the right', () => {
+  it('is laid out in columns, with numbers aligned right', () => {
     expect(
       table(
         ['QUEUE', 'N'],

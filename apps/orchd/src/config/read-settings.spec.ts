@@ -68,22 +68,22 @@ describe('settings', () => {
     expect(settings([], { ORCHD_PORT: '9', ORCHD_HEALTH_CHECK: 'off' })).toMatchObject({ port: 9, healthCheck: false });
   });
 
-  it('are taken from flags rather than from the environment, written in either way', () => {
+  it('are taken from flags rather than from the environment, in either flag syntax', () => {
     const environment = { ORCHD_PORT: '9', ORCHD_DATA_DIR: '/a' };
     expect(settings(['--port', '10', '--data-dir=/b'], environment)).toMatchObject({ port: 10, dataDir: '/b' });
   });
 
-  it('ignore a bad environment variable that a flag overrules', () => {
+  it('ignore an invalid environment variable that a flag overrides', () => {
     expect(settings(['--port', '10'], { ORCHD_PORT: 'tcp://10.0.0.1:80' }).port).toBe(10);
   });
 
-  it('take --force alone for on, and a value where one is written', () => {
+  it('treat a bare --force as true, and accept an explicit value', () => {
     expect(settings(['--force', '--workers', '2'])).toMatchObject({ force: true, workers: 2 });
     expect(settings(['--force=off'], { ORCHD_FORCE: 'on' }).force).toBe(false);
     expect(problems(['--force=maybe'])).toEqual(['--force (ORCHD_FORCE): must be on or off; got "maybe"']);
   });
 
-  it('do not repeat a word that may be a secret behind a misspelt flag', () => {
+  it('do not print a possible secret that follows a misspelled flag', () => {
     expect(problems(['--api-tokens', 'hunter2hunter2hunter2'])).toEqual([
       '--api-tokens: unknown flag (see --help)',
       'unexpected argument after --api-tokens; a command must come before its flags (see --help)',
@@ -91,7 +91,7 @@ describe('settings', () => {
     expect(problems(['--api-tokens=hunter2'])).toEqual(['--api-tokens: unknown flag (see --help)']);
   });
 
-  it('take the last of a flag given twice', () => {
+  it('use the last value of a repeated flag', () => {
     expect(settings(['--workers', '1', '--workers', '2']).workers).toBe(2);
   });
 
@@ -103,7 +103,7 @@ describe('settings', () => {
     },
   );
 
-  it('name queues and their workers', () => {
+  it('list queues and their workers', () => {
     expect(settings(['--queues', 'mail:4@10/1000,default,sms@1/60000']).queues).toEqual([
       { name: 'mail', workers: 4, rate: { jobs: 10, perMs: 1000 } },
       { name: 'default', workers: null },
@@ -112,9 +112,9 @@ describe('settings', () => {
   });
 });
 
-describe('a bad setting', () => {
+describe('an invalid setting', () => {
   it.each(['', ' ', '0x10', '1e3', 'NaN', 'Infinity', '-1', '+1', '1.0', '1_000', '01', '٣', '9007199254740993', '8080 8081'])(
-    '--port %j is refused',
+    '--port %j is rejected',
     (text) => {
       expect(problems([`--port=${text}`])).toEqual([expect.stringContaining('--port (ORCHD_PORT): must be a whole number 0..65535')]);
       expect(problems([], { ORCHD_PORT: text })).toHaveLength(1);
@@ -159,7 +159,7 @@ describe('a bad setting', () => {
     ['--queues', 'a@1/3600001'],
     ['--queues', 'a,'],
     ['--queues', '../a'],
-  ])('%s %j is refused', (flag, text) => {
+  ])('%s %j is rejected', (flag, text) => {
     expect(problems([flag, text])).toEqual([expect.stringContaining(`${flag} (${environmentName(flag.slice(2))}): `)]);
   });
 
@@ -171,22 +171,22 @@ describe('a bad setting', () => {
     }
   });
 
-  it('is reported with all that is wrong in its list', () => {
+  it('is reported with every problem in its list', () => {
     const [problem, ...others] = problems(['--queues', 'a:0,../b,c,c']);
     expect(others).toEqual([]);
     for (const reason of ['a whole number 1..', 'with names of letters', 'lists the queue c twice']) expect(problem).toContain(reason);
   });
 
-  it('may be a flag without its value', () => {
+  it('is reported if it is a flag without its value', () => {
     expect(problems(['--port'])).toEqual(['--port (ORCHD_PORT): needs a value']);
     expect(problems(['--port', '--host', '::1'])).toContain('--port (ORCHD_PORT): needs a value');
   });
 
-  it('is an unknown flag even when its name is one of every object', () => {
+  it('is reported as an unknown flag even if its name is a property of Object.prototype', () => {
     expect(problems(['--constructor=1', '--toString', '--__proto__=1'])).toHaveLength(3);
   });
 
-  it('is never repeated when it may hold a password', () => {
+  it('is never printed if it may contain a password', () => {
     for (const url of ['http://:s3cret@host', 'redis://:s3cret/pa55@host'])
       expect(problems(['--redis-url', url]).join()).not.toContain('s3cret');
     for (const url of [
@@ -204,7 +204,7 @@ describe('a bad setting', () => {
   });
 });
 
-describe('a value as people write it', () => {
+describe('a loosely written value', () => {
   it.each([
     ['ORCHD_WORKERS', [' 8 ', '"8"', "'8'", '8\r', '\ufeff8', '" 8 "'], { workers: 8 }],
     ['ORCHD_LOCK_WAIT', ['forever', ' Forever '], { lockWaitMs: Infinity }],
@@ -231,11 +231,11 @@ describe('a value as people write it', () => {
       },
     ],
     ['ORCHD_DATA_DIR', ['/data/log', '"/data/log"', '/data/log\r'], { dataDir: '/data/log' }],
-  ])('%s=%j means the same', (name, texts, expected) => {
+  ])('%s=%j is normalized', (name, texts, expected) => {
     for (const text of texts) expect([text, settings([], { [name]: text })]).toMatchObject([text, expected]);
   });
 
-  it('is taken for a folder as it stands, where there is one of that name', () => {
+  it('is used unchanged as a directory name if that directory exists', () => {
     const dataDir = `${mkdtempSync(join(tmpdir(), 'orchd-settings-'))}\r`;
     mkdirSync(dataDir);
     expect(settings([], { ORCHD_DATA_DIR: dataDir }).dataDir).toBe(dataDir);
@@ -243,7 +243,7 @@ describe('a value as people write it', () => {
     for (const folder of [dataDir, dataDir.trim()]) rmdirSync(folder);
   });
 
-  it('may have the byte order mark of its file before its name', () => {
+  it('is found even if a byte order mark precedes the variable name', () => {
     expect(settings([], { '\ufeffORCHD_WORKERS': '8' }).workers).toBe(8);
   });
 });
@@ -257,14 +257,14 @@ describe('a secret in a file', () => {
     return path;
   };
 
-  it('is read as if it stood in its variable, without the line end behind it', () => {
+  it('is read like the value of its variable, without the trailing newline', () => {
     expect(settings([], { ORCHD_API_TOKEN_FILE: file('\ufeffa-token-in-a-file\r\n') }).apiTokens).toEqual(['a-token-in-a-file']);
     expect(settings([], { ORCHD_REDIS_URL_FILE: file('redis://:pw@host\n') }).redisUrl).toBe('redis://:pw@host');
     expect(settings([], { ORCHD_POSTGRES_URL_FILE: file('postgres://me:pw@host/db\n') }).postgresUrl).toBe('postgres://me:pw@host/db');
     expect(settings(['--api-token', 'a-token-of-a-flag'], { ORCHD_API_TOKEN_FILE: '/nowhere' }).apiTokens).toEqual(['a-token-of-a-flag']);
   });
 
-  it('is known by its name where it is a certificate, which may be renewed', () => {
+  it('is kept as a path if it is a certificate, because the file may be renewed', () => {
     const ca = file(rootCertificates[0]!);
     expect(settings([], { ORCHD_REDIS_CA_FILE: ca }).redisCa).toBe(ca);
     expect(settings([], { ORCHD_REDIS_CA: rootCertificates[0]! }).redisCa).toBe(rootCertificates[0]);
@@ -273,7 +273,7 @@ describe('a secret in a file', () => {
     ]);
   });
 
-  it('is refused without a word of it, rather than to serve without a token', () => {
+  it('is rejected if it is invalid, without being printed, rather than serving without a token', () => {
     const refused = (env: NodeJS.ProcessEnv) => problems([], env);
     expect(refused({ ORCHD_API_TOKEN_FILE: 'a-secret-for-a-name' })).toEqual([
       'ORCHD_API_TOKEN_FILE: must name a file that can be read (ENOENT)',
@@ -286,7 +286,7 @@ describe('a secret in a file', () => {
   });
 });
 
-describe('a variable that is no setting', () => {
+describe('an unknown variable', () => {
   const warningsOf = (environment: NodeJS.ProcessEnv, argv: string[] = []): readonly string[] => {
     const command = readSettings(argv, environment);
     return command.kind === 'run' ? command.warnings : [JSON.stringify(command)];
@@ -297,7 +297,7 @@ describe('a variable that is no setting', () => {
     ['orchd_port', 'ORCHD_PORT'],
     ['ORCHD_DATADIR', 'ORCHD_DATA_DIR'],
     ['ORCHD_PORT_FILE', 'ORCHD_PORT'],
-  ])('%s is named with the nearest one, %s', (name, nearest) => {
+  ])('%s is reported with the closest setting, %s', (name, nearest) => {
     expect(warningsOf({ [name]: '1' })).toEqual([`${name}: is not an orchd setting; the closest one is ${nearest}`]);
   });
 
@@ -312,17 +312,17 @@ describe('a variable that is no setting', () => {
     'ORCHD_TOKEN_API',
     'ORCH_API_TOKEN',
     'ORCHD_REDIS_ULR',
-  ])('%s refuses the start, for what it was to protect would be open', (name) => {
+  ])('%s prevents startup, because the service would be left unprotected', (name) => {
     expect(problems([], { [name]: 'hunter2hunter2hunter2' })).toEqual([
       expect.stringMatching(`^${name}: .* ORCHD_[A-Z_]+, which is not set$`),
     ]);
   });
 
-  it('is only a warning where it names the token of something else', () => {
+  it('causes only a warning if it holds the token of another program', () => {
     expect(readSettings([], { ORCHD_SLACK_TOKEN: 'hunter2hunter2hunter2' })).toMatchObject({ kind: 'run', warnings: [expect.any(String)] });
   });
 
-  it('is only a warning beside the secret itself', () => {
+  it('causes only a warning if the real secret is set too', () => {
     const secret = 'hunter2hunter2hunter2';
     expect(readSettings([], { ORCHD_API_TOKN: secret, ORCHD_API_TOKEN: secret })).toMatchObject({
       kind: 'run',
@@ -334,7 +334,7 @@ describe('a variable that is no setting', () => {
     });
   });
 
-  it('is none of ours when Kubernetes made it for a Service', () => {
+  it('is ignored if Kubernetes created it for a Service', () => {
     const links = {
       ORCHD_PORT: 'tcp://10.0.0.1:80',
       ORCHD_SERVICE_HOST: '10.0.0.1',
@@ -351,7 +351,7 @@ describe('a variable that is no setting', () => {
 });
 
 describe('--help and --version', () => {
-  it('win over bad settings', () => {
+  it('take precedence over invalid settings', () => {
     expect(readSettings(['--port', 'x', '--help'], {})).toEqual({ kind: 'help' });
     expect(readSettings(['-v', '--nope'], {})).toEqual({ kind: 'version' });
   });

@@ -40,7 +40,7 @@ describe('a setting that has no effect', () => {
     ['--queues a:1@10/1000,b --workers 8 --threads 9 --lock-wait 0', {}],
     ['--workers 2 --workers 2', { ORCHD_WORKERS: '2' }],
     ['--port 1', { ORCHD_PORT: 'tcp://10.0.0.1:80' }],
-  ])('is not suspected in: %s %j', (line, environment) => {
+  ])('is not reported for: %s %j', (line, environment) => {
     expect(warnings(line, environment)).toEqual([]);
   });
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readHandlerFolder } from './handler-folder.js';
 
-describe('a folder of handlers', () => {
+describe('a handler directory', () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'orchd-handlers-'));
@@ -18,7 +18,7 @@ describe('a folder of handlers', () => {
     }
   };
 
-  it('names what looks like a handler and is none, with the reason', async () => {
+  it('reports files that look like handlers but are not, with the reason', async () => {
     put('good.mjs', 'also.js', 'mail.ts', 'mail.MJS', 'sms.js.txt', 'view.jsx', 'billing/invoice.mjs');
     expect(await readHandlerFolder(folder)).toEqual({
       modules: ['also.js', 'good.mjs'],
@@ -32,7 +32,7 @@ describe('a folder of handlers', () => {
     });
   });
 
-  it('says nothing of what usually lies beside handlers', async () => {
+  it('ignores files that are commonly kept next to handlers', async () => {
     put(
       'a.js',
       'a.js.map',

@@ -4,7 +4,7 @@ import type { Clock } from '@orchd/storage';
 import type { SimulatedPayload } from './simulated-payload.js';
 import { SimulatedHandler, simulationOptions } from './simulated.handler.js';
 
-/** Time moves only when it is told to. */
+/** The clock only moves when the test advances it. */
 class ManualClock implements Clock {
   #now = 0;
   #timers: { readonly at: number; readonly callback: () => void }[] = [];
@@ -53,13 +53,13 @@ function setup(random: () => number = () => 0.5) {
     );
     return delivery;
   };
-  /** Lets promises that are settled tell so. */
+  /** Lets the callbacks of settled promises run. */
   const turn = () => new Promise((resolve) => setImmediate(resolve));
   return { clock, run, turn };
 }
 
 describe('a simulated job', () => {
-  it('is tried five times from 10 ms on, unless the flags for all types say otherwise', () => {
+  it('gets five attempts with a backoff from 10 ms, unless the flags for all types override that', () => {
     const none = { maxAttempts: null, retryBaseMs: null, retryCapMs: null, hbTimeoutMs: 200 };
     expect(simulationOptions(none)).toEqual({ maxAttempts: 5, backoff: { baseMs: 10, capMs: 60_000 }, heartbeatTimeoutMs: 200 });
     expect(simulationOptions({ ...none, maxAttempts: 1, retryBaseMs: 7 })).toMatchObject({ maxAttempts: 1, backoff: { baseMs: 7 } });
@@ -76,14 +76,14 @@ describe('a simulated job', () => {
     expect(job.outcome).toBe('done');
   });
 
-  it('is done at once when it has no work, with an empty payload too', async () => {
+  it('is done at once if it has no work, even with an empty payload', async () => {
     const { run, turn } = setup();
     const jobs = [run({ work_ms: 0 }), run({}), run(null)];
     await turn();
     expect(jobs.map(({ outcome }) => outcome)).toEqual(['done', 'done', 'done']);
   });
 
-  it('beats every 10 ms while it works and never after', () => {
+  it('sends a heartbeat every 10 ms while it works, and none afterwards', () => {
     const { clock, run } = setup();
     const job = run({ work_ms: 100 });
     clock.advance(55);
@@ -106,7 +106,7 @@ describe('a simulated job', () => {
     else expect(job.outcome).toBe('done');
   });
 
-  it('that hangs never settles and never beats, whatever its signal says', async () => {
+  it('that hangs never settles and sends no heartbeat, even when its signal is aborted', async () => {
     const { clock, run, turn } = setup(() => 0);
     const job = run({ work_ms: 10, hang_prob: 0.01 });
     clock.advance(100_000);
@@ -117,7 +117,7 @@ describe('a simulated job', () => {
     expect(clock.timers).toBe(0);
   });
 
-  it('ends with the reason of its signal within a beat', async () => {
+  it('rejects with the reason of its signal within one heartbeat interval', async () => {
     const { clock, run, turn } = setup();
     const job = run({ work_ms: 1000 });
     const reason = new Error('cancelled');
@@ -128,7 +128,7 @@ describe('a simulated job', () => {
     expect(job.outcome).toBe(reason);
   });
 
-  it('shares one timer for the beats with all others, and leaves none behind', () => {
+  it('shares one heartbeat timer with all other jobs, and leaves no timer behind', () => {
     const { clock, run } = setup();
     const jobs = Array.from({ length: 50 }, () => run({ work_ms: 40 }));
     expect(clock.timers).toBe(51);

@@ -18,7 +18,7 @@ beforeEach(async () => {
 });
 afterEach(() => fastify.close());
 
-/** The code of a refusal, or what the handler said. */
+/** Returns the error code of a rejection, or the response of the handler. */
 async function answer(method: string, url: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${(fastify.server.address() as AddressInfo).port}${url}`, { method });
   const text = await response.text();
@@ -26,18 +26,18 @@ async function answer(method: string, url: string): Promise<string> {
 }
 
 describe('a server', () => {
-  it('that starts answers its probes alone', async () => {
+  it('serves only its probes while it starts', async () => {
     const urls = ['/healthz', '/healthz?verbose=1', '/healthz/', '/jobs', '/nope', '/healthz/x'];
     expect(await Promise.all(urls.map((url) => answer('GET', url)))).toEqual(['done', 'done', 'done', 'starting', 'starting', 'starting']);
   });
 
-  it('that drains takes no work, and answers the rest', async () => {
+  it('rejects new work while it drains, and serves other requests', async () => {
     phase.advanceTo('draining');
     expect(await answer('POST', '/jobs')).toBe('draining');
     expect([await answer('GET', '/jobs'), await answer('DELETE', '/jobs')]).toEqual(['done', 'done']);
   });
 
-  it('with as many connections as it may have says that it refuses more', async () => {
+  it('reports that it rejects connections once it reaches its connection limit', async () => {
     const { server } = fastify;
     server.maxConnections = 1;
     const open = () => connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);

@@ -3,7 +3,7 @@ import { hasMoreParts } from './json-body.js';
 
 const hasMore = (json: string, most: number): boolean => hasMoreParts(Buffer.from(json), most);
 
-describe('the parts of a JSON text', () => {
+describe('the number of parts in a JSON document', () => {
   it.each([
     ['1', 0],
     ['[]', 1],

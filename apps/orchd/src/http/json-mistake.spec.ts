@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { jsonMistake } from './json-mistake.js';
 
-describe('a body that is no JSON', () => {
+describe('a body that is not valid JSON', () => {
   it.each([
     ['{"work_ms": NaN}', 1, 13, 'NaN'],
     ['{"a": -Infinity}', 1, 7, 'Infinity'],
@@ -19,16 +19,16 @@ describe('a body that is no JSON', () => {
     ['{"a": "C:\\data"}', 1, 7, 'double the backslash'],
     ['{"a": 1} {"b": 2}', 1, 10, 'after the JSON value'],
     ['{a: 1}', 1, 2, '"a: 1}"'],
-  ])('%j is told its place and what stands there', (text, line, column, what) => {
+  ])('%j is reported with the location and text of the mistake', (text, line, column, what) => {
     expect(jsonMistake(text)).toMatch(new RegExp(`^must be JSON: line ${line}, column ${column} has `));
     expect(jsonMistake(text)).toContain(what);
   });
 
-  it('is repeated by a few characters at most', () => {
+  it('is quoted by a few characters at most', () => {
     expect(jsonMistake('{"token": hunter2hunter2}')).toContain('"hunter2h"');
   });
 
-  it('may be nested so deeply that no place is found', () => {
+  it('may be nested too deeply for the mistake to be located', () => {
     expect(jsonMistake('['.repeat(900_000))).toMatch(/^must be /);
   });
 });

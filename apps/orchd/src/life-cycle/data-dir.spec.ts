@@ -4,21 +4,21 @@ import { join } from 'node:path';
 import { prepareDataDir } from './data-dir.js';
 import { EXIT } from './exit-codes.js';
 
-describe('the data folder', () => {
+describe('the data directory', () => {
   let root: string;
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), 'orchd-data-dir-'));
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
-  it('is made, its parents too, for nobody else to read', () => {
+  it('is created with its parents, readable only by its owner', () => {
     const dir = join(root, 'a/b/c');
     prepareDataDir(dir);
     prepareDataDir(dir);
     expect(statSync(dir).mode & 0o777).toBe(0o700);
   });
 
-  it('is removed again if the start ends for another reason, and nobody uses it', () => {
+  it('is removed again if startup fails for another reason and no process uses it', () => {
     const parent = join(root, 'a');
     prepareDataDir(join(parent, 'b/c'))();
     expect(existsSync(parent)).toBe(false);
@@ -31,7 +31,7 @@ describe('the data folder', () => {
     expect(existsSync(parent)).toBe(true);
   });
 
-  it('is refused where a file stands', () => {
+  it('is rejected if the path is a file', () => {
     const file = join(root, 'file');
     writeFileSync(file, '');
     for (const dir of [file, join(file, 'below')]) {
@@ -39,7 +39,7 @@ describe('the data folder', () => {
     }
   });
 
-  it('is refused, not tried for ever, where no folder can be made', () => {
+  it('is rejected, not retried forever, if it cannot be created', () => {
     expect(() => prepareDataDir('/proc/orchd/data')).toThrow(expect.objectContaining({ exitCode: EXIT.storageFailed }));
   });
 });

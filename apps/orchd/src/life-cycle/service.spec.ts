@@ -29,7 +29,7 @@ describe('Service', () => {
     jest.restoreAllMocks();
   });
 
-  it('listens on one address of a name that has two: Fastify would open a second server without our limits', async () => {
+  it('listens on only one address of a host name that has two, because Fastify would open a second server without our limits', async () => {
     const addresses = ['127.0.0.1', '127.0.0.2'].map((address): LookupAddress => ({ address, family: 4 }));
     const lookup = dns.lookup as (...args: unknown[]) => void;
     jest
@@ -42,7 +42,7 @@ describe('Service', () => {
     const timers = jest.spyOn(globalThis, 'setTimeout');
     service.stop('SIGTERM');
     expect(await ended).toBe(0);
-    // The forced end, which `process.exit` does not wait for.
+    // This is the timer for the forced exit, which `process.exit` does not wait for.
     clearTimeout(timers.mock.results[0]!.value as NodeJS.Timeout);
   });
 });

@@ -7,17 +7,17 @@ import { createLogger } from './logger.js';
 
 const PIPE_BYTES = 64 * 1024;
 
-describe('a log that nobody reads', () => {
+describe('log output that nobody reads', () => {
   let folder: string;
   let reader: number;
-  /** Belongs to the log, which closes it when it gives up. */
+  /** The logger owns this descriptor, and closes it when it gives up. */
   let fd: number;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'orchd-log-'));
     const pipe = join(folder, 'pipe');
     execFileSync('mkfifo', [pipe]);
     reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
-    // As Node opens its own pipes.
+    // Node opens its own pipes in the same way.
     fd = openSync(pipe, constants.O_WRONLY | constants.O_NONBLOCK);
   });
   afterEach(() => {
@@ -25,7 +25,7 @@ describe('a log that nobody reads', () => {
     rmSync(folder, { recursive: true });
   });
 
-  /** What the pipe holds, once it holds something: a write may still be on its way in a thread. */
+  /** Returns the contents of the pipe once there are any, because a write may still be in progress in another thread. */
   async function written(): Promise<string> {
     const bytes = Buffer.alloc(2 * PIPE_BYTES);
     for (;;) {
@@ -38,14 +38,14 @@ describe('a log that nobody reads', () => {
     }
   }
 
-  it('does not keep the process from ending', async () => {
+  it('does not prevent the process from exiting', async () => {
     const { log, end } = createLogger({ isTTY: false, fd });
     for (let line = 0; line < 2000; line++) log.info({ line }, 'x'.repeat(100));
     await end();
     expect((await written()).length).toBeGreaterThan(PIPE_BYTES / 2);
   });
 
-  it('has its last lines, where there is room for them', async () => {
+  it('includes the last lines if the pipe has room for them', async () => {
     const { log, end } = createLogger({ isTTY: false, fd });
     log.info('the last line');
     await end();
@@ -53,7 +53,7 @@ describe('a log that nobody reads', () => {
   });
 });
 
-it('a log that cannot be written does not keep the process from ending', async () => {
+it('log output that cannot be written does not prevent the process from exiting', async () => {
   const { log, end } = createLogger({ isTTY: false, fd: openSync('/dev/full', constants.O_WRONLY) });
   log.info('lost');
   await end();

@@ -3,7 +3,7 @@ import type { Clock } from '@orchd/storage';
 import { replayLog } from './replay-log.js';
 
 describe('the progress of a replay', () => {
-  it('is told once a second', () => {
+  it('is logged once a second', () => {
     let now = 0;
     const clock = { monoMs: () => now } as Clock;
     const told: unknown[] = [];

@@ -7,7 +7,7 @@ describe('the salvage command', () => {
     ['/my data', "'/my data'"],
     ["/it's; rm *", String.raw`'/it'\''s; rm *'`],
     ['-x', './-x'],
-  ])('takes %j as one word of a shell', (dir, word) => {
+  ])('quotes %j as one shell argument', (dir, word) => {
     expect(salvageCommand(dir)).toBe(`orchd wal salvage ${word} --to NEW_DIR`);
   });
 });
@@ -21,7 +21,7 @@ describe('a loss', () => {
     ['none', { ...place, count: 0 }, '184 bytes, no record'],
     ['nobody knows how many', place, '184 bytes, record 5 and all later ones'],
     ['a whole file before it', { ...place, bytes: 0, count: 2 }, 'missing before it, records 5 to 6'],
-  ])('names its place and its records: %s', (_what, loss, text) => {
+  ])('reports its location and its records: %s', (_what, loss, text) => {
     expect(lossLine(loss)).toBe(`lost: wal-0000000001.log, offset 4280: ${text}`);
   });
 });

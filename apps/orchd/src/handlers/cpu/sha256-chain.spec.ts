@@ -5,7 +5,7 @@ import type { CpuPayload } from './cpu-payload.js';
 import { handle } from './cpu.thread.js';
 import { Sha256Chain } from './sha256-chain.js';
 
-/** The definition, by another implementation. */
+/** An independent implementation of the hash chain. */
 function chainOf(seed: string, rounds: number): string {
   let digest = createHash('sha256').update(seed, 'utf8').digest();
   for (let i = 1; i < rounds; i++) digest = createHash('sha256').update(digest).digest();
@@ -25,8 +25,8 @@ function run(payload: CpuPayload) {
   return { calls, handle: () => handle({ payload } as Job<CpuPayload>, ctx) };
 }
 
-describe('A chain of SHA-256', () => {
-  it('is what node:crypto says, for a thousand seeds', () => {
+describe('A SHA-256 chain', () => {
+  it('matches node:crypto for a thousand seeds', () => {
     const chain = new Sha256Chain();
     for (let i = 0; i < 1000; i++) {
       const seed = createHash('sha256').update(String(i)).digest('base64');
@@ -36,7 +36,7 @@ describe('A chain of SHA-256', () => {
     }
   });
 
-  it('goes on where it was, whatever the slices', () => {
+  it('gives the same result however it is split into slices', () => {
     const chain = new Sha256Chain();
     chain.begin('orchd');
     for (const slice of [1, 7, 100, 891]) chain.advance(slice);
@@ -55,13 +55,13 @@ describe('A cpu job', () => {
     expect(run({ rounds, seed }).handle()).toBe(chainOf(seed ?? '', rounds));
   });
 
-  it('beats from inside of its loop', () => {
+  it('sends heartbeats from inside its loop', () => {
     const job = run({ rounds: 100_001 });
     job.handle();
     expect(job.calls.beats).toBe(50);
   });
 
-  it('ends within a slice when its signal has fired', () => {
+  it('stops within one slice after its signal is aborted', () => {
     const job = run({ rounds: 1_000_000_000 });
     job.calls.abortAt = 3;
     expect(job.handle).toThrow('over');

@@ -16,7 +16,7 @@ describe('an outbound request', () => {
     ['[2001:db8::1]:81', 'http://[2001:DB8::1]:81/'],
     ['10.0.0.7', 'http://10.0.0.7/'],
     ['127.0.0.1:9', 'http://0x7f.1:9/'],
-  ])('to a host of the list %s may go: %s', (list, url) => {
+  ])('is allowed by the list %s: %s', (list, url) => {
     expect(allow(list, url)).not.toThrow();
   });
 
@@ -46,11 +46,11 @@ describe('an outbound request', () => {
     ['[fd00:c1::a9fe:a9fe]', 'http://[fd00:c1::a9fe:a9fe]/opc/v2'],
     ['[fd00:42::42]', 'http://[fd00:42::42]/conf'],
     ['0.0.0.0', 'http://0.0.0.0/'],
-  ])('is refused with the list %j: %s', (list, url) => {
+  ])('is rejected by the list %j: %s', (list, url) => {
     expect(allow(list, url)).toThrow(OutboundRefusal);
   });
 
-  it('looks a name up where it is dialled, and finds this machine only by its own names', async () => {
+  it('checks the resolved address when it connects, and reaches this machine only by its own names', async () => {
     const lookup = (name: string) => new Promise((resolve) => guardedLookup(name, { all: true }, (error) => resolve(error)));
     expect(await lookup('localhost')).toBeNull();
     expect(await lookup('127.0.0.1')).toBeNull();
