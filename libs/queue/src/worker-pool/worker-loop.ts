@@ -25,7 +25,8 @@ interface Lane {
  *        ^         |
  *        +- pacer -+     A free worker wakes the pacer of its queue, which decides when to claim and how many jobs.
  *
- * `abandon` is the only other exit. It takes a job away from a handler that has not returned.
+ * A delivery, which is one run of a job, normally finishes when its handler returns or throws. `abandon` finishes it without waiting for the
+ * handler. A claimed job that cannot run here is released by `#assign` instead.
  */
 export class WorkerLoop implements Capacity, DeliveryHost {
   readonly calls: DeliveryHost['calls'];
@@ -73,7 +74,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.onChange();
   }
 
-  /** Steps 2 and 3: runs the handler and settles the job. The handler starts synchronously unless it has to wait for a sandbox. */
+  /** Runs the handler and stores its outcome. The handler starts synchronously unless it has to wait for a thread or process. */
   async #run(delivery: Delivery): Promise<void> {
     let outcome: Outcome;
     try {
@@ -84,8 +85,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     delivery.finish();
     if (delivery.state === 'late') return this.#settleLate(delivery, outcome);
     if (outcome.kind === 'threw' && outcome.error instanceof HandlerCrashed) this.counters.replaced++;
-    // Both the next claim and the settle are deferred to the end of this turn. The worker is freed first, so that a storage that flushes
-    // then already has the claim. Otherwise the claim would wait for another flush.
+    // The next claim and the settle call both run at the end of this event loop turn. Freeing the worker first queues the claim first, so
+    // that the storage can write both in one flush.
     this.#free(delivery);
     this.settler.settle(delivery, outcome);
   }
@@ -152,7 +153,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     return this.runners.roomFor(this.registry.get(type)!) > 0;
   }
 
-  /** Gives the job a worker. Releases it and returns null if it has no handler, arrives during a shutdown or was not requested. */
+  /** Assigns the job to an idle worker. Releases the job and returns null if it has no handler or worker, or if the pool is stopping. */
   #assign(job: JobRecord, leaseUntilMs: number): Delivery | null {
     const { settings } = this;
     const handler = this.registry.get(job.type);
@@ -183,7 +184,10 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     lane.pacer.wake();
   }
 
-  /** A late success still counts if the job has not been delivered again. A late error is usually just the reaction to the signal. */
+  /**
+   * Handles a handler that finishes after its delivery was abandoned. A result is still sent to the storage, which rejects it once the lease is
+   * lost. An error is not recorded, because it is usually caused by `ctx.signal` firing.
+   */
   #settleLate(delivery: Delivery, outcome: Outcome): void {
     this.counters.zombies--;
     if (outcome.kind === 'returned') {
@@ -192,7 +196,10 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 }
 
-/** Even `instanceof` throws on a revoked proxy, such as a finished Immer draft. That error then replaces the thrown value. */
+/**
+ * A handler can throw a revoked proxy, such as a finished Immer draft, on which even `instanceof` throws. In that case, this returns the error
+ * from inspecting the proxy.
+ */
 function inspectable(thrown: unknown): unknown {
   try {
     if (thrown !== null && thrown !== undefined) Object.getPrototypeOf(thrown);

@@ -23,14 +23,16 @@ import { needsSlot, Reconciler } from './reconciler.js';
 import { applyStart, isFinal, mergeLog, REQUEUE_MESSAGES, restartDelay, waiting } from './transitions.js';
 
 /**
- * The rules for all jobs of one storage, as pure and synchronous code. Each method checks the call, decides on an event, applies it and
- * returns it for the journal. It returns null if nothing changed. Enqueueing has two steps, because a job becomes visible only once it is
- * durable (R14): `prepare` checks and reserves, and `commit` inserts.
+ * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/semantics.md.
+ *
+ * The methods are synchronous, and use neither a clock nor a disk. Each checks the call, decides on an event, applies it and returns it for the
+ * journal, or returns null if it has no event of its own. Enqueueing has two steps, because a job becomes visible only once it is durable
+ * (R14): `prepare` checks and reserves, and `commit` inserts.
  */
 export class JobTable {
   readonly jobs = new JobStore();
   readonly planner = new EnqueuePlanner(this.jobs);
-  /** Must be run after every change, so that its events follow the event of that change in the journal. */
+  /** Fills group slots and wakes parents. Call its `run` after every change, so that the journal records these effects directly after it. */
   readonly reconciler = new Reconciler(this.jobs);
   readonly #states = this.jobs.states;
   readonly #random: () => number;
@@ -59,7 +61,7 @@ export class JobTable {
 
   // Claim ---------------------------------------------------------------------------------------------------------------------------
 
-  /** Makes due jobs of all queues ready or parks them, in the order of their due times and at most 100 per call (R10). */
+  /** Makes up to 100 due jobs of all queues ready, earliest first (R10). A job in a group is parked instead, until it gets a slot. */
   promote(now: Now): Events.PromoteEvent | null {
     const leases: Lease[] = [];
     const turn = this.#states.lastTurn + 1;
@@ -158,7 +160,7 @@ export class JobTable {
     });
   }
 
-  /** Saves a step. Throws `lease_lost`. */
+  /** Saves the result of a durable step under `name`. Throws `lease_lost`. */
   save(lease: Lease, name: string, text: string): Events.SaveEvent {
     this.#assertHeld(lease);
     const { id, createdAt } = this.jobs.get(lease.id)!;
@@ -175,7 +177,10 @@ export class JobTable {
     return this.jobs.decided(entry, { kind: 'cancel', id, epoch: entry.epoch, at: now.wall, mono: now.mono });
   }
 
-  /** Makes a delayed job due now. Returns null if nothing changed, or if the reconciler has the event. Throws `not_found` or `already_finished`. */
+  /**
+   * Makes a delayed job due now. Returns null if nothing changed, or if the job needs a slot, in which case the reconciler's next `run` returns
+   * the event. Throws `not_found` or `already_finished`.
+   */
   promoteOne(id: string, now: Now): Events.PromoteEvent | null {
     const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
@@ -264,11 +269,11 @@ export class JobTable {
    */
   endReplay(now: Now): Events.JobEvent[] {
     const { families } = this.jobs;
-    // A salvaged log can contain the saved values of a job whose own record was lost.
+    // A log that was recovered with `wal salvage` can contain saved values, such as steps, of a job whose own record was lost.
     for (const family of families.all()) if (this.jobs.find(family) === undefined) families.dropValues(family);
     const entries = this.jobs.all();
     const active = this.#states.endReplay(entries, (entry) => restartDelay(entry, now));
-    // The decisions that a crash has lost come first, because they were made before the restart.
+    // A crash can lose reconciler events that were not written yet. Recreate them first, because they precede the requeues of this restart.
     const recovered = this.reconciler.run(now);
     const requeued = active.map((entry) => this.#requeue(entry, 'lease_expired', null, now));
     this.reconciler.enforceLimits(entries, now);

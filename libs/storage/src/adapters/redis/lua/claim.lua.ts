@@ -5,15 +5,16 @@ import { STATE_MACHINE } from './parts.js';
 import { ARGUMENTS, EPOCHS } from './prelude.lua.js';
 import { TAKE_READY } from './take-ready.lua.js';
 
-/** A due job whose stream has been replaced by a key of another type is tried again after this time. */
+/** If a due job's stream key holds another Redis type, the job cannot be made ready. It stays delayed this long before the next try. */
 const BROKEN_STREAM_RETRY_MS = 10_000;
 
 /**
  * Serves several claims, in order. The stream entry and the hash of a job change in the same script, so they always agree.
  *
  * - Arguments: the process id, then the arguments of each claim (see `encodeClaims` in claim-calls.ts).
- * - Reads: `paused`, `lanes`, `delayed`, the streams and the job hashes.
- * - Writes: the job hashes, the streams, `delayed`, `lease`, the rate log `begun:...` and the scan positions `past:...`.
+ * - Reads: `paused`, `lanes` (the priorities that each queue uses), `delayed`, the streams and the job hashes.
+ * - Writes: the job hashes, the streams, `delayed`, `lease`, `begun:...` (recent start times, for rate limits) and `past:...` (how far a
+ *   claim for specific types has scanned a stream).
  * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim.
  */
 export const claim = script(
@@ -25,7 +26,7 @@ export const claim = script(
 local drained = {}
 local may_have_due_jobs = true
 
--- Makes due jobs ready, in order of their due time (R10).
+-- Makes due jobs ready, in order of their due time (rule R10 in docs/semantics.md).
 local function promote_due()
   if not may_have_due_jobs then return end
   local ids = redis.call('ZRANGEBYSCORE', DELAYED, '-inf', NOW, 'LIMIT', 0, ${LIMITS.promote})
@@ -56,8 +57,9 @@ local function rate_allowance(key, rate_jobs, rate_per_ms)
   return 0, int(math.max(1, oldest + rate_per_ms - now))
 end
 
--- Other processes may claim with a different rate, so the log covers the longest period and the highest count that any rate can have.
 local logged_starts = 0
+-- Records job start times for rate limiting. Other processes may use a different rate, so this keeps enough entries for the longest
+-- period and the highest count that a rate can have.
 local function log_starts(key, count)
   local members = {}
   for _ = 1, count do
