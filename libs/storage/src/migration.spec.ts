@@ -112,7 +112,7 @@ function marker(dataDir: string): unknown {
 
 /** The tests that apply to every target. */
 function describeMoves(target: () => PlaceSettings): void {
-  it('keeps every job as a start would have found it, and the order in which they are handed out', async () => {
+  it('keeps every job as a restart would have found it, and keeps the delivery order', async () => {
     const report = await migrate({ from, to: target() });
     expect(report).toMatchObject({ total: JOBS + 7, imported: JOBS + 7, present: 0, taken: [] });
     const storage = await opened(target());
@@ -126,7 +126,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect({ jobs, order }).toEqual(await seenIn(from));
   });
 
-  it('takes stored schedules along, and does not bring back one that was deleted there', async () => {
+  it('moves stored schedules, and does not restore one that was deleted in the target', async () => {
     const next = { text: 'every night', dueAt: 1000 };
     const source = await opened({ storage: 'wal', dataDir: from });
     await source.changeSchedule({ name: 'nightly', expected: null, next });
@@ -140,7 +140,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await (await opened(target())).schedules()).toEqual([]);
   });
 
-  it('moves nothing twice: run again, also after work on the target, it leaves that as it is', async () => {
+  it('moves nothing twice: a second run leaves the target unchanged, even after jobs ran there', async () => {
     await migrate({ from, to: target() });
     const first = marker(from);
     const storage = await opened(target());
@@ -155,7 +155,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(marker(from)).toEqual(first);
   });
 
-  it('goes on where it was interrupted; until then no orchd starts on the folder', async () => {
+  it('resumes after an interruption, and no orchd starts on the directory until then', async () => {
     const interrupted = migrate({
       from,
       to: target(),
@@ -173,7 +173,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await drained(await opened(target()))).toEqual((await seenIn(from)).order);
   });
 
-  it('names the jobs whose id or key another job has, moves all others, and does not call it finished', async () => {
+  it('lists the jobs whose ID or key is taken, moves all others, and does not report the migration as finished', async () => {
     const storage = await opened(target());
     await storage.enqueue([
       { id: 'done', queue: 'default', type: 'other', payload: '' },
@@ -191,7 +191,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await (await opened(target())).queues()).not.toContainEqual(expect.objectContaining({ paused: true }));
   });
 
-  it('pauses there what was paused in the log since it was moved, once its jobs come', async () => {
+  it('pauses a queue in the target if it was paused in the WAL after the first run and its jobs are moved', async () => {
     await migrate({ from, to: target() });
     const storage = await opened({ storage: 'wal', dataDir: from, force: true });
     await storage.pause('bills');
@@ -201,7 +201,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await (await opened(target())).queues()).toContainEqual({ queue: 'bills', paused: true, ready: 1, active: 0 });
   });
 
-  it('refuses a target that has no room for the paused queues, and leaves log and target as they are', async () => {
+  it('rejects a target that has no room for the paused queues, and changes neither the WAL nor the target', async () => {
     const storage = await opened(target());
     for (let n = 0; n < LIMITS.pausedQueues; n++) await storage.pause(`queue-${n}`);
     await storage.close();
@@ -209,7 +209,7 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(existsSync(join(from, 'MIGRATED'))).toBe(false);
   });
 
-  it('refuses to move the same jobs to a second place, unless it is forced', async () => {
+  it('does not move the same jobs to a second target unless it is forced', async () => {
     await migrate({ from, to: target() });
     const elsewhere: PlaceSettings = { storage: 'wal', dataDir: join(root, 'elsewhere') };
     await expect(migrate({ from, to: elsewhere })).rejects.toMatchObject({ code: 'storage_migrated' });
@@ -217,14 +217,14 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await migrate({ from, to: elsewhere, force: true })).toMatchObject({ imported: JOBS + 7 });
   });
 
-  it('refuses a log that is in use, and leaves it unmarked', async () => {
+  it('rejects a WAL that is in use, and leaves it unmarked', async () => {
     await opened({ storage: 'wal', dataDir: from });
     await expect(migrate({ from, to: target() })).rejects.toMatchObject({ code: 'storage_locked' });
     expect(existsSync(join(from, 'MIGRATED'))).toBe(false);
   });
 }
 
-describe('Moving jobs from one log to another', () => {
+describe('Moving jobs from one WAL to another', () => {
   describeMoves(() => ({ storage: 'wal', dataDir: join(root, 'to') }));
 
   it('waits for a target that is slow to open', async () => {
@@ -235,24 +235,24 @@ describe('Moving jobs from one log to another', () => {
   it.each([
     ['the folder itself', '.'],
     ['a folder in it', 'below'],
-  ])('refuses %s as the target', async (_, name) => {
+  ])('rejects %s as the target', async (_, name) => {
     await expect(migrate({ from, to: { storage: 'wal', dataDir: join(from, name) } })).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
-  it('refuses a folder without a log, and makes none', async () => {
+  it('rejects a directory without a WAL, and does not create one', async () => {
     const nothing = join(root, 'nothing');
     const to: PlaceSettings = { storage: 'wal', dataDir: join(root, 'to') };
     await expect(migrate({ from: nothing, to })).rejects.toMatchObject({ code: 'invalid_argument' });
     expect([existsSync(nothing), existsSync(join(root, 'to'))]).toEqual([false, false]);
   });
 
-  it('refuses to move jobs into the memory of this process', async () => {
+  it('rejects the memory storage as the target', async () => {
     await expect(migrate({ from, to: { storage: 'memory' } })).rejects.toMatchObject({ code: 'invalid_argument' });
     expect(existsSync(join(from, 'MIGRATED'))).toBe(false);
   });
 });
 
-describeRedis('Moving jobs from a log to Redis', () => {
+describeRedis('Moving jobs from a WAL to Redis', () => {
   let server: RedisServer;
   let namespaces = 0;
   beforeAll(async () => {
@@ -274,7 +274,7 @@ describeRedis('Moving jobs from a log to Redis', () => {
     expect(marker(from)).toMatchObject({ to });
   });
 
-  it('ends when Redis is full, and goes on when there is room again', async () => {
+  it('stops when Redis is full, and resumes when there is room again', async () => {
     await server.do('CONFIG', 'SET', 'maxmemory', '1');
     await expect(migrate({ from, to: target() })).rejects.toMatchObject({ code: 'storage_full' });
     await server.do('CONFIG', 'SET', 'maxmemory', '0');
@@ -282,7 +282,7 @@ describeRedis('Moving jobs from a log to Redis', () => {
   });
 });
 
-describePostgres('Moving jobs from a log to PostgreSQL', () => {
+describePostgres('Moving jobs from a WAL to PostgreSQL', () => {
   let server: PostgresServer;
   let databases = 0;
   beforeAll(async () => {
@@ -295,7 +295,7 @@ describePostgres('Moving jobs from a log to PostgreSQL', () => {
 
   describeMoves(target);
 
-  it('tells nobody the password, in the marker and in the report', async () => {
+  it('shows the password neither in the marker nor in the report', async () => {
     const postgresUrl = `${server.url('mover', `moved_${databases}`)}?password=secret`;
     for (const settings of [target(), { ...target(), postgresUrl }]) {
       const { to } = await migrate({ from, to: settings, force: true });

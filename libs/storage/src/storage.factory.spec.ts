@@ -1,7 +1,7 @@
 import { StorageAdapter } from './contract/index.js';
 import { createStorage } from './storage.factory.js';
 
-it('gives an adapter that extends an older copy of the contract the defaults of what came later', async () => {
+it('adds the defaults of newer methods to an adapter that extends an older copy of the contract', async () => {
   const ready = { queue: 'mail', type: 'send', state: 'ready', runAt: 7 };
   class OlderAdapter {
     readonly capabilities = { kind: 'older' };

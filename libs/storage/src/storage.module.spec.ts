@@ -47,12 +47,12 @@ describe('StorageModule', () => {
     expect(opened.map((storage) => storage.health().state)).toEqual(['closed']);
   });
 
-  it('leaves the opening to the application where that is asked for', () =>
+  it('lets the application open the storage if it is configured to', () =>
     withApplication(StorageModule.forRoot({ storage: 'memory', autoOpen: false }), async (app) => {
       expect(app.get(StorageAdapter).health().state).toBe('closed');
     }));
 
-  it('waits for the process before it, which still has the folder', async () => {
+  it('waits for a previous process that still has the directory open', async () => {
     const adapter = new MemoryStorageAdapter();
     const open = jest.spyOn(adapter, 'open').mockRejectedValueOnce(new OrchdError('storage_locked', 'in use'));
     await withApplication(StorageModule.forRoot({ adapter }), async () => {
@@ -61,7 +61,7 @@ describe('StorageModule', () => {
     });
   });
 
-  it('keeps jobs in a write-ahead log over two applications', () =>
+  it('keeps jobs in a write-ahead log from one application to the next', () =>
     withFolder(async (dataDir) => {
       const messages: string[] = [];
       const warn = (message: string) => {
@@ -77,7 +77,7 @@ describe('StorageModule', () => {
       expect(messages).not.toContainEqual(expect.stringContaining('UV_THREADPOOL_SIZE'));
     }));
 
-  it('waits for a log that another application has, unless it is told not to', () =>
+  it('waits for a WAL that another application has open, unless waiting is turned off', () =>
     withFolder(async (dataDir) => {
       const log = { storage: 'wal', dataDir, warn: () => undefined } as const;
       const first = await Test.createTestingModule({ imports: [StorageModule.forRoot(log)] }).compile();
@@ -112,7 +112,7 @@ describe('StorageModule', () => {
     expect(await Promise.race([started, turn('nothing')])).toBe(expected);
   });
 
-  it('takes an adapter of your own', async () => {
+  it('accepts a custom adapter', async () => {
     const adapter = new MemoryStorageAdapter();
     await withApplication(StorageModule.forRoot({ adapter }), async (app) => expect(app.get(StorageAdapter)).toBe(adapter));
   });
@@ -126,7 +126,7 @@ describe('StorageModule', () => {
 describe('storage settings', () => {
   const env = { ORCHD_STORAGE: 'memory', ORCHD_FSYNC: 'never', ORCHD_WAL_SEGMENT_BYTES: '131072' };
 
-  it('beat the environment, and that beats the defaults', () => {
+  it('override the environment, which overrides the defaults', () => {
     expect(resolveStorageSettings({ fsync: 'interval' }, env)).toMatchObject({
       storage: 'memory',
       fsync: 'interval',
@@ -135,7 +135,7 @@ describe('storage settings', () => {
     });
   });
 
-  it('are read from the environment as people write them', () => {
+  it('are read from the environment even if they are loosely written', () => {
     const written = { ORCHD_STORAGE: '"WAL"\r', ORCHD_FSYNC: ' Never ', ORCHD_WAL_SEGMENT_BYTES: '128kb', ORCHD_DATA_DIR: "'/data/log'" };
     expect(resolveStorageSettings({}, written)).toMatchObject({
       storage: 'wal',
@@ -145,7 +145,7 @@ describe('storage settings', () => {
     });
   });
 
-  it('take the URL of Redis from a file', () =>
+  it('read the Redis URL from a file', () =>
     withFolder(async (dir) => {
       const file = join(dir, 'url');
       await writeFile(file, 'redis://:secret@host\n');
@@ -163,11 +163,11 @@ describe('storage settings', () => {
     ['ORCHD_DATA_DIR', ''],
     ['ORCHD_POSTGRES_CONNECTIONS', '1'],
     ['ORCHD_POSTGRES_CONNECTIONS', 'many'],
-  ])('are refused by name: %s=%s', (name, value) => {
+  ])('are rejected with the name of the setting: %s=%s', (name, value) => {
     expect(() => resolveStorageSettings({}, { [name]: value })).toThrow(expect.objectContaining({ code: 'invalid_argument', field: name }));
   });
 
-  it('say how long to wait for a log that is in use', async () => {
+  it('specify how long to wait for a WAL that is in use', async () => {
     expect([undefined, '30s', 'forever', '0'].map((ORCHD_LOCK_WAIT) => resolveLockWait(undefined, 7, { ORCHD_LOCK_WAIT }))).toEqual([
       7,
       30_000,
@@ -183,7 +183,7 @@ describe('storage settings', () => {
     await expect(migratePostgres({ postgresSchema: 'my jobs' })).rejects.toMatchObject(error);
   });
 
-  it('make an adapter that is not opened yet', async () => {
+  it('create an adapter that is not open yet', async () => {
     expect((await createStorage({ storage: 'memory' })).health().state).toBe('closed');
     const misspelt = { storage: 'memory', fsycn: 'never' } as const;
     await expect(createStorage(misspelt)).rejects.toMatchObject({ code: 'invalid_argument', field: 'fsycn' });

@@ -10,7 +10,7 @@ describe('Errors', () => {
     copy = await import('./errors.js');
   });
 
-  it('of another copy of this package are recognised', () => {
+  it('from another copy of this package are recognized', () => {
     expect(copy.OrchdError).not.toBe(OrchdError);
     const busy = new copy.OrchdError('storage_busy', 'try again');
     expect(busy instanceof OrchdError).toBe(true);
@@ -19,14 +19,14 @@ describe('Errors', () => {
     expect(new copy.InvalidArgumentError('type', 'is missing') instanceof InvalidArgumentError).toBe(true);
   });
 
-  it('are told from others', () => {
+  it('are distinguished from other errors', () => {
     for (const other of [null, 'OrchdError', new Error('no'), Object.assign(new Error('no'), { code: 'ENOSPC' })]) {
       expect(other instanceof OrchdError).toBe(false);
     }
     expect(new OrchdError('invalid_argument', 'no field') instanceof InvalidArgumentError).toBe(false);
   });
 
-  it('of a class that extends them are told by their class', () => {
+  it('of a subclass are recognized by that subclass', () => {
     const damaged = new DamagedError('storage_damaged', 'torn');
     expect(damaged instanceof OrchdError).toBe(true);
     expect(damaged instanceof DamagedError).toBe(true);

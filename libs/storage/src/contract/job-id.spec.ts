@@ -10,7 +10,7 @@ function ids(count: number, wallMs: () => number): string[] {
 }
 
 describe('job ids', () => {
-  it('are UUIDs of version 7 that begin with their millisecond', () => {
+  it('are version 7 UUIDs that start with their timestamp', () => {
     for (const id of ids(1000, () => AT_MS)) {
       expect(id).toMatch(UUID_V7);
       expect(parseInt(id.replace('-', '').slice(0, 12), 16)).toBe(AT_MS);
@@ -21,14 +21,14 @@ describe('job ids', () => {
     ['stands still', () => AT_MS],
     ['goes back', (n: number) => AT_MS - n],
     ['goes on', (n: number) => AT_MS + Math.floor(n / 7)],
-  ])('are unique and rise, while the clock %s', (_what, wallMs) => {
+  ])('are unique and increasing while the clock %s', (_what, wallMs) => {
     let n = 0;
     const made = ids(20_000, () => wallMs(n++));
     expect(new Set(made).size).toBe(made.length);
     expect([...made].sort()).toEqual(made);
   });
 
-  it('of two sources at the same moment differ', () => {
+  it('differ between two generators at the same moment', () => {
     const both = [...ids(1000, () => AT_MS), ...ids(1000, () => AT_MS)];
     expect(new Set(both).size).toBe(2000);
   });

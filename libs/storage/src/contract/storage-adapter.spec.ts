@@ -6,7 +6,7 @@ import { ManualClock } from '../testing/manual-clock.js';
 import type { Backlog } from './backlog.js';
 import { StorageAdapter } from './storage-adapter.js';
 
-/** The state machine of open and close, where an adapter fails; where it does not, the conformance kit looks. */
+/** Tests the state machine of open and close when an adapter fails. The conformance kit covers the cases without failures. */
 class FailingAdapter extends MemoryStorageAdapter {
   failures: (() => Promise<void>)[] = [];
   closed = 0;
@@ -21,7 +21,7 @@ class FailingAdapter extends MemoryStorageAdapter {
   }
 }
 
-/** Written before adapters could tell their backlog. */
+/** An adapter that was written before adapters could report their backlog. */
 class OlderAdapter extends MemoryStorageAdapter {
   protected override doBacklog(): Promise<Backlog[]> {
     return (StorageAdapter.prototype as unknown as OlderAdapter).doBacklog.call(this);
@@ -39,12 +39,15 @@ const FAILURES: readonly (readonly [string, () => Promise<void>])[] = [
 ];
 
 describe('StorageAdapter', () => {
-  it.each(backlog.cases.map((kitCase) => [kitCase.title, kitCase] as const))('without a backlog of its own: %s', async (_, kitCase) => {
-    const clock = new ManualClock();
-    const adapter = new OlderAdapter({ clock });
-    const create = () => ({ adapter, advance: async (ms: number) => clock.advance(ms), dispose: () => adapter.close() });
-    expect(await runCase(kitCase, { create })).toBe(true);
-  });
+  it.each(backlog.cases.map((kitCase) => [kitCase.title, kitCase] as const))(
+    'with the default backlog implementation: %s',
+    async (_, kitCase) => {
+      const clock = new ManualClock();
+      const adapter = new OlderAdapter({ clock });
+      const create = () => ({ adapter, advance: async (ms: number) => clock.advance(ms), dispose: () => adapter.close() });
+      expect(await runCase(kitCase, { create })).toBe(true);
+    },
+  );
 
   it.each(FAILURES)('is closed after an open that %s, and can be opened again', async (_, fail) => {
     const adapter = new FailingAdapter();
@@ -56,7 +59,7 @@ describe('StorageAdapter', () => {
     await adapter.close();
   });
 
-  it('closes nothing where the open failed', async () => {
+  it('closes nothing if the open failed', async () => {
     const adapter = new FailingAdapter();
     adapter.failures = [() => Promise.reject(new Error('no'))];
     const opening = adapter.open();
@@ -65,7 +68,7 @@ describe('StorageAdapter', () => {
     expect(adapter.closed).toBe(0);
   });
 
-  it.each(FAILURES)('is closed after a close that %s, and says so to all who asked for it', async (_, fail) => {
+  it.each(FAILURES)('is closed after a close that %s, and reports the failure to every caller', async (_, fail) => {
     const adapter = new FailingAdapter();
     await adapter.open();
     adapter.failures = [fail];
@@ -76,7 +79,7 @@ describe('StorageAdapter', () => {
     await adapter.close();
   });
 
-  it('does what it was asked for although a listener throws, tells the others, and lets the error come up by itself', async () => {
+  it('completes a call although a listener throws, notifies the other listeners, and rethrows the error separately', async () => {
     const adapter = new MemoryStorageAdapter();
     await adapter.open();
     const [{ id } = { id: '' }] = await adapter.enqueue([{ queue: 'q', type: 't', payload: 'null' }]);

@@ -13,7 +13,7 @@ function entry(id: string, priority = 5, type = 'noop'): JobEntry {
 }
 
 describe('TimerHeap', () => {
-  it('gives the earliest, ties in order of arrival, also after removals from the middle', () => {
+  it('returns the earliest timer, with ties in insertion order, even after removals from the middle', () => {
     const random = seededRandom(2);
     const heap = new TimerHeap();
     const naive = new Set<JobTimer>();
@@ -37,7 +37,7 @@ describe('TimerHeap', () => {
 });
 
 describe('IdIndex', () => {
-  it('finds by id, and walks by id from anywhere, whatever order ids came and went in', () => {
+  it('finds jobs by ID and iterates from any ID, in whatever order they were added and removed', () => {
     const random = seededRandom(3);
     const index = new IdIndex<JobEntry>();
     const naive = new Map<string, JobEntry>();
@@ -66,7 +66,7 @@ describe('IdIndex', () => {
 });
 
 describe('StateIndex', () => {
-  it('gives the next ready job of some types, or of all, as a look at every one would', () => {
+  it('returns the same next ready job as a full scan, for some types or for all', () => {
     const random = seededRandom(4);
     const index = new StateIndex();
     index.endReplay([], () => undefined);

@@ -65,7 +65,7 @@ const VERBS = {
 
 describe('JobTable', () => {
   it.each([
-    // state, verb, event, next state
+    // The columns are state, verb, event and next state.
     ['active', 'ack', 'settle', 'done'],
     ['active', 'nack, to retry at once', 'settle', 'ready'],
     ['active', 'nack, to retry later', 'settle', 'delayed'],
@@ -78,7 +78,7 @@ describe('JobTable', () => {
     ['dead', 'redrive', 'redrive', 'ready'],
     ['done', 'forget', 'prune', undefined],
     ['dead', 'forget', 'prune', undefined],
-  ] as const)('%s: %s makes the event %s and the job %s', (state, verb, event, next) => {
+  ] as const)('%s: %s emits the event %s and leaves the job %s', (state, verb, event, next) => {
     const scene = IN_STATE[state]();
     expect(VERBS[verb](scene)).toMatchObject({ kind: event });
     expect(scene.job?.state).toBe(next);
@@ -90,11 +90,11 @@ describe('JobTable', () => {
     ['done', 'cancel', 'already_finished'],
     ['done', 'redrive', 'not_dead'],
     ['active', 'forget', 'not_finished'],
-  ] as const)('%s: %s is refused with %s', (state, verb, code) => {
+  ] as const)('%s: %s is rejected with %s', (state, verb, code) => {
     expect(() => VERBS[verb](IN_STATE[state]())).toThrow(expect.objectContaining({ code }));
   });
 
-  it('refuses a late ack: the job went to another worker, and its epoch has risen', () => {
+  it('rejects a late ack after the job went to another worker with a higher epoch', () => {
     const scene = new Scene();
     const silent = scene.claim()!;
     scene.table.requeue(silent, 'hung', scene.now);
@@ -102,7 +102,7 @@ describe('JobTable', () => {
     expect(() => scene.table.ack(silent, null, scene.now)).toThrow(expect.objectContaining({ code: 'lease_lost' }));
   });
 
-  it('takes the same ack twice, and a different one not', () => {
+  it('accepts the same ack twice, but rejects a different one', () => {
     const scene = new Scene();
     const lease = scene.claim()!;
     scene.table.ack(lease, '1', scene.now);
@@ -110,14 +110,14 @@ describe('JobTable', () => {
     expect(() => scene.table.ack(lease, '2', scene.now)).toThrow(expect.objectContaining({ code: 'lease_lost' }));
   });
 
-  it('ends a job whose cancellation was requested as cancelled, however its delivery ends', () => {
+  it('cancels a job whose cancellation was requested, however its delivery ends', () => {
     const scene = IN_STATE.active();
     scene.table.cancel('a', scene.now);
     expect(scene.table.nack(scene.job!, FAILED, { retryInMs: 0 }, scene.now)).toMatchObject({ to: 'cancelled' });
     expect(scene.job).toMatchObject({ state: 'cancelled', attempts: 0 });
   });
 
-  it('charges a failure to attempts, a lost worker to requeues, and each has its limit', () => {
+  it('counts a failure as an attempt and a lost worker as a requeue, each with its own limit', () => {
     const failing = new Scene({ maxAttempts: 2 });
     for (let n = 0; n < 2; n++) failing.table.nack(failing.claim()!, FAILED, { retryInMs: 0 }, failing.now);
     expect(failing.job).toMatchObject({ state: 'dead', attempts: 2, requeues: 0 });
@@ -134,7 +134,7 @@ describe('JobTable', () => {
     expect(scene.claim()).toMatchObject({ id: 'a', state: 'active' });
   });
 
-  it('hands out the highest priority first, then the job that has been ready the longest, and none of a paused queue', () => {
+  it('delivers the highest priority first, then the job that has been ready the longest, and nothing from a paused queue', () => {
     const scene = new Scene();
     scene.enqueue({ id: 'urgent', priority: 9 });
     scene.enqueue({ id: 'b' });
@@ -144,7 +144,7 @@ describe('JobTable', () => {
     expect([scene.claim(), scene.claim(), scene.claim()].map((job) => job?.id)).toEqual(['urgent', 'a', 'b']);
   });
 
-  it('forgets finished jobs by number and age, and by default none', () => {
+  it('prunes finished jobs by count and age, and none by default', () => {
     const scene = IN_STATE.done();
     scene.pass(1000);
     expect(scene.table.prune(KEEP_ALL, scene.now)).toBeNull();

@@ -5,7 +5,7 @@ import type { NewJob } from '../contract/index.js';
 const KIB = 1024;
 const job = (id: string, payload = 'x'.repeat(KIB)): NewJob => ({ id, queue: 'default', type: 'any', payload });
 
-describe('the memory that jobs may take', () => {
+describe('the memory limit for jobs', () => {
   let adapter: MemoryStorageAdapter;
   beforeEach(async () => {
     adapter = new MemoryStorageAdapter({ maxMemoryBytes: 16 * KIB });
@@ -22,7 +22,7 @@ describe('the memory that jobs may take', () => {
     await adapter.ack(lease, result);
   }
 
-  it('makes the storage forget finished jobs, the oldest first, however young they are', async () => {
+  it('makes the storage delete finished jobs, oldest first, however recent they are', async () => {
     for (let n = 10; n < 60; n++) {
       await adapter.enqueue([job(`j${n}`)]);
       await work(null);
@@ -32,7 +32,7 @@ describe('the memory that jobs may take', () => {
     expect(ids).toEqual(Array.from({ length: ids.length }, (_, i) => `j${60 - ids.length + i}`));
   });
 
-  it('is taken by results too', async () => {
+  it('counts results too', async () => {
     for (let n = 10; n < 30; n++) {
       await adapter.enqueue([job(`j${n}`, '{}')]);
       await work('r'.repeat(4 * KIB));
@@ -40,7 +40,7 @@ describe('the memory that jobs may take', () => {
     expect((await kept()).length).toBeLessThan(4);
   });
 
-  it('refuses jobs for which there is none, a batch whole, and takes them again when others have ended', async () => {
+  it('rejects jobs that do not fit, and batches as a whole, and accepts them again after others have finished', async () => {
     const refused = expect.objectContaining({ code: 'storage_full' });
     await adapter.enqueue(Array.from({ length: 8 }, (_, n) => job(`a${n}`)));
     await expect(adapter.enqueue(Array.from({ length: 8 }, (_, n) => job(`b${n}`)))).rejects.toEqual(refused);
@@ -50,7 +50,7 @@ describe('the memory that jobs may take', () => {
     expect((await kept()).filter((id) => id.startsWith('b'))).toHaveLength(8);
   });
 
-  it('is taken by what handlers say too: lines of their log, and errors', async () => {
+  it('counts log lines and errors too', async () => {
     for (let n = 10; n < 60; n++) {
       await adapter.enqueue([job(`j${n}`, '{}')]);
       const [lease] = await adapter.claim({ queue: 'default', limit: 1, owner: 'one', leaseMs: 1000 });
@@ -60,7 +60,7 @@ describe('the memory that jobs may take', () => {
     expect((await kept()).length).toBeLessThan(8);
   });
 
-  it('is taken twice by characters beyond Latin-1', async () => {
+  it('counts characters beyond Latin-1 twice', async () => {
     const most = async (character: string) => {
       let count = 0;
       const next = () => adapter.enqueue([job(`${character.charCodeAt(0)}-${count}`, character.repeat(KIB))]);
@@ -80,7 +80,7 @@ describe('the memory that jobs may take', () => {
     expect(chinese).toBeLessThan(0.7 * latin);
   });
 
-  it('does not refuse a repeated request, which takes none', async () => {
+  it('does not reject a repeated request, which needs no memory', async () => {
     const first = { ...job('first'), fingerprint: 'same' };
     await adapter.enqueue([first]);
     await adapter.enqueue(Array.from({ length: 9 }, (_, n) => job(`a${n}`)));
@@ -88,7 +88,7 @@ describe('the memory that jobs may take', () => {
     expect(await adapter.enqueue([first])).toMatchObject([{ id: 'first', created: false }]);
   });
 
-  it('is not made by forgetting jobs where that would not be enough', async () => {
+  it('deletes no jobs if that would not free enough memory', async () => {
     await adapter.enqueue([job('done')]);
     await work('its result');
     await adapter.enqueue(Array.from({ length: 8 }, (_, n) => job(`a${n}`)));

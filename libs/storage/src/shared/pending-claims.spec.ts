@@ -24,7 +24,7 @@ describe('PendingClaims', () => {
     return claims;
   }
 
-  it('looks again when it is woken, and when the last look said so', async () => {
+  it('polls again when it is woken, and at the time that the last poll returned', async () => {
     const claims = pending([NOTHING, NOTHING, { jobs: [], lookAgainInMs: 70 }, { jobs: [JOB], lookAgainInMs: null }]);
     const claiming = claims.claim(REQUEST);
     await turn();
@@ -34,7 +34,7 @@ describe('PendingClaims', () => {
     expect(await claiming).toEqual([JOB]);
   });
 
-  it('looks again at once when something came while the answer "nothing" was on its way', async () => {
+  it('polls again at once if a job arrived while an empty reply was in flight', async () => {
     const tooLate = (): ClaimReply => {
       claims.wake('default');
       return NOTHING;
@@ -46,7 +46,7 @@ describe('PendingClaims', () => {
     expect(await claiming).toEqual([JOB]);
   });
 
-  it('looks again at once when something came while it told the others, once more, that it waits', async () => {
+  it('polls again at once if a job arrived while it was renewing its announcement that it waits', async () => {
     let announced = 0;
     const announce = (): Promise<void> => {
       if (++announced === 2) claims.wake('default');
@@ -61,7 +61,7 @@ describe('PendingClaims', () => {
     expect(await claiming).toEqual([JOB]);
   });
 
-  it('goes on waiting while the server is away, but does not begin to', async () => {
+  it('keeps waiting while the server is unreachable, but does not start a new wait', async () => {
     const away = new OrchdError('storage_unavailable', 'away');
     await expect(pending([away]).claim(REQUEST)).rejects.toBe(away);
     const claiming = pending([NOTHING, away, { jobs: [JOB], lookAgainInMs: null }]).claim(REQUEST);
@@ -70,7 +70,7 @@ describe('PendingClaims', () => {
     expect(await claiming).toEqual([JOB]);
   });
 
-  it('ends an aborted claim once the jobs that still came for it are back', async () => {
+  it('finishes an aborted claim once the jobs that still arrived for it are released', async () => {
     const abort = new AbortController();
     let back = (): void => undefined;
     const given = new Promise<void>((resolve) => (back = resolve));

@@ -33,10 +33,10 @@ const MUTATIONS: readonly Mutation[] = [
 ];
 const seenByWalk = (mutations: readonly Mutation[]) => mutations.filter((mutation) => mutation.walk !== false);
 
-/** Every way to break a storage, breaking nothing. */
+/** Uses every fault helper without changing any behavior. */
 const HARMLESS = [shows(() => ({})), keeps(() => ({})), countsEpochs(({ epoch }) => epoch), settles(({ call }) => call())];
 
-/** Jobs in memory, behind these faults. */
+/** Creates a memory storage that is wrapped in the given faults. */
 function inMemory(faults: readonly Fault[], random = Math.random): StorageFixture {
   const clock = new ManualClock();
   const sound: StorageAdapter = new MemoryStorageAdapter({ clock, random });
@@ -49,7 +49,7 @@ function inMemory(faults: readonly Fault[], random = Math.random): StorageFixtur
   };
 }
 
-/** Jobs in a log, behind a fault that is there again after each restart. */
+/** Creates a WAL storage that is wrapped in the fault again after each restart. */
 function inLog(fault: Fault): StorageFixture {
   const log = new WalFixture();
   let boot = 0;
@@ -84,34 +84,31 @@ async function firstRed(chapter: KitChapter, create: () => StorageFixture): Prom
 
 const named = (mutations: readonly Mutation[]) => mutations.map((mutation) => [mutation.name, mutation] as const);
 
-/** One walk of several; the memory adapter's own spec walks them all. */
+/** Keeps only the first random walk of each chapter. The spec of the memory adapter runs them all. */
 const SHORT = chapters.map((chapter) => (WALKS.includes(chapter) ? { ...chapter, cases: chapter.cases.slice(0, 1) } : chapter));
 
 describe('The conformance kit', () => {
-  it.each(SHORT.map((chapter) => [chapter.title, chapter] as const))(
-    'is green behind faults that change nothing: %s',
-    async (_, chapter) => {
-      for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
-    },
-  );
+  it.each(SHORT.map((chapter) => [chapter.title, chapter] as const))('passes with faults that change nothing: %s', async (_, chapter) => {
+    for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
+  });
 
-  it.each(named([...MUTATIONS, ...compositionMutations]))('goes red when %s', async (_, mutation) => {
+  it.each(named([...MUTATIONS, ...compositionMutations]))('fails when %s', async (_, mutation) => {
     expect(await firstRed(mutation.noticedBy, () => inMemory([mutation.fault]))).not.toBeNull();
   });
 
-  it('goes red when a backoff has no jitter', async () => {
+  it('fails when a backoff has no jitter', async () => {
     expect(await firstRed(limits, () => inMemory([], () => 0))).not.toBeNull();
   });
 
-  it.each(named(restartMutations))('goes red when %s', async (_, mutation) => {
+  it.each(named(restartMutations))('fails when %s', async (_, mutation) => {
     expect(await firstRed(mutation.noticedBy, () => inLog(mutation.fault))).not.toBeNull();
   });
 
-  it.each(named(seenByWalk(MUTATIONS)))('goes red in a walk when %s', async (_, mutation) => {
+  it.each(named(seenByWalk(MUTATIONS)))('fails in a random walk when %s', async (_, mutation) => {
     expect(await firstRed(walk, () => inMemory([mutation.fault]))).not.toBeNull();
   });
 
-  it.each(named(seenByWalk(compositionMutations)))('goes red in a composed walk when %s', async (_, mutation) => {
+  it.each(named(seenByWalk(compositionMutations)))('fails in a composed random walk when %s', async (_, mutation) => {
     expect(await firstRed(composedWalk, () => inMemory([mutation.fault]))).not.toBeNull();
   });
 });

@@ -17,7 +17,7 @@ import { broken, type Fault } from './mutations/fault.fixture.js';
 import { SeededRandom } from './seeded-random.js';
 import type { StorageFixture } from './storage-fixture.js';
 
-/** Each answer goes through this function. */
+/** Passes the result of every call through the given function. */
 function answers(through: (answer: Promise<unknown>) => Promise<unknown>): Fault {
   return (sound) => {
     const calls = sound as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>;
@@ -31,7 +31,7 @@ const ofAnotherRealm = answers(async (answer) => {
   return typeof value === 'object' && value !== null ? parseElsewhere(JSON.stringify(value)) : value;
 });
 
-/** As over a network: an answer may overtake another, and the claim that was served may hear of it last. */
+/** Delays results as a network does, so that one may overtake another and a claim may be the last to learn that it was served. */
 function late(random: SeededRandom): Fault {
   return answers(async (answer) => {
     await answer.catch(() => undefined);
@@ -64,17 +64,17 @@ async function run(chapter: KitChapter, create: () => StorageFixture): Promise<v
 
 const named = (all: readonly KitChapter[]) => all.map((chapter) => [chapter.title, chapter] as const);
 
-describe('The conformance kit is green for a sound storage', () => {
-  it.each(named(chapters))('whose answers are objects of another realm: %s', async (_, chapter) => {
+describe('The conformance kit passes for a correct storage', () => {
+  it.each(named(chapters))('whose results are objects from another realm: %s', async (_, chapter) => {
     await run(chapter, () => inMemory(() => ofAnotherRealm));
   });
 
-  it('whose answers come late and in another order', async () => {
+  it('whose results arrive late and out of order', async () => {
     for (let seed = 1; seed <= 20; seed++) await run(longPoll, () => inMemory(() => late(new SeededRandom(seed))));
   });
 
   it.each(named([delayed, settle, longPoll, limits, prune]))(
-    'that lives by a real clock and is slow, told by `timeScale`: %s',
+    'that uses a real clock and is slow, as declared by `timeScale`: %s',
     async (_, chapter) => {
       const slow = (clock: ManualClock): Fault =>
         answers((answer) => {
@@ -85,11 +85,11 @@ describe('The conformance kit is green for a sound storage', () => {
     },
   );
 
-  it('that answers in the same turn, and so leaves its clients none to die in', async () => {
+  it('that responds in the same turn, so that a crash never interrupts a pending call', async () => {
     const underLoad = restart.cases.find(({ title }) => title.includes('crashes under load'))!;
     const clock = new ManualClock();
     const sound = new MemoryStorageAdapter({ clock });
-    /** Survives everything: only the clients of a dead boot get no more answers. */
+    /** The storage survives every crash. Only the clients of a dead boot stop getting results. */
     const boot = (): { adapter: StorageAdapter; die: () => void } => {
       let isDead = false;
       const adapter = broken(

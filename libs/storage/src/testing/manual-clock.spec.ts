@@ -3,14 +3,14 @@ import { MAX_TIMER_MS } from '../contract/index.js';
 import { ManualClock } from './manual-clock.js';
 
 describe('ManualClock', () => {
-  it('stands still until it is moved, and moves both hands together', () => {
+  it('does not move until it is advanced, and advances wall time and monotonic time together', () => {
     const clock = new ManualClock(1000);
     expect([clock.wallMs(), clock.monoMs()]).toEqual([1000, 0]);
     clock.advance(50);
     expect([clock.wallMs(), clock.monoMs()]).toEqual([1050, 50]);
   });
 
-  it('jumps with the wall hand alone and fires nothing', () => {
+  it('jumps in wall time only, and fires no timer', () => {
     const clock = new ManualClock(1000);
     const fired = jest.fn();
     clock.setTimer(1, fired);
@@ -20,7 +20,7 @@ describe('ManualClock', () => {
     expect(fired).not.toHaveBeenCalled();
   });
 
-  it('fires due timers in due order, each at its own time; equal ones in the order in which they were set', () => {
+  it('fires due timers in order, each at its own time, and ties in the order in which they were set', () => {
     const clock = new ManualClock();
     const fired: [string, number][] = [];
     for (const [name, ms] of [['c', 30] as const, ['a', 10] as const, ['b1', 20] as const, ['b2', 20] as const, ['late', 41] as const]) {
@@ -36,7 +36,7 @@ describe('ManualClock', () => {
     expect([clock.monoMs(), clock.pendingTimers]).toEqual([40, 1]);
   });
 
-  it('fires on the way what its callbacks set, and not what they cancel', () => {
+  it('fires timers that callbacks set while it advances, but not timers that they cancel', () => {
     const clock = new ManualClock();
     const fired: number[] = [];
     const again = (): void => {
@@ -52,7 +52,7 @@ describe('ManualClock', () => {
     expect(cancelled).not.toHaveBeenCalled();
   });
 
-  it('lets a timer of any rest wait a whole millisecond, as the system clock does', () => {
+  it('rounds a fractional delay up to a whole millisecond, as the system clock does', () => {
     const clock = new ManualClock();
     const fired = jest.fn();
     clock.setTimer(1e-14, fired);
@@ -62,7 +62,7 @@ describe('ManualClock', () => {
     expect(fired).toHaveBeenCalledTimes(1);
   });
 
-  it('cuts a timer to what Node can hold, as the system clock does', () => {
+  it('caps a delay at the maximum that Node supports, as the system clock does', () => {
     const clock = new ManualClock();
     const fired = jest.fn();
     clock.setTimer(1e12, fired);
@@ -72,7 +72,7 @@ describe('ManualClock', () => {
     expect(fired).toHaveBeenCalledTimes(1);
   });
 
-  it('refuses to go back or to move by a fraction', () => {
+  it('cannot move backwards or by a fraction', () => {
     const clock = new ManualClock();
     for (const ms of [-1, 0.5, NaN, Infinity]) expect(() => clock.advance(ms)).toThrow(RangeError);
     for (const ms of [0.5, NaN]) expect(() => clock.jumpWall(ms)).toThrow(RangeError);

@@ -18,8 +18,8 @@ describeStorageAdapter('MemoryStorageAdapter', {
   },
 });
 
-describe('MemoryStorageAdapter, opened again', () => {
-  it('refuses a lease of a job that reported progress before it was closed', async () => {
+describe('MemoryStorageAdapter, reopened', () => {
+  it('rejects the lease of a job that reported progress before the storage was closed', async () => {
     const adapter = new MemoryStorageAdapter({ clock: new ManualClock() });
     await adapter.open();
     await adapter.enqueue([{ queue: 'default', type: 'any', payload: '{}' }]);

@@ -81,7 +81,7 @@ async function fill(adapter: WalStorageAdapter): Promise<void> {
 }
 
 describe('the compactor', () => {
-  it('carries schedules and meta along while they are changed, deleted and made again, with power cuts between', async () => {
+  it('preserves schedules and meta while they are changed, deleted and recreated, with power cuts in between', async () => {
     const fixture = await open();
     const stored = new Map<string, string>();
     const set = async (name: string, text: string | null) => {
@@ -110,7 +110,7 @@ describe('the compactor', () => {
     await fixture.dispose();
   });
 
-  it.each([0, 2000])('bounds the disk in a churn beside one ancient delayed job and %i others', async (standing) => {
+  it.each([0, 2000])('limits disk usage under churn, with one very old delayed job and %i others', async (standing) => {
     const fixture = await open();
     const { adapter } = fixture;
     await adapter.enqueue([ANCIENT]);
@@ -125,7 +125,7 @@ describe('the compactor', () => {
     await fixture.dispose();
   });
 
-  it('bounds the disk in a storm of retries, also while a segment begins and ends', async () => {
+  it('limits disk usage during a retry storm, even while segments start and end', async () => {
     const fixture = await open();
     const { adapter } = fixture;
     await adapter.enqueue([ANCIENT, ...jobs(BATCH / 4, { maxAttempts: 1000 })]);
@@ -141,7 +141,7 @@ describe('the compactor', () => {
     await fixture.dispose();
   });
 
-  it('gives the disk back when what lived is gone, without traffic', async () => {
+  it('frees disk space after the live jobs are gone, even without traffic', async () => {
     const fixture = await open();
     const { adapter, disk } = fixture;
     await adapter.enqueue([ANCIENT]);
@@ -153,7 +153,7 @@ describe('the compactor', () => {
     await fixture.dispose();
   });
 
-  it('goes by the segments of a small disk, not by those that were asked for', async () => {
+  it('uses the actual segment size of a small disk, not the configured one', async () => {
     const fixture = await open(20 * FILE_BYTES, 16 * 2 ** 20);
     const { adapter } = fixture;
     await adapter.enqueue([ANCIENT]);
@@ -162,7 +162,7 @@ describe('the compactor', () => {
     await fixture.dispose();
   });
 
-  it('does not hold up the end when there is no room for what it copies', async () => {
+  it('does not block closing when there is no space for its copies', async () => {
     const { adapter, disk } = await open(Infinity, 8 * 1024);
     for (let batch = 0; batch < 6; batch++) await adapter.enqueue(jobs(BATCH, { delayMs: FAR_MS }));
     const { jobs: some } = await adapter.list({ limit: 500 });
@@ -176,7 +176,7 @@ describe('the compactor', () => {
     await adapter.close();
   });
 
-  it('frees a full disk when jobs are given up, and the service goes on', async () => {
+  it('frees a full disk when jobs are discarded, and the storage continues', async () => {
     const fixture = await open(20 * FILE_BYTES);
     const { adapter } = fixture;
     await fill(adapter);

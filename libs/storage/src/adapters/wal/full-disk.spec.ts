@@ -28,7 +28,7 @@ describe('a full disk', () => {
   });
   afterEach(() => fixture.dispose());
 
-  it('refuses a repeated request with the first one, which still waited for room', async () => {
+  it('rejects a repeated request together with the original that was still waiting for space', async () => {
     const { adapter, disk } = fixture;
     disk.capacityBytes = disk.usedBytes;
     const calls = Array.from({ length: 60 }, (_, n) => {
@@ -50,7 +50,7 @@ describe('a full disk', () => {
     expect(refused.length).toBeLessThan(calls.length);
   });
 
-  it('vouches at the end for no ack that found no room', async () => {
+  it('does not confirm, on close, an ack for which there was no space', async () => {
     const { adapter, disk } = fixture;
     await adapter.enqueue(Array.from({ length: 40 }, () => ({ queue: 'q', type: 't', payload: 'null' })));
     const jobs = await adapter.claim({ ...CLAIM, limit: 40 });
@@ -66,7 +66,7 @@ describe('a full disk', () => {
     expect(await adapter.get(last.id)).toMatchObject({ state: 'ready' });
   });
 
-  it('comes to rest although the names of paused queues take a tenth of each segment', async () => {
+  it('becomes idle although the names of paused queues take a tenth of each segment', async () => {
     const { adapter, disk } = fixture;
     for (let n = 0; n < 100; n++) await adapter.pause(`${n}`.padEnd(64, 'x'));
     disk.capacityBytes = 4 * 2 ** 20;
@@ -82,14 +82,14 @@ describe('a full disk', () => {
     expect(await Promise.all(jobs.map(({ id }) => outcomeOf(adapter.cancel(id))))).toEqual(Array(10).fill('ok'));
   });
 
-  it('refuses to pause a queue, and resumes one, for that may let it drain', async () => {
+  it('rejects pausing a queue, but allows resuming one, because that may let it drain', async () => {
     const { adapter } = fixture;
     await adapter.pause('q');
     await fillDisk(fixture);
     expect([await outcomeOf(adapter.pause('other')), await outcomeOf(adapter.resume('q'))]).toEqual(['storage_full', 'ok']);
   });
 
-  it('is waited for without a timer by claims whose job is due', async () => {
+  it('makes claims whose job is due wait without setting a timer', async () => {
     const { adapter, clock } = fixture;
     await adapter.enqueue([{ queue: 'q', type: 't', payload: 'null', delayMs: 50 }]);
     await fillDisk(fixture);
@@ -108,7 +108,7 @@ describe('a full disk', () => {
   });
 });
 
-it('does not forget a claim that waits for a write when another job tells its progress', async () => {
+it('does not lose a claim that waits for a write when another job reports progress', async () => {
   const fixture = new WalFixture({ maxWaitingBytes: 1000, segmentBytes: 2 ** 20 });
   const { adapter, fs } = fixture;
   await adapter.open();

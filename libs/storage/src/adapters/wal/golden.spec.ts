@@ -60,7 +60,7 @@ async function writeAll(): Promise<void> {
 
 if (process.env.ORCHD_GOLDEN === 'write') beforeAll(writeAll);
 
-it('the golden log is what this writer writes, byte for byte', async () => {
+it('the current writer reproduces the golden log byte for byte', async () => {
   const machine = new GoldenMachine();
   await liveGoldenLife(machine);
   expect(firstDifference(machine.files(), whole)).toBeNull();
@@ -69,7 +69,7 @@ it('the golden log is what this writer writes, byte for byte', async () => {
 describe('the golden logs', () => {
   const goldenJobs = () => JSON.parse(readFileSync(jobsFile, 'utf8')) as JobRecord[];
 
-  it('hold every kind of batch and of record, and a whole job in all its lengths', async () => {
+  it('contain every kind of batch and record, and every variant of the full job record', async () => {
     const machine = new GoldenMachine(whole);
     const batches = new Set<number>();
     const records = new Set<string>();
@@ -83,13 +83,13 @@ describe('the golden logs', () => {
     expect([...records].sort()).toEqual(['a', 'a with result', 'c', 'd', ...jobs, 'n', 'p', 'r', 's', 't', 'x'].sort());
   });
 
-  it('hold these jobs', async () => {
+  it('contain the expected jobs', async () => {
     const machine = new GoldenMachine(whole);
     expect(await jobsIn(machine)).toEqual(goldenJobs());
     expect(machine.warnings).toEqual([]);
   });
 
-  it('may end in a torn batch: it is put aside, and all before it is there', async () => {
+  it('can end in a torn batch, which is set aside while everything before it is kept', async () => {
     const machine = new GoldenMachine(readGolden(`${VERSION}/torn`));
     expect(await jobsIn(machine)).toEqual(goldenJobs().filter(({ id }) => id !== 'last'));
     expect(machine.warnings).toHaveLength(1);
@@ -97,7 +97,7 @@ describe('the golden logs', () => {
     expect(length).toBe(1);
   });
 
-  it('are refused, and not touched, when a bit of acknowledged data has flipped', async () => {
+  it('are rejected and left unchanged if a bit of acknowledged data has flipped', async () => {
     const files = readGolden(`${VERSION}/corrupt`);
     const machine = new GoldenMachine(files);
     const place = { file: CORRUPT_SEGMENT, offset: batchOffsets(whole.get(CORRUPT_SEGMENT)!)[1] };

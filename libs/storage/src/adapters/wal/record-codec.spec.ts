@@ -118,7 +118,7 @@ it.each([
 });
 
 describe('record codec', () => {
-  it.each([11, 12, 13, 14])('leads a replay to the very table that wrote the lines (seed %i)', (seed) => {
+  it.each([11, 12, 13, 14])('replays to the same table that wrote the lines (seed %i)', (seed) => {
     const { table, lines, now } = live(seed);
     const again = replay(lines);
     expect(snapshot(again)).toEqual(snapshot(table));
@@ -129,14 +129,14 @@ describe('record codec', () => {
     expect(again.endReplay(now)).toHaveLength(activeBefore);
   });
 
-  it.each([15, 16])('changes nothing when a copy of every job has overtaken the last lines (seed %i)', (seed) => {
+  it.each([15, 16])('gives the same table when a copy of every job precedes the last lines (seed %i)', (seed) => {
     const { table, lines } = live(seed);
     const copies = [...table.jobs.all()].map(encodeJob);
     const overtaken = lines.slice(-500).filter((line) => !line.startsWith('["j"'));
     expect(snapshot(replay([...lines, ...copies, ...overtaken]))).toEqual(snapshot(table));
   });
 
-  it.each([21, 22])('keeps the turn of every ready job (seed %i)', (seed) => {
+  it.each([21, 22])('preserves the order of ready jobs (seed %i)', (seed) => {
     const { table, lines, now } = live(seed);
     const again = replay(lines);
     const requeued = new Set(again.endReplay(now).flatMap((event) => (event.kind === 'settle' ? [event.id] : [])));
@@ -144,7 +144,7 @@ describe('record codec', () => {
     expect(inherited).toEqual(claimOrder(table, now));
   });
 
-  it('gives one line per event, whatever the texts hold', () => {
+  it('writes one line per event, whatever its strings contain', () => {
     const { lines } = live(31);
     for (const line of lines) {
       expect(line.endsWith('\n')).toBe(true);
@@ -152,10 +152,7 @@ describe('record codec', () => {
     }
   });
 
-  it.each(['["?",1]', '{"a":1}', 'not json', '["j"', '["j"\t{}', '["j","id","q","t",1]\t{'])(
-    'refuses a record it does not know: %s',
-    (line) => {
-      expect(() => new RecordDecoder().decode(line)).toThrow(expect.objectContaining({ code: 'storage_damaged' }));
-    },
-  );
+  it.each(['["?",1]', '{"a":1}', 'not json', '["j"', '["j"\t{}', '["j","id","q","t",1]\t{'])('rejects an unknown record: %s', (line) => {
+    expect(() => new RecordDecoder().decode(line)).toThrow(expect.objectContaining({ code: 'storage_damaged' }));
+  });
 });

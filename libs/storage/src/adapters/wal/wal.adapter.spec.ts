@@ -7,7 +7,7 @@ describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture() });
 describeStorageAdapter('WalStorageAdapter with segments of 4 KiB', { create: () => new WalFixture({ segmentBytes: 4096 }) });
 describeStorageAdapter('WalStorageAdapter with fsync never', { create: () => new WalFixture({ fsync: 'never', segmentBytes: 4096 }) });
 
-it('gives up its replay when it is closed meanwhile, and loses nothing by that', async () => {
+it('aborts its replay when it is closed, and loses nothing', async () => {
   const fixture = new WalFixture({ segmentBytes: 4096 });
   const { adapter } = fixture;
   await adapter.open();
@@ -28,7 +28,7 @@ function newJobs(count: number): NewJob[] {
   return Array.from({ length: count }, () => ({ queue: 'q', type: 't', payload: 'null' }));
 }
 
-it('goes on with claims once large results are written', async () => {
+it('resumes claims once large results are written', async () => {
   const fixture = new WalFixture({ maxWaitingBytes: 1000 });
   const { adapter } = fixture;
   await adapter.open();
@@ -42,7 +42,7 @@ it('goes on with claims once large results are written', async () => {
   await fixture.dispose();
 });
 
-it('keeps the last room of a full disk for the ends of jobs, not for what they tell', async () => {
+it('reserves the last space on a full disk for settles, not for progress and log lines', async () => {
   const fixture = new WalFixture();
   const { adapter, disk, clock } = fixture;
   await adapter.open();
@@ -63,7 +63,7 @@ it('keeps the last room of a full disk for the ends of jobs, not for what they t
   await fixture.dispose();
 });
 
-it('is not writable while the disk owes an answer for longer than half a minute, and goes on by itself', async () => {
+it('is not writable while the disk has not responded for 30 seconds, and recovers by itself', async () => {
   const fixture = new WalFixture();
   const { adapter, clock, fs } = fixture;
   await adapter.open();
@@ -83,7 +83,7 @@ it('is not writable while the disk owes an answer for longer than half a minute,
   await fixture.dispose();
 });
 
-it('tells in each segment that a pause has ended, in case that is all that is left of it', async () => {
+it('records in each segment that no queue is paused, in case the earlier segments are removed', async () => {
   const fixture = new WalFixture({ segmentBytes: 4096 });
   const { adapter, disk } = fixture;
   await adapter.open();

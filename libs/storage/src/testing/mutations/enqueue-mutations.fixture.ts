@@ -46,16 +46,16 @@ export const enqueueMutations: readonly Mutation[] = [
       };
     },
   },
-  { name: 'any two requests with one id or key are the same', noticedBy: dedupe, fault: keeps(() => ({ fingerprint: 'same' })) },
+  { name: 'any two requests with the same ID or key count as equal', noticedBy: dedupe, fault: keeps(() => ({ fingerprint: 'same' })) },
   {
-    name: 'meta is lost by a failure',
+    name: 'meta is lost when a job fails',
     noticedBy: meta,
     walk: false,
     fault: shows(({ attempts }) => (attempts > 0 ? { meta: undefined } : {})),
   },
-  { name: 'dedupe keys are not looked at', noticedBy: dedupe, fault: noDedupeKeys },
+  { name: 'dedupe keys are ignored', noticedBy: dedupe, fault: noDedupeKeys },
   {
-    name: 'an instant in the past is waited for',
+    name: 'a job with a runAt in the past is delayed',
     noticedBy: delayed,
     fault: (sound, clock) =>
       keeps(({ runAt }) => (runAt !== undefined && runAt < clock.wallMs() ? { runAt: clock.wallMs() + 1 } : {}))(sound, clock, 0),

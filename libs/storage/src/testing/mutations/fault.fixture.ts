@@ -8,23 +8,22 @@ type Storage = StorageAdapter & JobExporter & JobImporter;
 export type Calls = Pick<Storage, keyof Storage>;
 
 /**
- * Breaks a sound storage from outside: the calls that it returns stand in front of the sound ones.
- *
- * @param boot 0 for the first adapter on its data, then one more with each opening
+ * Breaks a correct storage from the outside. The calls that it returns replace the original ones.
+ * @param boot 0 for the first adapter on the data, and one higher for each reopening
  */
 export type Fault = (sound: Calls, clock: Clock, boot: number) => Partial<Calls>;
 
-/** A promise that a broken storage does not keep. */
+/** A guarantee that a broken storage violates. */
 export interface Mutation {
   readonly name: string;
-  /** The chapter that is there to see it. */
+  /** The chapter that must detect the fault. */
   readonly noticedBy: KitChapter;
-  /** False where a walk beside the model does not come by. */
+  /** False if a random walk against the model does not reach the fault. */
   readonly walk?: false;
   readonly fault: Fault;
 }
 
-/** The storage as its users see it, with the fault in front. */
+/** Wraps a storage in a fault. */
 export function broken(sound: StorageAdapter, fault: Fault, clock: Clock, boot = 0): StorageAdapter {
   const calls = fault(sound as Storage, clock, boot);
   return new Proxy(sound, {
@@ -35,12 +34,12 @@ export function broken(sound: StorageAdapter, fault: Fault, clock: Clock, boot =
   });
 }
 
-/** The fault begins with the first restart. */
+/** Applies the fault only after the first restart. */
 export function afterRestart(fault: Fault): Fault {
   return (sound, clock, boot) => (boot === 0 ? {} : fault(sound, clock, boot));
 }
 
-/** Every call shows jobs changed. */
+/** Changes the jobs that every call returns. */
 export function shows(change: (job: JobRecord) => Partial<JobRecord>): Fault {
   const changed = (job: JobRecord): JobRecord => ({ ...job, ...change(job) });
   return (sound) => ({
@@ -53,7 +52,7 @@ export function shows(change: (job: JobRecord) => Partial<JobRecord>): Fault {
   });
 }
 
-/** Jobs are kept otherwise than they were requested, and shown as they were requested. */
+/** Stores jobs with changed values, but returns them as they were requested. */
 export function keeps(change: (job: NewJob) => Partial<NewJob>): Fault {
   return (sound, clock, boot) => {
     const requested = new Map<string, Partial<JobRecord>>();
@@ -74,7 +73,7 @@ export function keeps(change: (job: NewJob) => Partial<NewJob>): Fault {
   };
 }
 
-/** Epochs are counted in another way. The sound storage gets its own back, so that nothing else is broken. */
+/** Counts epochs differently. The underlying storage still receives its own epochs, so that nothing else breaks. */
 export function countsEpochs(count: (job: JobRecord) => number): Fault {
   return (sound, clock, boot) => {
     const counted = new Map<string, number>();
@@ -101,15 +100,15 @@ export function countsEpochs(count: (job: JobRecord) => number): Fault {
 
 export interface SettleCall {
   readonly lease: Lease;
-  /** Verb, lease and arguments. */
+  /** The verb, lease and arguments of the call. */
   readonly text: string;
-  /** Makes the sound call. */
+  /** Makes the original call. */
   readonly call: () => Promise<void>;
-  /** The job as it is now. */
+  /** Reads the current state of the job. */
   readonly job: () => Promise<JobRecord | null>;
 }
 
-/** Another way to answer all four ends of a delivery. */
+/** Replaces all four calls that settle a delivery. */
 export function settles(answer: (settle: SettleCall) => Promise<void>): Fault {
   return (sound) => {
     const settle = (verb: string, lease: Lease, rest: unknown[], call: () => Promise<void>) =>

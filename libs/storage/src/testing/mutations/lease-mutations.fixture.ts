@@ -4,7 +4,7 @@ import { lease } from '../chapters/lease.js';
 import { repeat } from '../chapters/repeat.js';
 import { countsEpochs, leaseLost, settles, type Calls, type Fault, type Mutation } from './fault.fixture.js';
 
-/** The verb acts on whatever delivery the job is in. */
+/** Applies the verb to the current delivery of the job, whatever the epoch of the lease. */
 function ignoresEpoch(verb: 'ack' | 'nack' | 'release' | 'requeue' | 'extend'): Mutation {
   const fault: Fault = (sound) => {
     const current = async ({ id, epoch }: Lease): Promise<Lease> => ({ id, epoch: (await sound.get(id))?.epoch ?? epoch });
@@ -21,7 +21,7 @@ function ignoresEpoch(verb: 'ack' | 'nack' | 'release' | 'requeue' | 'extend'): 
   return { name: `${verb} ignores the epoch`, noticedBy: lease, fault };
 }
 
-/** A call that was taken once is taken again, although something happened to the job since. */
+/** Accepts a repeated call although the job has changed since the first one. */
 function repeatsAfter(happened: (job: JobRecord) => boolean): Fault {
   return (sound, clock, boot) => {
     const taken = new Set<string>();
@@ -37,7 +37,7 @@ function repeatsAfter(happened: (job: JobRecord) => boolean): Fault {
   };
 }
 
-/** A settle that is repeated is refused, where this holds for the job. */
+/** Rejects a repeated settle if the job matches the condition. */
 export function forgetsSettles(where: (job: JobRecord | null) => boolean = () => true): Fault {
   return settles(async ({ lease: { epoch }, call, job }) => {
     const now = await job();
@@ -50,7 +50,7 @@ export const leaseMutations: readonly Mutation[] = [
   ...(['ack', 'nack', 'release', 'requeue', 'extend'] as const).map(ignoresEpoch),
   { name: 'a requeue does not raise the epoch', noticedBy: lease, fault: countsEpochs(({ epoch, requeues }) => epoch - requeues) },
   {
-    name: 'a claim does not raise the epoch after the first',
+    name: 'only the first claim raises the epoch',
     noticedBy: lease,
     fault: countsEpochs(({ epoch, starts }) => epoch - Math.max(0, starts - 1)),
   },
@@ -70,14 +70,14 @@ export const leaseMutations: readonly Mutation[] = [
     },
   },
   {
-    name: 'the first epoch of a job is 1, also of one whose id was used before',
+    name: 'the first epoch of a job is 1, even if its ID was used before',
     noticedBy: dedupe,
     fault: countsEpochs(({ starts, requeues }) => starts + requeues),
   },
-  { name: 'a repeated settle is not known again', noticedBy: repeat, fault: forgetsSettles() },
+  { name: 'a repeated settle is not recognized', noticedBy: repeat, fault: forgetsSettles() },
   { name: 'the last settle outlives the next claim', noticedBy: repeat, fault: repeatsAfter(({ state }) => state === 'active') },
   {
-    name: 'the last settle is lost with the promotion',
+    name: 'the last settle is lost when the job is promoted',
     noticedBy: repeat,
     fault: forgetsSettles((job) => job?.state === 'ready' && job.runAt > (job.error?.at ?? Infinity)),
   },
@@ -88,7 +88,7 @@ export const leaseMutations: readonly Mutation[] = [
     fault: repeatsAfter(({ state, starts, epoch }) => state === 'ready' && starts === 0 && epoch > 0),
   },
   {
-    name: 'any settle with the epoch of the last one is taken for its repetition',
+    name: 'any settle with the epoch of the last one counts as a repeat',
     noticedBy: repeat,
     fault(sound, clock, boot) {
       const ended = new Map<string, number>();

@@ -6,7 +6,7 @@ function movingMutation(name: string, fault: Fault): Mutation {
   return { name, noticedBy: moving, walk: false, fault };
 }
 
-/** Jobs come in changed. */
+/** Changes jobs as they are imported. */
 function arriving(name: string, change: (job: MovedJob) => Partial<MovedJob>): Mutation {
   return movingMutation(name, (sound) => ({
     importJobs: (jobs, epochFloor) =>
@@ -17,7 +17,7 @@ function arriving(name: string, change: (job: MovedJob) => Partial<MovedJob>): M
   }));
 }
 
-/** Of the way from one storage to another. */
+/** Faults in moving jobs from one storage to another. */
 export const movingMutations: readonly Mutation[] = [
   arriving('a moved job begins at epoch 0 again', () => ({ epoch: 0 })),
   arriving('a moved job is another request', () => ({ fingerprint: null })),

@@ -10,7 +10,7 @@ import { redrive } from '../chapters/redrive.js';
 import { schedules } from '../chapters/schedules.js';
 import { shows, type Fault, type Mutation } from './fault.fixture.js';
 
-/** Something of the job as it was dead is seen after its redrive. */
+/** Keeps a value from the dead job visible after its redrive. */
 function afterRedrive(change: (job: JobRecord, dead: JobRecord) => Partial<JobRecord>): Fault {
   return (sound, clock, boot) => {
     const redriven = new Map<string, JobRecord>();
@@ -51,7 +51,7 @@ export const operatorMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a promoted job waits for its time as before',
+    name: 'a promoted job still waits for its original time',
     noticedBy: promote,
     fault: (sound) => ({ promote: async (id) => ({ ...(await sound.get(id))!, state: 'ready' }) }),
   },
@@ -71,14 +71,14 @@ export const operatorMutations: readonly Mutation[] = [
     fault: afterRedrive((job, dead) => (job.error?.at === dead.error?.at ? { error: null } : {})),
   },
   {
-    name: 'a cancel of an active job takes it away at once',
+    name: 'cancelling an active job finishes it at once',
     noticedBy: cancel,
     fault: shows(({ state, cancelRequested, startedAt }) =>
       state === 'active' && cancelRequested ? { state: 'cancelled', finishedAt: startedAt } : {},
     ),
   },
   {
-    name: 'what is over can be cancelled again',
+    name: 'a finished job can be cancelled',
     noticedBy: cancel,
     fault: (sound) => ({
       cancel: (id) =>
@@ -90,7 +90,7 @@ export const operatorMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a job that is not over can be forgotten',
+    name: 'an unfinished job can be deleted',
     noticedBy: forget,
     fault: (sound) => ({
       async forget(id) {
@@ -100,7 +100,7 @@ export const operatorMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a paused queue is handed out all the same',
+    name: 'a paused queue still delivers jobs',
     noticedBy: pause,
     fault: (sound) => ({
       async claim(request) {
@@ -114,17 +114,17 @@ export const operatorMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'the jobs that run are not counted by their queue',
+    name: 'active jobs are not counted by queue',
     noticedBy: pause,
     fault: (sound) => ({ queues: async () => (await sound.queues()).map((counts) => ({ ...counts, active: 0 })) }),
   },
   {
-    name: 'prune takes the dead with the others',
+    name: 'prune deletes dead jobs together with the others',
     noticedBy: prune,
     fault: (sound) => ({ prune: (policy) => sound.prune({ ...policy, keepDeadMs: policy.keepDeadMs || policy.keepFinishedMs }) }),
   },
   {
-    name: 'prune forgets all at once, however many',
+    name: 'prune ignores its limit',
     noticedBy: prune,
     walk: false,
     fault: (sound) => ({
@@ -136,7 +136,7 @@ export const operatorMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'prune keeps one job fewer than it may',
+    name: 'prune keeps one job too few',
     noticedBy: prune,
     fault: (sound) => ({
       prune: (policy) => sound.prune({ ...policy, keepFinished: policy.keepFinished > 1 ? policy.keepFinished - 1 : policy.keepFinished }),
@@ -156,23 +156,23 @@ export const readingMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a list ignores the state it is asked for',
+    name: 'a list ignores its state filter',
     noticedBy: list,
     fault: (sound) => ({ list: ({ state: _, ...query } = {}) => sound.list(query) }),
   },
   {
-    name: 'a list that should begin with the newest begins with the oldest',
+    name: 'a newest-first list starts with the oldest job',
     noticedBy: list,
     walk: false,
     fault: (sound) => ({ list: ({ order: _, ...query } = {}) => sound.list(query) }),
   },
   {
-    name: 'the counts leave out the cancelled',
+    name: 'the counts omit cancelled jobs',
     noticedBy: list,
     fault: (sound) => ({ counts: async () => ({ ...(await sound.counts()), cancelled: 0 }) }),
   },
   {
-    name: 'a record that was given out changes with its job',
+    name: 'a returned record changes when its job changes',
     noticedBy: list,
     walk: false,
     fault(sound) {

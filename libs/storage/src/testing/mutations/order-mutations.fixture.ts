@@ -9,8 +9,8 @@ import { keeps, shows, type Calls, type Fault, type Mutation } from './fault.fix
 const OWN_TYPE = /[.][.]\d+$/;
 
 /**
- * A claim that does not wait takes the jobs of a priority in another order: `order` gets them in the order of becoming ready. Each job has a type of its own in the sound storage, so
- * that a claim can name the one that it wants.
+ * Makes a non-waiting claim take the jobs of one priority in a different order. `order` receives them in the order in which they became
+ * ready. Each job has its own type in the underlying storage, so that a claim can select a specific job.
  */
 export function reordered(order: (ready: readonly MovedJob[]) => readonly MovedJob[]): Fault {
   const withType = <T extends { readonly type: string }>(job: T): T => ({ ...job, type: job.type.replace(OWN_TYPE, '') });
@@ -46,7 +46,7 @@ export function reordered(order: (ready: readonly MovedJob[]) => readonly MovedJ
   };
 }
 
-/** Makes due jobs ready and takes none. */
+/** Makes due jobs ready without claiming any. */
 function promote(sound: Calls, request: ClaimRequest): Promise<unknown> {
   return sound.claim({ ...request, queue: 'none', types: undefined, rate: undefined, waitMs: 0 });
 }
@@ -61,9 +61,9 @@ export const orderMutations: readonly Mutation[] = [
   },
   { name: 'the lowest priority goes first', noticedBy: claim, fault: keeps(({ priority = 5 }) => ({ priority: 9 - priority })) },
   { name: 'priorities are ignored', noticedBy: claim, fault: keeps(() => ({ priority: 5 })) },
-  { name: 'a job that comes back takes its old place', noticedBy: claim, fault: reordered(byId) },
+  { name: 'a job that becomes ready again keeps its old position', noticedBy: claim, fault: reordered(byId) },
   {
-    name: 'a claim gives one job more than it was asked for',
+    name: 'a claim returns one job more than its limit',
     noticedBy: claim,
     fault: (sound) => ({ claim: (request) => sound.claim({ ...request, limit: request.limit + 1 }) }),
   },
@@ -89,7 +89,7 @@ export const orderMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a claim makes all due jobs ready, however many',
+    name: 'a claim makes all due jobs ready, without a limit',
     noticedBy: delayed,
     walk: false,
     fault: (sound) => ({
@@ -112,7 +112,7 @@ export const orderMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a delay ends a millisecond early',
+    name: 'a delay expires a millisecond early',
     noticedBy: delayed,
     fault: (sound, clock, boot) => ({
       ...shows((job) => (job.starts === 0 && job.runAt > job.createdAt ? { runAt: job.runAt + 1 } : {}))(sound, clock, boot),
@@ -161,7 +161,7 @@ export const typesMutations: readonly Mutation[] = [
   ),
   { ...typedClaims('a claim for some types does not wait', (sound, { waitMs: _, ...request }) => sound.claim(request)), walk: false },
   {
-    name: 'a backlog leaves out a job',
+    name: 'a backlog omits a job',
     noticedBy: backlog,
     fault: (sound) => ({ backlog: async () => (await sound.backlog()).map((part) => ({ ...part, ready: part.ready - 1 })) }),
   },

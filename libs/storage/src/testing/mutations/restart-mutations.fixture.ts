@@ -8,7 +8,7 @@ import { afterRestart, countsEpochs, shows, type Fault, type Mutation } from './
 import { forgetsSettles } from './lease-mutations.fixture.js';
 import { byId, reordered } from './order-mutations.fixture.js';
 
-/** A restart measures the delays of the jobs that it finds in another way. */
+/** Changes how a restart measures the delays of existing jobs. */
 function delaysAgain(delay: (job: JobRecord) => Pick<NewJob, 'delayMs' | 'runAt'>): Fault {
   return afterRestart((sound) => {
     let isDone = false;
@@ -27,39 +27,39 @@ function delaysAgain(delay: (job: JobRecord) => Pick<NewJob, 'delayMs' | 'runAt'
   });
 }
 
-/** Of jobs that live on in a log, and of the promises about that log. */
+/** Faults in how jobs survive a restart, and in the durability guarantees of the WAL. */
 export const restartMutations: readonly Mutation[] = [
   { name: 'a restart forgets the last settles', noticedBy: durability, fault: afterRestart(forgetsSettles()) },
   { name: 'a restart forgets the dedupe keys', noticedBy: durability, fault: afterRestart(noDedupeKeys) },
   {
-    name: 'a restart forgets the order of the ready',
+    name: 'a restart forgets the order of ready jobs',
     noticedBy: durability,
     fault: (sound, clock, boot) => reordered(boot === 0 ? (ready) => ready : byId)(sound, clock, boot),
   },
   { name: 'a restart forgets the results', noticedBy: durability, fault: afterRestart(shows(() => ({ result: null }))) },
   {
-    name: 'a restart begins every delay anew',
+    name: 'a restart starts every delay over',
     noticedBy: clocks,
     fault: delaysAgain(({ runAt, createdAt }) => ({ delayMs: runAt - createdAt })),
   },
-  { name: 'a restart counts the rest of a delay longer than it was', noticedBy: clocks, fault: delaysAgain(({ runAt }) => ({ runAt })) },
+  { name: 'a restart lengthens the rest of a delay', noticedBy: clocks, fault: delaysAgain(({ runAt }) => ({ runAt })) },
   {
-    name: 'a restart lets the epochs begin where the jobs had them, not above all that were given out',
+    name: 'a restart continues from the epoch of each job, not above every epoch that was issued',
     noticedBy: restart,
     fault: countsEpochs(({ starts, requeues }) => starts + requeues),
   },
   {
-    name: 'a restart leaves the epoch of a job that it takes from the dead boot',
+    name: 'a restart does not raise the epoch of a job that was active in the previous boot',
     noticedBy: restart,
     fault: countsEpochs(({ starts }) => starts),
   },
   {
-    name: 'a restart charges an attempt for what the dead boot had in hand',
+    name: 'a restart charges an attempt for jobs that were active in the previous boot',
     noticedBy: restart,
     fault: afterRestart(shows(({ attempts, requeues }) => ({ attempts: attempts + requeues, requeues: 0 }))),
   },
   {
-    name: 'an ack is answered before it is on disk',
+    name: 'an ack resolves before it is on disk',
     noticedBy: restart,
     fault: (sound) => ({
       ack(lease, result) {
@@ -69,7 +69,7 @@ export const restartMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'an enqueue is answered before it is on disk',
+    name: 'an enqueue resolves before it is on disk',
     noticedBy: restart,
     fault: (sound) => ({
       enqueue(jobs) {
@@ -80,7 +80,7 @@ export const restartMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a reader is shown what is not on disk',
+    name: 'a read returns data that is not on disk',
     noticedBy: durability,
     fault: (sound) => ({
       async get(id) {

@@ -5,7 +5,7 @@ import { limits } from '../chapters/limits.js';
 import { settle } from '../chapters/settle.js';
 import { keeps, shows, type Fault, type Mutation } from './fault.fixture.js';
 
-/** A limit that was asked for is another one. */
+/** Stores a different limit than the one that was requested. */
 function limit(field: 'maxAttempts' | 'maxRequeues', change: (value: number) => number): Fault {
   return keeps((job: NewJob) => (job[field] === undefined ? {} : { [field]: change(job[field]) }));
 }
@@ -26,19 +26,19 @@ export const settleMutations: readonly Mutation[] = [
     noticedBy: settle,
     fault: shows(({ attempts, releases }) => ({ attempts: attempts + releases, releases: 0 })),
   },
-  { name: 'a release counts nothing', noticedBy: settle, fault: shows(() => ({ releases: 0 })) },
+  { name: 'a release is not counted', noticedBy: settle, fault: shows(() => ({ releases: 0 })) },
   {
     name: 'a requeue charges an attempt',
     noticedBy: settle,
     fault: shows(({ attempts, requeues }) => ({ attempts: attempts + requeues, requeues: 0 })),
   },
   {
-    name: 'a requeue counts nothing and undoes its start',
+    name: 'a requeue is not counted and undoes its start',
     noticedBy: settle,
     fault: shows(({ starts, requeues }) => ({ starts: starts - requeues, requeues: 0 })),
   },
   {
-    name: 'a nack for good charges no attempt',
+    name: 'a permanent nack charges no attempt',
     noticedBy: limits,
     fault: shows(({ state, attempts, maxAttempts }) => (state === 'dead' && attempts < maxAttempts ? { attempts: attempts - 1 } : {})),
   },

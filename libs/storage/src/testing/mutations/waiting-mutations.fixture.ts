@@ -5,15 +5,15 @@ import { longPoll } from '../chapters/long-poll.js';
 import { rate } from '../chapters/rate.js';
 import { shows, type Fault, type Mutation } from './fault.fixture.js';
 
-/** A claim is understood otherwise than it was asked. */
+/** Changes a claim request before the storage receives it. */
 function claims(change: (request: ClaimRequest) => Partial<ClaimRequest>): Fault {
   return (sound) => ({ claim: (request) => sound.claim({ ...request, ...change(request) }) });
 }
 
-/** Of claims that wait, events and progress: what the walk, which waits for nothing, cannot see. */
+/** Faults in waiting claims, events and progress. A random walk never waits, so it cannot detect them. */
 export const waitingMutations: readonly Mutation[] = [
   {
-    name: 'a claim that waits is not woken',
+    name: 'a waiting claim is not woken',
     noticedBy: longPoll,
     walk: false,
     fault: (sound) => ({
@@ -23,15 +23,15 @@ export const waitingMutations: readonly Mutation[] = [
       },
     }),
   },
-  { name: 'a claim that waits ignores its abort', noticedBy: longPoll, walk: false, fault: claims(() => ({ signal: undefined })) },
+  { name: 'a waiting claim ignores its abort signal', noticedBy: longPoll, walk: false, fault: claims(() => ({ signal: undefined })) },
   {
-    name: 'a claim waits half the time it may',
+    name: 'a claim waits only half of its waitMs',
     noticedBy: longPoll,
     walk: false,
     fault: claims(({ waitMs = 0 }) => ({ waitMs: waitMs / 2 })),
   },
   {
-    name: 'a claim that waits is ended by whatever happens',
+    name: 'any event ends a waiting claim',
     noticedBy: longPoll,
     walk: false,
     fault(sound) {
@@ -51,9 +51,9 @@ export const waitingMutations: readonly Mutation[] = [
       };
     },
   },
-  { name: 'a claim may have more than its rate allows', noticedBy: rate, walk: false, fault: claims(() => ({ rate: undefined })) },
+  { name: 'a claim gets more jobs than its rate allows', noticedBy: rate, walk: false, fault: claims(() => ({ rate: undefined })) },
   {
-    name: 'a requested cancellation is not told',
+    name: 'a requested cancellation is not reported',
     noticedBy: events,
     walk: false,
     fault: (sound) => ({
@@ -61,7 +61,7 @@ export const waitingMutations: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a delivery begins with the progress of the one before',
+    name: 'a delivery starts with the progress of the previous one',
     noticedBy: extend,
     walk: false,
     fault(sound, clock, boot) {
@@ -73,7 +73,7 @@ export const waitingMutations: readonly Mutation[] = [
     },
   },
   {
-    name: 'the log keeps only the lines of the last call',
+    name: 'the log of a job keeps only the lines of the last call',
     noticedBy: extend,
     walk: false,
     fault(sound, clock, boot) {

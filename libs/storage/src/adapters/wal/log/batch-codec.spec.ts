@@ -12,7 +12,7 @@ function encoded(body: string, frame = FRAME): Buffer {
 
 describe('BatchCodec', () => {
   it.each(['a\nb\n', '', 'x'.repeat(8) + '\n', 'Zürich\n日本\u{1f600}\n', '\u0000\n\u0000\n', 'y'.repeat(100_000) + '\n'])(
-    'gives back what it was given (%#)',
+    'decodes what it encoded (%#)',
     (body) => {
       const bytes = encoded(body);
       const batch = codec.decode(bytes, 0);
@@ -21,11 +21,11 @@ describe('BatchCodec', () => {
     },
   );
 
-  it('begins every batch at a multiple of 8', () => {
+  it('starts every batch at a multiple of 8', () => {
     for (let length = 0; length < 20; length++) expect(batchBytes(length) % 8).toBe(0);
   });
 
-  it('notices every changed bit, filling included', () => {
+  it('detects every changed bit, including in the padding', () => {
     const bytes = encoded('one\ntwo\nthree\n');
     for (let at = 0; at < bytes.length; at++) {
       for (let bit = 0; bit < 8; bit++) {
@@ -36,33 +36,33 @@ describe('BatchCodec', () => {
     }
   });
 
-  it('takes no cut batch for a whole one', () => {
+  it('does not mistake a truncated batch for a complete one', () => {
     const bytes = encoded('one\ntwo\n');
     for (let length = 0; length < bytes.length; length++) expect(codec.decode(bytes.subarray(0, length), 0)).toBeUndefined();
   });
 
-  it.each([0, 1, FRAME_BYTES, 0x7fffffff, 0xffffffff])('reads nothing at length %i, whatever lies behind', (length) => {
+  it.each([0, 1, FRAME_BYTES, 0x7fffffff, 0xffffffff])('reads nothing at length %i, whatever follows', (length) => {
     const bytes = Buffer.concat([encoded('one\ntwo\n'), encoded('three\n')]);
     bytes.writeUInt32LE(length, LENGTH_AT);
     expect(codec.decode(bytes, 0)).toBeUndefined();
   });
 
-  it('does not take zeroes for an empty batch', () => {
+  it('does not mistake zeroes for an empty batch', () => {
     expect(codec.decode(Buffer.alloc(4096), 0)).toBeUndefined();
   });
 
-  it('does not take a batch of another segment for one of this', () => {
+  it('does not accept a batch from another segment', () => {
     expect(new BatchCodec(Buffer.from('salt-two')).decode(encoded('one\ntwo\n'), 0)).toBeUndefined();
   });
 
   it.each([
     ['no records', { count: 0 }],
     ['a record that is synced before it is written', { durable: FRAME.first }],
-  ])('refuses a batch with %s', (_, wrong) => {
+  ])('rejects a batch with %s', (_, wrong) => {
     expect(codec.decode(encoded('one\n', { ...FRAME, ...wrong }), 0)).toBeUndefined();
   });
 
-  it('refuses to write a body of another length than was said', () => {
+  it('throws if the body does not have the declared length', () => {
     expect(() => codec.encode(Buffer.alloc(100), 0, FRAME, ['ab\n'], 8)).toThrow('3 bytes, but 8');
   });
 

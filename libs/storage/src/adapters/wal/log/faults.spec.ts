@@ -51,9 +51,9 @@ function expectHonest(records: string[], { acked, refused }: Ledger): void {
   expect(acked.filter((record) => RECORDS.indexOf(record) >= oldest && !kept.includes(record))).toEqual([]);
 }
 
-describe.each(['once', 'from then on'] as const)('the n-th call of the file system fails, %s', (how) => {
+describe.each(['once', 'from then on'] as const)('the n-th file system call fails, %s', (how) => {
   it.each(['EIO', 'ENOSPC', 'short'] as const)(
-    'with %s, for every n: nothing acknowledged is lost, nothing refused appears',
+    'with %s, for every n: nothing acknowledged is lost, and nothing rejected appears',
     async (code) => {
       let reached = true;
       for (let n = 1; reached; n++) {
@@ -77,32 +77,35 @@ describe.each(['once', 'from then on'] as const)('the n-th call of the file syst
 });
 
 describe('a failed write or sync', () => {
-  it.each(['write', 'sync'])('(%s) leaves the batch in flight unknown, refuses all others, and is the last', async (method) => {
-    const machine = new LogMachine();
-    const { log, fs, states } = await machine.open();
-    await log.append('safe\n').durable();
-    fs.fault = (call) => (call.method === method ? 'EIO' : undefined);
-    const inFlight = log.append('in flight\n').durable();
-    await settled(0);
-    const told = codeOf(inFlight);
-    const behind = log.append('behind\n'.repeat(1000));
-    expect([await told, await codeOf(behind.durable()), await codeOf(behind.written())]).toEqual([
-      'outcome_unknown',
-      'storage_unavailable',
-      'storage_unavailable',
-    ]);
-    fs.fault = () => undefined;
-    const before = fs.calls.length;
-    expect(() => log.append('later\n')).toThrow(expect.objectContaining({ code: 'storage_unavailable' }));
-    expect(await codeOf(log.barrier())).toBe('storage_unavailable');
-    expect(await codeOf(log.removeOldest(1))).toBe('storage_unavailable');
-    await log.close();
-    expect(fs.calls.slice(before)).toEqual([]);
-    expect(states).toMatchObject([{ state: 'failed', cause: { code: 'storage_unavailable' } }]);
-    expect(log.stats().state).toBe('failed');
-  });
+  it.each(['write', 'sync'])(
+    '(%s) leaves the outcome of the batch in flight unknown, rejects all others, and stops all further writes',
+    async (method) => {
+      const machine = new LogMachine();
+      const { log, fs, states } = await machine.open();
+      await log.append('safe\n').durable();
+      fs.fault = (call) => (call.method === method ? 'EIO' : undefined);
+      const inFlight = log.append('in flight\n').durable();
+      await settled(0);
+      const told = codeOf(inFlight);
+      const behind = log.append('behind\n'.repeat(1000));
+      expect([await told, await codeOf(behind.durable()), await codeOf(behind.written())]).toEqual([
+        'outcome_unknown',
+        'storage_unavailable',
+        'storage_unavailable',
+      ]);
+      fs.fault = () => undefined;
+      const before = fs.calls.length;
+      expect(() => log.append('later\n')).toThrow(expect.objectContaining({ code: 'storage_unavailable' }));
+      expect(await codeOf(log.barrier())).toBe('storage_unavailable');
+      expect(await codeOf(log.removeOldest(1))).toBe('storage_unavailable');
+      await log.close();
+      expect(fs.calls.slice(before)).toEqual([]);
+      expect(states).toMatchObject([{ state: 'failed', cause: { code: 'storage_unavailable' } }]);
+      expect(log.stats().state).toBe('failed');
+    },
+  );
 
-  it('is also a write that stops half way without an error', async () => {
+  it('includes a write that stops halfway without an error', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     fs.fault = ({ method }) => (method === 'write' ? 'short' : undefined);
@@ -111,7 +114,7 @@ describe('a failed write or sync', () => {
     expect((await machine.reopen()).records).toEqual([]);
   });
 
-  it('is the last also when the next flush is scheduled already', async () => {
+  it('stops all further writes even if the next flush is already scheduled', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     let fail: (error: Error) => void;
@@ -132,7 +135,7 @@ describe('a failed write or sync', () => {
     expect((await machine.reopen()).records).toEqual([]);
   });
 
-  it('takes back the promise of a lazy record, too', async () => {
+  it('also fails a record that was written earlier but not yet synced', async () => {
     const { log, fs } = await new LogMachine().open();
     const claim = log.append('claim\n');
     await claim.written();
@@ -142,7 +145,7 @@ describe('a failed write or sync', () => {
     await log.close();
   });
 
-  it('is never repeated: what a failed sync has dropped is not acknowledged by the next', async () => {
+  it('is never retried, so a later sync cannot acknowledge data that the failed one dropped', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     let syncs = 0;
@@ -154,7 +157,7 @@ describe('a failed write or sync', () => {
     expect((await machine.reopen()).records).toEqual([]);
   });
 
-  it.each(['always', 'interval', 'never'] as const)('while the log is closed is told, and the folder let go, in %s', async (fsync) => {
+  it.each(['always', 'interval', 'never'] as const)('during close is reported, and the directory is unlocked, in %s', async (fsync) => {
     const machine = new LogMachine();
     const { log, fs, states } = await machine.open({ fsync });
     await log.append('x\n').written();
@@ -164,7 +167,7 @@ describe('a failed write or sync', () => {
     expect((await machine.reopen()).records).toEqual(['x']);
   });
 
-  it('in the background of interval fails the log', async () => {
+  it('in the background, in interval mode, fails the log', async () => {
     const { log, fs, clock, states } = await new LogMachine().open({ fsync: 'interval' });
     await log.append('x\n').durable();
     await settled();
@@ -176,8 +179,8 @@ describe('a failed write or sync', () => {
   });
 });
 
-describe('another process that has taken over', () => {
-  it('is seen within a second, and ends this one', async () => {
+describe('a takeover by another process', () => {
+  it('is detected within a second, and stops this log', async () => {
     const machine = new LogMachine();
     const { log, clock, states } = await machine.open();
     machine.stealLock();
@@ -189,7 +192,7 @@ describe('another process that has taken over', () => {
     await log.close();
   });
 
-  it('is seen before a new segment is begun', async () => {
+  it('is detected before a new segment is started', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     machine.stealLock();
@@ -201,14 +204,14 @@ describe('another process that has taken over', () => {
   });
 });
 
-describe('a folder that is gone while the log writes there', () => {
+describe('a directory that disappears while the log writes to it', () => {
   const losses: [string, (machine: LogMachine) => void][] = [
     ['deleted', ({ disk, files }) => files.forEach((name) => disk.forget(`/log/${name}`))],
     ['replaced by a copy', (machine) => machine.files.forEach((name) => machine.renameFile(name, name))],
     ['without its current segment', (machine) => machine.remove(segmentName(1))],
   ];
 
-  it.each(losses)('is seen within a second, and nothing more is acknowledged: %s', async (_, lose) => {
+  it.each(losses)('is detected within a second, and nothing more is acknowledged: %s', async (_, lose) => {
     const machine = new LogMachine();
     const { log, clock, states } = await machine.open();
     await log.append('x\n').durable();
@@ -220,7 +223,7 @@ describe('a folder that is gone while the log writes there', () => {
     await log.close();
   });
 
-  it.each(losses)('is seen before a new segment is begun: %s', async (_, lose) => {
+  it.each(losses)('is detected before a new segment is started: %s', async (_, lose) => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     lose(machine);
@@ -228,7 +231,7 @@ describe('a folder that is gone while the log writes there', () => {
     await log.close();
   });
 
-  it('is not taken for gone where it cannot be looked at', async () => {
+  it('is not assumed when the directory merely cannot be inspected', async () => {
     const { log, fs, clock, states } = await new LogMachine().open();
     fs.fault = ({ method }) => (['open', 'hasName'].includes(method) ? 'EMFILE' : undefined);
     clock.advance(1000);

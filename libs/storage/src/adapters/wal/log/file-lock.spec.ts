@@ -22,13 +22,13 @@ describe('openLocked', () => {
     return descriptor !== undefined;
   }
 
-  it('lets one writer in, or any number of readers', async () => {
+  it('admits one writer, or any number of readers', async () => {
     expect([await takes('exclusive'), await takes('exclusive'), await takes('shared')]).toEqual([true, false, false]);
     fs.closeSync(descriptors.pop()!);
     expect([await takes('shared'), await takes('shared'), await takes('exclusive')]).toEqual([true, true, false]);
   });
 
-  it('and orchd 0.1.0, which takes the lock of the addon alone, keep each other out', async () => {
+  it('excludes orchd 0.1.0, which takes only the lock of the addon, and is excluded by it', async () => {
     const released = fs.openSync(file, 'a+');
     descriptors.push(released);
     expect(tryLock(released, { shared: false })).toBe(true);
@@ -40,7 +40,7 @@ describe('openLocked', () => {
     expect(tryLock(next, { shared: false })).toBe(false);
   });
 
-  it('makes no file for a reader', async () => {
+  it('creates no file for a reader', async () => {
     await expect(openLocked(file, 'shared')).rejects.toMatchObject({ code: 'ENOENT' });
   });
 });

@@ -1,7 +1,7 @@
 import { brokenName, draftName, segmentName, sortFolder, spareName } from './file-names.js';
 
-describe('names in the folder', () => {
-  it('finds its own, in the order of their numbers', () => {
+describe('the file name parser', () => {
+  it('finds the files of the log, sorted by number', () => {
     const names = [segmentName(10_000_000_000), segmentName(2), spareName(10), spareName(9), brokenName(3, 4096), brokenName(2, 9000)];
     expect(sortFolder([...names, draftName(spareName(11)), draftName(brokenName(1, 1))])).toEqual({
       segments: [2, 10_000_000_000],
@@ -11,7 +11,7 @@ describe('names in the folder', () => {
     });
   });
 
-  it('leaves alone what is not its own', () => {
+  it('ignores other files', () => {
     const strange = [
       'LOCK',
       'lost+found',

@@ -18,7 +18,7 @@ async function fullLog(segments = 1): Promise<OpenedLog & { machine: LogMachine 
 }
 
 describe('a full disk', () => {
-  it('is a state: enqueues are refused, settles and the compactor go on', async () => {
+  it('is a state in which enqueues are rejected, while settles and the compactor continue', async () => {
     const { machine, log, states } = await fullLog();
     expect(states).toMatchObject([{ state: 'full', cause: { code: 'storage_full' } }]);
     expect(() => log.append('new\n', 'enqueue')).toThrow(expect.objectContaining({ code: 'storage_full' }));
@@ -29,14 +29,14 @@ describe('a full disk', () => {
     expect((await machine.reopen()).records).toEqual(expect.arrayContaining(['ack', 'copy']));
   });
 
-  it('is met with most of a segment left for settles', async () => {
+  it('is detected while most of a segment is still free for settles', async () => {
     const { log } = await fullLog();
     const { currentOffset } = log.stats();
     expect(currentOffset).toBeLessThan(HEADER_BYTES + SEGMENT_BYTES / 2);
     await log.close();
   });
 
-  it('makes a settle wait that finds no room, and ends when there is space, without a restart', async () => {
+  it('makes a settle wait if it does not fit, and recovers without a restart when space is freed', async () => {
     const { machine, log, clock, states } = await fullLog();
     const settles = numbered(12, 500, 'ack').map((record) => log.append(`${record}\n`, 'settle').durable());
     await settled();
@@ -54,7 +54,7 @@ describe('a full disk', () => {
     expect((await machine.reopen()).records.slice(-13)).toEqual([...numbered(12, 500, 'ack'), 'new']);
   });
 
-  it('lets nobody read past settles that wait for room, though the enqueue behind them was refused', async () => {
+  it('blocks reads behind settles that wait for space, although a later enqueue was rejected', async () => {
     const machine = new LogMachine();
     const { log, clock } = await machine.open();
     machine.disk.capacityBytes = machine.disk.usedBytes;
@@ -78,7 +78,7 @@ describe('a full disk', () => {
     await log.close();
   });
 
-  it('is tried again every second', async () => {
+  it('is retried every second', async () => {
     const { log, fs, clock } = await fullLog();
     for (let second = 0; second < 3; second++) {
       const before = fs.calls.length;
@@ -89,7 +89,7 @@ describe('a full disk', () => {
     await log.close();
   });
 
-  it('lets the compactor past the settles that wait, into a segment of its own, and ends by its work', async () => {
+  it('lets the compactor overtake waiting settles into its own segment, and recovers with the space that it frees', async () => {
     const { machine, log, states } = await fullLog(8);
     const settles = numbered(30, 500, 'ack').map((record) => log.append(`${record}\n`, 'settle').durable());
     await settled();
@@ -108,7 +108,7 @@ describe('a full disk', () => {
     expect(records.indexOf(numbered(5, 500, 'copy')[4] ?? '')).toBeLessThan(records.indexOf(numbered(30, 500, 'ack')[29] ?? ''));
   });
 
-  it('keeps the last spare for the compactor, and the segment made of it', async () => {
+  it('reserves the last spare, and the segment created from it, for the compactor', async () => {
     const { log } = await fullLog();
     for (const record of numbered(50, 500, 'ack')) log.append(`${record}\n`, 'settle');
     await settled();
@@ -121,7 +121,7 @@ describe('a full disk', () => {
     await log.close();
   });
 
-  it('refuses at close what never found room', async () => {
+  it('rejects on close the records that never fit', async () => {
     const { machine, log } = await fullLog();
     const settles = numbered(30, 500, 'ack').map((record) => codeOf(log.append(`${record}\n`, 'settle').durable()));
     await settled();
@@ -132,7 +132,7 @@ describe('a full disk', () => {
     expect(kept).toHaveLength(codes.filter((code) => code === undefined).length);
   });
 
-  it('is opened on with the spares of the dead boot, in the state full', async () => {
+  it('lets the log open in the state full, using the spares of the previous boot', async () => {
     const { machine } = await fullLog();
     machine.disk.cutPower();
     machine.disk.capacityBytes = machine.disk.usedBytes;
@@ -142,7 +142,7 @@ describe('a full disk', () => {
     await log.close();
   });
 
-  it('is opened on in a shorter segment where no spare is left, and little space', async () => {
+  it('lets the log open with a shorter segment if there is no spare and little space', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(20, 100_000, 'kept'), { segmentBytes: 2 ** 20 });
     for (const name of machine.files.filter((file) => file.startsWith('spare'))) machine.remove(name);
@@ -154,7 +154,7 @@ describe('a full disk', () => {
     expect((await machine.reopen()).records.at(-1)).toBe('ack');
   });
 
-  it('cannot be opened on without any spare, and no space', async () => {
+  it('prevents the log from opening if there is no spare and no space', async () => {
     const machine = new LogMachine();
     await machine.reopen();
     for (const name of machine.files.filter((file) => file.startsWith('spare'))) machine.remove(name);
@@ -165,7 +165,7 @@ describe('a full disk', () => {
     await machine.reopen();
   });
 
-  it('refuses an enqueue larger than a segment and goes on with what is behind it', async () => {
+  it('rejects an enqueue larger than a segment, and continues with later records', async () => {
     const machine = new LogMachine();
     const { log, states } = await machine.open();
     machine.disk.capacityBytes = machine.disk.usedBytes;
@@ -178,7 +178,7 @@ describe('a full disk', () => {
     expect((await machine.reopen()).records).toEqual(['behind']);
   });
 
-  it('refuses the enqueues that were taken and find no room any more; settles wait on', async () => {
+  it('rejects queued enqueues that no longer fit, while settles keep waiting', async () => {
     const machine = new LogMachine();
     const { log, fs, clock, states } = await machine.open();
     machine.disk.capacityBytes = machine.disk.usedBytes;
@@ -197,14 +197,14 @@ describe('a full disk', () => {
     expect((await machine.reopen()).records).toEqual(kept);
   });
 
-  it('leaves no half-made spare behind', async () => {
+  it('leaves no partly written spare behind', async () => {
     const { machine, log } = await fullLog();
     expect(machine.files.filter((name) => name.endsWith('.new'))).toEqual([]);
     await log.close();
   });
 });
 
-describe('a full disk that copies on write', () => {
+describe('a full copy-on-write disk', () => {
   async function fullCopier(segmentBytes = SEGMENT_BYTES): Promise<OpenedLog & { machine: LogMachine }> {
     const machine = new LogMachine();
     machine.disk.copiesOnWrite = true;
@@ -214,7 +214,7 @@ describe('a full disk that copies on write', () => {
     return { machine, ...opened };
   }
 
-  it('is the same state: enqueues are refused, settles and the compactor go on in the space of spares', async () => {
+  it('also rejects enqueues, while settles and the compactor continue in the space of the spares', async () => {
     const { machine, log, states } = await fullCopier();
     expect(await codeOf(log.append(RECORD, 'enqueue').durable())).toBe('storage_full');
     expect(states).toMatchObject([{ state: 'full', cause: { code: 'storage_full' } }]);
@@ -225,7 +225,7 @@ describe('a full disk that copies on write', () => {
     expect((await machine.reopen()).records).toEqual(['before', `ack ${RECORD}`.trim(), `copy ${RECORD}`.trim()]);
   });
 
-  it('makes settles wait where no spare is left for them, and ends when there is space', async () => {
+  it('makes settles wait if no spare is left for them, and recovers when space is freed', async () => {
     const { machine, log, clock, states } = await fullCopier();
     machine.disk.capacityBytes = 0;
     const settle = log.append('ack\n', 'settle').durable();
@@ -244,7 +244,7 @@ describe('a full disk that copies on write', () => {
     expect((await machine.reopen()).records).toEqual(['before', 'ack', 'new']);
   });
 
-  it('leaves no whole batch of a write that found space for a part of it', async () => {
+  it('leaves no complete batch behind from a write that only partly fit', async () => {
     const { machine, log } = await fullCopier();
     machine.disk.capacityBytes = machine.disk.usedBytes + 150;
     const outcomes = [log.append('small\n', 'enqueue'), log.append(RECORD, 'settle')].map((batch) => codeOf(batch.durable()));
@@ -254,7 +254,7 @@ describe('a full disk that copies on write', () => {
     expect((await machine.copy().reopen()).records.slice(-1)).toEqual(told);
   });
 
-  it('does not keep a log from opening, again and again', async () => {
+  it('does not prevent the log from being opened repeatedly', async () => {
     const segmentBytes = 2 ** 20;
     const { machine, log } = await fullCopier(segmentBytes);
     await log.append('ack\n', 'settle').durable();
@@ -269,8 +269,8 @@ describe('a full disk that copies on write', () => {
   });
 });
 
-describe('a process without free descriptors', () => {
-  it('is treated like a full disk, and writes on', async () => {
+describe('running out of file descriptors', () => {
+  it('is treated like a full disk, and writing continues', async () => {
     const { log, fs, clock, states } = await new LogMachine().open();
     fs.fault = ({ method }) => (method === 'open' ? 'EMFILE' : undefined);
     while (log.state === 'open') {
@@ -302,7 +302,7 @@ describe('segments on a small disk', () => {
     expect(await segmentBytesOn(new LogMachine(), capacity, wanted)).toBeGreaterThan(expected - 64);
   });
 
-  it('do not shrink with every opening because of what the log holds itself', async () => {
+  it('do not shrink on every opening because of the space that the log itself uses', async () => {
     const machine = new LogMachine();
     const first = await segmentBytesOn(machine, 4 * 2 ** 20, 16 * 2 ** 20);
     for (let boot = 0; boot < 5; boot++) {

@@ -2,7 +2,7 @@ import { HEADER_BYTES } from './segment-header.js';
 import { codeOf, holdSyncs, LogMachine, numbered, SEGMENT_BYTES, settled, withSeed, type OpenedLog } from './log.fixture.js';
 
 describe('group commit', () => {
-  it('puts what one turn of the event loop appends into one write and one sync', async () => {
+  it('combines the appends of one turn of the event loop into one write and one sync', async () => {
     const { log, fs } = await new LogMachine().open();
     const before = fs.calls.length;
     const batches = numbered(20).map((record) => log.append(`${record}\n`));
@@ -12,7 +12,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('has one write or sync in flight, and gathers meanwhile', async () => {
+  it('keeps one write or sync in flight, and collects appends in the meantime', async () => {
     const { log, fs } = await new LogMachine().open();
     const syncs = holdSyncs(fs);
     const first = log.append('first\n').durable();
@@ -28,7 +28,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('acknowledges with a sync only what was written before the sync began', async () => {
+  it('acknowledges only what was written before the sync started', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     const acked: string[] = [];
@@ -52,7 +52,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('writes a batch that nobody wants durable without a sync, and syncs it with the next', async () => {
+  it('writes a batch that need not be durable without a sync, and syncs it with the next batch', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     const before = fs.calls.length;
@@ -69,7 +69,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('does not let a batch whose write is wanted wait for the sync under way, and vouches for it with the next', async () => {
+  it('writes an awaited batch without waiting for the sync in progress, and makes it durable with the next sync', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     const syncs = holdSyncs(fs);
@@ -91,7 +91,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('writes what somebody waits for in the same turn, with all that stands there by then', async () => {
+  it('writes an awaited record in the same turn, together with everything appended so far', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     const before = fs.calls.length;
@@ -107,13 +107,13 @@ describe('group commit', () => {
     await log.close();
   });
 
-  describe('blocks for a write', () => {
+  describe('a blocking write', () => {
     const claim = async ({ log, fs }: OpenedLog) => {
       await log.append('claim\n').written();
       return fs.calls.findLast(({ method }) => method === 'write')?.blocking;
     };
 
-    it('while the disk is quick', async () => {
+    it('is used while the disk is fast', async () => {
       const opened = await new LogMachine().open();
       expect(await claim(opened)).toBe(true);
       await opened.log.append('ack\n').durable();
@@ -121,13 +121,13 @@ describe('group commit', () => {
       await opened.log.close();
     });
 
-    it('not where nothing is synced', async () => {
+    it('is not used if nothing is synced', async () => {
       const opened = await new LogMachine().open({ fsync: 'never' });
       expect(await claim(opened)).toBe(false);
       await opened.log.close();
     });
 
-    it('not while a sync is late, nor after two of them, until one was quick again', async () => {
+    it('is not used while a sync is slow, nor after two slow syncs until one is fast again', async () => {
       const opened = await new LogMachine().open();
       const { log, fs, clock } = opened;
       const syncs = holdSyncs(fs);
@@ -147,7 +147,7 @@ describe('group commit', () => {
       await log.close();
     });
 
-    it('not after a write that was slow, until one was quick again', async () => {
+    it('is not used after a slow write, until one is fast again', async () => {
       const opened = await new LogMachine().open();
       const { log, fs, clock } = opened;
       fs.fault = ({ method }) => {
@@ -161,7 +161,7 @@ describe('group commit', () => {
       await log.close();
     });
 
-    it('not for what is large', async () => {
+    it('is not used for large batches', async () => {
       const opened = await new LogMachine().open({ segmentBytes: 2 ** 20 });
       const { log, fs } = opened;
       await log.append(`${'x'.repeat(65 * 1024)}\n`).written();
@@ -170,26 +170,28 @@ describe('group commit', () => {
     });
   });
 
-  it.each([1, 2, 3, 4, 5, 6, 7, 8])('keeps to one write, one sync and one new segment at a time, however they overlap (seed %i)', (seed) =>
-    withSeed(seed, async (random) => {
-      const machine = new LogMachine();
-      const { log, fs, states } = await machine.open();
-      const slow = () => settled(Math.floor(random() * 6));
-      fs.gate = slow;
-      const records = numbered(300, 150);
-      for (const record of records) {
-        const batch = log.append(`${record}\n`);
-        if (random() < 0.3) void batch.durable();
-        else void batch.written();
-        if (random() < 0.4) await slow();
-      }
-      await log.close();
-      expect(states).toEqual([]);
-      expect((await machine.reopen()).records).toEqual(records);
-    }),
+  it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+    'runs at most one write, one sync and one segment creation at a time, however they overlap (seed %i)',
+    (seed) =>
+      withSeed(seed, async (random) => {
+        const machine = new LogMachine();
+        const { log, fs, states } = await machine.open();
+        const slow = () => settled(Math.floor(random() * 6));
+        fs.gate = slow;
+        const records = numbered(300, 150);
+        for (const record of records) {
+          const batch = log.append(`${record}\n`);
+          if (random() < 0.3) void batch.durable();
+          else void batch.written();
+          if (random() < 0.4) await slow();
+        }
+        await log.close();
+        expect(states).toEqual([]);
+        expect((await machine.reopen()).records).toEqual(records);
+      }),
   );
 
-  it('syncs a written batch when somebody asks after all', async () => {
+  it('syncs an already written batch when a caller later asks for durability', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     const claim = log.append('claim\n');
@@ -199,7 +201,7 @@ describe('group commit', () => {
     expect((await machine.reopen()).records).toEqual(['claim']);
   });
 
-  it('has nothing outstanding when what was appended last was refused', async () => {
+  it('has nothing outstanding when the last append was rejected', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     machine.disk.capacityBytes = machine.disk.usedBytes;
@@ -211,7 +213,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('makes everything appended durable with a barrier, and costs nothing when all is', async () => {
+  it('makes all appends durable with a barrier, which costs nothing if they already are', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     log.append('one\n');
@@ -225,7 +227,7 @@ describe('group commit', () => {
     expect((await machine.reopen()).records).toEqual(['one', 'two']);
   });
 
-  it('never divides the records of a call, and closes a batch when it is large', async () => {
+  it('never splits the records of a call, and closes a batch when it is large', async () => {
     const { log } = await new LogMachine().open();
     const calls = numbered(50, 200).map((record) => log.append(`${record} a\n${record} b\n`));
     await log.barrier();
@@ -233,7 +235,7 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('gives a call larger than a segment a segment of its own', async () => {
+  it('gives a call that is larger than a segment its own segment', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     const large = numbered(1, 10 * SEGMENT_BYTES);
@@ -246,7 +248,7 @@ describe('group commit', () => {
     expect((await machine.reopen()).records).toEqual(['before', ...large, 'after']);
   });
 
-  it('refuses enqueues above the limit of what waits, and takes settles', async () => {
+  it('rejects enqueues above the limit of pending bytes, but accepts settles', async () => {
     const { log, fs } = await new LogMachine().open({ maxWaitingBytes: 1000 });
     const syncs = holdSyncs(fs);
     log
@@ -265,13 +267,13 @@ describe('group commit', () => {
     await log.close();
   });
 
-  it('takes a call above the limit when nothing else waits', async () => {
+  it('accepts a call above the limit when nothing else is pending', async () => {
     const { log } = await new LogMachine().open({ maxWaitingBytes: 10 });
     await log.append(`${'x'.repeat(100)}\n`, 'enqueue').durable();
     await log.close();
   });
 
-  it('opens every segment with the preamble of its moment', async () => {
+  it('starts every segment with the current preamble', async () => {
     const machine = new LogMachine();
     let count = 0;
     const { log } = await machine.open({ preamble: () => `state ${++count}\n` });
@@ -282,7 +284,7 @@ describe('group commit', () => {
     expect(states).toEqual(Array.from({ length: segments }, (_, index) => `state ${index + 1}`));
   });
 
-  it('writes only into space that was written before, however a batch grows while its segment is begun', async () => {
+  it('writes only into preallocated space, however much a batch grows while its segment is created', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open({ preamble: () => `${'p'.repeat(SEGMENT_BYTES / 2 + 100)}\n` });
     await log.append(`${'first'.padEnd(SEGMENT_BYTES / 4)}\n`).durable();
@@ -300,7 +302,7 @@ describe('group commit', () => {
     expect((await machine.reopen()).records.filter((record) => !record.startsWith('p'))).toHaveLength(3);
   });
 
-  it('tells in which segment a batch came to lie', async () => {
+  it('reports which segment a batch was written to', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     const batch = log.append('x\n');

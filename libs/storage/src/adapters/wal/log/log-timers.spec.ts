@@ -13,7 +13,7 @@ describe('fsync modes', () => {
     await log.close();
   });
 
-  it('syncs every 50 ms in interval, as long as there is something to sync', async () => {
+  it('syncs every 50 ms in interval mode, as long as there is something to sync', async () => {
     const machine = new LogMachine();
     const { log, fs, clock } = await machine.open({ fsync: 'interval' });
     await log.append('x\n').durable();
@@ -28,7 +28,7 @@ describe('fsync modes', () => {
     expect((await machine.reopen()).records).toEqual(['x']);
   });
 
-  it('does not let writes wait for the sync in interval', async () => {
+  it('does not make writes wait for the sync in interval mode', async () => {
     const { log, fs, clock } = await new LogMachine().open({ fsync: 'interval' });
     await log.append('x\n').durable();
     await settled();
@@ -41,7 +41,7 @@ describe('fsync modes', () => {
     await log.close();
   });
 
-  it.each(['always', 'interval', 'never'] as const)('syncs a segment before the next one is begun in %s', async (fsync) => {
+  it.each(['always', 'interval', 'never'] as const)('syncs a segment before the next one is started in %s', async (fsync) => {
     const machine = new LogMachine();
     const { log } = await machine.open({ fsync });
     const inFirst: string[] = [];
@@ -66,7 +66,7 @@ describe('fsync modes', () => {
 });
 
 describe('marks', () => {
-  it('marks the log when it has been idle for 100 ms, once', async () => {
+  it('writes one mark when the log has been idle for 100 ms', async () => {
     const { log, clock } = await new LogMachine().open();
     await log.append('x\n').durable();
     await settled();
@@ -83,7 +83,7 @@ describe('marks', () => {
     await log.close();
   });
 
-  it('syncs what nobody waited for before it marks', async () => {
+  it('syncs records that nobody waited for before it writes a mark', async () => {
     const machine = new LogMachine();
     const { log, clock } = await machine.open();
     await log.append('claim\n').written();
@@ -94,7 +94,7 @@ describe('marks', () => {
     expect((await machine.reopen()).records).toEqual(['claim']);
   });
 
-  it('says in the mark that everything before it is synced', async () => {
+  it('records in the mark that everything before it is synced', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     await log.append('claim\n').written();
@@ -105,7 +105,7 @@ describe('marks', () => {
     expect(mark).toMatchObject({ kind: BatchKind.mark, first: 2, durable: 1 });
   });
 
-  it('leaves the mark out where it does not fit, and lets nothing wait for it', async () => {
+  it('omits a mark that does not fit, and makes nothing wait for it', async () => {
     const machine = new LogMachine();
     const { log, clock } = await machine.open();
     const room = SEGMENT_BYTES - FRAME_BYTES - 8;

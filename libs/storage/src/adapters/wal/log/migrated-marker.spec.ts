@@ -12,31 +12,31 @@ async function marked(...markers: MigratedMarker[]): Promise<LogMachine> {
   return machine;
 }
 
-describe('the marker of a folder whose jobs were moved away', () => {
+describe('the marker of a directory whose jobs were migrated', () => {
   it.each([
     ['begun', [BEGUN]],
     ['finished', [BEGUN, FINISHED]],
-  ])('survives a power cut, and refuses the folder (%s)', async (_, markers) => {
+  ])('survives a power cut, and prevents the directory from opening (%s)', async (_, markers) => {
     const machine = await marked(...markers);
     machine.disk.cutPower();
     expect(await readMarker(new MemoryFileSystem(machine.disk), '/log')).toEqual(markers.at(-1));
     expect(await codeOf(machine.open())).toBe('storage_migrated');
   });
 
-  it('refuses the folder whatever stands in it', async () => {
+  it('prevents the directory from opening, whatever the marker contains', async () => {
     const machine = await marked();
     machine.disk.plant('/log/MIGRATED', Buffer.from('{"to"'));
     expect(await codeOf(machine.open())).toBe('storage_migrated');
   });
 
-  it('is written over a draft that an earlier writer left', async () => {
+  it('overwrites a draft that an earlier writer left', async () => {
     const machine = await marked();
     machine.disk.plant('/log/MIGRATED.new', Buffer.from('{'));
     await writeMarker(new MemoryFileSystem(machine.disk), '/log', FINISHED);
     expect(await readMarker(new MemoryFileSystem(machine.disk), '/log')).toEqual(FINISHED);
   });
 
-  it('is passed over by a forced opening', async () => {
+  it('is ignored when opening is forced', async () => {
     const machine = await marked(FINISHED);
     const { log, records } = await machine.open({ force: true });
     expect(records).toEqual(['a']);

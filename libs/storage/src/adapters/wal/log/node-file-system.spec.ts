@@ -47,7 +47,7 @@ describe('the log on a real file system', () => {
     );
   }
 
-  it('keeps what was appended, over segments and openings', async () => {
+  it('keeps what was appended, across segments and reopenings', async () => {
     for (const boot of [1, 2, 3]) {
       const log = await open();
       await Promise.all(numbered(500, 300, `boot ${boot}`).map((record) => log.append(`${record}\n`).durable()));
@@ -62,14 +62,14 @@ describe('the log on a real file system', () => {
     await log.close();
   });
 
-  it('is nobody else’s to read', async () => {
+  it('is readable only by its owner', async () => {
     const log = await open();
     expect(fs.statSync(dir).mode & 0o777).toBe(0o700);
     for (const name of fs.readdirSync(dir)) expect([name, fs.statSync(path.join(dir, name)).mode & 0o777]).toEqual([name, 0o600]);
     await log.close();
   });
 
-  it('writes only into space that was written before', async () => {
+  it('writes only into preallocated space', async () => {
     const log = await open();
     const current = path.join(dir, 'wal-0000000001.log');
     const { size, blocks } = fs.statSync(current);
@@ -78,7 +78,7 @@ describe('the log on a real file system', () => {
     await log.close();
   });
 
-  it('is refused to a second opening in this process', async () => {
+  it('cannot be opened twice in one process', async () => {
     const log = await open();
     expect(await codeOf(open())).toBe('storage_locked');
     await log.append('x\n').durable();
@@ -86,7 +86,7 @@ describe('the log on a real file system', () => {
     await (await open()).close();
   });
 
-  it('is refused while another process holds it, and free as soon as that one is killed', async () => {
+  it('cannot be opened while another process holds it, and is free as soon as that process is killed', async () => {
     await (await open()).close();
     const holder = spawn(process.execPath, ['-e', HOLDER, path.join(dir, 'LOCK')], { stdio: ['ignore', 'pipe', 'inherit'] });
     try {
@@ -101,18 +101,18 @@ describe('the log on a real file system', () => {
     await (await open()).close();
   });
 
-  it('does not take a pid in LOCK for a lock', async () => {
+  it('does not treat a pid in LOCK as a lock', async () => {
     await (await open()).close();
     fs.writeFileSync(path.join(dir, 'LOCK'), `boot 1 pid ${process.pid}`.padEnd(63) + '\n');
     await (await open()).close();
   });
 
-  it('cannot be where there is a file', async () => {
+  it('cannot be opened if its path is a file', async () => {
     fs.writeFileSync(path.join(parent, 'data'), 'not a folder');
     expect(await codeOf(open())).toBe('storage_unavailable');
   });
 
-  it('does not wait for the other end of a pipe: one for a segment is refused, one for a spare is left alone', async () => {
+  it('does not block on a named pipe: rejects one in place of a segment, and ignores one in place of a spare', async () => {
     await (await open()).close();
     const segment = path.join(dir, 'wal-0000000002.log');
     execFileSync('mkfifo', [segment, path.join(dir, 'spare-9.tmp')]);
@@ -121,7 +121,7 @@ describe('the log on a real file system', () => {
     await (await open()).close();
   });
 
-  it('reads zeroes of a sparse tail as the end, however long', async () => {
+  it('treats the zeroes of a sparse tail as the end, however long it is', async () => {
     const log = await open();
     await log.append('x\n').durable();
     await log.close();
@@ -131,7 +131,7 @@ describe('the log on a real file system', () => {
     expect(records).toEqual(['x']);
   });
 
-  it('refuses a file longer than any segment without reading it', async () => {
+  it('rejects a file that is longer than any segment without reading it', async () => {
     await (await open()).close();
     fs.truncateSync(path.join(dir, 'wal-0000000001.log'), 8 * 2 ** 30);
     expect(await codeOf(open())).toBe('storage_unavailable');
@@ -144,7 +144,7 @@ describe('nodeFileSystem', () => {
   beforeEach(() => (dir = fs.mkdtempSync(path.join(os.tmpdir(), 'orchd-fs-'))));
   afterEach(() => fs.rmSync(dir, { recursive: true, force: true }));
 
-  it('does not replace a file by link or create', async () => {
+  it('does not replace an existing file in link or create', async () => {
     const [one, two] = [path.join(dir, 'one'), path.join(dir, 'two')];
     for (const name of [one, two]) await (await nodeFileSystem.open(name, 'create')).close();
     await expect(nodeFileSystem.link(one, two)).rejects.toMatchObject({ code: 'EEXIST' });
@@ -152,7 +152,7 @@ describe('nodeFileSystem', () => {
     await expect(nodeFileSystem.open(path.join(dir, 'three'), 'write')).rejects.toMatchObject({ code: 'ENOENT' });
   });
 
-  it('reads up to the end of the file and says how much', async () => {
+  it('reads up to the end of the file and returns the number of bytes', async () => {
     const file = await nodeFileSystem.open(path.join(dir, 'file'), 'create');
     await file.write(Buffer.from('0123456789'), 10, 0);
     const into = Buffer.alloc(8);
@@ -164,7 +164,7 @@ describe('nodeFileSystem', () => {
     await file.close();
   });
 
-  it('knows how much space is left', async () => {
+  it('reports how much space is left', async () => {
     expect(await nodeFileSystem.freeBytes(dir)).toBeGreaterThan(0);
   });
 });

@@ -9,12 +9,12 @@ import { MAX_FILE_BYTES } from './segment-reader.js';
 
 const HEADER = { segment: 2, firstRecord: 4, boot: 2, epochFloor: 1, salt: Buffer.alloc(8, 1) };
 
-describe('a segment whose creation was cut short', () => {
+describe('a segment whose creation was interrupted', () => {
   it.each([
     ['empty', () => Buffer.alloc(0)],
     ['zeroes', () => Buffer.alloc(8192)],
     ['half a header', () => Buffer.concat([encodeHeader(HEADER).subarray(0, 40), Buffer.alloc(8152)])],
-  ])('is deleted, and its number used again (%s)', async (_, content) => {
+  ])('is deleted, and its number is reused (%s)', async (_, content) => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     machine.disk.plant('/log/wal-0000000002.log', content());
@@ -36,7 +36,7 @@ describe('a segment whose creation was cut short', () => {
 });
 
 describe('opening', () => {
-  it('writes again what may have reached the page cache only', async () => {
+  it('rewrites data that may have reached only the page cache', async () => {
     const machine = new LogMachine();
     const { log, fs } = await machine.open();
     await log.append('safe\n').durable();
@@ -49,7 +49,7 @@ describe('opening', () => {
     expect((await machine.reopen()).records).toEqual(['safe', 'in the cache']);
   });
 
-  it('gives back what segments of ended boots did not use', async () => {
+  it('frees the unused space in the segments of earlier boots', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3), { segmentBytes: 2 ** 20 });
     const used = endOfBatches(machine.bytesOfSegment(1));
@@ -57,7 +57,7 @@ describe('opening', () => {
     expect(machine.bytesOfSegment(1).length).toBe(used);
   });
 
-  it('deletes drafts and keeps strange files', async () => {
+  it('deletes drafts and keeps unknown files', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     machine.disk.plant('/log/spare-99.tmp.new', Buffer.alloc(10));
@@ -67,14 +67,14 @@ describe('opening', () => {
     expect(machine.files).not.toContain('spare-99.tmp.new');
   });
 
-  it('uses the spares of the boot before it', async () => {
+  it('uses the spares of the previous boot', async () => {
     const machine = new LogMachine();
     await machine.reopen();
     const { fs } = await machine.reopen();
     expect(fs.calls.filter(({ method, path }) => method === 'rename' && path.includes('spare'))).toHaveLength(1);
   });
 
-  it('does not write into a spare that has become a segment under its old name', async () => {
+  it('does not write into a spare that has become a segment but still has its old name', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     const segment = machine.disk.names.get('/log/wal-0000000001.log');
@@ -83,7 +83,7 @@ describe('opening', () => {
     expect((await machine.reopen()).records).toEqual(numbered(3));
   });
 
-  it('does not write two segments into one file where two spares were made one', async () => {
+  it('does not write two segments into one file if two spares are links to it', async () => {
     const machine = new LogMachine();
     await machine.reopen();
     const [first, second] = machine.files.filter((name) => name.startsWith('spare-'));
@@ -94,7 +94,7 @@ describe('opening', () => {
     expect((await machine.reopen()).records).toEqual(records);
   });
 
-  it('leaves a spare alone that is no file, and waits for nobody to write into it', async () => {
+  it('ignores a spare that is not a regular file, and does not block on it', async () => {
     const machine = new LogMachine();
     machine.disk.plant('/log/spare-9.tmp', Buffer.alloc(0));
     machine.disk.names.get('/log/spare-9.tmp')!.isPipe = true;
@@ -103,7 +103,7 @@ describe('opening', () => {
     expect(machine.files).toContain('spare-9.tmp');
   });
 
-  it('takes a read error for what it is, not for the end of the log', async () => {
+  it('reports a read error instead of treating it as the end of the log', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     const before = machine.bytesOfSegment(1);
@@ -115,7 +115,7 @@ describe('opening', () => {
     expect((await machine.reopen()).records).toEqual(numbered(3));
   });
 
-  it('refuses a folder that another one has, and does not touch it', async () => {
+  it('rejects a directory that another log has open, and does not change it', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     await log.append('x\n').durable();
@@ -127,19 +127,19 @@ describe('opening', () => {
     expect((await machine.reopen()).records).toEqual(['x', 'y']);
   });
 
-  it('warns of a disk that does not sync', async () => {
+  it('warns about a disk that does not sync', async () => {
     const machine = new LogMachine();
     const { warnings } = await machine.reopen({}, { syncMs: 0.004 });
     expect(warnings).toMatchObject([{ message: expect.stringContaining('does not sync') }]);
   });
 
-  it('makes no segment longer than the next opening reads', async () => {
+  it('creates no segment that is too long for the next opening to read', async () => {
     const options = { dir: '/log', fs: new MemoryFileSystem(new MemoryDisk()), segmentBytes: 2 ** 30 };
     const result = { segments: [], nextRecord: 1, boot: 0, epochFloor: 0, cleaned: 0 };
     expect(await segmentFileBytes(options, { result, contents: sortFolder([]) })).toBe(MAX_FILE_BYTES);
   });
 
-  it('tells the progress in bytes, up to all', async () => {
+  it('reports progress in bytes, up to the total', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(100));
     const seen: [number, number][] = [];

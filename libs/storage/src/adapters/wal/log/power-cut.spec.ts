@@ -38,7 +38,7 @@ const KINDS = {
 };
 
 describe('a power cut at any moment of an append', () => {
-  it.each(Object.entries(KINDS))('leaves a beginning of history, whatever part of %s reached the disk', async (_, [record = '']) => {
+  it.each(Object.entries(KINDS))('leaves a prefix of the history, whatever part of %s reached the disk', async (_, [record = '']) => {
     const before = numbered(3, 60, 'before');
     const whole = [...before, ...record.split('\n')];
     const machine = new LogMachine();
@@ -68,10 +68,10 @@ describe('a power cut at any moment of an append', () => {
   });
 });
 
-describe('power cuts at random', () => {
+describe('random power cuts', () => {
   const SEEDS = Array.from({ length: Number(process.env.ORCHD_TEST_SEEDS ?? 20) }, (_, index) => index + 1);
 
-  it.each(SEEDS)('keep all that was acknowledged, several boots in a row (seed %i)', (seed) =>
+  it.each(SEEDS)('lose nothing that was acknowledged, across several boots (seed %i)', (seed) =>
     withSeed(seed, async (random) => {
       const machine = new LogMachine();
       const ledger: Ledger = { sent: [], acked: new Set() };
@@ -102,7 +102,7 @@ describe('power cuts at random', () => {
     }),
   );
 
-  it.each(SEEDS)('in the middle of an opening lose nothing either (seed %i)', (seed) =>
+  it.each(SEEDS)('lose nothing while the log is opening either (seed %i)', (seed) =>
     withSeed(seed, async (random) => {
       const machine = new LogMachine();
       const ledger: Ledger = { sent: [], acked: new Set() };

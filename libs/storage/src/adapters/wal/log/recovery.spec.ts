@@ -5,7 +5,7 @@ import { LogMachine, numbered } from './log.fixture.js';
 import { HEADER_BYTES } from './segment-header.js';
 
 describe('a torn tail', () => {
-  it('is cut, saved and warned about once; the log goes on and the next opening is silent', async () => {
+  it('is cut off, saved and reported once, after which the log continues and the next opening is silent', async () => {
     const machine = new LogMachine();
     const records = numbered(5);
     await machine.writeAndKill(records);
@@ -27,7 +27,7 @@ describe('a torn tail', () => {
     expect(again.warnings).toEqual([]);
   });
 
-  it('costs only the batches that it reaches into, wherever the file ends', async () => {
+  it('loses only the affected batches, wherever the file ends', async () => {
     const machine = new LogMachine();
     const records = ['first', ...numbered(3, 20), 'Zürich'];
     await machine.writeAndKill(records);
@@ -43,7 +43,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('costs only the batches that it reaches into, wherever zeroes begin', async () => {
+  it('loses only the affected batches, wherever the zeroes start', async () => {
     const machine = new LogMachine();
     const records = numbered(4, 30);
     await machine.writeAndKill(records);
@@ -59,7 +59,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('may lack any sector', async () => {
+  it('can be missing any sector', async () => {
     const machine = new LogMachine();
     const records = [...numbered(3, 30), 'x'.repeat(2500)];
     await machine.writeAndKill(records, { segmentBytes: 16384 });
@@ -75,7 +75,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('is told from what the log has not used yet, however long that is', async () => {
+  it('is distinguished from the unused part of the segment, however long that is', async () => {
     for (const zeroes of [1, 7, 8, 511, 4096, 4 * 2 ** 20]) {
       const machine = new LogMachine();
       await machine.writeAndKill(numbered(3));
@@ -86,7 +86,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('takes whole batches behind it along when none shows that it was promised', async () => {
+  it('also drops the intact batches after it, if none of them proves that it was acknowledged', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(4), { fsync: 'never' });
     const [, second = 0] = batchOffsets(machine.bytesOfSegment(1));
@@ -98,7 +98,7 @@ describe('a torn tail', () => {
     expect(warnings).toMatchObject([{ details: { validBatchesDropped: 2 } }]);
   });
 
-  it('is saved three times, the newest', async () => {
+  it('is saved, and only the newest three are kept', async () => {
     const machine = new LogMachine();
     for (let round = 1; round <= 5; round++) {
       await machine.writeAndKill([`round ${round}`]);
@@ -111,7 +111,7 @@ describe('a torn tail', () => {
     expect(saved.map((name) => name.slice(0, 14))).toEqual(['wal-0000000003', 'wal-0000000004', 'wal-0000000005']);
   });
 
-  it('does not keep a full disk from opening', async () => {
+  it('does not prevent opening on a full disk', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     machine.damage(1, (bytes) => {
@@ -125,23 +125,26 @@ describe('a torn tail', () => {
   });
 });
 
-describe('hostile bytes', () => {
-  it.each([0, 1, 0x7fffffff, 0xffffffff, 200])('a length of %i is a torn tail at the end and corruption before it', async (length) => {
-    const machine = new LogMachine();
-    await machine.writeAndKill(numbered(4));
-    const offsets = batchOffsets(machine.bytesOfSegment(1));
-    const atEnd = machine.copy();
-    atEnd.damage(1, (bytes) => {
-      bytes.writeUInt32LE(length, (offsets[3] ?? 0) + 8);
-    });
-    expect((await atEnd.reopen()).records).toEqual(numbered(3));
-    machine.damage(1, (bytes) => {
-      bytes.writeUInt32LE(length, (offsets[1] ?? 0) + 8);
-    });
-    await expectRefusal(machine, 1, 'record 2 is damaged');
-  });
+describe('malicious bytes', () => {
+  it.each([0, 1, 0x7fffffff, 0xffffffff, 200])(
+    'a length of %i is a torn tail at the end of the log, and corruption anywhere earlier',
+    async (length) => {
+      const machine = new LogMachine();
+      await machine.writeAndKill(numbered(4));
+      const offsets = batchOffsets(machine.bytesOfSegment(1));
+      const atEnd = machine.copy();
+      atEnd.damage(1, (bytes) => {
+        bytes.writeUInt32LE(length, (offsets[3] ?? 0) + 8);
+      });
+      expect((await atEnd.reopen()).records).toEqual(numbered(3));
+      machine.damage(1, (bytes) => {
+        bytes.writeUInt32LE(length, (offsets[1] ?? 0) + 8);
+      });
+      await expectRefusal(machine, 1, 'record 2 is damaged');
+    },
+  );
 
-  it('payloads that look like batches are text', async () => {
+  it('payloads that look like batches are treated as data', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(['one']);
     const image = machine
@@ -154,7 +157,7 @@ describe('hostile bytes', () => {
 });
 
 describe('a flipped bit', () => {
-  /** Three segments of two boots, all acknowledged, ended by a mark. */
+  /** Three segments from two boots. Everything is acknowledged, and the log ends with a mark. */
   async function closedLog(): Promise<LogMachine> {
     const machine = new LogMachine();
     const { log } = await machine.open();
@@ -163,7 +166,7 @@ describe('a flipped bit', () => {
     return machine;
   }
 
-  it('in what was acknowledged is never passed over: at every 13th byte of every segment', async () => {
+  it('in acknowledged data is always detected, at every 13th byte of every segment', async () => {
     const machine = await closedLog();
     for (const name of machine.segments) {
       const bytes = machine.bytesOf(name);
@@ -176,7 +179,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  it('in the mark at the end costs nothing that was acknowledged', async () => {
+  it('in the final mark loses nothing that was acknowledged', async () => {
     const machine = await closedLog();
     const name = machine.segments.at(-1) ?? '';
     const bytes = machine.bytesOf(name);
@@ -187,7 +190,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  it('behind the end is junk, not a reason to refuse', async () => {
+  it('after the end of the log does not prevent opening', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     machine.damage(1, (bytes) => {

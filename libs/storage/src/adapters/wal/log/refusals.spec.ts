@@ -5,7 +5,7 @@ import { segmentName } from './file-names.js';
 import { codeOf, LogMachine, numbered } from './log.fixture.js';
 import { HEADER_BYTES } from './segment-header.js';
 
-describe('refusals', () => {
+describe('opening rejects', () => {
   async function threeBoots(): Promise<LogMachine> {
     const machine = new LogMachine();
     for (const boot of [1, 2, 3]) await machine.writeAndKill(numbered(3, 50, `boot ${boot}`));
@@ -65,7 +65,7 @@ describe('refusals', () => {
     expect(machine.segments).toHaveLength(3);
   });
 
-  it('no segments at all where there were some', async () => {
+  it('a directory that has lost all its segments', async () => {
     const machine = await threeBoots();
     for (const name of machine.segments) machine.remove(name);
     expect(await codeOf(machine.reopen())).toBe('storage_damaged');
@@ -87,7 +87,7 @@ describe('refusals', () => {
     await expectRefusal(machine, 2, 'must come next');
   });
 
-  it('a segment that was put back to an older state', async () => {
+  it('a segment that was restored to an older state', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(2));
     const older = machine.bytesOfSegment(1).subarray(0, endOfBatches(machine.bytesOfSegment(1)));
@@ -97,13 +97,13 @@ describe('refusals', () => {
     await expectRefusal(machine, 2, 'record 3 must come next, but the segment starts with 4');
   });
 
-  it('a boot that falls', async () => {
+  it('a decreasing boot number', async () => {
     const machine = await threeBoots();
     changeHeader(machine, 3, { boot: 1 });
     await expectRefusal(machine, 3, 'two logs are mixed up');
   });
 
-  it('an epoch floor that falls', async () => {
+  it('a decreasing epoch floor', async () => {
     const machine = await threeBoots();
     changeHeader(machine, 3, { epochFloor: 1 });
     await expectRefusal(machine, 3, 'two logs are mixed up');
@@ -127,7 +127,7 @@ describe('refusals', () => {
     await expectRefusal(machine, 3, 'newer orchd');
   });
 
-  it('what the replay refuses', async () => {
+  it('a record that the replay rejects', async () => {
     const machine = await threeBoots();
     const opening = machine.open(
       {},
@@ -143,7 +143,7 @@ describe('refusals', () => {
     expect((await machine.reopen()).records).toHaveLength(9);
   });
 
-  it('a header that is gone while batches follow', async () => {
+  it('a missing header that batches follow', async () => {
     const machine = await threeBoots();
     machine.damage(3, (bytes) => {
       bytes.fill(0, 0, HEADER_BYTES);
@@ -151,7 +151,7 @@ describe('refusals', () => {
     await expectRefusal(machine, 3, 'the header is damaged');
   });
 
-  it('a header that is gone in a segment that has a successor', async () => {
+  it('a missing header in a segment that has a successor', async () => {
     const machine = await threeBoots();
     machine.damage(2, (bytes) => {
       bytes.fill(0);
@@ -159,7 +159,7 @@ describe('refusals', () => {
     await expectRefusal(machine, 2, 'the header is damaged');
   });
 
-  it('damage in a segment that has a successor, even where no later batch speaks of it', async () => {
+  it('damage in a segment that has a successor, even if no later batch refers to it', async () => {
     const machine = new LogMachine();
     await machine.writeAndKill(numbered(3));
     await machine.open();

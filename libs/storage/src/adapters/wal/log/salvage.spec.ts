@@ -11,7 +11,7 @@ import { WriteAheadLog } from './write-ahead-log.js';
 const RECORDS = numbered(60, 150);
 const TO = '/salvaged';
 
-/** Three segments, all acknowledged, ended by a clean close. */
+/** Three segments. Everything is acknowledged, and the log was closed cleanly. */
 async function closedLog(): Promise<LogMachine> {
   const machine = new LogMachine();
   const { log } = await machine.open();
@@ -45,13 +45,13 @@ function damageRecord(machine: LogMachine, segment: number, index: number): void
 }
 
 describe('salvage', () => {
-  it('copies a whole log as it is', async () => {
+  it('copies an intact log unchanged', async () => {
     const { records, lost, kept } = await salvage(await closedLog());
     expect(kept).toEqual(RECORDS);
     expect({ records, lost }).toEqual({ records: RECORDS.length, lost: [] });
   });
 
-  it('loses only the batch that is damaged, and names its records', async () => {
+  it('loses only the damaged batch, and lists its records', async () => {
     const machine = await closedLog();
     const offset = batchOffsets(machine.bytesOfSegment(1))[4];
     damageRecord(machine, 1, 4);
@@ -60,7 +60,7 @@ describe('salvage', () => {
     expect(lost).toEqual([{ file: segmentName(1), offset, bytes: 184, record: 5, count: 1 }]);
   });
 
-  it('names a missing segment by the numbers of its records', async () => {
+  it('reports a missing segment with the numbers of its records', async () => {
     const machine = await closedLog();
     const inFirst = batchOffsets(machine.bytesOfSegment(1)).length;
     const inSecond = batchOffsets(machine.bytesOfSegment(2)).length;
@@ -70,7 +70,7 @@ describe('salvage', () => {
     expect(lost).toEqual([{ file: segmentName(3), offset: HEADER_BYTES, bytes: 0, record: inFirst + 1, count: inSecond }]);
   });
 
-  it('names the records of a missing first segment, and of a first batch that is damaged', async () => {
+  it('lists the records of a missing first segment, and of a damaged first batch', async () => {
     const machine = await closedLog();
     const inFirst = batchOffsets(machine.bytesOfSegment(1)).length;
     machine.remove(segmentName(1));
@@ -83,7 +83,7 @@ describe('salvage', () => {
     ]);
   });
 
-  it('names the first record of missing last segments', async () => {
+  it('reports the first record of missing last segments', async () => {
     const machine = await closedLog();
     const kept = [1, 2].flatMap((segment) => batchOffsets(machine.bytesOfSegment(segment))).length;
     machine.remove(segmentName(3));
@@ -93,7 +93,7 @@ describe('salvage', () => {
     });
   });
 
-  it('claims to know no number where the header that would tell is damaged as well', async () => {
+  it('reports no record number if the header that contains it is damaged too', async () => {
     const machine = await closedLog();
     machine.remove(segmentName(1));
     machine.damage(2, (bytes) => withFlippedBit(bytes, 20));
@@ -103,7 +103,7 @@ describe('salvage', () => {
     ]);
   });
 
-  it('claims to know no number either where the files are in the wrong order', async () => {
+  it('reports no record number if the files are in the wrong order', async () => {
     const machine = await closedLog();
     const [second, third, aside] = [2, 3, 4].map(segmentName) as [string, string, string];
     machine.renameFile(third, aside);
@@ -116,7 +116,7 @@ describe('salvage', () => {
     expect(lost.at(-1)?.count).toBeUndefined();
   });
 
-  it('misses no segment that the compactor has deleted', async () => {
+  it('does not report segments that the compactor deleted as missing', async () => {
     const machine = await closedLog();
     const { log } = await machine.open();
     await log.removeOldest(1);
@@ -125,14 +125,14 @@ describe('salvage', () => {
     expect(lost).toEqual([]);
   });
 
-  it('passes over a batch that only a newer orchd can read', async () => {
+  it('skips a batch that only a newer orchd can read', async () => {
     const machine = await closedLog();
     addBatch(machine, 3, 4, RECORDS.length + 1, 'x'.repeat(100_000));
     const { kept } = await salvage(machine);
     expect(kept).toEqual(RECORDS);
   });
 
-  it('reads on behind a damaged header', async () => {
+  it('continues reading after a damaged header', async () => {
     const machine = await closedLog();
     machine.damage(2, (bytes) => withFlippedBit(bytes, 20));
     const { lost, kept } = await salvage(machine);
@@ -140,7 +140,7 @@ describe('salvage', () => {
     expect(lost).toMatchObject([{ file: segmentName(2), offset: 0, bytes: HEADER_BYTES, count: 0 }]);
   });
 
-  it('does not guess how many records a torn end held', async () => {
+  it('does not guess how many records a torn tail contained', async () => {
     const machine = await closedLog();
     machine.damage(3, (bytes) => bytes.subarray(0, acknowledgedBytes(bytes) - 20));
     const { lost, kept } = await salvage(machine);
@@ -149,7 +149,7 @@ describe('salvage', () => {
     expect(lost[0]?.count).toBeUndefined();
   });
 
-  it('goes on with epochs above those of the old log, whatever the clock says', async () => {
+  it('continues with epochs above those of the old log, whatever the time is', async () => {
     const machine = await closedLog();
     const { clock, log: old } = await machine.open({ lastEpochFloor: 2 ** 50 });
     expect(old.epochFloor).toBeGreaterThan(2 ** 50);
@@ -158,14 +158,14 @@ describe('salvage', () => {
     expect((await salvage(machine)).log.epochFloor).toBeGreaterThan(old.epochFloor);
   });
 
-  it('does not write into a folder that holds a log', async () => {
+  it('does not write into a directory that contains a log', async () => {
     const machine = await closedLog();
     await salvage(machine);
     const again = salvageLog({ fs: new MemoryFileSystem(machine.disk), clock: new ManualClock(), from: DIR, to: TO, segmentBytes: 8192 });
     expect(await codeOf(again)).toBe('invalid_argument');
   });
 
-  it('says so when the disk is full', async () => {
+  it('reports a full disk', async () => {
     const machine = await closedLog();
     machine.disk.capacityBytes = machine.disk.usedBytes + 30_000;
     expect(await codeOf(salvage(machine))).toBe('storage_full');
@@ -175,12 +175,12 @@ describe('salvage', () => {
 describe('verify', () => {
   const verify = (machine: LogMachine) => verifyLog(new MemoryFileSystem(machine.disk), DIR);
 
-  it('counts what a whole log holds', async () => {
+  it('counts the contents of an intact log', async () => {
     const machine = await closedLog();
     expect(await verify(machine)).toMatchObject({ verdict: 'whole', records: RECORDS.length, batches: RECORDS.length, segments: 3 });
   });
 
-  it('tells a torn log from a damaged one, and changes neither', async () => {
+  it('distinguishes a torn log from a damaged one, and changes neither', async () => {
     const torn = await closedLog();
     torn.damage(3, (bytes) => bytes.subarray(0, acknowledgedBytes(bytes) - 20));
     const damaged = await closedLog();
@@ -195,14 +195,14 @@ describe('verify', () => {
     expect(await verify(torn)).toMatchObject({ file: segmentName(3) });
   });
 
-  it('misses the newest segments', async () => {
+  it('detects that the newest segments are missing', async () => {
     const machine = await closedLog();
     await machine.reopen();
     machine.remove(machine.segments.at(-1) ?? '');
     expect(await verify(machine)).toMatchObject({ verdict: 'damaged', file: 'LOCK' });
   });
 
-  it('takes an unreadable folder for what it is', async () => {
+  it('reports an unreadable directory as unreadable', async () => {
     const fs = new MemoryFileSystem(new LogMachine().disk);
     fs.fault = () => 'EACCES';
     expect(await codeOf(verifyLog(fs, DIR))).toBe('storage_unavailable');
@@ -210,7 +210,7 @@ describe('verify', () => {
 });
 
 describe('findings', () => {
-  it('are all batches and all bad places, in order', async () => {
+  it('list every batch and every damaged location, in order', async () => {
     const machine = await closedLog();
     damageRecord(machine, 1, 4);
     const findings: Finding[] = [];

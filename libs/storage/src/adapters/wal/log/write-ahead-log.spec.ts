@@ -2,7 +2,7 @@ import { ManualClock } from '../../../testing/manual-clock.js';
 import { codeOf, LogMachine, numbered } from './log.fixture.js';
 
 describe('WriteAheadLog', () => {
-  it('gives back after a clean close what was appended, in order', async () => {
+  it('replays the appended records in order after a clean close', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     const records = numbered(200);
@@ -11,14 +11,14 @@ describe('WriteAheadLog', () => {
     expect((await machine.reopen()).records).toEqual(records);
   });
 
-  it('keeps text of every kind', async () => {
+  it('preserves any kind of text', async () => {
     const machine = new LogMachine();
     const records = ['', ' ', 'Zürich 日本 \u{1f600}', '{"a":"\\n"}', '\u0000\u001f\u007f\u0080\u2028', 'x'.repeat(3000)];
     await machine.writeAndKill(records);
     expect((await machine.reopen()).records).toEqual(records);
   });
 
-  it('takes a call in several texts, and reads a large batch in pieces', async () => {
+  it('accepts a call as several strings, and reads a large batch in pieces', async () => {
     const machine = new LogMachine();
     const records = [...numbered(3000, 50), 'ü'.repeat(70_000), '', 'x'.repeat(140_000), ...numbered(3000, 50), '日本'];
     const { log } = await machine.open();
@@ -28,7 +28,7 @@ describe('WriteAheadLog', () => {
     expect((await machine.reopen()).records).toEqual([...records, 'one more']);
   });
 
-  it('keeps all that was durable over a power cut', async () => {
+  it('keeps every durable record across a power cut', async () => {
     const machine = new LogMachine();
     const records = numbered(150);
     await machine.writeAndKill(records);
@@ -45,7 +45,7 @@ describe('WriteAheadLog', () => {
     expect(second.log.epochFloor).toBe(first.log.epochFloor + 2 ** 24);
   });
 
-  it('does not follow a clock that is centuries ahead, says so once, and opens again when it is right', async () => {
+  it('ignores a clock that is centuries ahead, warns once, and reopens after the clock is corrected', async () => {
     const machine = new LogMachine();
     const first = await machine.reopen();
     const future = await machine.reopen({ clock: new ManualClock(Date.UTC(2300, 0, 1)) });
@@ -56,7 +56,7 @@ describe('WriteAheadLog', () => {
     expect(last.warnings).toEqual([]);
   });
 
-  it('has the epoch floor on disk before it opens', async () => {
+  it('persists the epoch floor before it opens', async () => {
     const machine = new LogMachine();
     const { log } = await machine.open();
     machine.disk.cutPower();
@@ -64,7 +64,7 @@ describe('WriteAheadLog', () => {
   });
 
   it.each<[string | string[]]>([[''], ['no line feed'], ['one\ntwo'], [[]], [['one\n', 'two']]])(
-    'refuses %j, which is not whole lines',
+    'rejects %j, which does not consist of complete lines',
     async (text) => {
       const { log } = await new LogMachine().open();
       expect(() => log.append(text)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
@@ -72,7 +72,7 @@ describe('WriteAheadLog', () => {
     },
   );
 
-  it('takes nothing after close, and closes twice', async () => {
+  it('accepts nothing after close, and can be closed twice', async () => {
     const { log } = await new LogMachine().open();
     await Promise.all([log.close(), log.close()]);
     expect(() => log.append('x\n')).toThrow(expect.objectContaining({ code: 'not_open' }));
@@ -95,7 +95,7 @@ describe('removing the oldest segment', () => {
     return { machine, ...opened };
   }
 
-  it.each(['always', 'never'] as const)('has the copies on disk before the segment is gone in %s', async (fsync) => {
+  it.each(['always', 'never'] as const)('persists the copies before it removes the segment in %s', async (fsync) => {
     const { machine, log } = await withSegments(3, fsync);
     log.append('copy\n', 'compactor');
     await log.removeOldest(1);
@@ -104,7 +104,7 @@ describe('removing the oldest segment', () => {
     expect((await machine.reopen()).records).toContain('copy');
   });
 
-  it('may be interrupted anywhere', async () => {
+  it('can be interrupted at any point', async () => {
     for (let call = 1; ; call++) {
       const { machine, log, fs } = await withSegments(3);
       let calls = 0;
@@ -119,14 +119,14 @@ describe('removing the oldest segment', () => {
     }
   });
 
-  it('is done once when it is asked for twice', async () => {
+  it('happens once when it is requested twice', async () => {
     const { machine, log } = await withSegments(4);
     expect(await Promise.all([codeOf(log.removeOldest(1)), codeOf(log.removeOldest(1))])).toEqual([undefined, 'invalid_argument']);
     expect(machine.segments[0]).toBe('wal-0000000002.log');
     await log.close();
   });
 
-  it('refuses any other than the oldest, and the current one', async () => {
+  it('rejects any segment but the oldest, and rejects the current one', async () => {
     const { log } = await withSegments(2);
     expect(await codeOf(log.removeOldest(2))).toBe('invalid_argument');
     await log.removeOldest(1);
