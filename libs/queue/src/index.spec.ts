@@ -4,7 +4,7 @@ import ts from 'typescript';
 
 const LIBS = join(import.meta.dirname, '../..');
 
-/** The types that a declaration shows to its users: private members and the bodies of functions are none of their business. */
+/** Returns the types that a declaration exposes to its users, which excludes private members and function bodies. */
 function shownTypes(declaration: ts.Node): ts.TypeReferenceNode[] {
   const found: ts.TypeReferenceNode[] = [];
   const visit = (node: ts.Node): void => {
@@ -20,7 +20,7 @@ function shownTypes(declaration: ts.Node): ts.TypeReferenceNode[] {
   return found;
 }
 
-it('every type that the package shows is exported by it', () => {
+it('the package exports every type that its API exposes', () => {
   const index = join(import.meta.dirname, 'index.ts');
   const { options } = ts.parseJsonConfigFileContent(
     ts.readConfigFile(join(LIBS, '../tsconfig.base.json'), (path) => ts.sys.readFile(path)).config,
@@ -35,7 +35,7 @@ it('every type that the package shows is exported by it', () => {
   const missing = new Set<string>();
   for (const symbol of exported) {
     for (const declaration of symbol.declarations ?? []) {
-      // Of the storage only its data: what its classes show is for those who write one.
+      // Only the data types of the storage count, because the types that its classes expose are meant for adapter authors.
       const isOfStorage = !declaration.getSourceFile().fileName.startsWith(join(LIBS, 'queue/src'));
       if (isOfStorage && !ts.isInterfaceDeclaration(declaration)) continue;
       for (const { typeName } of shownTypes(declaration)) {

@@ -21,19 +21,19 @@ describe('QueueService', () => {
 
   const record = async (id: string): Promise<JobRecord> => (await storage.get(id))!;
 
-  it('answers with id, state, queue and type', async () => {
+  it('returns the ID, state, queue and type of an enqueued job', async () => {
     const { id, ...rest } = await queue.enqueue({ type: 'mail' });
     expect(id).toMatch(/^[0-9a-f-]{36}$/);
     expect(rest).toEqual({ state: 'ready', queue: 'default', type: 'mail', created: true });
     expect(await queue.enqueue({ type: 'mail', queue: 'slow', delayMs: 1000 })).toMatchObject({ state: 'delayed', queue: 'slow' });
   });
 
-  it.each([null, true, 0, '', 'text', [1, { a: [] }], { deep: { er: null } }])('gives the payload %j back as it was', async (payload) => {
+  it.each([null, true, 0, '', 'text', [1, { a: [] }], { deep: { er: null } }])('returns the payload %j unchanged', async (payload) => {
     const { id } = await queue.enqueue({ type: 'mail', payload });
     expect((await queue.get(id))!.payload).toEqual(payload);
   });
 
-  it('takes an instant as ms, as a Date and as text', async () => {
+  it('accepts a timestamp as milliseconds, as a Date and as a string', async () => {
     const at = new Date(Date.UTC(2090, 0, 1));
     for (const runAt of [at, at.getTime(), at.toISOString()]) {
       const { id } = await queue.enqueue({ type: 'mail', runAt });
@@ -41,7 +41,7 @@ describe('QueueService', () => {
     }
   });
 
-  it('refuses a transaction by name where the storage has none, and makes no job', async () => {
+  it('rejects the transaction option if the storage does not support it, and creates no job', async () => {
     const transaction = { query: () => Promise.resolve([]) };
     const refusal = { code: 'invalid_argument', field: 'transaction', message: expect.stringContaining('the storage memory has none') };
     await expect(queue.enqueue({ type: 'mail' }, { transaction })).rejects.toMatchObject(refusal);
@@ -49,12 +49,12 @@ describe('QueueService', () => {
     expect((await queue.list()).jobs).toEqual([]);
   });
 
-  it('takes no payload for null', async () => {
+  it('treats a missing payload as null', async () => {
     const { id } = await queue.enqueue({ type: 'mail' });
     expect((await queue.get(id))!.payload).toBeNull();
   });
 
-  it('keeps payload members with names of Object.prototype, and is not changed by them', async () => {
+  it('keeps payload members that are named like those of Object.prototype, and is not affected by them', async () => {
     const payload = JSON.parse('{"__proto__":{"x":1},"constructor":2}') as object;
     const { id } = await queue.enqueue({ type: 'constructor', payload });
     expect(JSON.stringify((await queue.get<object>(id))!.payload)).toBe('{"__proto__":{"x":1},"constructor":2}');
@@ -71,7 +71,7 @@ describe('QueueService', () => {
     ['payload.cart', { cart: Object.assign(new Map([[1, 2]]), { owner: 'ada' }) }],
     ['payload.items[3].at', { items: [1, 2, 3, { at: new Date('never') }] }],
     ['payload.self', circular],
-  ])('refuses what is no JSON by its path: %s', async (field, payload) => {
+  ])('rejects a value that is not JSON-serializable, with its path: %s', async (field, payload) => {
     await expect(queue.enqueue({ type: 'mail', payload })).rejects.toMatchObject({ code: 'invalid_argument', field });
     await expect(queue.enqueueMany([{ type: 'mail' }, { type: 'mail', payload }])).rejects.toMatchObject({ field: `jobs[1].${field}` });
     expect((await storage.counts()).ready).toBe(0);
@@ -94,19 +94,19 @@ describe('QueueService', () => {
     ['timeoutMs', NaN],
     ['dedupeKey', ''],
     ['backoff.capMs', { capMs: -1 }],
-  ])('refuses a bad %s, by the field', async (field, value) => {
+  ])('rejects an invalid %s and reports the field', async (field, value) => {
     const request = { type: 'mail', [field.split('.')[0]!]: value };
     await expect(queue.enqueue(request)).rejects.toMatchObject({ code: 'invalid_argument', field });
     await expect(queue.enqueueMany([request])).rejects.toMatchObject({ field: `jobs[0].${field}` });
     await expect(queue.enqueueMany([{ type: 'mail' }, request])).rejects.toMatchObject({ field: `jobs[1].${field}` });
   });
 
-  it('fills in what was left out: 12 attempts, 10 requeues, 1 s to an hour', async () => {
+  it('defaults to 12 attempts, 10 requeues and a backoff from 1 s to an hour', async () => {
     const { id } = await queue.enqueue({ type: 'mail' });
     expect(await record(id)).toMatchObject({ maxAttempts: 12, maxRequeues: 10, backoff: { baseMs: 1000, capMs: 3_600_000 }, priority: 5 });
   });
 
-  it('lets the request beat the handler, and the handler the module', async () => {
+  it('lets request options override handler options, and handler options override module options', async () => {
     queue = new QueueService(storage, registry, { maxAttempts: 7, maxRequeues: 8, retryBaseMs: 9, retryCapMs: 100 });
     registry.register('mail', () => null, { queue: 'mails', maxAttempts: 2, backoff: { baseMs: 1 } });
     const plain = await queue.enqueue({ type: 'other' });
@@ -118,7 +118,7 @@ describe('QueueService', () => {
   });
 
   it.each([{ maxAttempts: 0 }, { maxRequeues: -1 }, { retryBaseMs: 0.5 }, { retryCapMs: NaN }, { attempts: 3 } as QueueOptions])(
-    'refuses the options %j by name',
+    'rejects the options %j and reports the field',
     (options) => {
       const [field] = Object.keys(options);
       expect(() => new QueueService(storage, registry, options)).toThrow(expect.objectContaining({ code: 'invalid_argument', field }));
@@ -126,19 +126,19 @@ describe('QueueService', () => {
   );
 
   describe('repeated requests', () => {
-    it('are one job when id or key and the rest are equal, whatever the order of their members', async () => {
+    it('create one job if the ID or key and all other fields are equal, in any member order', async () => {
       const first = await queue.enqueue({ type: 'mail', payload: { a: 1, b: 2 }, dedupeKey: 'k' });
       const second = await queue.enqueue({ dedupeKey: 'k', payload: { b: 2, a: 1 }, type: 'mail' });
       expect(second).toEqual({ ...first, created: false });
       expect((await queue.stats()).submitted).toBe(1);
     });
 
-    it('are a conflict when anything differs, a default written out included', async () => {
+    it('conflict if anything differs, even a default value that is spelled out', async () => {
       await queue.enqueue({ type: 'mail', id: 'one' });
       await expect(queue.enqueue({ type: 'mail', id: 'one', priority: 5 })).rejects.toMatchObject({ code: 'conflict' });
     });
 
-    it('are compared as their sender wrote them, where that is given', async () => {
+    it('are compared in the form that their sender wrote, if that is provided', async () => {
       const sentAs = { work_ms: 20 };
       await queue.enqueue({ type: 'simulated', payload: { work_ms: 20 }, id: 'one' }, { sentAs });
       expect(await queue.enqueue({ type: 'simulated', payload: { work_ms: 20, fail_prob: 0 }, id: 'one' }, { sentAs })).toMatchObject({
@@ -148,7 +148,7 @@ describe('QueueService', () => {
       expect(await queue.enqueueMany([{ type: 'a', id: 'two', priority: 1 }], { sentAs: [sentAs] })).toMatchObject([{ created: false }]);
     });
 
-    it('cost no fingerprint without id and key', async () => {
+    it('are not fingerprinted if they have neither an ID nor a key', async () => {
       const seen: NewJob[] = [];
       const enqueue = storage.enqueue.bind(storage);
       storage.enqueue = (jobs) => {
@@ -160,7 +160,7 @@ describe('QueueService', () => {
     });
   });
 
-  it('takes a batch whole or not at all, in the order of the requests', async () => {
+  it('accepts a batch atomically, in the order of the requests', async () => {
     await expect(queue.enqueueMany([{ type: 'a' }, { type: '' }])).rejects.toMatchObject({ code: 'invalid_argument' });
     expect((await queue.stats()).counts.ready).toBe(0);
     const outcomes = await queue.enqueueMany([{ type: 'a' }, { type: 'b' }, { type: 'a' }]);
@@ -168,7 +168,7 @@ describe('QueueService', () => {
     expect(await queue.stats()).toMatchObject({ submitted: 3, counts: { ready: 3 } });
   });
 
-  it('answers an empty batch with no jobs', async () => {
+  it('returns no jobs for an empty batch', async () => {
     expect(await queue.enqueueMany([])).toEqual([]);
   });
 
@@ -182,7 +182,7 @@ describe('QueueService', () => {
     await expect(queue.cancel(id)).rejects.toMatchObject({ code: 'already_finished' });
   });
 
-  it('shows no workers in a process without any, and takes every queue and type', async () => {
+  it('reports no workers in a process without any, and accepts every queue and type', async () => {
     await queue.enqueue({ type: 'whatever', queue: 'anywhere' });
     expect(await queue.stats()).toEqual({
       counts: { delayed: 0, ready: 1, active: 0, done: 0, dead: 0, cancelled: 0 },
@@ -194,7 +194,7 @@ describe('QueueService', () => {
     });
   });
 
-  it('takes no job after the shutdown has begun', async () => {
+  it('accepts no job after shutdown has started', async () => {
     queue.onModuleDestroy();
     expect(queue.draining).toBe(true);
     await expect(queue.enqueue({ type: 'a' })).rejects.toMatchObject({ code: 'draining' });
@@ -209,7 +209,7 @@ describe('QueueService', () => {
     });
     afterEach(() => fixture.close());
 
-    it('refuses queues that none of them serves', async () => {
+    it('rejects queues that no worker serves', async () => {
       await expect(fixture.queue.enqueue({ type: 'job', queue: 'other' })).rejects.toMatchObject({
         code: 'invalid_argument',
         field: 'queue',
@@ -217,7 +217,7 @@ describe('QueueService', () => {
       await fixture.queue.enqueue({ type: 'job', queue: 'mail' });
     });
 
-    it('refuses types without handler', async () => {
+    it('rejects types without a handler', async () => {
       await expect(fixture.queue.enqueue({ type: 'other' })).rejects.toMatchObject({ code: 'invalid_argument', field: 'type' });
       await expect(fixture.queue.enqueue({ type: 'toString' })).rejects.toMatchObject({ code: 'invalid_argument', field: 'type' });
     });

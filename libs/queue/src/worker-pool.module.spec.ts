@@ -50,7 +50,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     module = null;
   });
 
-  it('run a handler with what it injects', async () => {
+  it('run a handler with its injected dependencies', async () => {
     const app = await application({ imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot({ queues: { mail: 1 } }), MailModule] });
     const queue = app.get(QueueService);
     const { id } = await queue.enqueue({ type: 'mail.send', payload: { to: 'ada' } });
@@ -77,7 +77,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(await app.get(QueueService).get(id)).toMatchObject({ maxAttempts: 9 });
   });
 
-  it('find handlers made by a factory, and each only once', async () => {
+  it('find handlers that a factory creates, and each only once', async () => {
     const app = await application({
       imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot({ queues: { mail: 1 } })],
       providers: [
@@ -89,7 +89,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(app.get(HandlerRegistry).get('mail.send')).toBeDefined();
   });
 
-  it('run handlers that a module registers by hand', async () => {
+  it('run handlers that a module registers manually', async () => {
     @Module({})
     class PlainModule implements OnModuleInit {
       constructor(private readonly registry: HandlerRegistry) {}
@@ -104,7 +104,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     await until(async () => (await queue.get(id))!.result === 2, 'the job');
   });
 
-  it('refuse to start with two handlers of one type', async () => {
+  it('fail to start with two handlers for one type', async () => {
     @JobHandler('mail.send')
     class SendMailToo implements Handler {
       handle(): void {
@@ -122,11 +122,11 @@ describe('QueueModule and WorkerPoolModule', () => {
     ['StorageModule', () => [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot()]],
     ['QueueModule', () => [QueueModule.forRoot(), QueueModule.forRoot({ maxAttempts: 2 })]],
     ['WorkerPoolModule', () => [QueueModule.forRoot(), WorkerPoolModule.forRoot(), WorkerPoolModule.forRoot({ workers: 1 })]],
-  ])('refuse to start with a second %s', async (name, imports) => {
+  ])('fail to start with a second %s', async (name, imports) => {
     await expect(application({ imports: imports() })).rejects.toThrow(`${name} is imported more than once`);
   });
 
-  it('let a test put something else in the place of a handler', async () => {
+  it('let a test replace a handler', async () => {
     const imports = [
       StorageModule.forRoot({ storage: 'memory' }),
       QueueModule.forRoot(),
@@ -147,7 +147,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(handled).toEqual([1]);
   });
 
-  it("let a handler's class say options that are known at start only", async () => {
+  it('let a handler class provide options that are only known at startup', async () => {
     @Injectable()
     class Config {
       get = (): Promise<number> => Promise.resolve(1234);
@@ -169,7 +169,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     });
   });
 
-  it('let a class stand for a module file, which runs in a thread', async () => {
+  it('let a class represent a module file, which runs in a thread', async () => {
     const module = new URL('./resize.thread.js', import.meta.url);
     @JobHandler('photo.resize', { module })
     class Resize {}
@@ -185,21 +185,24 @@ describe('QueueModule and WorkerPoolModule', () => {
     ['resourceLimits.heapMb', new URL('file:///handler.js'), { resourceLimits: { heapMb: 100 } }],
     ['resourceLimits', new URL('file:///handler.js'), { resourceLimits: null }],
     ['recycleAfter', new URL('file:///handler.js'), { recycleAfter: 1.5 }],
-  ])('refuse a handler by its %s: %s %j', (field, url, options) => {
+  ])('reject a handler with an invalid %s: %s %j', (field, url, options) => {
     expect(() => new HandlerRegistry().register('job', url, options as HandlerOptions)).toThrow(expect.objectContaining({ field }));
   });
 
-  it.each(['thread', 'process'] as const)('refuse to start with a class that is to run in a %s, where no object can go', async (runIn) => {
-    @JobHandler('cpu', { runIn })
-    class Cpu implements Handler {
-      handle(): void {
-        // never called
+  it.each(['thread', 'process'] as const)(
+    'fail to start with a class that should run in a %s, because an instance cannot be sent there',
+    async (runIn) => {
+      @JobHandler('cpu', { runIn })
+      class Cpu implements Handler {
+        handle(): void {
+          // never called
+        }
       }
-    }
-    await expect(application({ imports: [WorkerPoolModule.forRoot()], providers: [Cpu] })).rejects.toMatchObject({ field: 'runIn' });
-  });
+      await expect(application({ imports: [WorkerPoolModule.forRoot()], providers: [Cpu] })).rejects.toMatchObject({ field: 'runIn' });
+    },
+  );
 
-  it('take jobs for the handlers of other processes, as those declare them, and make no instance of them', async () => {
+  it('enqueue jobs for remote handlers with their declared options, without instantiating them', async () => {
     const app = await application({
       imports: [QueueModule.forRoot({ remoteHandlers: [SendMail] }), WorkerPoolModule.forRoot({ queues: { other: 1 } })],
     });
@@ -211,7 +214,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(refused).toThrow(expect.objectContaining({ code: 'invalid_argument', field: 'remoteHandlers' }));
   });
 
-  it('make a handler anew for each job where it injects what is request-scoped; the job is the request', async () => {
+  it('create a handler for each job if it has request-scoped dependencies, with the job as the request', async () => {
     @Injectable({ scope: Scope.REQUEST })
     class Tenant {
       readonly name: string;
@@ -236,7 +239,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     expect(await Promise.all(results)).toEqual(['ada 1', 'bob 1']);
   });
 
-  it.each(['scope', 'factory'])('make it anew where its own %s asks for that', async (how) => {
+  it.each(['scope', 'factory'])('create a handler for each job if its own %s requires that', async (how) => {
     @JobHandler('scoped')
     @Injectable(how === 'scope' ? { scope: Scope.REQUEST } : {})
     class Scoped implements Handler {
@@ -250,7 +253,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     for (let i = 0; i < 2; i++) expect((await queue.waitFor((await queue.enqueue({ type: 'scoped' })).id))!.result).toBe(1);
   });
 
-  it('refuse to start with a handler without handle()', async () => {
+  it('fail to start with a handler that has no handle()', async () => {
     @JobHandler('empty')
     class Empty {}
     await expect(application({ imports: [WorkerPoolModule.forRoot()], providers: [Empty] })).rejects.toMatchObject({ field: 'handler' });
@@ -262,7 +265,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     [{ maxAttempts: 0 }, 'maxAttempts'],
     [{ queue: 'a b' }, 'queue'],
     [{ backoff: { baseMs: NaN } }, 'backoff.baseMs'],
-  ])('refuse the handler options %j by name', async (options, field) => {
+  ])('reject the handler options %j and report the field', async (options, field) => {
     const registry = new HandlerRegistry();
     expect(() => registry.register('job', () => null, options)).toThrow(expect.objectContaining({ code: 'invalid_argument', field }));
     expect(() => registry.register('1job', () => null)).toThrow(expect.objectContaining({ field: 'type' }));
@@ -271,11 +274,11 @@ describe('QueueModule and WorkerPoolModule', () => {
   it.each<[unknown, string]>([
     ['5000', "not '5000'"],
     [NaN, 'not NaN'],
-  ])('show a time limit that is no integer: %p', (timeoutMs, shown) => {
+  ])('report a timeout that is not an integer: %p', (timeoutMs, shown) => {
     expect(() => new HandlerRegistry().register('job', () => null, { timeoutMs } as HandlerOptions)).toThrow(shown);
   });
 
-  it('work apart: a process may take jobs only, another one only do them', async () => {
+  it('work separately, so that one process can only enqueue jobs and another only run them', async () => {
     const api = await application({ imports: [QueueModule.forRoot()] });
     const { id } = await api.get(QueueService).enqueue({ type: 'mail.send', queue: 'mail', payload: { to: 'bob' } });
     const workers = await Test.createTestingModule({
@@ -287,7 +290,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     await workers.close();
   });
 
-  it('start no worker before the storage is open, nor by themselves when told not to', async () => {
+  it('start no worker before the storage is open, and none automatically if that is turned off', async () => {
     const app = await application({
       imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot({ autoStart: false, queues: { mail: 1 } }), MailModule],
     });
@@ -298,7 +301,7 @@ describe('QueueModule and WorkerPoolModule', () => {
     await until(async () => (await queue.get(id))!.state === 'done', 'the job');
   });
 
-  it('shut down in phases: no claim, then running jobs to their end, then the storage', async () => {
+  it('shut down in phases: stop claiming, let running jobs finish, and then close the storage', async () => {
     const app = await application({ imports: [QueueModule.forRoot(), WorkerPoolModule.forRoot({ workers: 1 })] });
     const queue = app.get(QueueService);
     let finish!: (value: string) => void;

@@ -16,7 +16,7 @@ import { JobEvents } from './job-events.js';
 import { OnJobEvent } from './on-job-event.decorator.js';
 import { DiscardJob } from './thrown-outcomes.js';
 
-/** Notes all that it is told, as a class that enqueues jobs itself. */
+/** Records every event that it receives. The class also enqueues jobs itself. */
 @Injectable()
 class Audit {
   readonly told: string[] = [];
@@ -82,7 +82,7 @@ describe('@OnJobEvent', () => {
     return 'sent';
   };
 
-  it.each<RunIn>(['inline', 'thread', 'process'])('tells what becomes of the jobs of a handler that runs in a %s', async (runIn) => {
+  it.each<RunIn>(['inline', 'thread', 'process'])('reports the outcomes of jobs whose handler runs in a %s', async (runIn) => {
     const { listener, queue, registry } = await start(Audit);
     const file = join(folder, 'handler.mjs');
     writeFileSync(file, `export const handle = ${handle.toString()}`);
@@ -102,7 +102,7 @@ describe('@OnJobEvent', () => {
     expect(listener.errors.at(-1)!.stack).toContain(runIn === 'inline' ? 'job-events.spec' : 'handler.mjs');
   });
 
-  it('tells of jobs that time out or are given up, with an error that says so', async () => {
+  it('reports jobs that time out or are abandoned, with an error that explains why', async () => {
     const { listener, queue, registry } = await start(Audit);
     registry.register('slow', () => new Promise(() => undefined), { timeoutMs: 1 });
     registry.register('odd', () => Promise.reject(new DiscardJob('no such address')));
@@ -114,7 +114,7 @@ describe('@OnJobEvent', () => {
     expect(listener.told.at(-1)).toBe('dead: discarded, no such address');
   });
 
-  it('is waited for by a shutdown, and may still enqueue', async () => {
+  it('listeners are awaited during shutdown, and can still enqueue', async () => {
     @Injectable()
     class FollowUp {
       created = false;
@@ -137,7 +137,7 @@ describe('@OnJobEvent', () => {
     expect(listener.created).toBe(true);
   });
 
-  it('tells a controller too, and an object that is provided twice once', async () => {
+  it('notifies controllers too, and notifies an object that is provided twice only once', async () => {
     const told: string[] = [];
     @Controller()
     class Orders {
@@ -159,11 +159,11 @@ describe('@OnJobEvent', () => {
     expect(told).toEqual(['Orders', 'Twice']);
   });
 
-  it('refuses an event that there is not', () => {
+  it('rejects an unknown event', () => {
     expect(() => new JobEvents().on('completed' as 'done', () => undefined)).toThrow('must be one of done,');
   });
 
-  it('tells of one type only where that is named, and takes no harm from a listener that throws', async () => {
+  it('reports only the specified type, and is not affected by a listener that throws', async () => {
     @Injectable()
     class Picky {
       readonly types: string[] = [];
@@ -191,7 +191,7 @@ describe('@OnJobEvent', () => {
     expect(logged).toContainEqual(expect.stringMatching(/^a listener of 'done' failed for job .* \(mail\): the tracker is away$/));
   });
 
-  it('refuses a class that is made anew for each request', async () => {
+  it('rejects a request-scoped class', async () => {
     @Injectable({ scope: Scope.REQUEST })
     class Scoped {
       @OnJobEvent('done')
@@ -203,7 +203,7 @@ describe('@OnJobEvent', () => {
   });
 });
 
-it('the events of a job keep their order, though the first read of it takes longer', async () => {
+it('the events of a job stay in order even if the first read of the job is slower', async () => {
   const events = new JobEvents();
   const told: string[] = [];
   const reads = [turns().then(() => null), Promise.resolve(null)];

@@ -4,7 +4,7 @@ import { readInstant } from './instant.js';
 
 const NEW_YEAR_2030 = Date.UTC(2030, 0, 1);
 
-describe('an instant', () => {
+describe('a timestamp', () => {
   it.each<[unknown, number]>([
     [0, 0],
     [1, 1],
@@ -37,7 +37,7 @@ describe('an instant', () => {
     [String(NEW_YEAR_2030), 'epoch ms'],
     [{ valueOf: () => NEW_YEAR_2030 }, 'epoch ms, a Date'],
     [null, 'epoch ms, a Date'],
-  ])('%p is refused: %s', (value, problem) => {
+  ])('%p is rejected: %s', (value, problem) => {
     expect(readInstant(value)).toEqual({ problem: expect.stringContaining(problem) });
   });
 });

@@ -27,7 +27,7 @@ describe('An application that declares its job types', () => {
   beforeAll(() => storage.open());
   afterAll(() => storage.close());
 
-  it('has them checked where it enqueues', async () => {
+  it('has them type-checked when it enqueues', async () => {
     await queue.enqueue({ type: 'typed.mail', payload: { to: 'ada' }, runAt: new Date() });
     await queue.enqueue({ type: 'typed.cleanup' });
     await queue.enqueue({ type: 'other', payload: 5 });
@@ -43,7 +43,7 @@ describe('An application that declares its job types', () => {
     expect(await queue.stats()).toMatchObject({ submitted: 11 });
   });
 
-  it('has them checked in handlers', async () => {
+  it('has them type-checked in handlers', async () => {
     @JobHandler('typed.mail', { maxAttempts: 3 })
     class Good {
       async handle({ payload }: JobOf<'typed.mail'>) {
@@ -82,7 +82,7 @@ describe('An application that declares its job types', () => {
     expect([Good, Transactional, WrongPayload, WrongResult, Elsewhere]).toHaveLength(5);
   });
 
-  it('writes the rest as without them', async () => {
+  it('can use other job types as if it had declared none', async () => {
     interface Mail {
       readonly to: string;
     }

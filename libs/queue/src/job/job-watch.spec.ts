@@ -4,7 +4,7 @@ import { OrchdError, type StorageCapabilities } from '@orchd/storage';
 import { turns } from '../worker-pool/pool.fixture.js';
 import { JobWatch } from './job-watch.js';
 
-/** Ends jobs without a word, as other processes do; counts how often it is asked. */
+/** Finishes jobs without emitting events, as other processes do, and counts how often it is queried. */
 class SilentStorage extends MemoryStorageAdapter {
   override capabilities: StorageCapabilities = { kind: 'memory', durability: 'memory', shared: true, persistent: false };
   looks = 0;
@@ -15,7 +15,7 @@ class SilentStorage extends MemoryStorageAdapter {
   }
 
   protected override emit(): void {
-    // Nobody is told.
+    // No event is emitted.
   }
 }
 
@@ -42,7 +42,7 @@ describe('JobWatch', () => {
     return { storage, id: job!.id, watch: new JobWatch(storage, clock) };
   };
 
-  it('tells every waiting caller, at once, and looks no more than it must', async () => {
+  it('notifies every waiting caller at once, and polls no more than necessary', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     const waiting = [watch.untilFinished(id, 1000), watch.untilFinished(id, 1000)];
     await turns();
@@ -51,7 +51,7 @@ describe('JobWatch', () => {
     for (const record of await Promise.all(waiting)) expect(record).toMatchObject({ id, state: 'done', result: '"result"' });
   });
 
-  it('goes on waiting over an attempt that fails', async () => {
+  it('keeps waiting after a failed attempt', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     const waiting = watch.untilFinished(id, 1000);
     const take = async () => (await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS }))[0]!;
@@ -61,7 +61,7 @@ describe('JobWatch', () => {
     expect(await waiting).toMatchObject({ state: 'dead', attempts: 2 });
   });
 
-  it('answers with the job as it is when the time is over, the signal fires, or it is closed', async () => {
+  it('returns the job in its current state on a timeout, on an abort, or when it is closed', async () => {
     const { id, watch } = await watching(new MemoryStorageAdapter());
     const controller = new AbortController();
     const [late, aborted, closed] = [
@@ -79,7 +79,7 @@ describe('JobWatch', () => {
     expect((await watch.untilFinished(id, 9000))!.state).toBe('ready');
   });
 
-  it('answers null for a job that nobody knows, or that is forgotten meanwhile', async () => {
+  it('returns null for a job that is unknown or is deleted in the meantime', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     expect(await watch.untilFinished('nobody', 1000)).toBeNull();
     await storage.cancel(id);
@@ -88,7 +88,7 @@ describe('JobWatch', () => {
     expect(await watch.untilFinished(id, 1000)).toBeNull();
   });
 
-  it('goes on waiting when the storage is slow to answer', async () => {
+  it('keeps waiting when the storage is slow to respond', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     const get = storage.get.bind(storage);
     storage.get = () => {
@@ -101,7 +101,7 @@ describe('JobWatch', () => {
     expect((await waiting)!.state).toBe('cancelled');
   });
 
-  it('does not go on asking a storage that is slow once it is closed', async () => {
+  it('stops querying a slow storage once it is closed', async () => {
     const { storage, id, watch } = await watching(new MemoryStorageAdapter());
     let refuse!: (error: Error) => void;
     storage.get = () => new Promise((_, reject) => (refuse = reject));
@@ -111,7 +111,7 @@ describe('JobWatch', () => {
     await expect(waiting).rejects.toMatchObject({ code: 'storage_slow' });
   });
 
-  it('looks for what other processes end: often at first, once a second in the end', async () => {
+  it('polls for jobs that other processes finish, often at first and eventually once a second', async () => {
     const { storage, id, watch } = await watching(new SilentStorage());
     const waiting = watch.untilFinished(id, 3_600_000);
     await turns();

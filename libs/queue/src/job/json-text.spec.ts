@@ -3,7 +3,7 @@ import { describe, expect, it } from '@jest/globals';
 import { jsonText } from './json-text.js';
 import { resultText } from './result-text.js';
 
-/** The text, and every place where something was lost. */
+/** Returns the JSON text and the path of every value that was lost. */
 function textOf(value: unknown): { text: string | undefined; losses: string[] } {
   const losses: string[] = [];
   const text = jsonText(value, 'payload', (path, found) => losses.push(`${path}: ${found}`));
@@ -35,7 +35,7 @@ describe('the JSON of a value', () => {
     ['objects of another realm', runInNewContext('({ at: new Date(0), list: [{}] })')],
     ['one object at two places', [circular.items, circular.items].map(() => ({ a: Money.name }))],
     ['lone surrogates', 'a\ud800'],
-  ])('is that of JSON.stringify for %s', (_title, value) => {
+  ])('equals that of JSON.stringify for %s', (_title, value) => {
     expect(textOf(value)).toEqual({ text: JSON.stringify(value), losses: [] });
   });
 
@@ -62,7 +62,7 @@ describe('the JSON of a value', () => {
         },
       },
     ],
-  ])('names the place of %s', (found, value) => {
+  ])('reports the path of %s', (found, value) => {
     const { text, losses } = textOf({ items: [{ 'sent at': value, kept: 1 }] });
     expect(losses).toHaveLength(1);
     expect(losses[0]).toMatch(/^payload\.items\[0\]\["sent at"\]/);
@@ -71,13 +71,13 @@ describe('the JSON of a value', () => {
   });
 });
 
-describe('the text of a result', () => {
-  it('is null where JSON has no words, and keeps the rest', () => {
+describe('the JSON of a result', () => {
+  it('uses null for values that are not JSON-serializable, and keeps the rest', () => {
     expect(resultText({ mean: NaN, rows: 0 }, 100)).toEqual({ text: '{"mean":null,"rows":0}', losses: ['result.mean became null: NaN'] });
     expect(resultText(undefined, 100)).toEqual({ text: null, losses: [] });
   });
 
-  it('is cut where it is too deep for its readers', () => {
+  it('is truncated if it is nested too deeply to be parsed', () => {
     let deep: unknown[] = [];
     for (let level = 0; level < 100_000; level++) deep = [deep];
     const { text, losses } = resultText({ deep, rows: 5 }, 10_000);
@@ -94,7 +94,7 @@ describe('the text of a result', () => {
     expect(resultText('x'.repeat(200), 150)).toEqual({ text: null, losses: ['result became null: longer than 150 characters'] });
   });
 
-  it('names a few of many places', () => {
+  it('lists only a few paths if many values were lost', () => {
     expect(resultText(Array(1000).fill(NaN), 10_000).losses).toHaveLength(6);
   });
 });

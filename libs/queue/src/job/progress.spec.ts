@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { lineOf, percentOf } from './progress.js';
 
-describe('what a handler reports', () => {
+describe('progress and log lines from a handler', () => {
   it.each<[unknown, number]>([
     [50, 50],
     [101, 100],

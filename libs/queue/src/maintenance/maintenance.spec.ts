@@ -6,7 +6,7 @@ describe('Maintenance by a worker pool', () => {
 
   afterEach(() => fixture.close());
 
-  it('reaps on a shared storage twice a second, goes on while there is more, and counts it', async () => {
+  it('reaps a shared storage twice a second, continues while there is more, and counts the reaped jobs', async () => {
     fixture = await PoolFixture.create();
     fixture.storage.share();
     const answers = [100, 100, 7];
@@ -18,7 +18,7 @@ describe('Maintenance by a worker pool', () => {
     expect((await fixture.queue.stats()).requeued).toBe(207);
   });
 
-  it('never reaps on a storage of its own (R8)', async () => {
+  it('never reaps a storage that is not shared (R8)', async () => {
     fixture = await PoolFixture.create();
     let reaps = 0;
     fixture.storage.reap = () => {
@@ -33,7 +33,7 @@ describe('Maintenance by a worker pool', () => {
     expect(reaps).toBe(0);
   });
 
-  it('prolongs its own leases before it reaps when it was late itself (R8)', async () => {
+  it('extends its own leases before it reaps if it was late itself (R8)', async () => {
     fixture = await PoolFixture.create();
     fixture.storage.share();
     fixture.handle('job');
@@ -63,7 +63,7 @@ describe('Maintenance by a worker pool', () => {
     expect(order[0]).toBe('extended');
   });
 
-  it('prunes by the policy it was given, step by step while a step was full', async () => {
+  it('prunes according to its policy, and takes another step whenever a step reaches its limit', async () => {
     fixture = await PoolFixture.create({ keepFinished: 5, keepFinishedMs: 6, keepDeadMs: 7 });
     const asked: PrunePolicy[] = [];
     fixture.storage.prune = (policy) => {
@@ -77,7 +77,7 @@ describe('Maintenance by a worker pool', () => {
     expect(asked).toEqual(Array(3).fill({ keepFinished: 5, keepFinishedMs: 6, keepDeadMs: 7 }));
   });
 
-  it('does not hold up a shutdown when the storage does not answer', async () => {
+  it('does not block shutdown when the storage does not respond', async () => {
     fixture = await PoolFixture.create();
     let asked = false;
     fixture.storage.prune = () => {

@@ -63,7 +63,7 @@ describe('PeriodicService', () => {
     expect(clock.pendingTimers).toBe(0);
   });
 
-  it('ticks at the start too, where it is meant to', async () => {
+  it('also ticks at the start if it is configured to', async () => {
     probe.ticksAtStart = true;
     probe.start();
     expect(probe.ticks).toBe(1);
@@ -72,7 +72,7 @@ describe('PeriodicService', () => {
     await probe.stop();
   });
 
-  it('may be stopped before start, twice, and started again', async () => {
+  it('can be stopped before it starts, stopped twice, and restarted', async () => {
     await probe.stop();
     probe.start();
     await Promise.all([probe.stop(), probe.stop()]);
@@ -82,7 +82,7 @@ describe('PeriodicService', () => {
     await probe.stop();
   });
 
-  it('never runs two ticks at once, not after a restart either', async () => {
+  it('never runs two ticks at once, even after a restart', async () => {
     let finish!: () => void;
     probe.work = () => new Promise((resolve) => (finish = resolve));
     probe.start();
@@ -100,7 +100,7 @@ describe('PeriodicService', () => {
     await probe.stop();
   });
 
-  it('tells a running tick to end, and waits for it, when it is stopped', async () => {
+  it('aborts a running tick and waits for it when it is stopped', async () => {
     let finish!: () => void;
     probe.work = () => new Promise((resolve) => (finish = resolve));
     probe.start();
@@ -122,7 +122,7 @@ describe('PeriodicService', () => {
       },
     ],
     ['rejects', () => Promise.reject(new Error('oops'))],
-  ])('logs a tick that %s, and the next one comes; that is logged again only after a good one', async (_title, work) => {
+  ])('logs a tick that %s and keeps ticking, and logs again only after a successful tick', async (_title, work) => {
     const tick = async (next: typeof probe.work): Promise<void> => {
       probe.work = next;
       clock.advance(100);
@@ -140,7 +140,7 @@ describe('PeriodicService', () => {
     await probe.stop();
   });
 
-  it('says by how much it overslept', async () => {
+  it('reports how late a tick is', async () => {
     probe.start();
     clock.advance(100);
     clock.slept = 5000;

@@ -220,7 +220,7 @@ describe('Declared schedules', () => {
     expect(await jobs()).toMatchObject([{ id: FIRST, state: 'delayed', payload: '{"full":true}' }]);
   });
 
-  it('skip a job that was cancelled, after a restart too', async () => {
+  it('skip a job that was cancelled, even after a restart', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     await start();
     await fixture.queue.cancel(FIRST);

@@ -107,7 +107,7 @@ describe('Stored schedules', () => {
     expect(await ids()).toHaveLength(6);
   });
 
-  it('add no job once they are deleted, though a process has listed them as due', async () => {
+  it('add no job once they are deleted, even if a process has already listed them as due', async () => {
     const schedules = await start();
     await schedules.put('hourly', HOURLY);
     const listed = await storage.schedules();

@@ -14,7 +14,7 @@ async function start(options: OrchdTestingOptions = {}, { init = true } = {}) {
 }
 
 describe('OrchdTesting', () => {
-  it('drains what handlers enqueue too', async () => {
+  it('also drains the jobs that handlers enqueue', async () => {
     const { app, orchd, queue, registry } = await start();
     registry.register<{ left: number }, void>('chain', async ({ payload: { left } }) => {
       if (left > 0) await queue.enqueue({ type: 'chain', payload: { left: left - 1 } });
@@ -62,17 +62,20 @@ describe('OrchdTesting', () => {
     await app.close();
   });
 
-  it.each([{}, { workers: { shutdownGraceMs: 0 } }])('lets the application close although a handler never ends: %j', async (options) => {
-    const { app, queue, registry } = await start(options);
-    const entered = new Promise<void>((resolve) => {
-      registry.register('never', () => new Promise(() => resolve()));
-    });
-    await queue.enqueue({ type: 'never' });
-    await entered;
-    await app.close();
-  });
+  it.each([{}, { workers: { shutdownGraceMs: 0 } }])(
+    'lets the application close although a handler never finishes: %j',
+    async (options) => {
+      const { app, queue, registry } = await start(options);
+      const entered = new Promise<void>((resolve) => {
+        registry.register('never', () => new Promise(() => resolve()));
+      });
+      await queue.enqueue({ type: 'never' });
+      await entered;
+      await app.close();
+    },
+  );
 
-  it('needs none of the timers that a test has replaced', async () => {
+  it('works when a test has replaced the global timers', async () => {
     jest.useFakeTimers();
     try {
       const { app, orchd, queue, registry } = await start();
@@ -107,7 +110,7 @@ describe('OrchdTesting', () => {
     await app.close();
   });
 
-  it('sees a hung handler to its end when the test moves the clock', async () => {
+  it('handles a hung handler when the test advances the clock', async () => {
     const { app, orchd, queue, registry } = await start({ workers: { heartbeatTimeoutMs: 1000 } });
     registry.register('hangs', (_, ctx) => (ctx.epoch > 0 && hung++ === 0 ? new Promise(() => undefined) : Promise.resolve('done')));
     let hung = 0;
@@ -121,7 +124,7 @@ describe('OrchdTesting', () => {
     await app.close();
   });
 
-  it('says so when there is nobody to take the job, or no such job', async () => {
+  it('reports a job that no worker can take, and a job that does not exist', async () => {
     const { app, orchd, queue, registry } = await start({}, { init: false });
     registry.register('noop', async () => undefined);
     await app.get(StorageAdapter).open();

@@ -9,7 +9,7 @@ interface Poll {
   answer(jobs: readonly JobRecord[]): void;
 }
 
-/** Answers a claim when the test says so. */
+/** Responds to a claim only when the test tells it to. */
 class SlowStorage extends MemoryStorageAdapter {
   readonly polls: Poll[] = [];
   override capabilities: StorageCapabilities = { kind: 'memory', durability: 'memory', shared: false, persistent: false };
@@ -57,12 +57,12 @@ describe('ClaimPacer', () => {
 
   const asked = (): number => storage.polls.reduce((sum, { request }) => sum + request.limit, 0);
 
-  it('asks for all free workers', async () => {
+  it('claims jobs for all free workers', async () => {
     await turns();
     expect(storage.polls.map(({ request }) => request)).toMatchObject([{ limit: 8, types: ['job'] }]);
   });
 
-  it('asks a shared storage for the halves of many workers one by one while more jobs wait than it asks for', async () => {
+  it('splits a large claim on a shared storage into two halves while more jobs are waiting than it asks for', async () => {
     storage.capabilities = { ...storage.capabilities, shared: true };
     free = size = 33;
     await turns();
@@ -77,8 +77,8 @@ describe('ClaimPacer', () => {
     expect(storage.polls.map(({ request }) => request.limit)).toEqual([31]);
   });
 
-  describe('while workers become free one after the other in one turn', () => {
-    /** So many, with 0.1 ms between them; resolves with what was asked for before the turn was over. */
+  describe('when workers become free one after another in one turn', () => {
+    /** Frees workers 0.1 ms apart, and resolves with the claims that were made before the turn ended. */
     const freedInOneTurn = (workers: number): number[] => {
       storage.polls.length = 0;
       for (let i = 0; i < workers; i++) {
@@ -98,7 +98,7 @@ describe('ClaimPacer', () => {
       await turns();
     });
 
-    it('claims for the first before the last, and lets the event loop go on after a few claims', async () => {
+    it('claims for the first before the last is free, and yields to the event loop after a few claims', async () => {
       await answerAll(20);
       expect(freedInOneTurn(20)).toEqual([2, 1, 1, 1]);
       await turns();
@@ -107,26 +107,26 @@ describe('ClaimPacer', () => {
       expect(asked()).toBe(20 + free);
     });
 
-    it('claims for all together when no more jobs wait', async () => {
+    it('claims for all of them together when no more jobs are waiting', async () => {
       await answerAll(19);
       expect(freedInOneTurn(19)).toEqual([]);
     });
 
-    it('claims for all together on a shared storage', async () => {
+    it('claims for all of them together on a shared storage', async () => {
       storage.capabilities = { ...storage.capabilities, shared: true };
       await answerAll(20);
       expect(freedInOneTurn(20)).toEqual([]);
     });
   });
 
-  it('claims for a worker that becomes free while a claim is unanswered beside it', async () => {
+  it('makes a second claim for workers that become free while a claim is pending', async () => {
     free = 1;
     await turns();
     await freed(2);
     expect(storage.polls.map(({ request }) => request.limit)).toEqual([1, 2]);
   });
 
-  it('never asks for more than there are free workers, over all open claims', async () => {
+  it('never asks for more jobs than there are free workers, across all pending claims', async () => {
     free = 0;
     for (let i = 0; i < 40; i++) {
       await freed(1);
@@ -140,7 +140,7 @@ describe('ClaimPacer', () => {
     }
   });
 
-  it('does not leave a poll per worker at a queue that is empty', async () => {
+  it('does not keep one poll per worker open on an empty queue', async () => {
     free = 1;
     for (let i = 0; i < 20; i++) await freed(1);
     expect(storage.polls.length).toBe(8);
@@ -149,7 +149,7 @@ describe('ClaimPacer', () => {
     expect(asked()).toBe(free);
   });
 
-  it('ends its polls when it is stopped, and claims no more', async () => {
+  it('aborts its polls and stops claiming when it is stopped', async () => {
     await turns();
     const [poll] = storage.polls;
     pacer.stop();

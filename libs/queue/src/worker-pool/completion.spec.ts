@@ -1,7 +1,7 @@
 import type { TransactionalContext } from '../handler/handler.js';
 import { PoolFixture, turns, type Entry } from './pool.fixture.js';
 
-/** What was done in it counts when `commit` is called. */
+/** A fake transaction, whose changes take effect when `commit` is called. */
 class FakeTransaction {
   commit = (): Promise<void> => Promise.reject(new Error('nothing was done'));
   query = (): Promise<unknown> => Promise.resolve([]);
@@ -34,7 +34,7 @@ describe('A job that its handler completes in a transaction', () => {
     return entry;
   }
 
-  it('is done with the commit, with its result and what was logged before, and not ended a second time', async () => {
+  it('is done at the commit, with its result and earlier log lines, and is not settled a second time', async () => {
     const { job, resolve } = await completed();
     expect((await fixture.record(job.id)).state).toBe('active');
     await transaction.commit();
@@ -45,7 +45,7 @@ describe('A job that its handler completes in a transaction', () => {
     expect([fixture.storage.calls.ack, fixture.pool.snapshot().staleRejected]).toEqual([ack, 0]);
   });
 
-  it('has failed an attempt when the handler comes back and it was not committed', async () => {
+  it('fails its attempt if the handler returns without a commit', async () => {
     const { job, resolve } = await completed();
     resolve();
     await fixture.inState(job.id, 'delayed');
@@ -55,7 +55,7 @@ describe('A job that its handler completes in a transaction', () => {
     });
   });
 
-  it('has failed with what the handler threw, unless it was committed before', async () => {
+  it('fails with the error that the handler threw, unless it was already committed', async () => {
     const { job, reject } = await completed();
     reject(new Error('rolled back'));
     await fixture.inState(job.id, 'delayed');
@@ -69,7 +69,7 @@ describe('A job that its handler completes in a transaction', () => {
     expect(await fixture.record(job.id)).toMatchObject({ state: 'done', attempts: 1 });
   });
 
-  it('is not told of as done when it was rolled back after its time-out', async () => {
+  it('is not reported as done if it was rolled back after its timeout', async () => {
     const told: string[] = [];
     for (const event of ['done', 'dead'] as const)
       fixture.registry.events.on(event, () => {
@@ -85,7 +85,7 @@ describe('A job that its handler completes in a transaction', () => {
     expect(told).toEqual(['dead']);
   });
 
-  it('leaves its handler alone that goes on after the commit, though the lease is over', async () => {
+  it('does not abort a handler that continues after the commit, although its lease has ended', async () => {
     const { ctx, resolve } = await completed();
     await transaction.commit();
     for (let i = 0; i < 60; i++) {
@@ -98,7 +98,7 @@ describe('A job that its handler completes in a transaction', () => {
     expect(fixture.pool.snapshot()).toMatchObject({ staleRejected: 0, workers: { replaced: 0, zombies: 0 } });
   });
 
-  it('is refused without a transaction, and in a storage that has none', async () => {
+  it('is rejected without a transaction, and on a storage that does not support transactions', async () => {
     await fixture.enqueue('job');
     const { ctx, resolve } = await fixture.entry(1);
     const complete = (given: unknown): Promise<void> => (ctx as TransactionalContext).complete({ transaction: given as FakeTransaction });

@@ -4,7 +4,7 @@ function thrownWith(stack: string, message = 'no'): Error {
   return Object.assign(new Error(message), { stack });
 }
 
-it('the places of a failure are those in the handler, not in Node or in this package', () => {
+it('the locations of a failure are those in the handler, not in Node or in this package', () => {
   const stack = `TypeError: no
     at send (file:///app/dist/mail.js:3:9)
     at SendMail.handle (/app/dist/send-mail.handler.js:12:5)
@@ -16,7 +16,7 @@ it('the places of a failure are those in the handler, not in Node or in this pac
   ]);
 });
 
-it('a message that looks like a place is none', () => {
+it('a message that looks like a stack frame is not treated as one', () => {
   const message = 'nobody\n    at home (x.js:1:1)';
   expect(stackFrames(thrownWith(`Error: ${message}\n    at ring (door.js:2:2)`, message))).toEqual(['at ring (door.js:2:2)']);
 });
@@ -28,6 +28,6 @@ it.each([
   ],
   [['at C:\\app\\node_modules\\smtp\\index.js:1:2'], 'index.js:1'],
   [[], undefined],
-])('names one file and line of %j', (places, short) => {
+])('shortens %j to one file and line', (places, short) => {
   expect(shortLocation(places)).toBe(short);
 });

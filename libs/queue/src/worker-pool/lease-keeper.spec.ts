@@ -20,7 +20,7 @@ describe('LeaseKeeper', () => {
 
   afterEach(() => fixture.close());
 
-  it('prolongs all leases of the process with one call, every third of a lease', async () => {
+  it('extends all leases of the process with one call, three times per lease duration', async () => {
     await start();
     for (let i = 0; i < 3; i++) await fixture.enqueue('job');
     await fixture.entry(3);
@@ -31,7 +31,7 @@ describe('LeaseKeeper', () => {
     expect(extended.map((requests) => requests.length)).toEqual([3, 3, 3, 3]);
   });
 
-  it('costs a short job nothing', async () => {
+  it('makes no call for a short job', async () => {
     await start();
     for (let s = 0; s < 20; s++) {
       await fixture.enqueue('job');
@@ -42,7 +42,7 @@ describe('LeaseKeeper', () => {
     expect(extended).toEqual([]);
   });
 
-  it('ends a delivery whose lease was lost: signal, new worker, late result refused', async () => {
+  it('aborts a delivery whose lease was lost, replaces its worker and rejects its late result', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const first = await fixture.entry(1);
@@ -59,7 +59,7 @@ describe('LeaseKeeper', () => {
     expect(await fixture.queue.stats()).toMatchObject({ staleRejected: 1, requeued: 0, workers: { zombies: 0 } });
   });
 
-  it('does not blame the next job of a worker for an answer about the one before', async () => {
+  it('does not apply a response about the previous job of a worker to its next job', async () => {
     await start({ workers: 1 });
     await fixture.enqueue('job');
     const first = await fixture.entry(1);
@@ -76,8 +76,8 @@ describe('LeaseKeeper', () => {
     expect((await fixture.queue.stats()).workers).toMatchObject({ busy: 1, replaced: 0 });
   });
 
-  describe('notes', () => {
-    it('reach the storage while the job runs, at most once a second, only the last lines', async () => {
+  describe('progress and log lines', () => {
+    it('reach the storage while the job runs, at most once a second and with only the latest lines', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const { ctx } = await fixture.entry(1);
@@ -96,7 +96,7 @@ describe('LeaseKeeper', () => {
       for (const [request] of extended) expect(request!.log).toHaveLength(20);
     });
 
-    it('are told before the job is done', async () => {
+    it('are stored before the job is done', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const { ctx, resolve } = await fixture.entry(1);
@@ -108,7 +108,7 @@ describe('LeaseKeeper', () => {
       expect(await fixture.inState(id, 'done')).toMatchObject({ progress: { percent: 100, note: null }, log: ['finished'] });
     });
 
-    it('are told before the job has failed', async () => {
+    it('are stored before the job fails', async () => {
       await start();
       const id = await fixture.enqueue('job', { maxAttempts: 1 });
       const { ctx, reject } = await fixture.entry(1);
@@ -117,7 +117,7 @@ describe('LeaseKeeper', () => {
       expect((await fixture.inState(id, 'dead')).log[0]).toBe('about to fail');
     });
 
-    it('are told again when the storage could not take them', async () => {
+    it('are sent again if the storage could not accept them', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const { ctx, resolve } = await fixture.entry(1);
@@ -132,7 +132,7 @@ describe('LeaseKeeper', () => {
       expect(await fixture.inState(id, 'done')).toMatchObject({ progress: { percent: 70 }, log: ['first', 'second'] });
     });
 
-    it('are mended rather than refused: a storage would refuse the leases of all jobs with them', async () => {
+    it('are sanitized if they are invalid, because the storage would otherwise reject the extension of all leases', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const other = await fixture.enqueue('job');
@@ -150,7 +150,7 @@ describe('LeaseKeeper', () => {
   });
 
   describe('cancel', () => {
-    it('fires the signal at once; a handler that ends by itself is cancelled and its worker stays', async () => {
+    it('aborts the signal at once, and keeps the worker if the handler stops by itself', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const { ctx, reject } = await fixture.entry(1);
@@ -161,7 +161,7 @@ describe('LeaseKeeper', () => {
       expect(await fixture.queue.stats()).toMatchObject({ retried: 0, staleRejected: 0, workers: { replaced: 0, zombies: 0 } });
     });
 
-    it('makes a job cancelled also when its handler succeeds, and that is no stale result', async () => {
+    it('cancels a job even if its handler succeeds, and does not count that as a stale result', async () => {
       await start();
       const id = await fixture.enqueue('job');
       const { resolve } = await fixture.entry(1);
@@ -171,7 +171,7 @@ describe('LeaseKeeper', () => {
       expect((await fixture.queue.stats()).staleRejected).toBe(0);
     });
 
-    it('ends a handler that does not listen after a second, and replaces its worker', async () => {
+    it('abandons a handler that ignores the signal for a second, and replaces its worker', async () => {
       await start({ workers: 1 });
       const id = await fixture.enqueue('job');
       await fixture.entry(1);
@@ -186,7 +186,7 @@ describe('LeaseKeeper', () => {
       await fixture.entry(2);
     });
 
-    it('does not put off a time-out that comes before that second is over', async () => {
+    it('does not postpone a timeout that expires during the one-second grace period', async () => {
       await start();
       const id = await fixture.enqueue('job', { timeoutMs: 500 });
       await fixture.entry(1);
@@ -195,7 +195,7 @@ describe('LeaseKeeper', () => {
       expect(await fixture.inState(id, 'cancelled')).toMatchObject({ attempts: 0, error: { code: 'timeout' } });
     });
 
-    it('is learned from the next extend when nobody told', async () => {
+    it('is detected by the next extend if no event was received', async () => {
       await start();
       fixture.storage.subscribe = () => () => undefined;
       const quiet = fixture.storage as unknown as { emit(event: unknown): void };
@@ -214,7 +214,7 @@ describe('LeaseKeeper', () => {
   describe('on a shared storage', () => {
     const gone = new OrchdError('storage_unavailable', 'gone');
 
-    it.each(['fail', 'hang'] as const)('stops a worker before its lease ends when extend cannot prolong it (%s)', async (fault) => {
+    it.each(['fail', 'hang'] as const)('stops a worker before its lease expires if extend fails (%s)', async (fault) => {
       await start({}, true);
       await fixture.enqueue('job');
       const { ctx } = await fixture.entry(1);
@@ -231,7 +231,7 @@ describe('LeaseKeeper', () => {
       expect(fixture.logged.filter((line) => line.startsWith('cannot renew leases'))).toHaveLength(fault === 'fail' ? 1 : 0);
     });
 
-    it('does not charge a job for a handler that ends because its lease could not be prolonged, though the storage still has it', async () => {
+    it('charges no attempt if a handler stops because its lease could not be extended, although the storage still has the lease', async () => {
       await start({}, true);
       const id = await fixture.enqueue('job', { maxAttempts: 1 });
       const { ctx, reject } = await fixture.entry(1);
@@ -246,7 +246,7 @@ describe('LeaseKeeper', () => {
       expect(await fixture.record(id)).toMatchObject({ state: 'active', attempts: 0 });
     });
 
-    it('counts from the last extend that was granted', async () => {
+    it('measures the lease from the last successful extend', async () => {
       await start({}, true);
       await fixture.enqueue('job');
       const { ctx } = await fixture.entry(1);
@@ -263,7 +263,7 @@ describe('LeaseKeeper', () => {
       expect(ctx.signal.aborted).toBe(true);
     });
 
-    it('asks the storage first after a long sleep, it may have kept the lease (R8)', async () => {
+    it('asks the storage first after a long sleep, because the lease may still be valid (R8)', async () => {
       await start({}, true);
       await fixture.enqueue('job');
       const { ctx } = await fixture.entry(1);
@@ -277,7 +277,7 @@ describe('LeaseKeeper', () => {
     });
   });
 
-  it('leaves workers of a storage that is not shared at work when extend fails: nobody else can have their jobs', async () => {
+  it('keeps workers running when extend fails on a storage that is not shared, because no other process can take their jobs', async () => {
     await start();
     await fixture.enqueue('job');
     const { ctx } = await fixture.entry(1);

@@ -11,7 +11,7 @@ describe('Monitor', () => {
     fixture.pool.start();
   }
 
-  /** Lets time pass in steps in which the given handlers beat. */
+  /** Advances the clock in steps, and sends a heartbeat for the given handlers at each step. */
   async function pass(ms: number, beating: Entry[] = []): Promise<void> {
     for (let passed = 0; passed < ms; passed += 10) {
       fixture.clock.advance(10);
@@ -22,7 +22,7 @@ describe('Monitor', () => {
 
   afterEach(() => fixture.close());
 
-  it('takes the job of a silent worker away, within 1.25 heartbeat time-outs, and gives it to another', async () => {
+  it('requeues the job of a silent worker within 1.25 heartbeat timeouts, and gives it to another worker', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const silent = await fixture.entry(1);
@@ -37,7 +37,7 @@ describe('Monitor', () => {
     expect(await fixture.queue.stats()).toMatchObject({ requeued: 1, retried: 0 });
   });
 
-  it('fires the signal of a silent handler with the reason', async () => {
+  it('aborts the signal of a silent handler with the reason', async () => {
     await start();
     await fixture.enqueue('job');
     const { ctx } = await fixture.entry(1);
@@ -47,7 +47,7 @@ describe('Monitor', () => {
     expect(signal.reason).toMatchObject({ name: 'DeliveryEnded', reason: 'hung' });
   });
 
-  it('shows the signal as fired to a handler that looks at it afterwards', async () => {
+  it('shows the signal as aborted to a handler that first reads it afterwards', async () => {
     await start();
     await fixture.enqueue('job');
     const { ctx } = await fixture.entry(1);
@@ -55,7 +55,7 @@ describe('Monitor', () => {
     expect(ctx.signal.reason).toMatchObject({ reason: 'hung' });
   });
 
-  it('refuses and counts the late result of a worker that was replaced, the newer one stays', async () => {
+  it('rejects and counts the late result of a replaced worker, and keeps the newer result', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const silent = await fixture.entry(1);
@@ -68,7 +68,7 @@ describe('Monitor', () => {
     expect((await fixture.queue.stats()).workers).toMatchObject({ configured: 2, replaced: 1, zombies: 0 });
   });
 
-  it('refuses a late result also while the second delivery still runs', async () => {
+  it('rejects a late result even while the second delivery is still running', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const silent = await fixture.entry(1);
@@ -81,7 +81,7 @@ describe('Monitor', () => {
     await fixture.inState(id, 'done');
   });
 
-  it('never requeues a job that beats, however long it runs', async () => {
+  it('never requeues a job that sends heartbeats, however long it runs', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const entry = await fixture.entry(1);
@@ -90,7 +90,7 @@ describe('Monitor', () => {
     expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, requeues: 0 });
   });
 
-  it.each(['progress', 'log'] as const)('takes %s for a sign of life', async (sign) => {
+  it.each(['progress', 'log'] as const)('counts %s as a heartbeat', async (sign) => {
     await start();
     const id = await fixture.enqueue('job');
     const { ctx, resolve } = await fixture.entry(1);
@@ -103,7 +103,7 @@ describe('Monitor', () => {
     expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, requeues: 0 });
   });
 
-  it('gives good jobs the slots of hung ones, and never has more workers than configured', async () => {
+  it('gives the slots of hung jobs to healthy ones, and never has more workers than configured', async () => {
     await start({ workers: 4, queues: undefined });
     fixture.registry.register('good', () => 'done');
     const hanging = await Promise.all(Array.from({ length: 8 }, () => fixture.enqueue('job', { maxRequeues: 1 })));
@@ -117,7 +117,7 @@ describe('Monitor', () => {
     expect(requeued).toBe(16);
   });
 
-  it('finds a handler whose promise never settles although the event loop turns', async () => {
+  it('detects a handler whose promise never settles although the event loop is running', async () => {
     fixture = await PoolFixture.create({ workers: 1, heartbeatTimeoutMs: HB });
     fixture.registry.register('never', () => new Promise(() => undefined));
     fixture.pool.start();
@@ -128,7 +128,7 @@ describe('Monitor', () => {
     expect((await fixture.queue.stats()).workers).toMatchObject({ healthy: 1, busy: 0, replaced: 1, zombies: 1 });
   });
 
-  it('tells in log and error which setting has decided', async () => {
+  it('reports the deciding setting in the log and in the error', async () => {
     await start();
     fixture.handle('own', { heartbeatTimeoutMs: HB / 2 });
     const ids = [await fixture.enqueue('job', { maxRequeues: 0 }), await fixture.enqueue('own', { maxRequeues: 0 })];
@@ -142,7 +142,7 @@ describe('Monitor', () => {
     }
   });
 
-  it("goes by the handler's own heartbeat time-out where it has one", async () => {
+  it("uses the handler's own heartbeat timeout if it has one", async () => {
     await start();
     fixture.handle('slow', { heartbeatTimeoutMs: 10 * HB });
     const id = await fixture.enqueue('slow');
@@ -153,17 +153,17 @@ describe('Monitor', () => {
     expect((await fixture.record(id)).requeues).toBeGreaterThan(0);
   });
 
-  it('looks often enough for the shortest heartbeat time-out of any handler', async () => {
+  it('scans often enough for the shortest heartbeat timeout of any handler', async () => {
     await start({ heartbeatTimeoutMs: 100 * HB });
     fixture.handle('quick', { heartbeatTimeoutMs: HB });
-    await pass(25 * HB); // The look that was planned before the handler was there.
+    await pass(25 * HB); // This is the scan that was scheduled before the handler was registered.
     await fixture.enqueue('quick');
     await fixture.entry(1);
     await pass(HB * 1.25 + 10);
     await fixture.entry(2);
   });
 
-  it('grants every worker a full period after it was late itself (R8)', async () => {
+  it('gives every worker a full period after the monitor itself was late (R8)', async () => {
     await start();
     const id = await fixture.enqueue('job');
     const entry = await fixture.entry(1);
@@ -178,7 +178,7 @@ describe('Monitor', () => {
     expect((await fixture.record(id)).requeues).toBe(1);
   });
 
-  it('still finds a hung worker when the event loop stutters all the time', async () => {
+  it('still detects a hung worker when the event loop stalls constantly', async () => {
     await start();
     const id = await fixture.enqueue('job');
     await fixture.entry(1);
@@ -192,7 +192,7 @@ describe('Monitor', () => {
     expect(fixture.clock.monoMs()).toBeLessThanOrEqual(2.5 * HB + lateMs);
   });
 
-  it('leaves a handler alone that awaits for hours, where no heartbeat time-out is set, and tells of long runs once for each type', async () => {
+  it('lets a handler await for hours if no heartbeat timeout is set, and reports long runs once per type', async () => {
     await start({ heartbeatTimeoutMs: undefined });
     const ids = [await fixture.enqueue('job'), await fixture.enqueue('job')];
     const entries = [await fixture.entry(1), await fixture.entry(2)];
@@ -218,7 +218,7 @@ describe('Monitor', () => {
     await fixture.inState(id, 'done');
   });
 
-  it('does not touch a fresh delivery when the verdict meets the end of the old one', async () => {
+  it('does not affect a new delivery when the previous one finishes just as it is judged hung', async () => {
     const hbMs = 20;
     await start({ workers: 4, heartbeatTimeoutMs: hbMs });
     const jobs = 200;
@@ -227,7 +227,7 @@ describe('Monitor', () => {
         fixture.enqueue('job', { maxRequeues: 1000, maxAttempts: 1000, backoff: { baseMs: 0, capMs: 0 } }),
       ),
     );
-    // Each handler ends within 5 ms before or after the moment at which its worker is judged; every third attempt fails.
+    // Each handler finishes within 5 ms of the moment at which its worker is checked. Every third attempt fails.
     let ended = 0;
     const due: { at: number; entry: Entry; fails: boolean }[] = [];
     for (let step = 0; step < 200_000 && (await fixture.queue.stats()).counts.done < jobs; step++) {
@@ -251,7 +251,7 @@ describe('Monitor', () => {
       expect(job.starts).toBe(job.attempts + job.requeues + job.releases + 1);
       starts += job.starts;
     }
-    // Every delivery that began is accounted for: once done, failed, or taken away and its late end refused.
+    // Every delivery is accounted for: it succeeded, failed, or was requeued and had its late result rejected.
     expect(starts).toBe(jobs + retried + requeued);
     expect(requeued).toBeGreaterThan(0);
     expect(staleRejected + workers.zombies).toBe(requeued);

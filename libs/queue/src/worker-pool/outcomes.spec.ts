@@ -1,6 +1,6 @@
 import { PoolFixture, turns, until } from './pool.fixture.js';
 
-/** An error that throws whatever one looks at. */
+/** An error that throws on every property access. */
 const untouchable = new Proxy(
   {},
   {
@@ -68,7 +68,7 @@ describe('The outcome of a handler', () => {
     }
   });
 
-  it('names the place of the first failure in the log, and of the last one in log and job', async () => {
+  it('has its location logged for the first failure, and both logged and stored for the last one', async () => {
     fixture.registry.register('deep', function deep() {
       throw new TypeError('no customer');
     });
@@ -86,7 +86,7 @@ describe('The outcome of a handler', () => {
     ]);
   });
 
-  it('tells a long message from the places behind it', async () => {
+  it('separates a long message from the stack frames after it', async () => {
     fixture.registry.register('long', function long() {
       throw new Error(`${'x'.repeat(5000)}\n    at your door`);
     });
@@ -104,7 +104,7 @@ describe('The outcome of a handler', () => {
     await fixture.inState(id, 'done');
   });
 
-  it('has a reason cut to a bearable length', async () => {
+  it('has its reason truncated to a reasonable length', async () => {
     fixture.registry.register('huge', () => Promise.reject(new Error('x'.repeat(1_000_000))));
     const job = await fixture.inState(await fixture.enqueue('huge', { maxAttempts: 1 }), 'dead');
     expect(job.error?.message).toHaveLength(2000);
@@ -123,7 +123,7 @@ describe('The outcome of a handler', () => {
         },
       }),
     ],
-  ])('is a success when it returns %s, which log and job name', async (_title, result) => {
+  ])('is a success when it returns %s, which is noted in the log output and in the job', async (_title, result) => {
     let runs = 0;
     fixture.registry.register('odd', () => ({ run: ++runs, odd: result() }));
     const job = await fixture.inState(await fixture.enqueue('odd'), 'done');
@@ -135,12 +135,12 @@ describe('The outcome of a handler', () => {
     expect(fixture.logged).toContain(`job ${job.id} (odd) is done, but ${job.log[0]}`);
   });
 
-  it('is a success although its progress was no number, as of an import of no rows', async () => {
+  it('is a success although its progress was not a number, as when an import has no rows', async () => {
     fixture.registry.register('import', (_job, ctx) => ctx.progress((0 / 0) * 100));
     expect(await fixture.inState(await fixture.enqueue('import'), 'done')).toMatchObject({ starts: 1, progress: { percent: 0 } });
   });
 
-  it('is a success when its result is longer than any storage takes', async () => {
+  it('is a success when its result is too long for any storage', async () => {
     fixture.registry.register('long', () => 'x'.repeat(16 * 1024 * 1024));
     const job = await fixture.inState(await fixture.enqueue('long'), 'done');
     expect(job).toMatchObject({ starts: 1, result: null, log: [expect.stringContaining('longer than 16777216 characters')] });
@@ -161,7 +161,7 @@ describe('The outcome of a handler', () => {
         throw value;
       },
     ],
-  ])('is a failure of this job alone when a revoked proxy is %s, as Immer leaves its drafts', async (_title, handle) => {
+  ])('fails only this job when a revoked proxy, such as a finished Immer draft, is %s', async (_title, handle) => {
     fixture.registry.register('draft', () => {
       const { proxy, revoke } = Proxy.revocable({}, {});
       revoke();
@@ -187,12 +187,12 @@ describe('The outcome of a handler', () => {
     expect(fixture.storage.calls.ack + fixture.storage.calls.nack).toBe(1);
   });
 
-  describe('with a time limit', () => {
+  describe('with a timeout', () => {
     it.each([
       ['the worker pool', {}, {}, 100],
       ["the handler 'job'", { timeoutMs: 50 }, {}, 50],
       ['the job', { timeoutMs: 50 }, { timeoutMs: 20 }, 20],
-    ])('of %s is ended by that, and says so', async (setter, handler, request, limitMs) => {
+    ])('of %s is a failure that reports this timeout', async (setter, handler, request, limitMs) => {
       await fixture.close();
       fixture = await PoolFixture.create({ timeoutMs: 100 });
       fixture.handle('job', handler);
@@ -205,7 +205,7 @@ describe('The outcome of a handler', () => {
       expect(fixture.logged).toContainEqual(expect.stringMatching(/^job .* was taken from its worker: took longer than .*timeoutMs of/));
     });
 
-    it('is `timeout` when the time is over, also for a handler that beats; its signal fires first', async () => {
+    it('is `timeout` when the time is up, even if the handler sends heartbeats, and its signal is aborted first', async () => {
       const seen: string[] = [];
       fixture.handle('job');
       const id = await fixture.enqueue('job', { timeoutMs: 1000, maxAttempts: 1 });
@@ -222,7 +222,7 @@ describe('The outcome of a handler', () => {
       expect((await fixture.queue.stats()).workers).toMatchObject({ healthy: 16, busy: 0, replaced: 1, zombies: 1 });
     });
 
-    it('is tried again after a time-out, and the late end of the first try is refused', async () => {
+    it('is retried after a timeout, and the late result of the first attempt is rejected', async () => {
       fixture.handle('job');
       const id = await fixture.enqueue('job', { timeoutMs: 1000, backoff: { baseMs: 0 } });
       const first = await fixture.entry(1);
@@ -234,7 +234,7 @@ describe('The outcome of a handler', () => {
       expect(await fixture.inState(id, 'done')).toMatchObject({ attempts: 1, result: '"in time"' });
     });
 
-    it("uses the handler's limit for jobs without their own, and the job's own before that", async () => {
+    it('uses the timeout of the job, or that of the handler if the job has none', async () => {
       fixture.handle('job', { timeoutMs: 500 });
       const short = await fixture.enqueue('job', { maxAttempts: 1 });
       const long = await fixture.enqueue('job', { maxAttempts: 1, timeoutMs: 2000 });
@@ -248,7 +248,7 @@ describe('The outcome of a handler', () => {
       await fixture.inState(long, 'dead');
     });
 
-    it('ends no delivery that follows on the same worker', async () => {
+    it('does not affect a later delivery on the same worker', async () => {
       fixture.handle('job');
       await fixture.enqueue('job', { timeoutMs: 1000 });
       (await fixture.entry(1)).resolve();

@@ -10,7 +10,7 @@ import { QueueService } from '../queue.service.js';
 import type { WorkerPoolOptions } from './pool-options.js';
 import { WorkerPool } from './worker-pool.js';
 
-/** A clock that can also stand for a process that slept: `stall` moves time, but no timer fires before the next `advance`. */
+/** A clock that can simulate a suspended process. `stall` moves time forward, but no timer fires until the next `advance`. */
 export class StallingClock extends ManualClock {
   #stalledMs = 0;
 
@@ -25,7 +25,7 @@ export class StallingClock extends ManualClock {
 
 export type Verb = 'claim' | 'extend' | 'ack' | 'nack' | 'release' | 'requeue';
 
-/** Memory storage whose verbs can be made to fail, or never to answer, and which counts what reaches it. */
+/** A memory storage that counts its calls, and whose calls can be made to fail or hang. */
 export class FaultyStorage extends MemoryStorageAdapter {
   override capabilities: StorageCapabilities = {
     kind: 'memory',
@@ -49,7 +49,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
     this.#faults.set(verb, () => Promise.reject(error));
   }
 
-  /** As an adapter that was written before claims could name types. */
+  /** Behaves like an adapter that was written before claims could filter by type. */
   ignoreTypes(): void {
     this.capabilities = { ...this.capabilities, types: false };
   }
@@ -88,7 +88,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
   }
 }
 
-/** A handler that has been entered and waits for the test to let it go. */
+/** A handler call that has started and waits for the test to finish it. */
 export interface Entry {
   readonly job: Job;
   readonly ctx: JobContext;
@@ -103,7 +103,7 @@ export class PoolFixture {
   readonly queue: QueueService;
   readonly entries: Entry[] = [];
   readonly logged: string[] = [];
-  /** The highest number of handlers at once that the pool had not given up. */
+  /** The highest number of concurrent handlers, not counting those that the pool had abandoned. */
   mostBusy = 0;
 
   private constructor(
@@ -119,7 +119,7 @@ export class PoolFixture {
     this.queue = new QueueService(storage, this.registry, { maxAttempts: 5, retryBaseMs: 10 }, this.pool);
   }
 
-  /** Time stands still but for `clock.advance`. */
+  /** Time only moves when the test calls `clock.advance`. */
   static async create(options: WorkerPoolOptions = {}): Promise<PoolFixture> {
     const clock = new StallingClock();
     const storage = new FaultyStorage({ clock, random: () => 0 });
@@ -144,13 +144,13 @@ export class PoolFixture {
     return (await this.queue.enqueue({ ...request, type })).id;
   }
 
-  /** Past the queue, which would refuse it. */
+  /** Enqueues directly in the storage, bypassing the validation of the queue. */
   async enqueueRaw(job: Partial<NewJob>): Promise<string> {
     const [outcome] = await this.storage.enqueue([{ queue: 'default', type: 'job', payload: 'null', ...job }]);
     return outcome!.id;
   }
 
-  /** The n-th entry (1 = first), as soon as its handler is entered. */
+  /** Resolves with the n-th entry, counting from 1, as soon as its handler starts. */
   async entry(n: number): Promise<Entry> {
     await until(() => this.entries.length >= n, `handler ${n} to be entered`);
     return this.entries[n - 1]!;
@@ -160,7 +160,7 @@ export class PoolFixture {
     return (await this.storage.get(id))!;
   }
 
-  /** The job, as soon as it is in this state. */
+  /** Resolves with the job as soon as it is in this state. */
   async inState(id: string, state: JobRecord['state']): Promise<JobRecord> {
     let record = await this.record(id);
     await until(async () => (record = await this.record(id)).state === state, `job to be ${state}, it is ${record.state}`);
@@ -171,19 +171,19 @@ export class PoolFixture {
     this.pool.hurry();
     const stopped = this.pool.stop();
     await turns(5);
-    // Time for a storage that does not answer.
+    // Advance the clock in case the storage does not respond.
     this.clock.advance(2000);
     await stopped;
     await this.storage.close();
   }
 }
 
-/** Lets what is already under way happen: promises, and what was put off to the end of the turn. */
+/** Runs pending promise callbacks and work that was deferred to the end of the turn. */
 export async function turns(n = 3): Promise<void> {
   for (let i = 0; i < n; i++) await setImmediate();
 }
 
-/** Waits for something that needs no time to pass, or (in real time) at most some seconds. */
+/** Waits for a condition that does not depend on the manual clock, for at most a few seconds of real time. */
 export async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
   const deadline = performance.now() + 20_000;
   while (!(await holds())) {

@@ -2,7 +2,7 @@ import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { PoolFixture, turns, until, type Entry } from './pool.fixture.js';
 import type { DeliveryReport } from './pool-options.js';
 
-describe('What the pool tells of deliveries', () => {
+describe('The pool reports', () => {
   let fixture: PoolFixture;
   let told: DeliveryReport[];
 
@@ -32,7 +32,7 @@ describe('What the pool tells of deliveries', () => {
     ['snoozed', ({ reject }) => reject(new SnoozeJob(60_000))],
     ['hung', () => fixture.clock.advance(1500)],
     ['cancelled', ({ job }) => fixture.queue.cancel(job.id).then(() => fixture.clock.advance(1000))],
-  ])('%s, once, with how long it waited and ran', async (outcome, end) => {
+  ])('%s once, with how long it waited and ran', async (outcome, end) => {
     const entry = await entered();
     fixture.clock.advance(200);
     await end(entry);
@@ -43,7 +43,7 @@ describe('What the pool tells of deliveries', () => {
     expect(told[0]!.ranMs).toBeGreaterThanOrEqual(200);
   });
 
-  it('no wait for a job that was delivered before', async () => {
+  it('no wait time for a job that was delivered before', async () => {
     const { reject } = await entered();
     reject(new Error('no'));
     (await fixture.entry(2)).resolve();
@@ -51,7 +51,7 @@ describe('What the pool tells of deliveries', () => {
     expect(told.map(({ waitedMs }) => waitedMs)).toEqual([0, null]);
   });
 
-  it('what was thrown, with its stack, in which attempt of which job', async () => {
+  it('the thrown error with its stack, its attempt and its job', async () => {
     const { reject, job } = await entered();
     const thrown = new Error('no');
     reject(thrown);
@@ -65,11 +65,11 @@ describe('What the pool tells of deliveries', () => {
     expect(told[1]!.thrown).toBeUndefined();
   });
 
-  it('nothing of a job that is given back at a shutdown, even when its handler returns later', async () => {
+  it('nothing for a job that is released at shutdown, even if its handler returns later', async () => {
     const { resolve, job } = await entered();
     const stopped = fixture.pool.stop();
     await turns();
-    fixture.clock.advance(0); // the time of grace
+    fixture.clock.advance(0); // This is the grace period.
     resolve();
     await stopped;
     expect([told, (await fixture.record(job.id)).state]).toEqual([[], 'ready']);

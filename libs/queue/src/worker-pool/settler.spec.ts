@@ -18,7 +18,7 @@ describe('Settler', () => {
   afterEach(() => fixture.close());
 
   it.each(['outcome_unknown', 'storage_unavailable', 'storage_full', 'storage_busy', 'storage_slow'] as const)(
-    'repeats a settle that was answered %s, until it is taken',
+    'retries a settle that failed with %s until it is accepted',
     async (code) => {
       await start();
       const id = await fixture.enqueue('job');
@@ -37,7 +37,7 @@ describe('Settler', () => {
     },
   );
 
-  it('makes a failure of an end that the storage will never take, so that the job does not stay active', async () => {
+  it('turns an outcome that the storage will never accept into a failure, so that the job does not stay active', async () => {
     await start();
     const id = await fixture.enqueue('job', { maxAttempts: 1 });
     fixture.storage.fail('release', new OrchdError('invalid_argument', 'inMs: must be an integer'));
@@ -47,7 +47,7 @@ describe('Settler', () => {
     expect(fixture.storage.calls.release).toBe(1);
   });
 
-  it('ends a job without its result where the storage does not take that, and does not run it again', async () => {
+  it('completes a job without its result if the storage rejects the result, and does not run it again', async () => {
     await start();
     const id = await fixture.enqueue('job');
     jest.spyOn(fixture.storage, 'ack').mockRejectedValueOnce(new OrchdError('invalid_argument', 'result: must not exceed 9 characters'));
@@ -57,7 +57,7 @@ describe('Settler', () => {
     expect(fixture.logged).toContain(`job ${id} (job) is done, but ${lost}`);
   });
 
-  it('gives up where not even that is taken', async () => {
+  it('gives up if the storage rejects the fallback too', async () => {
     await start();
     await fixture.enqueue('job');
     for (const verb of ['release', 'nack'] as const) fixture.storage.fail(verb, new OrchdError('invalid_argument', 'no'));
@@ -66,7 +66,7 @@ describe('Settler', () => {
     expect(fixture.storage.calls).toMatchObject({ release: 1, nack: 1 });
   });
 
-  it('repeats failures, too, and counts the retry once', async () => {
+  it('also retries reporting a failure, and counts the retry of the job once', async () => {
     await start();
     const id = await fixture.enqueue('job');
     fixture.storage.fail('nack', unknown);
@@ -78,7 +78,7 @@ describe('Settler', () => {
     expect((await fixture.queue.stats()).retried).toBe(1);
   });
 
-  it('keeps at the requeue of a hung job: nobody else could take it away', async () => {
+  it('keeps retrying the requeue of a hung job, because nothing else would requeue it', async () => {
     fixture = await PoolFixture.create({ heartbeatTimeoutMs: 200 });
     fixture.handle('job');
     fixture.pool.start();
@@ -94,7 +94,7 @@ describe('Settler', () => {
     expect((await fixture.queue.stats()).requeued).toBe(1);
   });
 
-  it('gives up with the lease on a shared storage, where the job comes back by itself', async () => {
+  it('gives up when the lease expires on a shared storage, which requeues the job by itself', async () => {
     await start(true);
     await fixture.enqueue('job');
     fixture.storage.fail('ack', unknown);
@@ -110,7 +110,7 @@ describe('Settler', () => {
     expect(fixture.logged.filter((line) => line.includes('gave up'))).toHaveLength(1);
   });
 
-  it('does not repeat what no time will cure', async () => {
+  it('does not retry after a permanent error', async () => {
     await start();
     await fixture.enqueue('job');
     fixture.storage.fail('ack', new Error('a bug in an adapter'));
@@ -121,7 +121,7 @@ describe('Settler', () => {
     expect(fixture.storage.calls.ack).toBe(1);
   });
 
-  it('counts a lost lease and leaves it at that', async () => {
+  it('counts a lost lease and does nothing else', async () => {
     await start();
     await fixture.enqueue('job');
     fixture.storage.fail('ack', new OrchdError('lease_lost', 'not yours'));

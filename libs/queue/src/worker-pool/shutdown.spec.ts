@@ -47,7 +47,7 @@ describe('Shutting down a worker pool', () => {
     for (const { ctx } of fixture.entries.slice(8)) expect(ctx.signal.reason).toMatchObject({ reason: 'shutdown' });
   });
 
-  it('tells handlers when it begins; one that throws the reason gives its job back, no attempt charged', async () => {
+  it('notifies handlers when it starts, and releases the job of one that throws the reason, with no attempt charged', async () => {
     const ids = await start(3);
     const [thrower, sleeper, worker] = fixture.entries as [Entry, Entry, Entry];
     thrower.ctx.shutdown!.addEventListener('abort', () => thrower.reject(thrower.ctx.shutdown!.reason));
@@ -61,7 +61,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.record(ids[2]!)).toMatchObject({ state: 'done' });
   });
 
-  it('ends as soon as the last job is over', async () => {
+  it('finishes as soon as the last job has finished', async () => {
     const [id] = await start(1);
     const stopping = stop();
     fixture.entries[0]!.resolve();
@@ -69,7 +69,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.record(id!)).toMatchObject({ state: 'done' });
   });
 
-  it('says nothing of a handler that comes back after it', async () => {
+  it('reports nothing about a handler that returns afterwards', async () => {
     await start(1);
     const { resolve } = fixture.entries[0]!;
     const stopping = stop();
@@ -82,12 +82,12 @@ describe('Shutting down a worker pool', () => {
     expect(fixture.logged).toEqual(before);
   });
 
-  it('ends at once when nothing runs', async () => {
+  it('finishes at once when no job is running', async () => {
     await start(0);
     await stop();
   });
 
-  it('claims nothing from the first step on', async () => {
+  it('stops claiming in its first step', async () => {
     await start(1);
     fixture.pool.drain();
     await fixture.enqueueRaw({});
@@ -97,7 +97,7 @@ describe('Shutting down a worker pool', () => {
     expect((await fixture.storage.counts()).ready).toBe(1);
   });
 
-  it('gives back a job that a claim brings after it was called off', async () => {
+  it('releases a job that a claim returns after the claim was aborted', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     const claim = fixture.storage.claim.bind(fixture.storage);
@@ -119,7 +119,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.record(id)).toMatchObject({ state: 'ready', releases: 1, attempts: 0 });
   });
 
-  it('takes new jobs as long as a handler runs, and still reads and cancels when it refuses them', async () => {
+  it('accepts new jobs as long as a handler runs, and still reads and cancels jobs once it rejects new ones', async () => {
     const [id] = await start(1);
     const waiting = await fixture.enqueue('job', { delayMs: 1000 });
     fixture.pool.drain();
@@ -134,7 +134,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.queue.cancel(waiting)).toMatchObject({ state: 'cancelled' });
   });
 
-  it('lets a running handler enqueue what follows from its work', async () => {
+  it('lets a running handler enqueue follow-up jobs', async () => {
     fixture = await PoolFixture.create({ shutdownGraceMs: GRACE });
     let enter!: () => void;
     let goOn!: () => void;
@@ -155,7 +155,7 @@ describe('Shutting down a worker pool', () => {
     expect((await fixture.storage.counts()).ready).toBe(1);
   });
 
-  it('goes on watching while it waits: a hung job is still requeued', async () => {
+  it('keeps monitoring while it waits, so a hung job is still requeued', async () => {
     fixture = await PoolFixture.create({ shutdownGraceMs: GRACE, heartbeatTimeoutMs: 200 });
     fixture.handle('job');
     fixture.pool.start();
@@ -167,7 +167,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.record(id)).toMatchObject({ state: 'ready', requeues: 1, releases: 0 });
   });
 
-  it('does not wait longer when it is hurried', async () => {
+  it('stops waiting when it is hurried', async () => {
     const [id] = await start(1);
     const stopping = stop();
     await turns();
@@ -176,7 +176,7 @@ describe('Shutting down a worker pool', () => {
     expect(await fixture.record(id!)).toMatchObject({ state: 'ready', releases: 1 });
   });
 
-  it.each(['fail', 'hang'] as const)('ends within grace and a second when the storage is gone (%s)', async (fault) => {
+  it.each(['fail', 'hang'] as const)('finishes within the grace period plus one second when the storage is gone (%s)', async (fault) => {
     await start(2);
     for (const verb of ['ack', 'release', 'extend', 'claim', 'requeue'] as const) {
       if (fault === 'fail') fixture.storage.fail(verb, new OrchdError('storage_unavailable', 'gone'));
@@ -193,7 +193,7 @@ describe('Shutting down a worker pool', () => {
     expect(fixture.logged.at(-1)).toMatch(fault === 'fail' ? /did not answer|gave up/ : /did not answer/);
   });
 
-  it('sends the late result of a handler that outlives it, and survives the refusal', async () => {
+  it('sends the late result of a handler that outlives it, and tolerates the rejection', async () => {
     await start(1);
     fixture.pool.hurry();
     await stop();
@@ -202,7 +202,7 @@ describe('Shutting down a worker pool', () => {
     expect((await fixture.queue.stats()).workers.zombies).toBe(0);
   });
 
-  it('does not wait for the grace time once the last job has lost its lease', async () => {
+  it('does not wait for the grace period once the last job has lost its lease', async () => {
     fixture = await PoolFixture.create({ shutdownGraceMs: 60_000, leaseMs: 3000 });
     fixture.storage.share();
     fixture.handle('job');
@@ -218,7 +218,7 @@ describe('Shutting down a worker pool', () => {
     await stopping;
   });
 
-  it('may be stopped twice, and before it was started', async () => {
+  it('can be done twice, and before the pool has started', async () => {
     fixture = await PoolFixture.create();
     await Promise.all([fixture.pool.stop(), fixture.pool.stop()]);
     fixture.pool.start();

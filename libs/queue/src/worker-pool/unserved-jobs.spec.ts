@@ -9,7 +9,7 @@ describe('UnservedJobsWatch', () => {
 
   const warnings = (): string[] => fixture.logged.filter((line) => line.includes('wait in the queue'));
 
-  /** In steps, so that each look can end. */
+  /** Advances the clock in steps, so that each scan can finish. */
   async function pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 15_000) {
       fixture.clock.advance(15_000);
@@ -17,7 +17,7 @@ describe('UnservedJobsWatch', () => {
     }
   }
 
-  it('tells jobs of unknown types and of queues that no worker serves, with number and age, and no others', async () => {
+  it('reports only jobs of unknown types and of queues that no worker serves, with their count and age', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -33,7 +33,7 @@ describe('UnservedJobsWatch', () => {
     ]);
   });
 
-  it('warns of each type once, and again after an hour or when it comes back', async () => {
+  it('warns about each type once, and again after an hour or when it reappears', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -50,7 +50,7 @@ describe('UnservedJobsWatch', () => {
     expect(warnings()).toHaveLength(3);
   });
 
-  it('speaks of jobs on a shared storage when their oldest has stayed for a minute, not while other processes take them', async () => {
+  it('reports jobs on a shared storage once the oldest has waited a minute, but not while other processes take them', async () => {
     fixture = await PoolFixture.create();
     fixture.storage.share();
     fixture.handle('job');
@@ -71,7 +71,7 @@ describe('UnservedJobsWatch', () => {
     expect(await fixture.queue.unserved()).toMatchObject([{ type: 'theirs', ready: 1, reason: 'no_handler' }]);
   });
 
-  it('tells what was known last while the storage does not answer', async () => {
+  it('reports the last known values while the storage does not respond', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();

@@ -9,7 +9,7 @@ describe('WorkerPool', () => {
 
   afterEach(() => fixture.close());
 
-  it('runs a job and keeps what its handler returned', async () => {
+  it('runs a job and stores what its handler returned', async () => {
     fixture = await PoolFixture.create();
     fixture.registry.register('double', (job) => ({ twice: 2 * (job.payload as { n: number }).n }));
     fixture.pool.start();
@@ -18,7 +18,7 @@ describe('WorkerPool', () => {
     expect(await fixture.queue.get(id)).toMatchObject({ state: 'done', result: { twice: 42 }, starts: 1, attempts: 0 });
   });
 
-  it('keeps no result for a handler that returns nothing', async () => {
+  it('stores no result for a handler that returns nothing', async () => {
     fixture = await PoolFixture.create();
     fixture.registry.register('quiet', () => undefined);
     fixture.pool.start();
@@ -26,7 +26,7 @@ describe('WorkerPool', () => {
     expect(result).toBeNull();
   });
 
-  it('begins each delivery in an async context of its own: neither that of the request nor that of an earlier job', async () => {
+  it('starts each delivery in its own async context, not that of the request or of an earlier job', async () => {
     const store = new AsyncLocalStorage<string>();
     fixture = await PoolFixture.create({ workers: 2 });
     for (const type of ['one', 'other']) {
@@ -44,7 +44,7 @@ describe('WorkerPool', () => {
     }
   });
 
-  it('tells the handler epoch and attempt of its delivery', async () => {
+  it('passes the epoch and attempt of the delivery to the handler', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -60,7 +60,7 @@ describe('WorkerPool', () => {
     second.resolve();
   });
 
-  it('never has more jobs than workers, and none waits while a worker is free', async () => {
+  it('never runs more jobs than it has workers, and no job waits while a worker is free', async () => {
     fixture = await PoolFixture.create({ workers: 3 });
     fixture.handle('job');
     for (let i = 0; i < 10; i++) await fixture.enqueue('job');
@@ -74,7 +74,7 @@ describe('WorkerPool', () => {
     expect(fixture.mostBusy).toBeLessThanOrEqual(3);
   });
 
-  it('claims for all workers that became free in one turn at once', async () => {
+  it('makes one claim for all workers that became free in one turn', async () => {
     fixture = await PoolFixture.create({ workers: 8 });
     let left = 80;
     fixture.registry.register('noop', () => {
@@ -83,12 +83,12 @@ describe('WorkerPool', () => {
     await fixture.queue.enqueueMany(Array.from({ length: 80 }, () => ({ type: 'noop' })));
     fixture.pool.start();
     await until(() => left === 0, 'all jobs');
-    // One more waits for the next job.
+    // One more claim is waiting for the next job.
     await turns();
     expect(fixture.storage.calls.claim).toBe(11);
   });
 
-  it('lets timers and I/O through while jobs finish at once', async () => {
+  it('lets timers and I/O run while jobs finish immediately', async () => {
     fixture = await PoolFixture.create({ workers: 1 });
     const order: string[] = [];
     fixture.registry.register('noop', () => {
@@ -113,7 +113,7 @@ describe('WorkerPool', () => {
     expect(fixture.storage.calls.ack).toBe(1);
   });
 
-  it('asks for the next job in the turn of the ack, before a storage that writes at its end has begun to', async () => {
+  it('claims the next job in the same turn as the ack, before a storage starts its end-of-turn write', async () => {
     fixture = await PoolFixture.create({ workers: 1 });
     fixture.handle('job');
     const order: string[] = [];
@@ -149,7 +149,7 @@ describe('WorkerPool', () => {
     expect(fixture.entries.map(({ job }) => job.queue).sort()).toEqual(['default', 'mail', 'mail']);
   });
 
-  it('tries a failed job again after its backoff, and counts it', async () => {
+  it('retries a failed job after its backoff, and counts the retry', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -165,7 +165,7 @@ describe('WorkerPool', () => {
     expect(await fixture.queue.stats()).toMatchObject({ submitted: 1, retried: 1 });
   });
 
-  it('makes a job dead after its last attempt, at once when it has only one', async () => {
+  it('marks a job dead after its last attempt, even if that is its first', async () => {
     fixture = await PoolFixture.create();
     fixture.registry.register('fail', () => Promise.reject(new TypeError('never')));
     fixture.pool.start();
@@ -188,7 +188,7 @@ describe('WorkerPool', () => {
     await fixture.inState(id, 'done');
   });
 
-  it('makes a discarded job dead at once', async () => {
+  it('marks a discarded job dead at once', async () => {
     fixture = await PoolFixture.create();
     fixture.registry.register('discard', () => Promise.reject(new DiscardJob('no such user')));
     fixture.pool.start();
@@ -196,7 +196,7 @@ describe('WorkerPool', () => {
     expect(record).toMatchObject({ attempts: 1, error: { code: 'discarded', message: 'no such user' } });
   });
 
-  it('brings a snoozed job back later without charging an attempt', async () => {
+  it('runs a snoozed job again later without charging an attempt', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -220,7 +220,7 @@ describe('WorkerPool', () => {
     expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1, attempts: 0 });
   });
 
-  it('gives back, uncharged and for longer each time, what a storage hands out that knows no types', async () => {
+  it('releases unknown types with a growing delay and no attempt charged, if the storage cannot filter by type', async () => {
     fixture = await PoolFixture.create();
     fixture.storage.ignoreTypes();
     fixture.registry.register('job', () => 'done');
@@ -237,7 +237,7 @@ describe('WorkerPool', () => {
     await fixture.inState(await fixture.enqueue('job'), 'done');
   });
 
-  it('fails a job whose payload is no JSON, put there past the queue', async () => {
+  it('fails a job whose payload is invalid JSON because it bypassed the queue', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -246,7 +246,7 @@ describe('WorkerPool', () => {
     expect(await fixture.queue.get(id)).toMatchObject({ payload: '{' });
   });
 
-  it('waits for a storage that cannot be claimed from, and goes on', async () => {
+  it('waits while claims on the storage fail, and then continues', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.storage.fail('claim', new OrchdError('storage_unavailable', 'gone'));
@@ -262,7 +262,7 @@ describe('WorkerPool', () => {
     expect(fixture.logged.filter((line) => line.includes('cannot claim'))).toHaveLength(1);
   });
 
-  it('does not ask a storage that answers at once with nothing in a circle', async () => {
+  it('does not spin on a storage that returns empty claims immediately', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.storage.claim = () => {
@@ -277,9 +277,9 @@ describe('WorkerPool', () => {
     expect(fixture.storage.calls.claim).toBe(2);
   });
 
-  it('claims no more jobs than it has workers, also when some end at once and others do not', async () => {
+  it('claims no more jobs than it has workers, even when some finish immediately and others do not', async () => {
     fixture = await PoolFixture.create({ workers: 8 });
-    fixture.registry.register('fast', () => fixture.clock.stall(0.1)); // time goes on while it computes
+    fixture.registry.register('fast', () => fixture.clock.stall(0.1)); // Time passes while the handler computes.
     fixture.handle('slow');
     await fixture.queue.enqueueMany(Array.from({ length: 40 }, (_, i) => ({ type: i % 8 < 2 ? 'fast' : 'slow' })));
     fixture.pool.start();
@@ -287,7 +287,7 @@ describe('WorkerPool', () => {
     expect(fixture.storage.calls.release).toBe(0);
   });
 
-  it('polls again when a long poll ends empty', async () => {
+  it('polls again when a long poll returns nothing', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');
     fixture.pool.start();
@@ -299,7 +299,7 @@ describe('WorkerPool', () => {
     await fixture.entry(1);
   });
 
-  it('begins no more jobs of a queue than its rate allows', async () => {
+  it('starts no more jobs of a queue than its rate allows', async () => {
     fixture = await PoolFixture.create({ queues: { default: { workers: 8, rate: { jobs: 2, perMs: 1000 } } } });
     fixture.handle('job');
     for (let i = 0; i < 5; i++) await fixture.enqueue('job');
@@ -312,7 +312,7 @@ describe('WorkerPool', () => {
     }
   });
 
-  it('leaves people time by default: to await, to outlast a blocked process, and to end in a shutdown', () => {
+  it('has lenient defaults for timeouts, leases and the shutdown grace period', () => {
     const patient = { heartbeatTimeoutMs: null, timeoutMs: 0, leaseMs: 30_000, shutdownGraceMs: 25_000 };
     expect(poolSettings({ queues: { reports: 4, mail: 3 } })).toMatchObject({ ...patient, threads: 7 });
   });
@@ -332,7 +332,7 @@ describe('WorkerPool', () => {
     [{ shutdownGraceMs: -1 }, 'shutdownGraceMs'],
     [{ keepFinished: '1' as never }, 'keepFinished'],
     [{ concurrency: 50 } as WorkerPoolOptions, 'concurrency'],
-  ])('refuses %j by name', async (options, field) => {
+  ])('rejects %j and reports the field', async (options, field) => {
     fixture = await PoolFixture.create();
     await expect(PoolFixture.create(options)).rejects.toMatchObject({ code: 'invalid_argument', field });
   });

@@ -2,7 +2,7 @@ import { ManualClock } from '@orchd/storage/testing';
 import { LoadFailures } from './load-failures.js';
 
 describe('Failures to load a module', () => {
-  it('that come one after the other double the wait; those of the same moment do not', () => {
+  it('double the wait if they are consecutive, but not if they are simultaneous', () => {
     const clock = new ManualClock();
     let changes = 0;
     const failures = new LoadFailures(clock, () => {

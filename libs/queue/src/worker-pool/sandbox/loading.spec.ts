@@ -10,10 +10,10 @@ import { LoadFailures } from './load-failures.js';
 
 const CORES = availableParallelism();
 const ROUNDS = 13;
-/** Less than the patience with one that loads; all rounds together take longer than the limit of one. */
+/** Shorter than the time after which a slow load gives up its turn. All rounds together exceed the timeout of one load. */
 const LOAD_MS = 4900;
 
-/** One that has loaded its module when the test says so, and never ends a job. */
+/** A sandbox that finishes loading when the test tells it to, and never finishes a job. */
 class Puppet extends Sandbox {
   readonly beats = 0;
   isLoading = true;
@@ -26,7 +26,7 @@ class Puppet extends Sandbox {
     this.ended('killed');
   }
   protected post(): void {
-    // Nobody to tell.
+    // There is no thread or process to send to.
   }
 }
 
@@ -72,7 +72,7 @@ describe('Threads and processes that load their module', () => {
     return delivery;
   }
 
-  it('are as many at a time as there are cores; the time limit of the others begins with their turn', () => {
+  it('are limited to one per core at a time, and the timeout of the others starts with their turn', () => {
     const proven = handler('proven');
     deliver(proven);
     puppets[0]!.load();
@@ -85,7 +85,7 @@ describe('Threads and processes that load their module', () => {
     expect(deliveries.filter(({ state }) => state === 'waiting')).toEqual([]);
   });
 
-  it('take no turn from others when they are slow the first time: they may wait for ever', () => {
+  it('do not block others if their first load is slow, because it may never finish', () => {
     for (let i = 0; i < CORES; i++) deliver(handler(`hangs${i}`));
     deliver(handler('good'));
     expect(puppets).toHaveLength(CORES);

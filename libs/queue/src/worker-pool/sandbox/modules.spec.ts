@@ -15,7 +15,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       ['exports no handler', `export const handler = 1`, `the module exports no function 'handle'`],
       ['exports a class', `export default class { handle() {} }`, `the module exports no function 'handle'`],
       ['exits', `process.exit(3)`, 'exit code 3'],
-    ])('%s is told of with that reason, and its jobs wait', async (_title, source, reason) => {
+    ])('%s is reported with that reason, and its jobs wait', async (_title, source, reason) => {
       fixture.handler('broken', source);
       const id = await fixture.enqueue('broken', { maxAttempts: 1 });
       await fixture.until(
@@ -25,7 +25,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.inState(id, 'ready')).toMatchObject({ attempts: 0, error: null });
     });
 
-    it('is broken is not loaded for each of its 500 jobs, and does all of them once it is mended', async () => {
+    it('is broken is not reloaded for each of its 500 jobs, and runs all of them once it is fixed', async () => {
       const loads = fixture.file('loads');
       const count = `import { appendFileSync, existsSync } from 'node:fs'; appendFileSync(${JSON.stringify(loads)}, 'x');`;
       fixture.handler(
@@ -45,7 +45,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
   });
 
-  it('whose module takes long to load holds up one worker, not all of them', async () => {
+  it('whose module loads slowly blocks only one worker', async () => {
     const file = fixture.file('loaded');
     const wait = `while (!existsSync(${JSON.stringify(file)})) await new Promise((resolve) => setTimeout(resolve, 5));`;
     fixture.handler('slow', `import { existsSync } from 'node:fs'; ${wait} export const handle = () => 1`);

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { SandboxFixture } from './sandbox.fixture.js';
 
-/** A module that writes its process id where the test finds it, first of all. */
+/** Creates a module that first writes its process ID to a file that the test can read. */
 const TELL = (file: string): string =>
   `import { writeFileSync } from 'node:fs'; const tell = (pid = process.pid) => writeFileSync(${JSON.stringify(file)}, String(pid));`;
 
@@ -12,7 +12,7 @@ describe('A handler in a process', () => {
   });
   afterEach(() => fixture.close());
 
-  /** The process id that a handler has written. */
+  /** Reads the process ID that a handler has written. */
   async function told(name: string): Promise<number> {
     const file = fixture.file(name);
     await fixture.until(
@@ -29,7 +29,7 @@ describe('A handler in a process', () => {
     );
   }
 
-  it('that is killed in the middle loses its job at once, and the job is done by another', async () => {
+  it('that is killed while it runs loses its job at once, and another process completes it', async () => {
     const file = fixture.file('pid');
     fixture.handler(
       'victim',
@@ -43,14 +43,14 @@ describe('A handler in a process', () => {
     expect((await fixture.storage.get(id))!.error).toMatchObject({ code: 'crashed', message: 'the process was killed by SIGKILL' });
   });
 
-  it('that kills itself each time is dead after its attempts', async () => {
+  it('that kills itself every time leaves its job dead after the last attempt', async () => {
     fixture.handler('suicide', `export const handle = () => { process.kill(process.pid, 'SIGKILL'); for (;;); }`);
     const job = await fixture.dead(await fixture.enqueue('suicide', { maxAttempts: 3 }));
     expect(job).toMatchObject({ attempts: 3, error: { code: 'crashed' } });
     expect(fixture.pool.snapshot().workers).toMatchObject({ healthy: 16, busy: 0, zombies: 0, replaced: 3 });
   });
 
-  it('that stands still is found and really ended; its coming back changes nothing', async () => {
+  it('that is frozen is detected and killed, and resuming it changes nothing', async () => {
     const file = fixture.file('pid');
     fixture.handler(
       'frozen',
@@ -69,7 +69,7 @@ describe('A handler in a process', () => {
   it.each([
     ['hangs', `for (;;);`],
     ['dies', `setTimeout(() => process.exit(1), 50); return new Promise(() => {})`],
-  ])('that %s leaves nothing of what it has started', async (_title, deed) => {
+  ])('that %s leaves no child processes behind', async (_title, deed) => {
     const file = fixture.file('grandchild');
     fixture.handler(
       'parent',
@@ -82,7 +82,7 @@ describe('A handler in a process', () => {
     await gone(pid);
   });
 
-  it('finishes its job when a service manager tells every process of the service to end', async () => {
+  it('finishes its job when a service manager signals every process of the service to stop', async () => {
     const [file, go] = [fixture.file('pid'), fixture.file('go')];
     fixture.handler(
       'steady',
@@ -96,7 +96,7 @@ describe('A handler in a process', () => {
     expect(await fixture.done(id)).toMatchObject({ starts: 1 });
   });
 
-  it('that swallows SIGTERM is ended all the same', async () => {
+  it('that ignores SIGTERM is still killed', async () => {
     const file = fixture.file('pid');
     fixture.handler(
       'stubborn',
@@ -114,14 +114,14 @@ describe('A handler in a process', () => {
     ['words', `'is the port open?\\n{"kind":\\n'`],
     ['bytes', `Buffer.from([0xff, 0x00, 0x0a, 0xfe, 0x0a])`],
     ['many, without an end', `'x'.repeat(65_536)`],
-  ])('that writes %s into the pipe to its pool disturbs nobody', async (_title, garbage) => {
+  ])('that writes %s into the pipe to its pool affects nothing else', async (_title, garbage) => {
     fixture.handler('scribbler', `import { writeSync } from 'node:fs'; export const handle = () => { writeSync(3, ${garbage}); return 1 }`);
     fixture.handler('good', `export const handle = () => 'fine'`);
     expect(await fixture.done(await fixture.enqueue('scribbler', { maxRequeues: 0 }))).toMatchObject({ starts: 1, result: '1' });
     await fixture.done(await fixture.enqueue('good'));
   });
 
-  it('that closes the pipe to its pool is ended', async () => {
+  it('that closes the pipe to its pool is killed', async () => {
     fixture.handler(
       'mute',
       `import { closeSync } from 'node:fs'; export const handle = () => { closeSync(3); return new Promise(() => {}) }`,
@@ -129,7 +129,7 @@ describe('A handler in a process', () => {
     expect(await fixture.dead(await fixture.enqueue('mute', { maxRequeues: 0 }))).toMatchObject({ error: { code: 'hung' } });
   });
 
-  it('stops with the pool, idle or not', async () => {
+  it('stops with the pool, whether it is idle or busy', async () => {
     fixture.handler('idle', `export const handle = () => process.pid`);
     const { result } = await fixture.done(await fixture.enqueue('idle'));
     expect(isAlive(Number(result))).toBe(true);
@@ -144,6 +144,6 @@ function isAlive(pid: number): boolean {
   } catch {
     return false;
   }
-  // A process that was ended, and whose parent has not looked, is still listed.
+  // A killed process is still listed until its parent reaps it.
   return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
 }

@@ -12,11 +12,11 @@ import { FaultyStorage } from '../pool.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
 import { WorkerPool } from '../worker-pool.js';
 
-/** Only against code that hangs. */
+/** This limit only guards against code that hangs. */
 const PATIENCE_MS = 100_000;
 const LOOK_MS = 2;
 
-/** A pool with real threads and processes, which know no manual clock: tests wait for what happens, however long that takes. */
+/** A pool with real threads and processes. They cannot use a manual clock, so tests wait for events, however long that takes. */
 export class SandboxFixture {
   readonly registry = new HandlerRegistry();
   readonly pool: WorkerPool;
@@ -66,7 +66,7 @@ export class SandboxFixture {
     writeFileSync(this.file(name), '');
   }
 
-  /** A new job of a handler that logs first, as soon as it runs. */
+  /** Enqueues a job whose handler logs a line first, and resolves as soon as it is running. */
   async begun(type: string): Promise<string> {
     const id = await this.enqueue(type);
     await this.until(

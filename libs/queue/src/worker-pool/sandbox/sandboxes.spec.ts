@@ -10,14 +10,14 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
   });
   afterEach(() => fixture.close());
 
-  describe('that comes back', () => {
-    it('was given its job and its context; what it returns is the result', async () => {
+  describe('that returns', () => {
+    it('receives its job and its context, and its return value is the result', async () => {
       fixture.handler('echo', `export const handle = (job, ctx) => ({ ...job, attempt: ctx.attempt, fence: ctx.epoch })`);
       const job = await fixture.done(await fixture.enqueue('echo', { payload: { text: 'hello' }, priority: 7 }));
       expect(JSON.parse(job.result!)).toMatchObject({ payload: { text: 'hello' }, priority: 7, attempt: 1, fence: job.epoch, id: job.id });
     });
 
-    it('serves the next job in the same place, however it is exported', async () => {
+    it('runs the next job in the same sandbox, however it is exported', async () => {
       const exported = { named: '{ handle }', default: 'default handle', object: 'default { handle }' };
       for (const [type, what] of Object.entries(exported)) {
         fixture.handler(type, `let n = 0; const handle = () => ++n; export ${what}`);
@@ -25,7 +25,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       }
     });
 
-    it('is replaced by a new one after as many jobs as it says, and closed before', async () => {
+    it('is closed and replaced after `recycleAfter` jobs', async () => {
       const file = fixture.file('closed');
       const source = `import { appendFileSync } from 'node:fs'; let n = 0;
         export const handle = () => ++n; export const close = () => appendFileSync(${JSON.stringify(file)}, 'x')`;
@@ -39,7 +39,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       );
     });
 
-    it('begins each job in an async context of its own', async () => {
+    it('starts each job in its own async context', async () => {
       fixture.handler(
         'context',
         `import { AsyncLocalStorage } from 'node:async_hooks'; const store = new AsyncLocalStorage();
@@ -48,7 +48,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       for (let i = 0; i < 3; i++) expect(await fixture.done(await fixture.enqueue('context'))).toMatchObject({ result: '"none"' });
     });
 
-    it('may change its whole world: nobody else is hurt', async () => {
+    it('can change its globals without affecting anything else', async () => {
       fixture.handler(
         'vandal',
         `export const handle = () => { Date.now = () => 0; Object.prototype.polluted = true; JSON.parse = () => 'mine'; return 1 }`,
@@ -58,7 +58,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(await fixture.enqueue('victim', { payload: 'mine' }))).toMatchObject({ result: '["mine",true,null]' });
     });
 
-    it('may change what its own thread or process speaks to the pool with: it is understood, and so is its next job', async () => {
+    it('can overwrite what its sandbox uses to talk to the pool, without breaking this job or the next', async () => {
       fixture.handler(
         'vandal',
         `export const handle = async ({ payload }, ctx) => {
@@ -85,13 +85,13 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       ['an object that refers to itself', `(() => { const o = {}; o.o = o; return o })()`, 'threw [object Object]'],
       ['an object, with a JSON.stringify of its own,', `(() => { JSON.stringify = () => 5; return { code: 7 } })()`, 'threw {"code":7}'],
       ['an error with a getter that throws', `Object.defineProperty(new Error('x'), 'message', { get() { throw 1 } })`, 'threw {}'],
-    ])('%s has failed with a readable reason', async (_title, thrown, message) => {
+    ])('%s fails with a readable reason', async (_title, thrown, message) => {
       fixture.handler('bad', `export const handle = () => { throw ${thrown} }`);
       const job = await fixture.dead(await fixture.enqueue('bad', { maxAttempts: 1 }));
       expect(job.error).toMatchObject({ code: 'failed', message });
     });
 
-    it('a discard or a snooze is understood, by its flag', async () => {
+    it('a discard or a snooze has it recognized by its flag', async () => {
       const flag = `Object.assign(new Error('of no use'), { [Symbol.for('orchd.verdict')]:`;
       fixture.handler('discard', `export const handle = () => { throw ${flag} { verb: 'discard' } }) }`);
       fixture.handler('snooze', `let n = 0; export const handle = () => { if (n++ === 0) throw ${flag} { verb: 'snooze', inMs: 1 } }) }`);
@@ -103,7 +103,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
 
     it.each(['1n', '() => 1', `Symbol('s')`, '(() => { const o = {}; o.o = o; return o })()'])(
-      'or returns what is no JSON value (%s) has succeeded all the same',
+      'or returns a value that is not JSON-serializable (%s) still succeeds',
       async (value) => {
         fixture.handler('odd', `export const handle = () => ({ odd: ${value}, kept: 1 })`);
         const job = await fixture.done(await fixture.enqueue('odd'));
@@ -119,8 +119,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       ['exits within a promise', `new Promise(() => setImmediate(() => process.exit(7)))`],
       ['leaves a rejection unhandled', `{ Promise.reject(new Error('lost')); return new Promise(() => {}) }`],
       ['throws out of nowhere', `new Promise(() => setImmediate(() => { throw new Error('out of nowhere') }))`],
-    ])('%s is seen at once, and charged an attempt', async (_title, deed) => {
-      // Silence would only tell in ten minutes.
+    ])('%s is detected at once, and is charged an attempt', async (_title, deed) => {
+      // The heartbeat timeout would only detect this after ten minutes.
       fixture.handler('dying', `export const handle = () => ${deed.startsWith('{') ? deed : `{ return ${deed} }`}`, {
         heartbeatTimeoutMs: 600_000,
       });
@@ -129,7 +129,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(fixture.pool.snapshot().workers).toMatchObject({ healthy: 16, busy: 0, zombies: 0, replaced: 2 });
     });
 
-    it('of what another job has left running has not begun: it is done elsewhere, no attempt charged', async () => {
+    it('because of leftover code from an earlier job has its unstarted job run elsewhere, with no attempt charged', async () => {
       const [left, next] = [fixture.file('left'), fixture.file('next')];
       fixture.handler(
         'leftover',
@@ -151,7 +151,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(id)).toMatchObject({ attempts: 0, releases: 1, starts: 2 });
     });
 
-    it('again and again is dead in the end, and others go on meanwhile', async () => {
+    it('repeatedly leaves its job dead in the end, while other jobs keep running', async () => {
       fixture.handler('poison', `export const handle = () => process.exit(1)`);
       fixture.handler('good', `export const handle = () => 'fine'`);
       const poison = await fixture.enqueue('poison');
@@ -160,8 +160,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.dead(poison)).toMatchObject({ attempts: 5, starts: 5, error: { code: 'crashed' } });
     });
 
-    it('of its memory takes nobody with it', async () => {
-      // Jest takes these words of V8 on standard error, which a child process shares, for its own end.
+    it('by running out of memory affects nothing else', async () => {
+      // A child process shares stderr with Jest, which would mistake the out-of-memory message of V8 for its own crash.
       const silently = runIn === 'process' ? `import { closeSync } from 'node:fs'; closeSync(2);` : '';
       const source = `${silently} export const handle = () => { const all = []; for (;;) all.push(new Array(1000).fill(Math.random())) }`;
       fixture.handler('greedy', source, { resourceLimits: { maxOldGenerationSizeMb: 24 }, heartbeatTimeoutMs: 600_000 });
@@ -172,7 +172,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
   });
 
-  it('may say what it likes on the line to its pool: what is not ours is left unheard', async () => {
+  it('can send arbitrary messages to its pool, which ignores the unknown ones', async () => {
     const words = [`null`, `undefined`, `'text'`, `{}`, `{ kind: 'returned', result: '"forged"', losses: [] }`];
     const say = runIn === 'thread' ? 'parentPort.postMessage(word)' : `writeSync(3, JSON.stringify(word ?? null) + '\\n')`;
     fixture.handler(
@@ -187,7 +187,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     it.each([
       ['in a loop', `for (;;);`],
       ['waiting for ever', `return new Promise(() => {})`],
-    ])('%s loses its job, and is really ended', async (_title, deed) => {
+    ])('%s loses its job, and is terminated', async (_title, deed) => {
       const file = fixture.file('hung');
       const note = `import { existsSync, writeFileSync } from 'node:fs';`;
       fixture.handler(
@@ -207,7 +207,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       });
     });
 
-    it('because an earlier job has left a loop behind loses its job to another one as well', async () => {
+    it('because an earlier job left a loop running also loses its job to another sandbox', async () => {
       const left = fixture.file('left');
       fixture.handler(
         'leftover',
@@ -223,7 +223,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(await fixture.enqueue('leftover'))).toMatchObject({ attempts: 0, requeues: 1 });
     });
 
-    it('hears its signal before it is ended', async () => {
+    it('sees its signal aborted before it is terminated', async () => {
       const file = fixture.file('heard');
       fixture.handler(
         'listener',
@@ -241,7 +241,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       );
     });
 
-    it('eats no slot: the others are done', async () => {
+    it('does not use up a slot, so the other jobs complete', async () => {
       fixture.handler('hang', `export const handle = () => { for (;;); }`, { heartbeatTimeoutMs: 50 });
       fixture.handler('good', `export const handle = () => 'fine'`);
       const hung = await Promise.all(Array.from({ length: 6 }, () => fixture.enqueue('hang', { maxRequeues: 0 })));
@@ -251,8 +251,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
   });
 
-  describe('that beats', () => {
-    it('from inside a loop is left alone, for many time-outs', async () => {
+  describe('that sends heartbeats', () => {
+    it('from inside a loop keeps running for many heartbeat timeouts', async () => {
       fixture.handler(
         'loop',
         `export const handle = (job, ctx) => { const end = performance.now() + 5 * ${HB_MS}; while (performance.now() < end) ctx.heartbeat(); return 'done' }`,
@@ -260,7 +260,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(await fixture.enqueue('loop'))).toMatchObject({ starts: 1, requeues: 0 });
     });
 
-    it('is silent neither while its module loads nor while it waits for room', async () => {
+    it('is not considered silent while its module loads or while it waits for a sandbox', async () => {
       const slow = `await new Promise((resolve) => setTimeout(resolve, 2 * ${HB_MS}));`;
       fixture.handler('slow', `${slow} export const handle = (job, ctx) => 1`);
       const ids = await Promise.all(Array.from({ length: 5 }, () => fixture.enqueue('slow')));
@@ -268,7 +268,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
   });
 
-  it('hears of a shutdown when it begins, and may give its job back', async () => {
+  it('is notified when a shutdown starts, and can release its job', async () => {
     await fixture.close();
     fixture = await SandboxFixture.create({ shutdownGraceMs: 600_000 }, runIn);
     fixture.handler(
@@ -284,7 +284,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
   });
 
   describe('that is cancelled', () => {
-    it('comes back by itself when it listens, and keeps its place', async () => {
+    it('keeps its sandbox if it responds to the signal and returns', async () => {
       fixture.handler(
         'polite',
         `export const handle = (job, ctx) => new Promise((resolve, reject) => {
@@ -298,7 +298,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(fixture.pool.snapshot().workers).toMatchObject({ replaced: 0, zombies: 0 });
     });
 
-    it('is cancelled as well when it dies of that', async () => {
+    it('is still cancelled if the cancellation makes it crash', async () => {
       fixture.handler(
         'frail',
         `export const handle = (job, ctx) => new Promise(() => {
@@ -312,7 +312,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(fixture.pool.snapshot().workers).toMatchObject({ healthy: 16, busy: 0, replaced: 1, zombies: 0 });
     });
 
-    it('is ended when it does not listen, also in a loop', async () => {
+    it('is terminated if it ignores the signal, even in a loop', async () => {
       fixture.handler('deaf', `export const handle = (job, ctx) => { ctx.log('begun'); for (;;) ctx.heartbeat(); }`);
       const id = await fixture.begun('deaf');
       await fixture.queue.cancel(id);
@@ -325,8 +325,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     });
   });
 
-  describe('that tells of its job', () => {
-    it('is heard, with the last lines in order', async () => {
+  describe('that reports on its job', () => {
+    it('has its reports stored, with the last lines in order', async () => {
       fixture.handler(
         'talker',
         `export const handle = (job, { log, progress, heartbeat }) => { heartbeat(); for (let i = 0; i < 30; i++) log('line ' + i); progress(150, 'almost'); }`,
@@ -335,13 +335,13 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(await fixture.done(await fixture.enqueue('talker'))).toMatchObject({ log, progress: { percent: 100, note: 'almost' } });
     });
 
-    it('has not failed when what it tells is no number', async () => {
+    it('does not fail if its progress is not a number', async () => {
       fixture.handler('empty', `export const handle = ({ payload }, ctx) => { ctx.progress(0 / 0); ctx.log({ rows: 0 }); return 'done' }`);
       const told = { result: '"done"', progress: { percent: 0 }, log: ['{ rows: 0 }'] };
       expect(await fixture.done(await fixture.enqueue('empty'))).toMatchObject(told);
     });
 
-    it('a hundred thousand times costs the storage a handful of writes', async () => {
+    it('a hundred thousand times causes only a few writes to the storage', async () => {
       fixture.handler(
         'flood',
         `export const handle = (job, ctx) => { for (let i = 0; i < 100_000; i++) { ctx.log('x'.repeat(2000)); ctx.progress(i / 1000); } }`,
@@ -351,14 +351,14 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(fixture.storage.calls.extend).toBeLessThan(20);
     });
 
-    it('is heard to the last word before it dies', async () => {
+    it('has its last report stored even if it dies right afterwards', async () => {
       fixture.handler('dying', `export const handle = (job, ctx) => { ctx.log('about to exit'); process.exit(1) }`);
       const job = await fixture.dead(await fixture.enqueue('dying', { maxAttempts: 1 }));
       expect(job.log).toEqual(['about to exit']);
     });
   });
 
-  it('leaves nothing behind when the pool stops in the middle of it', async () => {
+  it('leaves nothing behind when the pool stops while it runs', async () => {
     fixture.handler('busy', `export const handle = (job, ctx) => { ctx.log('begun'); for (;;) ctx.heartbeat(); }`);
     const id = await fixture.begun('busy');
     await fixture.pool.stop();

@@ -11,7 +11,7 @@ import { Thread } from './thread.js';
 
 const MINUTE_MS = 60_000;
 
-describe('Without a heartbeat time-out', () => {
+describe('Without a heartbeat timeout', () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'orchd-standstill-'));
@@ -29,7 +29,7 @@ describe('Without a heartbeat time-out', () => {
   it.each([
     ['thread', Thread],
     ['process', Child],
-  ] as const)('the event loop of a %s beats by itself', async (runIn, Place) => {
+  ] as const)('the event loop of a %s sends heartbeats automatically', async (runIn, Place) => {
     const target = module(`export const handle = () => 1`);
     const heard: string[] = [];
     const listener: SandboxListener = {
@@ -44,7 +44,7 @@ describe('Without a heartbeat time-out', () => {
     await until(() => heard.includes('gone'), 'its end');
   });
 
-  it('a thread whose event loop stands still is ended after half an hour, and not before', async () => {
+  it('a thread whose event loop is blocked is terminated after half an hour, and not before', async () => {
     const fixture = await PoolFixture.create();
     const begun = join(folder, 'begun');
     const source = `import { writeFileSync } from 'node:fs'; export const handle = () => { writeFileSync(${JSON.stringify(begun)}, ''); for (;;); }`;

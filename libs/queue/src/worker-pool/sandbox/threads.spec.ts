@@ -33,14 +33,14 @@ describe('Handler threads', () => {
     expect(alive.size).toBe(0);
   });
 
-  it('are as many as the option says, however many workers there are, and are used again', async () => {
+  it('are limited by the option, however many workers there are, and are reused', async () => {
     fixture.handler('work', `export const handle = () => { const end = performance.now() + 2; while (performance.now() < end); return 1 }`);
     const ids = await Promise.all(Array.from({ length: 60 }, () => fixture.enqueue('work')));
     for (const id of ids) expect(await fixture.done(id)).toMatchObject({ starts: 1 });
     expect(most).toBe(THREADS);
   });
 
-  it('are as many as there are workers when the option is not set, so that jobs which wait do not stop other queues', async () => {
+  it('default to the number of workers, so that jobs that wait do not block other queues', async () => {
     await fixture.close();
     fixture = await SandboxFixture.create({ queues: { reports: CORES + 1, mail: 1 } });
     const go = fixture.file('go');
@@ -58,7 +58,7 @@ describe('Handler threads', () => {
     for (const id of reports) await fixture.done(id);
   });
 
-  it('that compute share one place per core, and leave room to those that wait', async () => {
+  it('that compute are limited to one per core, and leave room for those that wait', async () => {
     await fixture.close();
     fixture = await SandboxFixture.create({ queues: { reports: 4 * CORES, mail: 1 } });
     const [begun, go] = [fixture.file('begun'), fixture.file('go')];
@@ -93,7 +93,7 @@ describe('Handler threads', () => {
     for (const id of reports) await fixture.done(id);
   });
 
-  it.each(['thread', 'process'] as const)('that compute take turns at the cores with a %s of another queue', async (runIn) => {
+  it.each(['thread', 'process'] as const)('that compute take turns on the cores with a %s of another queue', async (runIn) => {
     await fixture.close();
     fixture = await SandboxFixture.create({ queues: { default: 2 * CORES + 2, reports: 1 } });
     fixture.registry.register('inline', () => 1);
@@ -106,8 +106,8 @@ describe('Handler threads', () => {
     expect((await fixture.storage.counts()).ready).toBeGreaterThan(0);
   });
 
-  it('that cannot be started leave their jobs waiting, and hold up no others', async () => {
-    // More than there are addresses for.
+  it('that cannot be started leave their jobs waiting, and block no other jobs', async () => {
+    // This stack size exceeds the available address space.
     fixture.handler('vast', `export const handle = () => 1`, { resourceLimits: { stackSizeMb: 1024 * 1024 } });
     fixture.handler('good', `export const handle = () => 'fine'`);
     const vast = await Promise.all(Array.from({ length: 3 }, () => fixture.enqueue('vast', { maxAttempts: 1 })));
@@ -119,7 +119,7 @@ describe('Handler threads', () => {
     for (const id of vast) expect(await fixture.inState(id, 'ready')).toMatchObject({ attempts: 0 });
   });
 
-  it('that do not end although they are killed, for they stand in native code, give up their places', async () => {
+  it('give up their slots if they cannot be killed because they are blocked in native code', async () => {
     const fifo = fixture.file('fifo');
     execFileSync('mkfifo', [fifo]);
     const source = `import { readFileSync } from 'node:fs'; export const handle = () => { readFileSync(${JSON.stringify(fifo)}) }`;
@@ -129,14 +129,14 @@ describe('Handler threads', () => {
     for (const id of stuck) await fixture.dead(id);
     expect(await fixture.done(await fixture.enqueue('good'))).toMatchObject({ starts: 1 });
     expect(alive.size).toBe(THREADS + 1);
-    closeSync(openSync(fifo, 'w')); // lets them go
+    closeSync(openSync(fifo, 'w')); // This unblocks the threads.
     await fixture.until(
       () => fixture.pool.snapshot().workers.zombies === 0,
       () => 'nobody to count them any more',
     );
   });
 
-  it('do not keep a pool from stopping when they stand in native code', async () => {
+  it('do not prevent a pool from stopping when they are blocked in native code', async () => {
     const fifo = fixture.file('fifo');
     execFileSync('mkfifo', [fifo]);
     const source = `import { readFileSync } from 'node:fs'; export const handle = (job, ctx) => { ctx.log('in'); readFileSync(${JSON.stringify(fifo)}) }`;
@@ -146,18 +146,18 @@ describe('Handler threads', () => {
     await fixture.pool.stop();
     expect(fixture.pool.hasStuckThreads).toBe(true);
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', attempts: 0 });
-    closeSync(openSync(fifo, 'w')); // lets it go
+    closeSync(openSync(fifo, 'w')); // This unblocks the thread.
     await fixture.until(
       () => !fixture.pool.hasStuckThreads,
       () => 'the thread to end',
     );
   });
 
-  it('do not pile up when all of them hang, one after the other', async () => {
+  it('do not pile up when all of them hang, one after another', async () => {
     fixture.handler('hang', `export const handle = () => { for (;;); }`, { heartbeatTimeoutMs: 20 });
     const ids = await Promise.all(Array.from({ length: 30 }, () => fixture.enqueue('hang', { maxRequeues: 0 })));
     for (const id of ids) await fixture.dead(id);
-    // Those that were killed end beside the next ones.
+    // Killed threads may still be exiting while the next ones start.
     expect(most).toBeLessThanOrEqual(6 * THREADS);
     await fixture.until(
       () => alive.size === 0,
@@ -166,13 +166,13 @@ describe('Handler threads', () => {
     expect(fixture.pool.snapshot()).toMatchObject({ requeued: 30, workers: { healthy: 16, busy: 0, zombies: 0, replaced: 30 } });
   });
 
-  it('of many handlers are kept idle, but only so many', async () => {
+  it('of many handlers are kept idle, up to a limit', async () => {
     for (let i = 0; i < 6; i++) fixture.handler(`type${i}`, `export const handle = () => ${i}`);
     for (let i = 0; i < 6; i++) await fixture.done(await fixture.enqueue(`type${i}`));
     expect(most).toBeLessThanOrEqual(2 * THREADS);
   });
 
-  it('claim no more than they can do when a queue has no other handlers', async () => {
+  it('claim no more jobs than they can run when a queue has no other handlers', async () => {
     const file = fixture.file('go');
     const source = `import { existsSync } from 'node:fs';
       export const handle = async (job, ctx) => { while (!existsSync(${JSON.stringify(file)})) { ctx.heartbeat(); await new Promise((r) => setTimeout(r, 5)) } }`;
@@ -186,7 +186,7 @@ describe('Handler threads', () => {
     for (const id of ids) await fixture.done(id);
   });
 
-  it('let a loop that never awaits learn that it is cancelled, from its heartbeat', async () => {
+  it('let a loop that never awaits detect its cancellation through its heartbeat', async () => {
     const file = fixture.file('heard');
     fixture.handler(
       'loop',
@@ -201,7 +201,7 @@ describe('Handler threads', () => {
     expect(fixture.pool.snapshot().workers).toMatchObject({ replaced: 0 });
   });
 
-  it('let such a loop learn of a shutdown too', async () => {
+  it('let a loop that never awaits detect a shutdown too', async () => {
     await fixture.close();
     fixture = await SandboxFixture.create({ shutdownGraceMs: 600_000 });
     fixture.handler(
@@ -213,7 +213,7 @@ describe('Handler threads', () => {
     expect(await fixture.storage.get(id)).toMatchObject({ state: 'ready', attempts: 0, releases: 1 });
   });
 
-  it('end a job that waits for one of them at once when it is cancelled, and begin no other for it', async () => {
+  it('cancel a job that is waiting for a thread at once, and start no thread for it', async () => {
     fixture.handler('busy', `export const handle = (job, ctx) => { for (;;) ctx.heartbeat(); }`);
     fixture.registry.register('inline', () => 1);
     const busy = [await fixture.enqueue('busy'), await fixture.enqueue('busy')];
@@ -224,7 +224,7 @@ describe('Handler threads', () => {
     for (const id of busy) expect(await fixture.storage.get(id)).toMatchObject({ state: 'active' });
   });
 
-  it('count the time of a job from its entry, not from its claim', async () => {
+  it('measure the time of a job from the start of its handler, not from its claim', async () => {
     fixture.registry.register('inline', () => 1);
     fixture.handler(
       'work',
@@ -238,7 +238,7 @@ describe('Handler threads', () => {
     for (const id of ids) expect(await fixture.done(id)).toMatchObject({ attempts: 0 });
   });
 
-  it('may hold a Nest application context of their own, which is closed with them', async () => {
+  it('can hold their own Nest application context, which is closed with them', async () => {
     const resolve = (name: string): string => JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve(name)).href);
     const file = fixture.file('closed');
     fixture.handler(

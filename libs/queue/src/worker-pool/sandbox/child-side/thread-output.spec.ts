@@ -6,7 +6,7 @@ import { writerTo } from './thread-output.js';
 
 const LINE = `${'x'.repeat(99)}\n`;
 
-describe('What a thread prints', () => {
+describe('The output of a thread', () => {
   let folder: string;
   let pipe: number;
   beforeEach(() => {
@@ -24,7 +24,7 @@ describe('What a thread prints', () => {
     return text.toString('utf8', 0, readSync(pipe, text));
   }
 
-  it('is dropped when nobody reads it, whole lines of it, and written again when somebody does', () => {
+  it('is dropped in whole lines while nobody reads it, and resumes when it is read again', () => {
     const write = writerTo(pipe);
     for (let i = 0; i < 10_000; i++) write(Buffer.from(LINE));
     expect(read()).toMatch(/^(x{99}\n)+$/);
@@ -32,7 +32,7 @@ describe('What a thread prints', () => {
     expect(read()).toBe('again\n');
   });
 
-  it('costs the handler no error when its reader is gone', () => {
+  it('causes no error in the handler when its reader is gone', () => {
     const closed = openSync(join(folder, 'pipe'), constants.O_RDONLY | constants.O_NONBLOCK);
     expect(() => writerTo(closed)(Buffer.from(LINE))).not.toThrow();
     closeSync(closed);
