@@ -165,7 +165,7 @@ describePostgres('a hosted PostgreSQL', () => {
     );
   });
 
-  it('says how to fix a certificate error, and the fix works', async () => {
+  it('explains how to fix a certificate error, and the fix works', async () => {
     const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-keyout', 'server.key'];
     execFileSync('openssl', ['req', '-x509', ...key, '-subj', '/CN=db.test', '-out', 'server.crt'], {
       ...postgresUser(),

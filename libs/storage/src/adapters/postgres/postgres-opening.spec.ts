@@ -41,7 +41,7 @@ it('rejects a server that is too old, and reports the oldest supported version',
   expect(() => checkServer({ ...facts, version: '14.0', number: 140_000 })).not.toThrow();
 });
 
-describePostgres('opening a PostgreSQL', () => {
+describePostgres('opening a PostgreSQL storage', () => {
   let server: PostgresServer;
 
   beforeAll(async () => {
@@ -92,7 +92,7 @@ describePostgres('opening a PostgreSQL', () => {
     }
   });
 
-  it('says what a user without rights needs, and leaves nothing behind', async () => {
+  it('reports which privileges a user lacks, and leaves nothing behind', async () => {
     expect(await openingError(server.url('narrow'))).toContain('CREATE SCHEMA orchd AUTHORIZATION "narrow"');
     expect(await server.do(`SELECT nspname FROM pg_namespace WHERE nspname = 'orchd'`)).toEqual([]);
     await server.do('CREATE SCHEMA orchd AUTHORIZATION narrow');
@@ -102,7 +102,7 @@ describePostgres('opening a PostgreSQL', () => {
     await adapter.close();
   });
 
-  it('needs no more than the rights that `migrateSchema` grants', async () => {
+  it('needs only the privileges that `migrateSchema` grants', async () => {
     const place = { url: server.url(), schema: 'granted' };
     await server.do('CREATE ROLE "the app" LOGIN; CREATE ROLE reader LOGIN');
     expect(await migrateSchema(place)).toEqual({ before: null, after: SCHEMA_VERSION });
@@ -146,7 +146,7 @@ describePostgres('opening a PostgreSQL', () => {
     expect(warnings).toEqual(['waiting for PostgreSQL']);
   });
 
-  it('leaves an older schema alone if its user may not change it, and says who can', async () => {
+  it('leaves an older schema alone if its user may not change it, and reports who can', async () => {
     await server.do('CREATE SCHEMA old; GRANT USAGE ON SCHEMA old TO narrow');
     const message = await openingError(server.url('narrow'), 'old');
     expect(message).toContain(`version 0, this orchd needs ${SCHEMA_VERSION}, and the user narrow may not change it`);

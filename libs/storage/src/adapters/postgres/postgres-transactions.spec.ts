@@ -62,7 +62,7 @@ describePostgres("jobs in the application's transaction", () => {
   it.each([
     ['without an id', JOB],
     ['with an id', { ...JOB, id: 'mine' }],
-  ])('are gone with a rollback (%s)', async (_, job) => {
+  ])('are discarded by a rollback (%s)', async (_, job) => {
     const transaction = await begun();
     await adapter.enqueue([job, { ...JOB, delayMs: 1000 }], { transaction });
     await transaction.query('ROLLBACK');
@@ -125,7 +125,7 @@ describePostgres("jobs in the application's transaction", () => {
     expect(await idsOf()).toContain('another');
   });
 
-  it('hold up no other call, however many calls wait for their key or their row', async () => {
+  it('block no other call, however many calls wait for their key or their row', async () => {
     const [job, other] = [await taken(), await taken()];
     const transaction = await begun();
     await adapter.enqueue([{ ...JOB, dedupeKey: 'held' }], { transaction });
@@ -212,7 +212,7 @@ describePostgres("jobs in the application's transaction", () => {
     expect(await adapter.get(job.id)).toMatchObject({ state: 'done', result: 'mine', epoch: job.epoch });
   });
 
-  it('are still held when it rolls back', async () => {
+  it('keep their lease when the transaction rolls back', async () => {
     const job = await taken();
     const transaction = await begun();
     await adapter.ack(job, null, { transaction });
@@ -234,7 +234,7 @@ describePostgres("jobs in the application's transaction", () => {
     expect((await adapter.get(job.id))!.state).not.toBe('done');
   });
 
-  it('wake the claims that wait for them, with the commit', async () => {
+  it('wake the claims that wait for them at the commit', async () => {
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
     while ((await server.do(`SELECT FROM orchd.idle WHERE queue = 'default'`)).length === 0);
     const transaction = await begun();

@@ -34,7 +34,7 @@ class Calls {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('CommandBatcher', () => {
-  it('sends what arrives in one turn as one call, in order, and answers each', async () => {
+  it('sends the operations of one turn as one call, in order, and resolves each', async () => {
     const { batcher, sent } = new Calls();
     const replies = [1, 2, 3].map((op) => batcher.push(op));
     await Promise.resolve();
@@ -45,7 +45,7 @@ describe('CommandBatcher', () => {
     expect(await Promise.all(replies)).toEqual(['1', '2', '3']);
   });
 
-  it('makes two calls of many, so that one is answered while the other is carried out', async () => {
+  it('splits many operations into two calls, so that one reply is read while the other call runs', async () => {
     const { batcher, sent } = new Calls();
     for (let op = 1; op <= 9; op++) void batcher.push(op);
     await turn();
@@ -59,7 +59,7 @@ describe('CommandBatcher', () => {
     expect(sent[2]!.ops).toEqual([10]);
   });
 
-  it('makes one call of many where each is synced', async () => {
+  it('sends many operations as one call if each call is synced', async () => {
     const calls = new Calls();
     calls.synced = true;
     for (let op = 1; op <= 9; op++) void calls.batcher.push(op);
@@ -67,7 +67,7 @@ describe('CommandBatcher', () => {
     expect(calls.sent.map(({ ops }) => ops)).toEqual([[1, 2, 3, 4, 5, 6, 7, 8, 9]]);
   });
 
-  it('has at most two calls on their way; what comes meanwhile goes together with the next', async () => {
+  it('keeps at most two calls in flight, and combines later operations into the next', async () => {
     const { batcher, sent } = new Calls();
     for (const op of [1, 2, 3, 4]) {
       void batcher.push(op);
@@ -79,7 +79,7 @@ describe('CommandBatcher', () => {
     expect(sent.map(({ ops }) => ops)).toEqual([[1], [2], [3, 4]]);
   });
 
-  it('shares the room for calls with other batchers, in the order of asking', async () => {
+  it('shares the limit on calls in flight with other batchers, first come, first served', async () => {
     const calls = new Calls();
     const { batcher, sent } = calls;
     const other = calls.makeBatcher();
@@ -98,7 +98,7 @@ describe('CommandBatcher', () => {
     expect(sent.map(({ ops }) => ops)).toEqual([[1], [2], [3, 5], [4]]);
   });
 
-  it('sends what waits before it reads an answer', async () => {
+  it('sends pending operations before it decodes a reply', async () => {
     const calls = new Calls();
     const { batcher, sent } = calls;
     let sentBefore = 0;
@@ -114,7 +114,7 @@ describe('CommandBatcher', () => {
     expect(sentBefore).toBe(3);
   });
 
-  it('has more calls on their way where what is answered together is synced together', async () => {
+  it('allows more calls in flight if calls that are answered together share a sync', async () => {
     const calls = new Calls();
     calls.synced = true;
     for (let op = 1; op <= 7; op++) {
@@ -124,7 +124,7 @@ describe('CommandBatcher', () => {
     expect(calls.sent).toHaveLength(6);
   });
 
-  it('fills a call up to its weight; what is heavier goes alone', async () => {
+  it('fills a call up to its weight limit, and sends a heavier operation alone', async () => {
     const { batcher, sent } = new Calls();
     const half = MAX_WEIGHT / 2;
     for (const op of [half, half, 1, 10 * MAX_WEIGHT, 2]) void batcher.push(op);
@@ -137,7 +137,7 @@ describe('CommandBatcher', () => {
     expect(sent.map(({ ops }) => ops)).toEqual([[half, half], [1], [10 * MAX_WEIGHT], [2]]);
   });
 
-  it('rejects all of a call that failed, and goes on', async () => {
+  it('rejects every operation of a failed call, and continues', async () => {
     const { batcher, sent } = new Calls();
     const lost = [batcher.push(1), batcher.push(2)].map((reply) => reply.catch((error: Error) => error.message));
     await turn();
@@ -149,7 +149,7 @@ describe('CommandBatcher', () => {
     expect(await next).toBe('3');
   });
 
-  it('refuses more while one has waited too long to be sent, and takes them again then', async () => {
+  it('rejects new operations while one has waited too long to be sent, and accepts them again afterwards', async () => {
     const calls = new Calls();
     const batcher = calls.makeBatcher(0);
     for (let op = 1; op <= 3; op++) {
@@ -166,7 +166,7 @@ describe('CommandBatcher', () => {
     expect(await taken).toBe('5');
   });
 
-  it('is idle when every op was answered', async () => {
+  it('is idle when every operation has its reply', async () => {
     const { batcher, sent } = new Calls();
     await batcher.idle();
     const reply = batcher.push(1);

@@ -6,7 +6,7 @@ import { describeRedis } from './redis-server.fixture.js';
 const BATCH = 20;
 const CUTS = 12;
 
-describeRedis('Redis whose log was cut', () => {
+describeRedis('Redis with a truncated append-only file', () => {
   const redis = useRedis('file', '--appendonly', 'yes', '--appendfsync', 'always', '--aof-load-truncated', 'yes');
 
   async function logFile(): Promise<string> {
@@ -15,7 +15,7 @@ describeRedis('Redis whose log was cut', () => {
     return join(dir, name);
   }
 
-  it('has each step of each job whole or not at all, wherever in the last steps the log ends', async () => {
+  it('has each step of each job completely or not at all, wherever in the last steps the file ends', async () => {
     const { server, space } = redis;
     const { adapter } = await space.opened();
     for (let i = 0; i < 3; i++) await adapter.enqueue(Array.from({ length: BATCH }, () => newJob({ queue: `batch-${i}` })));

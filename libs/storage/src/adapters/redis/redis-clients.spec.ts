@@ -9,7 +9,7 @@ const REAP_MS = 500;
 describeRedis('Redis with two clients', () => {
   const redis = useRedis();
 
-  it('lets one take over what the other ran when it vanished, once its leases expire', async () => {
+  it('lets one take over the running jobs of the other after it vanishes and its leases expire', async () => {
     const gone = await redis.space.opened();
     const { adapter } = await redis.space.opened();
     const ids = await Promise.all([1, 2, 3].map(() => add(gone.adapter, { maxRequeues: 1 })));
@@ -24,7 +24,7 @@ describeRedis('Redis with two clients', () => {
     for (const job of taken) expect(job).toMatchObject({ requeues: 1, starts: 2, error: { code: 'lease_expired' } });
   });
 
-  it('refuses what one that was cut off says when it is back', async () => {
+  it('rejects the late calls of a client that was disconnected and comes back', async () => {
     const cut = await redis.space.opened({ commandTimeoutMs: 300 });
     const { adapter } = await redis.space.opened();
     await add(cut.adapter, { id: 'job' });
@@ -45,7 +45,7 @@ describeRedis('Redis with two clients', () => {
     expect(await cut.adapter.get('job')).toMatchObject({ state: 'done', result: 'in time', requeues: 1 });
   });
 
-  it('gives no epoch out twice when eight of them reap all the time', async () => {
+  it('never reuses an epoch when eight clients reap continuously', async () => {
     const clients = await Promise.all(Array.from({ length: 8 }, () => redis.space.opened()));
     await Promise.all(Array.from({ length: 40 }, () => add(clients[0]!.adapter, { maxRequeues: 1000, backoff: { baseMs: 0, capMs: 0 } })));
     const epochs = new Map<string, number[]>();
@@ -113,7 +113,7 @@ describeRedis('Redis with two clients', () => {
     }
   });
 
-  it('hands a job at once to one that may not use CLIENT, over the connections it has', async () => {
+  it('delivers a job at once to a user that may not run CLIENT, without opening new connections', async () => {
     await redis.server.do('acl', 'setuser', 'narrow', 'on', '>pass', '~*', '&*', '+@all', '-client');
     const { adapter } = await redis.space.opened({ url: `redis://narrow:pass@127.0.0.1:${redis.server.port}` });
     const connections = async (): Promise<number> =>

@@ -40,7 +40,7 @@ describeRedis('Redis Cluster', () => {
     return adapter;
   }
 
-  it('goes to the node that has the namespace, whichever it is asked through', async () => {
+  it('connects to the node that owns the namespace, whichever node it contacts first', async () => {
     for (const [i, server] of servers.entries()) {
       const writer = await opened(server.url, 'tenant');
       await add(writer, { id: `job-${i}`, payload: 'x'.repeat(500), dedupeKey: `key ${i}` });
@@ -61,7 +61,7 @@ describeRedis('Redis Cluster', () => {
     for (const prefix of prefixes) expect((await all(await opened(servers[2]!.url, prefix))).map(({ id }) => id)).toEqual([prefix]);
   });
 
-  it('asks the next node where the first one is not there', async () => {
+  it('tries the next node if the first one is down', async () => {
     const gone = await TcpProxy.before(servers[0]!.port);
     gone.cut();
     const adapter = await opened([gone.url, ...servers.map(({ port }) => `127.0.0.1:${port}`)].join(','), 'seeds');
@@ -76,7 +76,7 @@ describeRedis('Redis Cluster', () => {
     return asked.findIndex(({ status }) => status === 'fulfilled');
   }
 
-  it('asks the next node where the first one is there and does not answer', async () => {
+  it('tries the next node if the first one accepts connections but does not respond', async () => {
     const prefixes = Array.from({ length: 12 }, (_, i) => `frozen-${i}`);
     const owners = await Promise.all(prefixes.map(ownerOf));
     const prefix = prefixes[owners.findIndex((owner) => owner !== 0)]!;
@@ -93,7 +93,7 @@ describeRedis('Redis Cluster', () => {
       await eventually(async () => expect(await server.do('cluster', 'info')).toContain('cluster_slots_ok:16384'));
   });
 
-  it('refuses while the namespace moves to another node, has done nothing of that, and follows it', async () => {
+  it('rejects calls without applying them while the namespace moves to another node, and then follows it', async () => {
     const adapter = await opened(servers[0]!.url, 'moving');
     const slot = Number(await servers[0]!.do('cluster', 'keyslot', '{moving}:fmt'));
     const ids = await Promise.all(servers.map((server) => server.do('cluster', 'myid')));

@@ -15,7 +15,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
   it.each([
     ['ZREM', (key: string, id: string) => ['zrem', key, id]],
     ['DEL', (key: string) => ['del', key]],
-  ])('gives running jobs their lease again that was lost by %s, for no longer than a lease', async (_, damage) => {
+  ])('restores the leases of running jobs that were lost by %s, for at most one lease duration', async (_, damage) => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { id: 'dead' });
     await add(adapter, { id: 'living' });
@@ -36,7 +36,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
       (key: string) => ['zadd', key, Date.now() + 600_000, 'a', Date.now() + 600_000, 'b'],
     ],
     ["is another program's", (key: string) => ['set', key, 'x']],
-  ])('goes on with a rate although what it has counted %s', async (_, damage) => {
+  ])('keeps serving a rate-limited queue although its counter %s', async (_, damage) => {
     const { adapter } = await redis.space.opened();
     await redis.server.do(...damage(redis.space.key('begun:default')));
     await Promise.all(Array.from({ length: 6 }, () => add(adapter)));
@@ -44,7 +44,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     for (let round = 0; round < 3; round++) expect(await adapter.claim(claim)).toHaveLength(2);
   });
 
-  it('makes ready jobs claimable again whose stream was deleted, and lets the running ones end', async () => {
+  it('makes ready jobs claimable again after their stream was deleted, and lets running jobs finish', async () => {
     const { adapter } = await redis.space.opened();
     const ids = await Promise.all([1, 2, 3, 4].map((n) => add(adapter, { id: `job-${n}`, ...(n === 4 && { priority: 9 }) })));
     const [running] = await take(adapter);
@@ -64,7 +64,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     await adapter.ack(running!);
   });
 
-  it('does not hand a running job out again when the group was made again, and gives it back to its process', async () => {
+  it('does not redeliver a running job after the consumer group was recreated, and reassigns it to its process', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { id: 'running' });
     const [running] = await take(adapter);
@@ -81,7 +81,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect((await adapter.get('running'))?.state).toBe('done');
   });
 
-  it('goes on to find jobs behind those of other types when the group was made again', async () => {
+  it('still finds jobs behind those of other types after the consumer group was recreated', async () => {
     const { adapter } = await redis.space.opened();
     const claim = { queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS, types: ['mail'] };
     for (const type of ['video', 'mail', 'mail']) await add(adapter, { type });
@@ -95,7 +95,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     for (const job of [first!, second!]) await adapter.ack(job);
   });
 
-  it('goes on after all was flushed, says so, and serves waiting claims', async () => {
+  it('continues after all keys were flushed, reports that, and serves waiting claims', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter);
     const [lost] = await take(adapter);
@@ -108,7 +108,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect(await adapter.counts()).toMatchObject({ ready: 0, active: 1 });
   });
 
-  it('passes over entries of jobs that are not there, and clears them away', async () => {
+  it('skips and removes the entries of jobs that do not exist', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { id: 'first' });
     for (let i = 0; i < 2500; i += 500) {
@@ -124,7 +124,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect(await redis.server.do('xlen', redis.space.key('s:default:5'))).toBe(2);
   });
 
-  it('makes every index again from the hashes when a process starts, and counts right', async () => {
+  it('rebuilds every index from the hashes when a process starts, with correct counts', async () => {
     const first = await redis.space.opened();
     for (const id of ['ready-1', 'ready-2', 'active', 'done', 'dead', 'cancelled'])
       await add(first.adapter, { id, priority: id.startsWith('ready') ? 5 : 9 });
@@ -146,7 +146,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     await adapter.ack(active!);
   });
 
-  it('forgets a job whose hash was deleted', async () => {
+  it('drops a job whose hash was deleted', async () => {
     const first = await redis.space.opened();
     for (const id of ['gone', 'there']) await add(first.adapter, { id, payload: 'x'.repeat(1000) });
     await redis.server.do('del', redis.space.key('j:gone'));
@@ -157,7 +157,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect((await take(adapter, 5)).map(({ id }) => id)).toEqual(['there']);
   });
 
-  it('refuses jobs of another format, and changes nothing of them', async () => {
+  it('rejects a namespace in another format, and changes nothing in it', async () => {
     const first = await redis.space.opened();
     await add(first.adapter);
     await first.adapter.close();
@@ -167,7 +167,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect(await redis.server.do('hget', redis.space.key('fmt'), 'version')).toBe('1');
   });
 
-  it('stops writing among jobs of another format that came while it ran, and goes on when they have gone', async () => {
+  it('stops writing if the format changes while it runs, and resumes when the format is restored', async () => {
     const { adapter } = await redis.space.opened();
     await redis.server.do('hset', redis.space.key('fmt'), 'version', '99');
     await eventually(() => expect(adapter.health()).toMatchObject({ writable: false, reason: expect.stringContaining('format 99') }));
@@ -177,7 +177,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     await add(adapter);
   });
 
-  it('makes indexes again beside keys that are no jobs, whatever they are called', async () => {
+  it('rebuilds indexes despite keys that are not jobs, whatever their names', async () => {
     const first = await redis.space.opened();
     await add(first.adapter, { id: 'job' });
     await first.adapter.close();
@@ -188,7 +188,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect(await redis.server.do('get', redis.space.key('j:zzz'))).toBe('foreign');
   });
 
-  it('finds waiting jobs again whose list of streams was deleted, although one was made anew', async () => {
+  it('finds waiting jobs again after their list of streams was deleted, even if a new list was created', async () => {
     const { adapter } = await redis.space.opened();
     for (const priority of [1, 5]) await add(adapter, { id: `job-${priority}`, priority });
     await redis.server.do('del', redis.space.key('lanes'));
@@ -201,7 +201,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     });
   });
 
-  it('goes on with all others when other keys have taken the place of a job and a stream, and lets new processes in', async () => {
+  it('keeps serving other jobs and admitting new processes when foreign keys have replaced a job and a stream', async () => {
     const { adapter } = await redis.space.opened();
     for (const id of ['first', 'taken', 'last']) await add(adapter, { id });
     await add(adapter, { id: 'astray', queue: 'other', priority: 7 });
@@ -220,7 +220,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     expect(later.health()).toMatchObject({ state: 'open' });
   });
 
-  it('takes nothing of a batch when one of its streams is another key, of a known priority or a new one (R12)', async () => {
+  it('stores no job of a batch if a foreign key has replaced one of its streams, for a known or a new priority (R12)', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { priority: 9 });
     await drain(adapter);
@@ -236,7 +236,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
   it.each([
     ['new ids', {}],
     ['given ids, one of them delayed', { id: 'later', delayMs: 60_000 }],
-  ])('takes none of the jobs that come together when one of their streams is another key: %s', async (_, fields) => {
+  ])('stores none of the jobs that are enqueued together if a foreign key has replaced one of their streams: %s', async (_, fields) => {
     const { adapter } = await redis.space.opened();
     await redis.server.do('lpush', redis.space.key('s:default:7'), 'foreign');
     const together = await Promise.allSettled([add(adapter, fields), add(adapter, { priority: 7 })]);

@@ -12,7 +12,7 @@ describeRedis('the hash of a job', () => {
     ['a job with a key', { dedupeKey: 'one' }],
   ] as const;
 
-  it.each(ways)('says when %s came, whatever was done with it since', async (_, fields) => {
+  it.each(ways)('keeps the creation time of %s, whatever happens to it later', async (_, fields) => {
     const { adapter } = await redis.space.opened();
     const before = Date.now();
     const id = await add(adapter, { ...fields, maxAttempts: 1 });
@@ -30,7 +30,7 @@ describeRedis('the hash of a job', () => {
   });
 
   it.each([100, 3_600_000].flatMap((backMs) => ways.map(([name, fields]) => [name, backMs, fields] as const)))(
-    'says when %s came although the clock was set back by %i ms before',
+    'has the creation time of %s although the clock was set back by %i ms earlier',
     async (_, backMs, fields) => {
       const { adapter } = await redis.space.opened();
       await add(adapter);
@@ -55,7 +55,7 @@ describeRedis('the hash of a job', () => {
     }
     const damage = () => redis.server.do('hdel', redis.space.key(`j:${damaged}`), 'new');
 
-    it('holds up no other that is due', async () => {
+    it('does not block other jobs that are due', async () => {
       const adapter = await three({ delayMs: 1 });
       await damage();
       const taken: string[] = [];
@@ -65,7 +65,7 @@ describeRedis('the hash of a job', () => {
       });
     });
 
-    it('holds up no other that ends', async () => {
+    it('does not block other jobs from finishing', async () => {
       const adapter = await three();
       const jobs = await take(adapter, 3);
       await damage();
@@ -73,7 +73,7 @@ describeRedis('the hash of a job', () => {
       expect(ends.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
     });
 
-    it('holds up no other that is reaped', async () => {
+    it('does not block other jobs from being reaped', async () => {
       const adapter = await three();
       await take(adapter, 3, 1);
       await damage();
@@ -84,7 +84,7 @@ describeRedis('the hash of a job', () => {
     });
   });
 
-  it('does not run again, finished, because its state was deleted', async () => {
+  it('does not make a finished job run again because its state was deleted', async () => {
     const { adapter } = await redis.space.opened();
     const id = await add(adapter);
     await drain(adapter);
@@ -93,7 +93,7 @@ describeRedis('the hash of a job', () => {
     expect(await take(adapter)).toEqual([]);
   });
 
-  it('begins a delay again once, however often it is repaired, where the clock was set back', async () => {
+  it('restarts a delay only once after the clock was set back, however often it is repaired', async () => {
     const { adapter } = await redis.space.opened();
     const id = await add(adapter, { delayMs: 60_000 });
     const aheadMs = Date.now() + 30_000;
@@ -108,7 +108,7 @@ describeRedis('the hash of a job', () => {
     expect(await repaired()).toBe(due);
   });
 
-  it('sends no large payload for a list in brief', async () => {
+  it('is listed in brief form without transferring a large payload', async () => {
     const { adapter } = await redis.space.opened();
     const payload = 'x'.repeat(100_000);
     await adapter.enqueue(Array.from({ length: 10 }, (_, n) => newJob({ payload, delayMs: n % 2 })));
@@ -119,7 +119,7 @@ describeRedis('the hash of a job', () => {
     expect((await sent()) - before).toBeLessThan(payload.length);
   });
 
-  it('is not forgotten with a finished job of its id whose own was deleted', async () => {
+  it('is not pruned in place of a finished job with the same ID whose hash was deleted', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { id: 'again' });
     await drain(adapter);
@@ -132,7 +132,7 @@ describeRedis('the hash of a job', () => {
     expect(await take(adapter)).toMatchObject([{ id: 'again' }]);
   });
 
-  it.each(ways)('holds the longest names and numbers of %s in small values', async (_, fields) => {
+  it.each(ways)('stores the longest names and numbers of %s in small values', async (_, fields) => {
     const { adapter } = await redis.space.opened();
     const queue = 'q'.repeat(64);
     const long = {

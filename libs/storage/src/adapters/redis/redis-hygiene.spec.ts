@@ -15,7 +15,7 @@ describeRedis('Redis after many jobs', () => {
     return [...stats.matchAll(SENT)].reduce((sum, [, , calls]) => sum + Number(calls), 0);
   }
 
-  it('has as many pending entries as running jobs, whatever became of the others', async () => {
+  it('has as many pending entries as running jobs, however the other jobs ended', async () => {
     const { adapter } = await redis.space.opened();
     for (let round = 0; round < 20; round++) {
       await adapter.enqueue(Array.from({ length: 100 }, () => newJob({ backoff: { baseMs: 0, capMs: 0 } })));
@@ -42,7 +42,7 @@ describeRedis('Redis after many jobs', () => {
     expect(await redis.server.do('xlen', redis.space.key('s:default:5'))).toBe(0);
   });
 
-  it('keeps a stream no larger than what runs and waits, although one job of every thousand runs for ever', async () => {
+  it('keeps a stream no larger than its running and waiting jobs, although one job in a thousand runs forever', async () => {
     const { adapter } = await redis.space.opened();
     const running: string[] = [];
     for (let round = 0; round < 40; round++) {
@@ -56,7 +56,7 @@ describeRedis('Redis after many jobs', () => {
     expect(bytes).toBeLessThan((running.length + 2) * NODE_BYTES);
   });
 
-  it('sends at most 20 commands a second while nothing happens, claims that wait included', async () => {
+  it('sends at most 20 commands a second while idle, including waiting claims', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter);
     await take(adapter);
@@ -94,7 +94,7 @@ describeRedis('Redis after many jobs', () => {
     await next.adapter.ack(job!);
   });
 
-  it('writes an RDB that can be loaded again, entries deleted from the middle included', async () => {
+  it('writes an RDB file that can be loaded again, even after entries were deleted from the middle of a stream', async () => {
     const { adapter } = await redis.space.opened();
     await adapter.enqueue(Array.from({ length: 1000 }, (_, i) => newJob({ id: `job-${i}` })));
     const jobs = await take(adapter, 600);
@@ -107,7 +107,7 @@ describeRedis('Redis after many jobs', () => {
     await adapter.ack(jobs[1]!);
   });
 
-  it('drops a stream that was not used for long, and makes it again when a job comes', async () => {
+  it('drops a stream that has been unused for a long time, and recreates it when a job arrives', async () => {
     const { adapter } = await redis.space.opened();
     await adapter.close();
     await redis.server.do('xgroup', 'create', redis.space.key('s:old:5'), 'orchd', '0', 'mkstream');
@@ -120,7 +120,7 @@ describeRedis('Redis after many jobs', () => {
     expect(await next.adapter.claim({ queue: 'old', limit: 1, owner: 'test', leaseMs: 60_000 })).toHaveLength(1);
   });
 
-  it('hands out large jobs in replies of a megabyte, each once and in order, however many ask together', async () => {
+  it('delivers large jobs in replies of a megabyte, each once and in order, however many claims run together', async () => {
     const { adapter } = await redis.space.opened();
     const ids = Array.from({ length: 40 }, (_, i) => `job-${10 + i}`);
     for (const id of ids) await add(adapter, { id, payload: 'x'.repeat(500_000) });
@@ -135,7 +135,7 @@ describeRedis('Redis after many jobs', () => {
     await redis.server.do('config', 'set', 'client-output-buffer-limit', 'normal 0 0 0');
   });
 
-  it('lists large jobs in replies of a megabyte, however many ask together', async () => {
+  it('lists large jobs in replies of a megabyte, however many calls run together', async () => {
     const { adapter } = await redis.space.opened();
     const ids = Array.from({ length: 40 }, (_, i) => `job-${10 + i}`);
     for (const id of ids) await add(adapter, { id, payload: 'x'.repeat(500_000) });

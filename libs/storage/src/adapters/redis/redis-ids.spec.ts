@@ -12,7 +12,7 @@ describeRedis('Redis and the order of ids', () => {
     return (await redis.server.do('zrange', redis.space.key('ids'), 0, -1)) as string[];
   }
 
-  it('lists ids of any kind that come in any order, and go in any order', async () => {
+  it('lists IDs of any kind that are added and removed in any order', async () => {
     const { adapter } = await redis.space.opened();
     const random = seededRandom(5);
     const below = (end: number): number => Math.floor(random() * end);
@@ -40,7 +40,7 @@ describeRedis('Redis and the order of ids', () => {
     expect(await chunks()).toEqual(['']);
   });
 
-  it('keeps ids that come in order in full chunks', async () => {
+  it('keeps IDs that arrive in order in full chunks', async () => {
     const { adapter } = await redis.space.opened();
     for (let i = 0; i < 10; i++) await adapter.enqueue(Array.from({ length: 100 }, () => newJob()));
     for (let i = 0; i < 200; i++) await add(adapter);
@@ -52,7 +52,7 @@ describeRedis('Redis and the order of ids', () => {
     expect(await all(adapter)).toHaveLength(1200);
   });
 
-  it('splits the chunk that ids come into from behind, as of processes whose clocks differ', async () => {
+  it('splits a chunk that receives IDs in descending order, as from processes whose clocks differ', async () => {
     const { adapter } = await redis.space.opened();
     for (let i = 0; i < 400; i++) await add(adapter, { id: `job-${String(1000 - i)}` });
     for (const start of await chunks()) expect(await redis.server.do('llen', redis.space.key(`i:${start}`))).toBeLessThanOrEqual(CHUNK);

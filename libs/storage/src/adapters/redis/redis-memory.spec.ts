@@ -4,7 +4,7 @@ import { describeRedis } from './redis-server.fixture.js';
 
 const LARGE = 'x'.repeat(10_000);
 
-describeRedis('Redis that is full', () => {
+describeRedis('a full Redis', () => {
   const redis = useRedis('test', '--maxmemory', '3mb', '--maxmemory-policy', 'noeviction');
 
   /** Enqueues until a job is rejected, and resolves with the accepted ids. */
@@ -18,7 +18,7 @@ describeRedis('Redis that is full', () => {
     }
   }
 
-  it('refuses new jobs with storage_full, and lets all others be worked off', async () => {
+  it('rejects new jobs with storage_full, and lets the existing ones be processed', async () => {
     const { adapter } = await redis.space.opened();
     const early = [
       await add(adapter, { priority: 9 }),
@@ -47,7 +47,7 @@ describeRedis('Redis that is full', () => {
     await add(adapter, { payload: LARGE });
   });
 
-  it('can be opened to be worked off', async () => {
+  it('can be opened so that its jobs can be processed', async () => {
     const first = await redis.space.opened();
     const ids = await fill(first.adapter);
     await first.adapter.close();
@@ -57,7 +57,7 @@ describeRedis('Redis that is full', () => {
     expect((await drain(adapter)).sort()).toEqual([...ids].sort());
   });
 
-  it('takes a batch whole or not at all', async () => {
+  it('accepts a batch completely or not at all', async () => {
     const { adapter } = await redis.space.opened();
     let taken = 0;
     for (let refused = false; !refused;) {
@@ -72,7 +72,7 @@ describeRedis('Redis that is full', () => {
     expect((await all(adapter)).length).toBe(taken);
   });
 
-  it('is not opened while it throws jobs away instead', async () => {
+  it('is not opened while it is configured to evict keys', async () => {
     await redis.server.do('config', 'set', 'maxmemory-policy', 'allkeys-lru');
     const { adapter } = await redis.space.adapter();
     await expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable', message: expect.stringContaining('allkeys-lru') });
@@ -82,7 +82,7 @@ describeRedis('Redis that is full', () => {
     await add(adapter);
   });
 
-  it('is not opened while it throws jobs away, and left when it begins to, also where CONFIG is forbidden', async () => {
+  it('is not opened while it evicts keys, and is no longer used once it starts to, even if CONFIG is denied', async () => {
     const policy = (name: string): Promise<unknown> => redis.server.do('config', 'set', 'maxmemory-policy', name);
     await redis.server.do('acl', 'setuser', 'narrow', 'on', '>pass', '~*', '&*', '+@all', '-config');
     const { adapter } = await redis.space.adapter({ url: `redis://narrow:pass@127.0.0.1:${redis.server.port}` });
@@ -95,7 +95,7 @@ describeRedis('Redis that is full', () => {
     await eventually(() => expect(adapter.health()).toMatchObject({ writable: false, reason: expect.stringContaining('allkeys-lru') }));
   });
 
-  it('is left at once when it is set to throw jobs away, and used again when it is set right', async () => {
+  it('stops being used as soon as eviction is turned on, and is used again when it is turned off', async () => {
     const { adapter } = await redis.space.opened();
     await redis.server.do('config', 'set', 'maxmemory-policy', 'allkeys-lru');
     await eventually(() => expect(adapter.health()).toMatchObject({ writable: false, reason: expect.stringContaining('allkeys-lru') }));

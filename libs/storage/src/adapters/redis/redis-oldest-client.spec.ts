@@ -23,7 +23,7 @@ describeRedis('Redis through ioredis 5.3', () => {
 
   it('runs jobs', () => runsAJob(redis.server.url));
 
-  it('runs jobs behind Sentinels, of which one does not answer', async () => {
+  it('runs jobs behind Sentinels, one of which does not respond', async () => {
     const monitor = `sentinel monitor jobs 127.0.0.1 ${redis.server.port} 1`;
     const sentinels = await Promise.all([1, 2].map(() => RedisServer.startSentinel(monitor)));
     try {

@@ -36,7 +36,7 @@ class FakeRedis {
 }
 
 describe('opening a Redis', () => {
-  it.each(['5.0.14', '6.0.16', '6.2.14'])('refuses version %s by its name', async (version) => {
+  it.each(['5.0.14', '6.0.16', '6.2.14'])('rejects version %s and reports that version', async (version) => {
     const fake = new FakeRedis(`# Server\r\nredis_version:${version}\r\nrun_id:abc\r\n`);
     const adapter = new RedisStorageAdapter({ url: await fake.url() });
     await expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable', message: expect.stringContaining(version) });
@@ -83,14 +83,14 @@ describe('opening a Redis', () => {
     ['redisPrefix', { prefix: 'a{b}' }],
     ['redisPrefix', { prefix: '' }],
     ['commandTimeoutMs', { commandTimeoutMs: 0 }],
-  ])('refuses a bad %s before it connects', (field, options) => {
+  ])('rejects an invalid %s before it connects', (field, options) => {
     const make = (): unknown => new RedisStorageAdapter(options);
     expect(make).toThrow(InvalidArgumentError);
     expect(make).toThrow(expect.objectContaining({ field }));
   });
 });
 
-describeRedis('opening a Redis that refuses to let in as asked', () => {
+describeRedis('opening a Redis that denies the requested access', () => {
   let server: RedisServer;
   let cluster: RedisServer;
 
@@ -110,7 +110,7 @@ describeRedis('opening a Redis that refuses to let in as asked', () => {
     ['a database that the user may not choose', () => `redis://narrow:pass@127.0.0.1:${server.port}/3`, /database 3: NOPERM/],
     ['a database other than 0 of a Cluster', () => `${cluster.url}/3`, /database 3: .*(SELECT is not allowed|DB index)/],
     ['a user that it does not know', () => `redis://nobody:pass@127.0.0.1:${server.port}`, /WRONGPASS/],
-  ])('waits, says why, and writes nothing elsewhere: %s', async (_, url, reason) => {
+  ])('waits, reports the reason, and writes nothing to another database: %s', async (_, url, reason) => {
     const adapter = new RedisStorageAdapter({ url: url() });
     const opening = expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     try {
@@ -122,7 +122,7 @@ describeRedis('opening a Redis that refuses to let in as asked', () => {
     for (const each of [server, cluster]) expect(await each.do('dbsize')).toBe(0);
   });
 
-  it('takes the database that was asked for', async () => {
+  it('uses the requested database', async () => {
     const adapter = new RedisStorageAdapter({ url: `${server.url}/3` });
     await adapter.open();
     await adapter.close();

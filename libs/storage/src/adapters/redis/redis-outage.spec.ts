@@ -16,10 +16,10 @@ function writable(adapter: RedisStorageAdapter): Promise<void> {
   return eventually(() => expect(adapter.health().reason).toBeNull());
 }
 
-describeRedis('Redis that goes away', () => {
+describeRedis('the adapter during a Redis outage', () => {
   const redis = useRedis('test', '--appendonly', 'yes', '--appendfsync', 'always');
 
-  it('declares what the server is set to promise', async () => {
+  it('declares the durability that the server is configured for', async () => {
     const { adapter } = await redis.space.adapter();
     expect(adapter.capabilities.durability).toBe('unknown');
     await adapter.open();
@@ -30,14 +30,14 @@ describeRedis('Redis that goes away', () => {
     expect(adapter.capabilities.durability).toBe('interval');
   });
 
-  it('declares what the server promises now when its log is switched off while it runs, and warns', async () => {
+  it('updates its durability and warns when the append-only file is turned off at runtime', async () => {
     const { adapter } = await redis.space.opened();
     await redis.server.do('config', 'set', 'appendonly', 'no');
     await eventually(() => expect(adapter.capabilities.durability).toBe('memory'));
     expect(redis.space.warnings).toEqual(['the durability of Redis changed']);
   });
 
-  it('waits for a Redis that is not there yet, and says so', async () => {
+  it('waits for a Redis that has not started yet, and reports that', async () => {
     const { adapter, wire } = await redis.space.adapter();
     wire.cut();
     const opening = adapter.open();
@@ -49,7 +49,7 @@ describeRedis('Redis that goes away', () => {
     expect(adapter.health()).toMatchObject({ state: 'open', writable: true, reason: null });
   });
 
-  it('ends its wait for Redis when it is closed', async () => {
+  it('stops waiting for Redis when it is closed', async () => {
     const { adapter, wire } = await redis.space.adapter();
     wire.cut();
     const opening = code(adapter.open());
@@ -59,7 +59,7 @@ describeRedis('Redis that goes away', () => {
     expect(adapter.health().state).toBe('closed');
   });
 
-  it('refuses at once while Redis is down, does nothing of it later, and goes on by itself', async () => {
+  it('rejects calls at once while Redis is down, never applies them later, and recovers by itself', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter, { id: 'held' });
     const [held] = await take(adapter);
@@ -85,7 +85,7 @@ describeRedis('Redis that goes away', () => {
     expect(redis.space.warnings).toEqual(['lost the connection to Redis', 'reconnected to Redis']);
   });
 
-  it('closes although Redis is gone, without waiting for any answer', async () => {
+  it('closes although Redis is gone, without waiting for any reply', async () => {
     // This exceeds the test's timeout, so the test fails if anything waits for a reply.
     const { adapter } = await redis.space.opened({ commandTimeoutMs: 3_600_000 });
     await add(adapter);
@@ -96,7 +96,7 @@ describeRedis('Redis that goes away', () => {
     expect(adapter.health().state).toBe('closed');
   });
 
-  it('closes although a Redis that hangs is being connected to, without waiting for its time to be up', async () => {
+  it('closes while it is connecting to a hung Redis, without waiting for the timeout', async () => {
     const { adapter } = await redis.space.adapter({ commandTimeoutMs: 3_600_000 });
     redis.server.freeze(true);
     const opening = code(adapter.open());
@@ -106,7 +106,7 @@ describeRedis('Redis that goes away', () => {
     redis.server.freeze(false);
   });
 
-  it('keeps every promise over kill -9 of a Redis that syncs always (I1-I5)', async () => {
+  it('upholds every invariant across kill -9 of a Redis that syncs every write (I1-I5)', async () => {
     const { adapter } = await redis.space.opened();
     const sent = new Set<string>();
     const enqueued = new Set<string>();
@@ -154,7 +154,7 @@ describeRedis('Redis that goes away', () => {
     });
   });
 
-  it('fails no call while its scripts are flushed again and again', async () => {
+  it('fails no call while its scripts are flushed repeatedly', async () => {
     const { adapter } = await redis.space.opened();
     let flushing = true;
     const flush = async (): Promise<void> => {
@@ -170,7 +170,7 @@ describeRedis('Redis that goes away', () => {
     for (const id of ids) expect(done).toContain(id);
   });
 
-  it('finds out that a connection is half open, and says that it does not know', async () => {
+  it('detects a half-open connection, and reports an unknown outcome', async () => {
     const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
     await add(adapter, { id: 'held' });
     const [held] = await take(adapter);
@@ -185,7 +185,7 @@ describeRedis('Redis that goes away', () => {
     expect((await adapter.get('held'))?.state).toBe('done');
   });
 
-  it('tells the last known counts while Redis hangs, and others when it is back (R14)', async () => {
+  it('returns the last known counts while Redis hangs, and fresh ones when it is back (R14)', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter);
     const counts = await adapter.counts();
@@ -197,7 +197,7 @@ describeRedis('Redis that goes away', () => {
     expect(await adapter.counts()).toEqual({ ...counts, ready: 2 });
   });
 
-  it('gives back a job that was claimed by a call whose answer got lost, without waiting for its lease', async () => {
+  it('releases a job whose claim reply was lost, without waiting for its lease to expire', async () => {
     const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
     await add(adapter, { id: 'held', priority: 9 });
     const [held] = await take(adapter);
@@ -211,7 +211,7 @@ describeRedis('Redis that goes away', () => {
     await adapter.ack(held!);
   });
 
-  it('takes a settle whose answer got lost for success when it is repeated', async () => {
+  it('accepts the repeat of a settle whose reply was lost', async () => {
     const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
     await add(adapter);
     const [job] = await take(adapter);
@@ -223,7 +223,7 @@ describeRedis('Redis that goes away', () => {
     expect(await code(adapter.ack(job!))).toBe('lease_lost');
   });
 
-  it('makes new connections when the server has become a replica, and refuses meanwhile', async () => {
+  it('reconnects when the server has become a replica, and rejects calls in the meantime', async () => {
     const { adapter } = await redis.space.opened();
     await add(adapter);
     await redis.server.do('replicaof', '127.0.0.1', '1');
@@ -234,7 +234,7 @@ describeRedis('Redis that goes away', () => {
     await add(adapter);
   });
 
-  it('refuses while another script holds Redis up, and goes on after it', async () => {
+  it('rejects calls while another script blocks Redis, and continues afterwards', async () => {
     const { adapter } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
     await add(adapter);
     await redis.server.do('config', 'set', 'busy-reply-threshold', '50');

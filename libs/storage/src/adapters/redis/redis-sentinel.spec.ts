@@ -47,7 +47,7 @@ describeRedis('Redis behind Sentinels', () => {
     });
   }
 
-  it('goes to the new master of a planned failover, though the old one still takes what is sent to it', async () => {
+  it('switches to the new master after a planned failover, although the old one still accepts commands', async () => {
     await connect().open();
     await add(adapter!, { id: 'before' });
     await eventually(async () => expect(await replica.do('EXISTS', '{orchd}:j:before')).toBe(1));
@@ -56,7 +56,7 @@ describeRedis('Redis behind Sentinels', () => {
     await goesToNewMaster();
   });
 
-  it('goes to the new master when the old one is there and does not answer', async () => {
+  it('switches to the new master when the old one accepts connections but does not respond', async () => {
     await connect().open();
     await eventually(async () => expect(await sentinels[0]!.do('SENTINEL', 'REPLICAS', 'jobs')).toHaveLength(1));
     master.freeze(true);
@@ -64,14 +64,14 @@ describeRedis('Redis behind Sentinels', () => {
     await goesToNewMaster();
   });
 
-  it('asks the next Sentinel when one is there and does not answer', async () => {
+  it('tries the next Sentinel when one accepts connections but does not respond', async () => {
     sentinels[0]!.freeze(true);
     await connect(FOR_EVER_MS).open();
     await add(adapter!);
     await adapter!.close();
   });
 
-  it('gives the password of the master to Sentinels that want one and were given none', async () => {
+  it('uses the password of the master for Sentinels that require one, if none is configured for them', async () => {
     await master.do('config', 'set', 'requirepass', 's3cret');
     const monitor = [`sentinel monitor jobs 127.0.0.1 ${master.port} 1`, 'sentinel auth-pass jobs s3cret'];
     const guarded = await RedisServer.startSentinel(...monitor, 'requirepass s3cret');
@@ -81,7 +81,7 @@ describeRedis('Redis behind Sentinels', () => {
     await add(adapter);
   });
 
-  it('closes while no Sentinel answers', async () => {
+  it('closes while no Sentinel responds', async () => {
     for (const sentinel of sentinels) sentinel.freeze(true);
     const opening = expect(connect(FOR_EVER_MS).open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     await eventually(() => expect(adapter!.health().reason).toBe('connecting to Redis'));
@@ -89,7 +89,7 @@ describeRedis('Redis behind Sentinels', () => {
     await opening;
   });
 
-  it('closes while their master does not answer', async () => {
+  it('closes while the master does not respond', async () => {
     master.freeze(true);
     const opening = expect(connect(FOR_EVER_MS).open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     await eventually(() => expect(adapter!.health().reason).toBe('connecting to Redis'));

@@ -3,7 +3,7 @@ import type { RedisAccess } from '../../../storage.settings.js';
 import { Certificates, SERVER_NAME } from '../certificates.fixture.js';
 import { accessOptions } from './access.js';
 
-describe('getting in to Redis', () => {
+describe('Redis access options', () => {
   let certificates: Certificates;
   let client: RedisAccess;
 
@@ -14,7 +14,7 @@ describe('getting in to Redis', () => {
 
   afterAll(() => certificates.remove());
 
-  it('takes certificates from files, or as texts, on one line too', () => {
+  it('accept certificates as files or as strings, even on one line', () => {
     const [ca, cert, key] = [certificates.ca, client.redisCert!, client.redisKey!].map((file) => certificates.read(file));
     const tls = { ca, cert, key, servername: SERVER_NAME };
     expect(accessOptions('rediss://h', { ...client, redisCa: certificates.ca, redisTlsName: SERVER_NAME })()).toEqual({ tls });
@@ -22,14 +22,14 @@ describe('getting in to Redis', () => {
     expect(accessOptions('rediss://h', texts)()).toEqual({ tls });
   });
 
-  it('shows to each connection the certificate that is in the file by then', () => {
+  it('give each new connection the certificate that is currently in the file', () => {
     const file = certificates.other(certificates.read(certificates.ca));
     const options = accessOptions('rediss://h', { redisCa: file });
     copyFileSync(certificates.file('server.crt'), file);
     expect(options().tls?.ca).toBe(certificates.read(certificates.file('server.crt')));
   });
 
-  it('gives the Sentinels what is theirs', () => {
+  it('give the Sentinels their own credentials and TLS settings', () => {
     const access = { redisSentinelUser: 'watcher', redisSentinelPassword: 'pw', redisSentinelTls: true, redisCa: certificates.ca };
     const sentinelTLS = { ca: certificates.read(certificates.ca) };
     const own = { sentinelUsername: 'watcher', sentinelPassword: 'pw', sentinelTLS };
@@ -47,7 +47,7 @@ describe('getting in to Redis', () => {
     ['ORCHD_REDIS_CERT', 'rediss://h', () => ({ redisKey: client.redisKey! })],
     ['ORCHD_REDIS_URL', 'redis://h', () => ({ redisCa: certificates.ca })],
     ['ORCHD_REDIS_SENTINEL_*', 'redis://h', () => ({ redisSentinelPassword: 'pw' })],
-  ])('refuses what cannot work, naming %s for %s', (field, url, access) => {
+  ])('are rejected if they cannot work, with the field %s for %s', (field, url, access) => {
     expect(() => accessOptions(url, access())).toThrow(expect.objectContaining({ code: 'invalid_argument', field }));
   });
 });

@@ -48,11 +48,11 @@ describe('parseRedisUrl', () => {
     'redis://a,,b',
     'redis://h/x',
     'redis://h/1/2',
-  ])('refuses %j', (url) => {
+  ])('rejects %j', (url) => {
     expect(() => parseRedisUrl(url)).toThrow(expect.objectContaining({ code: 'invalid_argument', field: 'redisUrl' }));
   });
 
-  it('refuses Sentinels without the name of their master', () => {
+  it('rejects Sentinels without the name of their master', () => {
     expect(() => parseRedisUrl('redis+sentinel://h')).toThrow(expect.objectContaining({ field: 'redisUrl' }));
   });
 

@@ -38,13 +38,13 @@ describe('the durability class of a Redis', () => {
 });
 
 describe('the settings of a Redis', () => {
-  it('come from CONFIG alone where that tells all', async () => {
+  it('come from CONFIG alone if it returns all of them', async () => {
     const redis = server(CONFIG);
     const { settings, mayUseConfig } = await readSettings(redis, true);
     expect([durabilityOf(settings), mayUseConfig, redis.asked]).toEqual(['fsync', true, ['config']]);
   });
 
-  it('come from INFO where CONFIG is refused, which is not asked again', async () => {
+  it('come from INFO if CONFIG is denied, and CONFIG is not tried again', async () => {
     const redis = server(null, '# Memory\r\nmaxmemory_policy:allkeys-lru\r\n# Persistence\r\naof_enabled:1\r\n');
     const { settings, mayUseConfig } = await readSettings(redis, true);
     expect([durabilityOf(settings), mayUseConfig]).toEqual(['unknown', false]);
@@ -53,7 +53,7 @@ describe('the settings of a Redis', () => {
     expect(redis.asked).toEqual(['config', 'info', 'info']);
   });
 
-  it('come from INFO where CONFIG leaves them out', async () => {
+  it('come from INFO if CONFIG omits them', async () => {
     const { settings } = await readSettings(server(CONFIG.slice(0, 6), 'maxmemory_policy:allkeys-lfu\r\naof_enabled:0\r\n'), true);
     expect(durabilityOf(settings)).toBe('fsync');
     expect(() => assertNoEviction(settings)).toThrow(/allkeys-lfu/);
