@@ -64,7 +64,7 @@ describe('header fields and URLs larger than 16 KiB', () => {
   it.each([
     ['a field', `GET /stats HTTP/1.1\r\nHost: x\r\nX-Long: ${'a'.repeat(20_000)}\r\n\r\n`],
     ['many fields', `GET /stats HTTP/1.1\r\nHost: x\r\n${'X-Many: a\r\n'.repeat(3000)}\r\n`],
-    ['an address', `GET /jobs/${'a'.repeat(20_000)} HTTP/1.1\r\nHost: x\r\n\r\n`],
+    ['a URL', `GET /jobs/${'a'.repeat(20_000)} HTTP/1.1\r\nHost: x\r\n\r\n`],
   ])('%s: 431 and a closed connection', async (_what, bytes) => {
     expectError(await said(bytes), 431, 'headers_too_large');
   });

@@ -233,8 +233,8 @@ describe('Moving jobs from one WAL to another', () => {
   });
 
   it.each([
-    ['the folder itself', '.'],
-    ['a folder in it', 'below'],
+    ['the source directory', '.'],
+    ['a subdirectory of the source', 'below'],
   ])('rejects %s as the target', async (_, name) => {
     await expect(migrate({ from, to: { storage: 'wal', dataDir: join(from, name) } })).rejects.toMatchObject({ code: 'invalid_argument' });
   });

@@ -99,7 +99,7 @@ describe('StorageModule', () => {
 
   it.each([
     ['fails when it is closed while it waits for its storage', undefined, 'not_open'],
-    ['ends without an error when a signal comes while it waits for its storage', 'SIGINT', 'nothing'],
+    ['exits without an error when it receives a signal while it waits for its storage', 'SIGINT', 'nothing'],
   ])('%s', async (_, signal, expected) => {
     const adapter = new MemoryStorageAdapter();
     let giveUp!: () => void;

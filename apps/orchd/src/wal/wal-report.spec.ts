@@ -19,7 +19,7 @@ describe('a loss', () => {
     ['one record', { ...place, count: 1 }, '184 bytes, record 5'],
     ['several', { ...place, count: 3 }, '184 bytes, records 5 to 7'],
     ['none', { ...place, count: 0 }, '184 bytes, no record'],
-    ['nobody knows how many', place, '184 bytes, record 5 and all later ones'],
+    ['an unknown number', place, '184 bytes, record 5 and all later ones'],
     ['a whole file before it', { ...place, bytes: 0, count: 2 }, 'missing before it, records 5 to 6'],
   ])('reports its location and its records: %s', (_what, loss, text) => {
     expect(lossLine(loss)).toBe(`lost: wal-0000000001.log, offset 4280: ${text}`);

@@ -30,10 +30,10 @@ describe('the JSON of a value', () => {
     ['a typed array', new Uint8Array([1, 2])],
     ['boxed values', [new String('x'), new Number(5)]],
     ['an instance', { price: new Money() }],
-    ['an instance whose toJSON says all', [{ toJSON: () => ({ id: 1 }) }, new URL('http://a/b')]],
-    ['members with names of Object.prototype', JSON.parse('{"__proto__":{"x":1},"at":{"toJSON":1}}')],
-    ['objects of another realm', runInNewContext('({ at: new Date(0), list: [{}] })')],
-    ['one object at two places', [circular.items, circular.items].map(() => ({ a: Money.name }))],
+    ['an instance with a toJSON method', [{ toJSON: () => ({ id: 1 }) }, new URL('http://a/b')]],
+    ['members named like those of Object.prototype', JSON.parse('{"__proto__":{"x":1},"at":{"toJSON":1}}')],
+    ['objects from another realm', runInNewContext('({ at: new Date(0), list: [{}] })')],
+    ['one object that appears twice', [circular.items, circular.items].map(() => ({ a: Money.name }))],
     ['lone surrogates', 'a\ud800'],
   ])('equals that of JSON.stringify for %s', (_title, value) => {
     expect(textOf(value)).toEqual({ text: JSON.stringify(value), losses: [] });

@@ -20,7 +20,7 @@ describe('job ids', () => {
   it.each([
     ['stands still', () => AT_MS],
     ['goes back', (n: number) => AT_MS - n],
-    ['goes on', (n: number) => AT_MS + Math.floor(n / 7)],
+    ['advances', (n: number) => AT_MS + Math.floor(n / 7)],
   ])('are unique and increasing while the clock %s', (_what, wallMs) => {
     let n = 0;
     const made = ids(20_000, () => wallMs(n++));

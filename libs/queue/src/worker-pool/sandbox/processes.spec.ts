@@ -113,7 +113,7 @@ describe('A handler in a process', () => {
   it.each([
     ['words', `'is the port open?\\n{"kind":\\n'`],
     ['bytes', `Buffer.from([0xff, 0x00, 0x0a, 0xfe, 0x0a])`],
-    ['many, without an end', `'x'.repeat(65_536)`],
+    ['many bytes without a terminator', `'x'.repeat(65_536)`],
   ])('that writes %s into the pipe to its pool affects nothing else', async (_title, garbage) => {
     fixture.handler('scribbler', `import { writeSync } from 'node:fs'; export const handle = () => { writeSync(3, ${garbage}); return 1 }`);
     fixture.handler('good', `export const handle = () => 'fine'`);

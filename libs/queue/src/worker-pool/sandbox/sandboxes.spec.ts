@@ -83,7 +83,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       ['null', `null`, 'threw null'],
       ['a string', `'no luck'`, 'no luck'],
       ['an object that refers to itself', `(() => { const o = {}; o.o = o; return o })()`, 'threw [object Object]'],
-      ['an object, with a JSON.stringify of its own,', `(() => { JSON.stringify = () => 5; return { code: 7 } })()`, 'threw {"code":7}'],
+      ['an object, after replacing JSON.stringify,', `(() => { JSON.stringify = () => 5; return { code: 7 } })()`, 'threw {"code":7}'],
       ['an error with a getter that throws', `Object.defineProperty(new Error('x'), 'message', { get() { throw 1 } })`, 'threw {}'],
     ])('%s fails with a readable reason', async (_title, thrown, message) => {
       fixture.handler('bad', `export const handle = () => { throw ${thrown} }`);
@@ -118,7 +118,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       ['exits with code 0', `process.exit(0)`],
       ['exits within a promise', `new Promise(() => setImmediate(() => process.exit(7)))`],
       ['leaves a rejection unhandled', `{ Promise.reject(new Error('lost')); return new Promise(() => {}) }`],
-      ['throws out of nowhere', `new Promise(() => setImmediate(() => { throw new Error('out of nowhere') }))`],
+      ['throws an uncaught exception', `new Promise(() => setImmediate(() => { throw new Error('out of nowhere') }))`],
     ])('%s is detected at once, and is charged an attempt', async (_title, deed) => {
       // The heartbeat timeout would only detect this after ten minutes.
       fixture.handler('dying', `export const handle = () => ${deed.startsWith('{') ? deed : `{ return ${deed} }`}`, {
@@ -186,7 +186,7 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
   describe('that is silent', () => {
     it.each([
       ['in a loop', `for (;;);`],
-      ['waiting for ever', `return new Promise(() => {})`],
+      ['waiting forever', `return new Promise(() => {})`],
     ])('%s loses its job, and is terminated', async (_title, deed) => {
       const file = fixture.file('hung');
       const note = `import { existsSync, writeFileSync } from 'node:fs';`;

@@ -224,7 +224,7 @@ describePostgres("jobs in the application's transaction", () => {
 
   it.each([
     ['was given to another worker', async (job: JobRecord) => adapter.requeue(job, 'hung')],
-    ['is to be cancelled', async (job: JobRecord) => adapter.cancel(job.id)],
+    ['is being cancelled', async (job: JobRecord) => adapter.cancel(job.id)],
   ])('do not complete if the job %s, and leave the transaction usable', async (_, happen) => {
     const job = await taken();
     await happen(job);

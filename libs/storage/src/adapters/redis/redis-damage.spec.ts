@@ -32,10 +32,10 @@ describeRedis('Redis whose keys were changed by hand', () => {
 
   it.each([
     [
-      'is in the future, where the clock was set back',
+      'is in the future because the clock was set back',
       (key: string) => ['zadd', key, Date.now() + 600_000, 'a', Date.now() + 600_000, 'b'],
     ],
-    ["is another program's", (key: string) => ['set', key, 'x']],
+    ['was overwritten by another program', (key: string) => ['set', key, 'x']],
   ])('keeps serving a rate-limited queue although its counter %s', async (_, damage) => {
     const { adapter } = await redis.space.opened();
     await redis.server.do(...damage(redis.space.key('begun:default')));

@@ -19,14 +19,14 @@ function arriving(name: string, change: (job: MovedJob) => Partial<MovedJob>): M
 
 /** Faults in moving jobs from one storage to another. */
 export const movingMutations: readonly Mutation[] = [
-  arriving('a moved job begins at epoch 0 again', () => ({ epoch: 0 })),
-  arriving('a moved job is another request', () => ({ fingerprint: null })),
+  arriving('a moved job restarts at epoch 0', () => ({ epoch: 0 })),
+  arriving('a moved job loses its fingerprint', () => ({ fingerprint: null })),
   arriving('a moved job loses its dedupe key', () => ({ dedupeKey: null })),
-  arriving('a moved delay begins again by the wall clock', () => ({ delayMs: null })),
-  arriving('a moved job has just finished', ({ finishedForMs }) => ({ finishedForMs: finishedForMs === null ? null : 0 })),
-  arriving('a moved job forgets what it told', () => ({ progress: null, log: [] })),
-  movingMutation('the epoch floor stays behind', (sound) => ({ importJobs: (jobs) => sound.importJobs(jobs, 0) })),
-  movingMutation('moved jobs come in the other way round', (sound) => ({
+  arriving('a moved delay is measured by the wall clock', () => ({ delayMs: null })),
+  arriving('a moved job loses its finish time', ({ finishedForMs }) => ({ finishedForMs: finishedForMs === null ? null : 0 })),
+  arriving('a moved job loses its progress and log', () => ({ progress: null, log: [] })),
+  movingMutation('the epoch floor is not moved', (sound) => ({ importJobs: (jobs) => sound.importJobs(jobs, 0) })),
+  movingMutation('moved jobs are imported in reverse order', (sound) => ({
     importJobs: async (jobs, epochFloor) => (await sound.importJobs([...jobs].reverse(), epochFloor)).reverse(),
   })),
 ];

@@ -293,10 +293,10 @@ describe('segments on a small disk', () => {
   }
 
   it.each([
-    ['as wanted where four of them fit half the disk', 8 * 2 ** 20, 2 ** 20, 2 ** 20],
-    ['lowered where they do not', 4 * 2 ** 20, 16 * 2 ** 20, 2 ** 19],
-    ['64 KiB at least', 2 ** 18, 16 * 2 ** 20, 64 * 1024],
-    ['smaller only when asked to be', 2 ** 18, 4096, 4096],
+    ['as configured if four of them fit in half the disk', 8 * 2 ** 20, 2 ** 20, 2 ** 20],
+    ['made smaller if four of them do not fit in half the disk', 4 * 2 ** 20, 16 * 2 ** 20, 2 ** 19],
+    ['at least 64 KiB', 2 ** 18, 16 * 2 ** 20, 64 * 1024],
+    ['below 64 KiB only if configured to be', 2 ** 18, 4096, 4096],
   ])('are %s', async (_, capacity, wanted, expected) => {
     expect(await segmentBytesOn(new LogMachine(), capacity, wanted)).toBeLessThanOrEqual(expected);
     expect(await segmentBytesOn(new LogMachine(), capacity, wanted)).toBeGreaterThan(expected - 64);

@@ -14,7 +14,7 @@ async function marked(...markers: MigratedMarker[]): Promise<LogMachine> {
 
 describe('the marker of a directory whose jobs were migrated', () => {
   it.each([
-    ['begun', [BEGUN]],
+    ['started', [BEGUN]],
     ['finished', [BEGUN, FINISHED]],
   ])('survives a power cut, and prevents the directory from opening (%s)', async (_, markers) => {
     const machine = await marked(...markers);

@@ -18,7 +18,7 @@ describe('segment header', () => {
   it.each([
     ['zeroes', Buffer.alloc(HEADER_BYTES)],
     ['an empty file', Buffer.alloc(0)],
-    ['a block cut short', encodeHeader(HEADER).subarray(0, HEADER_BYTES - 1)],
+    ['a truncated block', encodeHeader(HEADER).subarray(0, HEADER_BYTES - 1)],
   ])('does not mistake %s for a header', (_, block) => {
     expect(decodeHeader(block)).toBe('bad');
   });
