@@ -24,7 +24,7 @@ it('the release workflow publishes the package, and writes nothing in a dry run'
   expect(release.registryCalls.filter((line) => !line.startsWith('GET '))).toEqual([]);
 });
 
-describe('npm install in an empty folder', () => {
+describe('npm install in an empty directory', () => {
   it('of the branch `release` needs no build', async () => {
     const cwd = install.emptyFolder('from-branch');
     await run(cwd, 'npm', 'install', ...QUIET, '--ignore-scripts', `git+file://${repository}#release`);
@@ -60,7 +60,7 @@ it('a thread handler runs after nest build --webpack', async () => {
 });
 
 describe('the application of the README', () => {
-  it.each<Template>(['Nest 11', 'Nest 12'])('runs in a project of %s, and its tests do', async (template) => {
+  it.each<Template>(['Nest 11', 'Nest 12'])('runs in a project of %s, and so do its tests', async (template) => {
     const cwd = install.emptyFolder(template.replace(' ', '-'));
     const runner = writeNestProject(cwd, template);
     await run(cwd, 'npm', 'install', ...QUIET, release.tarball);

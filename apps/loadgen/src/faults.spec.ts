@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { runLoadgen, runUntilTimeout, withServers } from './run.fixture.js';
 
 describe('a failed submit', () => {
-  it('is repeated after a 503 with the same key and the same body', () =>
+  it('is retried after a 503 with the same key and the same body', () =>
     withServers(1, async (queue, server) => {
       server.onSubmit = ({ call }) => (call <= 3 ? { status: 503, body: { code: 'starting' } } : undefined);
 
@@ -26,7 +26,7 @@ describe('a failed submit', () => {
       expect(result.submit_s).toBeGreaterThanOrEqual(0.99);
     }));
 
-  it('is repeated after a connection that ended in the middle of the answer, and is one job', () =>
+  it('is retried after the connection closed in the middle of the response, and creates one job', () =>
     withServers(1, async (queue, server) => {
       server.onSubmit = ({ call }) => (call % 3 === 1 ? 'cut' : undefined);
 
@@ -38,7 +38,7 @@ describe('a failed submit', () => {
       expect(queue.submits.length).toBeGreaterThan(30);
     }));
 
-  it('is repeated when the server was killed and started again meanwhile', () =>
+  it('is retried when the server was killed and restarted in the meantime', () =>
     withServers(1, async (queue, server) => {
       server.onSubmit = async ({ call }) => {
         if (call % 20 !== 0) return undefined;
@@ -58,7 +58,7 @@ describe('a failed submit', () => {
     [400, 'invalid_field'],
     [413, 'too_large'],
     [500, 'internal'],
-  ])('is not repeated after %i: the run ends with 1 and names %s', (status, errorCode) =>
+  ])('is not retried after %i: the run exits with 1 and reports %s', (status, errorCode) =>
     withServers(1, async (queue, server) => {
       server.onSubmit = ({ call }) => (call > 2 ? { status, body: { code: errorCode, message: 'what is wrong' } } : undefined);
 
@@ -71,7 +71,7 @@ describe('a failed submit', () => {
     }),
   );
 
-  it('ends the other clients too when it is refused', () =>
+  it('also stops the other clients when it is rejected', () =>
     withServers(1, async (queue, server) => {
       server.onSubmit = ({ call }) => (call === 5 ? { status: 400 } : undefined);
 
@@ -82,7 +82,7 @@ describe('a failed submit', () => {
       expect(stderr).toContain('not acknowledged');
     }));
 
-  it('counts as refused when the ack has no id', () =>
+  it('counts as rejected when the ack has no ID', () =>
     withServers(1, async (_queue, server) => {
       server.onSubmit = () => ({ status: 201, body: { state: 'ready' } });
 
@@ -94,7 +94,7 @@ describe('a failed submit', () => {
 });
 
 describe('the audit', () => {
-  it('exits 1 and names the id when an acked job is gone', () =>
+  it('exits 1 and reports the ID when an acked job is gone', () =>
     withServers(1, async (queue, server) => {
       server.onStats = () => {
         queue.jobs.delete('job-7');
@@ -107,7 +107,7 @@ describe('the audit', () => {
       expect(stderr).toContain('1 acknowledged, then lost: job-7');
     }));
 
-  it('exits 1 when an acked job is gone at the time-out too', () =>
+  it('also exits 1 when an acked job is gone at the timeout', () =>
     withServers(1, async (queue, server) => {
       queue.outcome = () => ({ state: 'active' });
       server.onStats = () => {
@@ -141,7 +141,7 @@ describe('the audit', () => {
       expect(stderr).toContain('job-2');
     }));
 
-  it('exits 1 when a job that was shown as done is unfinished at the time-out', () =>
+  it('exits 1 when a job that was shown as done is unfinished at the timeout', () =>
     withServers(1, async (queue, server) => {
       server.onStats = () => {
         for (const job of queue.jobs.values()) job.state = 'active';
@@ -154,7 +154,7 @@ describe('the audit', () => {
       expect(stderr).toContain('1 reported as finished, then as unfinished: job-0');
     }));
 
-  it('asks again when a restart lies between the empty queue and an unfinished job', () =>
+  it('checks again if the server restarted between reporting an empty queue and an unfinished job', () =>
     withServers(1, async (queue, server) => {
       queue.outcome = () => ({ state: 'active' });
       let restarted = false;
@@ -176,7 +176,7 @@ describe('the audit', () => {
       expect(result).toMatchObject({ done: 3 });
     }));
 
-  it('exits 1 and names the code when a read is refused', () =>
+  it('exits 1 and reports the code when a read is rejected', () =>
     withServers(1, async (_queue, server) => {
       server.onRead = () => ({ status: 401, body: { code: 'unauthorized', message: 'no' } });
 
@@ -188,7 +188,7 @@ describe('the audit', () => {
 });
 
 describe('the ledger file', () => {
-  it('has every request before its answer, and what the audit found', () =>
+  it('records every request before its response, and the findings of the audit', () =>
     withServers(1, async (queue, server) => {
       const folder = await mkdtemp(join(tmpdir(), 'loadgen-'));
       try {

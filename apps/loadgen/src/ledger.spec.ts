@@ -9,7 +9,7 @@ function ledgerOf(jobs: number): { ledger: Ledger; entry: LedgerEntry; events: L
 }
 
 describe('Ledger', () => {
-  it('stays in doubt about a submit that was refused after an attempt of unknown outcome', () => {
+  it('stays uncertain about a submit that was rejected after an attempt with an unknown outcome', () => {
     const { ledger, entry } = ledgerOf(1);
 
     ledger.sent(entry, 0);
@@ -20,7 +20,7 @@ describe('Ledger', () => {
     expect(entry.standing).toBe('unknown');
   });
 
-  it('calls a submit refused while no attempt can have been stored', () => {
+  it('counts a submit as rejected if no attempt can have been stored', () => {
     const { ledger, entry } = ledgerOf(1);
 
     ledger.sent(entry, 0);
@@ -30,7 +30,7 @@ describe('Ledger', () => {
     expect(ledger.acked).toBe(0);
   });
 
-  it('ends every doubt with the ack', () => {
+  it('treats an ack as resolving every uncertainty', () => {
     const { ledger, entry, events } = ledgerOf(1);
 
     ledger.sent(entry, 1);
@@ -48,7 +48,7 @@ describe('Ledger', () => {
     ]);
   });
 
-  it('notices an id that two submits were given', () => {
+  it('detects an ID that two submits were given', () => {
     const { ledger } = ledgerOf(2);
 
     for (const entry of ledger.entries) ledger.ackedAs(entry, 0, { id: 'same', status: 201, state: 'ready' });

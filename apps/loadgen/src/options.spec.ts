@@ -8,7 +8,7 @@ function problems(...argv: string[]): readonly string[] {
 const URL_FLAG = ['--url', 'http://127.0.0.1:8080'];
 
 describe('parseOptions', () => {
-  it('needs an address and has a default for everything else', () => {
+  it('requires an address and has a default for everything else', () => {
     expect(parseOptions(URL_FLAG)).toEqual({
       kind: 'run',
       options: {
@@ -26,7 +26,7 @@ describe('parseOptions', () => {
     expect(problems()).toEqual(['--url is required']);
   });
 
-  it('keeps every address in order, with the path a proxy puts before the service', () => {
+  it('keeps every address in order, including the path prefix of a proxy', () => {
     const parsed = parseOptions(['--url', 'http://a:1', '--url=https://b/queue/']);
 
     expect(parsed).toMatchObject({
@@ -39,7 +39,7 @@ describe('parseOptions', () => {
     });
   });
 
-  it('takes the last of a flag that is given twice', () => {
+  it('uses the last value of a repeated flag', () => {
     expect(parseOptions([...URL_FLAG, '--jobs', '1', '--jobs', '2'])).toMatchObject({ options: { jobs: 2 } });
   });
 
@@ -76,7 +76,7 @@ describe('parseOptions', () => {
     [['--work-ms', 'Infinity'], '--work-ms must be a number from 0 to 86400000, not "Infinity"'],
     [['--ledger='], '--ledger needs a file name'],
     [['--url', 'http://user@h'], '--url must be an http or https URL without credentials, query or fragment, not "http://user@h"'],
-  ])('refuses %j with one problem', (argv, problem) => {
+  ])('rejects %j with one problem', (argv, problem) => {
     expect(problems(...URL_FLAG, ...argv)).toEqual([problem]);
   });
 });

@@ -14,7 +14,7 @@ function lines(): { written: string[]; stream: Writable } {
   return { written, stream };
 }
 
-describe('progress off a terminal', () => {
+describe('progress without a terminal', () => {
   it('is silent for two seconds, then writes a line every five', () => {
     const { written, stream } = lines();
     let now = 0;
@@ -32,7 +32,7 @@ describe('progress off a terminal', () => {
 });
 
 describe('progress on a terminal', () => {
-  it('draws a bar and gives the cursor back', () => {
+  it('draws a bar and restores the cursor', () => {
     const terminal = fakeTerminal();
     const progress = createProgress(terminal, 100, realEnvironment);
 

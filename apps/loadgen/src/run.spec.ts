@@ -23,7 +23,7 @@ describe('a run', () => {
       for (const { body } of queue.submits) expect(JSON.parse(body)).toEqual({ work_ms: 7.5, fail_prob: 0.2, hang_prob: 0.01 });
     }));
 
-  it('sums retried and requeued from its own jobs, a last failure not counted as a retry', () =>
+  it('sums retried and requeued over its own jobs, and does not count a final failure as a retry', () =>
     withServers(1, async (queue, server) => {
       queue.enqueue('of-somebody-else').job.attempts = 100;
       const outcomes = [
@@ -39,7 +39,7 @@ describe('a run', () => {
       expect(result).toMatchObject({ done: 2, dead: 2, retried: 2 + 4 + 3, requeued: 12, completion_pct: 50 });
     }));
 
-  it.each(['ready', 'delayed', 'active'])('lets the clock run while a job is %s, up to the first poll without one', (state) =>
+  it.each(['ready', 'delayed', 'active'])('keeps the clock running while a job is %s, until the first poll that finds none', (state) =>
     withServers(1, async (queue, server) => {
       queue.outcome = (n) => ({ state: n === 1 ? state : 'done' });
       let pollsWithAll = 0;
@@ -58,7 +58,7 @@ describe('a run', () => {
     }),
   );
 
-  it('never has a second /stats request under way at a server that answers slowly', () =>
+  it('never has two /stats requests in flight to a slow server', () =>
     withServers(1, async (queue, server) => {
       queue.outcome = () => ({ state: 'active' });
       let open = 0;
@@ -77,7 +77,7 @@ describe('a run', () => {
       expect(most).toBe(1);
     }));
 
-  it('exits 2 at the time-out when every acked id still exists', () =>
+  it('exits 2 at the timeout when every acked ID still exists', () =>
     withServers(1, async (queue, server) => {
       queue.outcome = (n) => ({ state: n === 3 ? 'active' : 'done', attempts: 1 });
 
@@ -89,7 +89,7 @@ describe('a run', () => {
       expect(stderr).toContain('1 not finished yet: job-3');
     }));
 
-  it('says so at the time-out when it was jobs of others that it waited for', () =>
+  it('reports at the timeout that it was waiting for the jobs of other clients', () =>
     withServers(1, async (queue, server) => {
       queue.jobs.set('foreign', { id: 'foreign', state: 'ready', attempts: 0, requeues: 0, max_requeues: 10 });
 
@@ -109,7 +109,7 @@ describe('a run', () => {
       expect(stderr).toContain('timed out');
     }));
 
-  it('exits 2 at the time-out when no server was ever there', async () => {
+  it('exits 2 at the timeout when no server was ever reachable', async () => {
     let url = '';
     await withServers(1, async (_queue, server) => {
       url = server.url;
@@ -156,7 +156,7 @@ describe('a run', () => {
       expect(queue.submits).toHaveLength(0);
     }));
 
-  it('refuses bad flags with 78, each by its name, before it sends anything', () =>
+  it('exits 78 and reports each invalid flag before it sends anything', () =>
     withServers(1, async (queue, server) => {
       const { code, stdout, stderr } = await runLoadgen(['--url', server.url, '--jobs', 'many', '--fail-prob', '2', '--nope', '1']);
 
@@ -166,7 +166,7 @@ describe('a run', () => {
       expect(queue.submits).toHaveLength(0);
     }));
 
-  it('refuses a ledger file that cannot be opened with 78', () =>
+  it('exits 78 if the ledger file cannot be opened', () =>
     withServers(1, async (queue, server) => {
       const { code, stderr } = await runLoadgen(['--url', server.url, '--ledger', '/no-such-folder/ledger']);
 
@@ -187,7 +187,7 @@ describe('two addresses of one shared queue', () => {
       expect(two.answered.submits).toBeGreaterThan(50);
     }));
 
-  it('stand in for each other when one is killed for good', () =>
+  it('replace each other when one is killed permanently', () =>
     withServers(2, async (queue, one, two) => {
       one.onSubmit = async (): Promise<'silence'> => {
         await one.kill();
@@ -203,7 +203,7 @@ describe('two addresses of one shared queue', () => {
       expect(queue.jobs.size).toBe(100);
     }));
 
-  it('must both find the queue empty while both answer', () =>
+  it('must both report an empty queue while both respond', () =>
     withServers(2, async (queue, one, two) => {
       queue.outcome = () => ({ state: 'active' });
       one.onStats = () => ({ status: 200, body: { ready: 0, delayed: 0, active: 0 } });
@@ -219,7 +219,7 @@ describe('two addresses of one shared queue', () => {
       expect(one.answered.reads + two.answered.reads).toBe(10);
     }));
 
-  it('prove nothing undone while one of them is silent', () =>
+  it('report no job as undone while one of them does not respond', () =>
     withServers(2, async (queue, one, two) => {
       await two.kill();
       queue.outcome = () => ({ state: 'active' });
