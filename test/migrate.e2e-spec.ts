@@ -99,7 +99,7 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     await migrate('--from', `wal:${dataDir}`, ...target());
     const refused = orchd.launch({ dataDir });
     expect(await refused.exited).toEqual({ code: 78, signal: null });
-    expect(refused.stderr).toMatch(/^orchd: .* is marked MIGRATED: its jobs were moved to redis:.*--force, or force: true\)\n$/);
+    expect(refused.stderr).toMatch(/^orchd: .* is marked MIGRATED: its jobs were moved to redis:.*--force or force: true\)\n$/);
     const forced = await orchd.start({ dataDir, flags: [...API, '--force'] });
     expect(await listAll(forced)).toHaveLength(before.size);
   });

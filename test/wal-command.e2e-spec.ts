@@ -269,7 +269,7 @@ describe('a directory that orchd wal cannot use', () => {
     for (const dir of [join(empty, 'none'), empty, file]) {
       const { code, stdout, stderr } = await wal(command, dir, ...target(command));
       expect({ code, stdout }).toEqual({ code: 78, stdout: '' });
-      expect(stderr).toMatch(new RegExp(`^orchd: dir: ${dir} (is|holds) .*\n$`));
+      expect(stderr).toMatch(new RegExp(`^orchd: dir: ${dir} (does not exist|is not a directory|contains no log: .*)\n$`));
     }
     expect(readdirSync(empty)).toEqual([]);
   });

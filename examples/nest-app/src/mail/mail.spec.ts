@@ -39,7 +39,7 @@ describe('mail', () => {
     expect(mailer.sent).toEqual(['ada@example.org: Welcome']);
   });
 
-  it('is sent when the mail server is back, without waiting for the time that takes', async () => {
+  it('is retried until the mail server is back, without real waiting', async () => {
     mailer.failures = 5;
     const start = orchd.clock.wallMs();
     const job = await orchd.waitFor(await mail.welcome('ada@example.org'));
@@ -47,7 +47,7 @@ describe('mail', () => {
     expect(orchd.clock.wallMs() - start).toBe(1000 + 2000 + 4000 + 8000 + 16_000);
   });
 
-  it('is given up at once when there is no such address', async () => {
+  it('is discarded immediately if the address does not exist', async () => {
     expect(await orchd.waitFor(await mail.welcome('ada'))).toMatchObject({ state: 'dead', error: { code: 'discarded' } });
   });
 
@@ -61,7 +61,7 @@ describe('mail', () => {
     expect(mailer.sent).toEqual(['ada@example.org: Are you still there?']);
   });
 
-  it('is all worked off in the end', async () => {
+  it('has no unfinished jobs after a drain', async () => {
     mailer.failures = 3;
     for (const name of ['ada', 'bob', 'eve']) await mail.remindLater(`${name}@example.org`);
     expect(await orchd.drain({ delayed: true })).toMatchObject({ ready: 0, delayed: 0, done: 3 });
