@@ -1,5 +1,5 @@
 import { OrchdError, systemClock, type StorageCapabilities, type StorageHealth, type StorageState } from '../../contract/index.js';
-import type { JobEntry, JobEvent, JobTable, StandaloneEntry } from '../../job-table/index.js';
+import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import {
   LOCAL_CAPABILITIES,
   type Journal,
@@ -126,43 +126,49 @@ export class FolderJournal implements Journal {
     const record = encodeEvent(event);
     const batch = this.#open.append(record);
     const entry = standaloneEntryOf(this.#table, event);
-    return entry === undefined ? batch : afterDurable(batch, () => this.#register(entry, batch.segment, Buffer.byteLength(record)));
+    if (entry === undefined) return batch;
+    const receipt = afterDurable(batch, () => this.#register(entry, batch.segment, Buffer.byteLength(record)));
+    // No caller waits for an outcome that follows a requeue, and the log reports its own failures.
+    receipt.durable().catch(() => undefined);
+    return receipt;
   }
 
   appendJobs(entries: readonly JobEntry[]): WriteReceipt {
     const { jobs } = this.#table;
+    const records: string[] = [];
+    const fresh: JobEntry[] = [];
+    const others: [entry: JobEntry | StandaloneEntry, recordBytes: number][] = [];
     let bytes = 0;
-    const records = entries.map((entry) => {
+    for (const entry of entries) {
       const record = encodeJob(entry);
+      records.push(record);
       bytes += entry.recordBytes = recordBytes(entry, record);
-      return record;
-    });
-    const values = entries
-      .filter((entry) => jobs.families.find(entry) !== undefined)
-      .flatMap((entry) => jobs.families.find(entry)!.values())
-      .map((entry) => {
-        const record = encodeEvent(entry.toEvent());
-        const size = Buffer.byteLength(record);
-        records.push(record);
+      // Only a job with a unique key can be replaced.
+      const holder = entry.keys?.unique === undefined ? undefined : jobs.get(entry.id);
+      if (holder === undefined) fresh.push(entry);
+      else others.push([holder, entry.recordBytes]);
+      const family = jobs.families.find(entry);
+      if (family === undefined) continue;
+      for (const value of family.values()) {
+        const valueRecord = encodeEvent(value.toEvent());
+        const size = Buffer.byteLength(valueRecord);
+        records.push(valueRecord);
+        others.push([value, size]);
         bytes += size;
-        return { entry, size };
-      });
-    // Only a job with a unique key can be replaced. The replacement is applied immediately, so a full disk must not reject it later.
-    const replaced = new Map(entries.filter(({ id, keys }) => keys?.unique && jobs.get(id)).map((copy) => [copy, jobs.get(copy.id)!]));
-    const batch = this.#open.append(records, replaced.size === 0 ? 'enqueue' : 'settle', bytes);
-    return afterDurable(batch, () => {
-      for (const entry of entries) {
-        const holder = replaced.size === 0 ? undefined : replaced.get(entry);
-        if (holder === undefined) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
-        else if (jobs.get(holder.id) === holder) this.#compactor!.replace(holder, batch.segment, entry.recordBytes);
       }
-      for (const { entry, size } of values) this.#register(entry, batch.segment, size);
+    }
+    // A replacement is applied immediately, so a full disk must not reject it later.
+    const batch = this.#open.append(records, fresh.length === entries.length ? 'enqueue' : 'settle', bytes);
+    return afterDurable(batch, () => {
+      for (const entry of fresh) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
+      for (const [entry, size] of others) this.#register(entry, batch.segment, size);
     });
   }
 
   /** Call this once the new record is durable. Until then, the previous record keeps its segment alive. */
-  #register(entry: StandaloneEntry, segment: number, recordBytes: number): void {
-    if (!entry.isDeleted) this.#compactor!.replace(entry, segment, recordBytes);
+  #register(entry: JobEntry | StandaloneEntry, segment: number, recordBytes: number): void {
+    const isLive = entry instanceof JobEntry ? this.#table.jobs.get(entry.id) === entry : !entry.isDeleted;
+    if (isLive) this.#compactor!.replace(entry, segment, recordBytes);
   }
 
   flushed(): Promise<void> | null {
@@ -297,8 +303,6 @@ export class FolderJournal implements Journal {
 /** Returns a receipt that runs `callback` before it reports the batch as durable. */
 function afterDurable(batch: WriteReceipt, callback: () => void): WriteReceipt {
   const durable = batch.durable().then(callback);
-  // Some callers never wait for the receipt, and the log reports its own failures.
-  durable.catch(() => undefined);
   return { written: () => batch.written(), durable: () => durable };
 }
 
