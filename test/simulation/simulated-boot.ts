@@ -4,6 +4,7 @@ import type { ManualClock } from '@orchd/storage/testing';
 import { WalStorageAdapter } from '@orchd/storage/wal';
 import { MemoryFileSystem } from '../../libs/storage/src/adapters/wal/log/memory-file-system.fixture.js';
 import type { MemoryDisk } from '../../libs/storage/src/adapters/wal/log/memory-disk.fixture.js';
+import type { SimulatedComposition, Task } from './simulated-composition.js';
 import type { SimulatedLedger } from './simulated-ledger.js';
 
 const WORKERS = 4;
@@ -16,6 +17,7 @@ export interface Surroundings {
   readonly clock: ManualClock;
   readonly random: () => number;
   readonly ledger: SimulatedLedger;
+  readonly composition: SimulatedComposition;
   readonly segmentBytes: number;
 }
 
@@ -38,7 +40,14 @@ export class SimulatedBoot {
     this.fs = new MemoryFileSystem(disk);
     this.#storage = new WalStorageAdapter({ dir: '/data', fs: this.fs, clock, random, segmentBytes });
     const registry = new HandlerRegistry();
-    registry.register('work', (job, ctx) => this.#work(job, ctx));
+    registry.register('work', (job, ctx) => {
+      if (!this.dead) world.ledger.delivered(job.id, ctx.epoch);
+      return this.#work(ctx);
+    });
+    registry.register('composed', async (job: Job, ctx) => {
+      const continues = await world.composition.handle(this, { id: job.id, epoch: ctx.epoch }, job.payload as Task);
+      return continues ? this.#work(ctx) : null;
+    });
     const keepAll = { keepFinishedMs: 0, keepFinished: 0, keepDeadMs: 0 };
     const times = { heartbeatTimeoutMs: HB_TIMEOUT_MS, leaseMs: 1000, shutdownGraceMs: GRACE_MS };
     this.#pool = new WorkerPool(this.#storage, registry, { workers: WORKERS, ...times, ...keepAll, clock, random });
@@ -77,9 +86,8 @@ export class SimulatedBoot {
     for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
   }
 
-  async #work(job: Job, ctx: JobContext): Promise<unknown> {
-    const { random, ledger } = this.world;
-    if (!this.dead) ledger.delivered(job.id, ctx.epoch);
+  async #work(ctx: JobContext): Promise<unknown> {
+    const { random } = this.world;
     if (this.kind) return { epoch: ctx.epoch };
     const chance = random();
     if (chance < 0.04) return new Promise(() => undefined);

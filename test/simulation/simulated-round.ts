@@ -6,6 +6,7 @@ import { MemoryDisk } from '../../libs/storage/src/adapters/wal/log/memory-disk.
 import { assertSound } from '../../libs/storage/src/testing/invariants.js';
 import { SeededRandom } from '../harness/seeded-random.js';
 import { isRefusal, SimulatedBoot } from './simulated-boot.js';
+import { SimulatedComposition } from './simulated-composition.js';
 import { SimulatedLedger } from './simulated-ledger.js';
 
 const STEPS_OF_A_BOOT = 30;
@@ -30,6 +31,9 @@ export class SimulatedRound {
   readonly #disk = new MemoryDisk();
   readonly #clock = new ManualClock();
   readonly #ledger = new SimulatedLedger();
+  readonly #composition = new SimulatedComposition(() => this.#random());
+  /** The share of steps that use groups, unique keys, children or steps. Some rounds use none of them. */
+  readonly #composedShare: number;
   readonly #segmentBytes: number;
   readonly #trace: string[] = [];
   #serial = 0;
@@ -38,6 +42,7 @@ export class SimulatedRound {
   constructor(seed: number) {
     const numbers = new SeededRandom(seed);
     this.#random = () => numbers.next();
+    this.#composedShare = this.#below(3) / 3;
     this.#segmentBytes = 4096 * (1 + this.#below(4));
   }
 
@@ -102,6 +107,7 @@ export class SimulatedRound {
   }
 
   #act(boot: SimulatedBoot): void {
+    if (this.#random() < this.#composedShare) return this.#composition.act(boot);
     const dice = this.#random();
     if (dice < 0.5) this.#enqueue(boot);
     else if (dice < 0.8) this.#read(boot);
@@ -187,6 +193,7 @@ export class SimulatedRound {
       recount[record.state]++;
       assert.ok(['done', 'dead', 'cancelled'].includes(record.state), `${id} is ${record.state} although nothing fails any more (I5)`);
     }
+    for (const { state } of await this.#composition.audit(boot)) recount[state]++;
     assert.deepEqual(await boot.storage.counts(), recount, 'the counts equal a recount (I7)');
   }
 
@@ -206,6 +213,7 @@ export class SimulatedRound {
       clock: this.#clock,
       random: this.#random,
       ledger: this.#ledger,
+      composition: this.#composition,
       segmentBytes: this.#segmentBytes,
     });
   }

@@ -1,9 +1,11 @@
 import { jest } from '@jest/globals';
+import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describeRedis, RedisServer } from './adapters/redis/redis-server.fixture.js';
 import { describePostgres, PostgresServer } from './adapters/postgres/postgres-server.fixture.js';
+import { WalStorageAdapter } from './adapters/wal/index.js';
 import { LIMITS, type JobRecord, type StorageAdapter } from './contract/index.js';
 import { migrate, type PlaceSettings } from './migration.js';
 import type { StorageSettings } from './storage.settings.js';
@@ -226,6 +228,51 @@ function describeMoves(target: () => PlaceSettings): void {
 
 describe('Moving jobs from one WAL to another', () => {
   describeMoves(() => ({ storage: 'wal', dataDir: join(root, 'to') }));
+
+  describe('with groups, unique keys, children and steps', () => {
+    const to = () => ({ storage: 'wal', dataDir: join(root, 'to') }) as const;
+
+    beforeEach(async () => {
+      const source = await opened({ storage: 'wal', dataDir: from });
+      const job = { queue: 'composed', type: 't', payload: '{}' };
+      await source.enqueue([{ ...job, id: 'parent' }]);
+      const [lease] = await source.claim({ ...LEASE, queue: 'composed', limit: 1 });
+      await source.save(lease!, 'step', 'value');
+      const children = ['one', 'two', 'three'].map((id) => ({ ...job, id, parent: 'parent', group: { key: 'g', limit: 1 } }));
+      await source.enqueue([...children, { ...job, unique: { key: 'k' } }], { lease });
+      await source.release(lease!, { forChildren: true });
+      await source.cancel('one');
+      await source.close();
+    });
+    afterEach(() => jest.restoreAllMocks());
+
+    it('moves all of them, also if the parent arrives only in a second run', async () => {
+      await expect(migrate({ from, to: to(), onProgress: (done) => assert(done < 500, FAULT) })).rejects.toBe(FAULT);
+      await migrate({ from, to: to() });
+      const target = await opened(to());
+      expect(await target.get('parent')).toMatchObject({ waitsFor: 'children', children: { open: 2, cancelled: 1 } });
+      expect(await target.saved('parent', { of: 'steps' })).toMatchObject({ values: [{ name: 'step', text: 'value' }] });
+      expect(await target.get('three')).toMatchObject({ waitsFor: 'group' });
+      expect(await target.getByKey('t', 'k')).toMatchObject({ state: 'ready' });
+    });
+
+    it.each([
+      ['groups', 'group'],
+      ['unique', 'unique'],
+      ['children', 'parent'],
+      ['steps', 'steps'],
+    ])('rejects a target without %s before anything is moved or marked', async (capability, field) => {
+      const { open } = WalStorageAdapter.prototype;
+      jest.spyOn(WalStorageAdapter.prototype, 'open').mockImplementation(function (this: WalStorageAdapter) {
+        Object.assign(this.capabilities, { [capability]: false });
+        return open.call(this);
+      });
+      await expect(migrate({ from, to: to() })).rejects.toMatchObject({ code: 'invalid_argument', field });
+      expect(existsSync(join(from, 'MIGRATED'))).toBe(false);
+      const target = await opened(to());
+      expect([await jobsOf(target), await target.queues()]).toEqual([[], []]);
+    });
+  });
 
   it('waits for a target that is slow to open', async () => {
     const report = await inSlowMotion(() => migrate({ from, to: { storage: 'wal', dataDir: join(root, 'to') } }));

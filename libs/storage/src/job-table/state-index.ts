@@ -188,8 +188,8 @@ export class StateIndex {
   }
 
   #dropQueueIfEmpty(queue: string): void {
-    const index = this.queues.get(queue);
-    if (index !== undefined && Object.values(index.counts).every((jobs) => jobs === 0)) this.queues.delete(queue);
+    const { delayed, ready, active, done, dead, cancelled } = this.queues.get(queue)?.counts ?? noJobs();
+    if (delayed + ready + active + done + dead + cancelled === 0) this.queues.delete(queue);
   }
 
   #heapOf({ isInstant }: JobTimer): TimerHeap {

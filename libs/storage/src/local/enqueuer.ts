@@ -82,11 +82,10 @@ export class Enqueuer {
     if (fresh.length === 0 && !replacements?.size) return whenDurable(result());
     const receipt = this.#write(plan);
     const followers: Follower[] = [];
-    const keyed = fresh.filter(({ keys }) => keys !== null);
-    for (const entry of keyed) this.#writing.set(entry, followers);
+    for (const entry of fresh) if (entry.keys !== null) this.#writing.set(entry, followers);
     return receipt.durable().then(
       () => {
-        for (const entry of keyed) this.#writing.delete(entry);
+        this.#finishWriting(fresh);
         table.commit(plan);
         afterCommit?.();
         reconcile();
@@ -96,11 +95,15 @@ export class Enqueuer {
         return answer;
       },
       (error: unknown) => {
-        for (const entry of keyed) this.#writing.delete(entry);
+        this.#finishWriting(fresh);
         for (const follower of followers) follower.reject(error);
         return this.#fail(plan, error);
       },
     );
+  }
+
+  #finishWriting(entries: readonly JobEntry[]): void {
+    if (this.#writing.size > 0) for (const entry of entries) this.#writing.delete(entry);
   }
 
   /** A replacement takes effect immediately, because its holder could otherwise start with the old payload while the new one is written. */
@@ -122,7 +125,7 @@ export class Enqueuer {
     const { table, maxMemoryBytes } = this.#options;
     let room = maxMemoryBytes;
     for (const { payload } of plan.fresh) room -= payload.length;
-    for (const [holder, copy] of plan.replacements ?? []) room -= Math.max(0, copy.payload.length - holder.payload.length);
+    plan.replacements?.forEach((copy, holder) => (room -= Math.max(0, copy.payload.length - holder.payload.length)));
     const { memoryBytes, finishedBytes } = table.jobs;
     if ((plan.fresh.length === 0 && room === maxMemoryBytes) || memoryBytes <= room) return;
     if (memoryBytes - finishedBytes <= room) return this.shrinkTo(room);

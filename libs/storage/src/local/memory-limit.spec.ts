@@ -32,6 +32,19 @@ describe('the memory limit for jobs', () => {
     expect(ids).toEqual(Array.from({ length: ids.length }, (_, i) => `j${60 - ids.length + i}`));
   });
 
+  it('counts steps and outcomes until their job is deleted', async () => {
+    await adapter.enqueue([job('parent', '{}')]);
+    const [lease] = await adapter.claim({ queue: 'default', limit: 1, owner: 'one', leaseMs: 1000 });
+    await adapter.save(lease!, 'step', 's'.repeat(6 * KIB));
+    await adapter.enqueue([{ ...job('child', '{}'), parent: 'parent' }], { lease });
+    await work('r'.repeat(6 * KIB));
+    const large = job('large', 'x'.repeat(6 * KIB));
+    await expect(adapter.enqueue([large])).rejects.toMatchObject({ code: 'storage_full' });
+    await adapter.ack(lease!);
+    await adapter.enqueue([large, { ...large, id: 'larger' }]);
+    expect(await kept()).toEqual(['large', 'larger']);
+  });
+
   it('counts results too', async () => {
     for (let n = 10; n < 30; n++) {
       await adapter.enqueue([job(`j${n}`, '{}')]);
