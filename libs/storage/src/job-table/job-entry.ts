@@ -62,6 +62,7 @@ export interface JobTimer {
 const JOB_BYTES = 290;
 const DETAIL_BYTES = 272;
 const ERROR_BYTES = 60;
+const EXTRA_BYTES = 80;
 const EXTRA_VALUE_BYTES = 32;
 /** The detail of a job that was never delivered. */
 const NO_DETAIL: Readonly<JobDetail> = {
@@ -158,7 +159,7 @@ export class JobEntry {
   measure(): number {
     const { payload, keys, detail } = this;
     let bytes = JOB_BYTES + sizeOf(payload);
-    if (keys !== null) for (const field of EXTRA_FIELDS) bytes += sizeOfExtra(keys[field]);
+    if (keys !== null) for (const field of EXTRA_FIELDS) if (keys[field] !== undefined) bytes += EXTRA_BYTES + sizeOfExtra(keys[field]);
     if (detail === null) return bytes;
     bytes +=
       DETAIL_BYTES + sizeOf(detail.result) + sizeOf(detail.error?.message) + sizeOf(detail.error?.place) + sizeOf(detail.progress?.note);

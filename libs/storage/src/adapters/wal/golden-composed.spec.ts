@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { JobRecord } from '../../contract/index.js';
-import { JobTable, type JobEntry } from '../../job-table/index.js';
+import { exportJobs, JobTable, type JobEntry } from '../../job-table/index.js';
 import { assertComposed } from '../../testing/invariants.js';
 import { jobsWithValues, runComposedBoot, type JobWithValues } from './golden-composed.fixture.js';
 import { GoldenMachine, readGolden, writeGolden } from './golden.fixture.js';
@@ -28,10 +28,15 @@ async function recordsIn(machine: GoldenMachine): Promise<string[]> {
   return records;
 }
 
-function replay(records: readonly string[]): JobTable {
+function applied(records: readonly string[]): JobTable {
   const table = new JobTable({ random: () => 0.5 });
   const decoder = new RecordDecoder();
   for (const record of records) table.jobs.apply(decoder.decode(record));
+  return table;
+}
+
+function replay(records: readonly string[]): JobTable {
+  const table = applied(records);
   table.endReplay(NOW);
   return table;
 }
@@ -84,6 +89,17 @@ describe('the golden log with groups, unique keys, children and steps', () => {
     expect(lost).toEqual([]);
     const withoutEpochs = (jobs: JobWithValues[]) => jobs.map(({ epoch: _epoch, ...job }) => job);
     expect(withoutEpochs(await jobsIn(machine, '/new'))).toEqual(withoutEpochs(goldenJobs()));
+  });
+
+  it('leads to the same jobs if copies overtake the last records, as they can on a full disk', async () => {
+    const records = await recordsIn(goldenMachine());
+    const contentOf = ({ jobs }: JobTable) => [...exportJobs(jobs, NOW).jobs].sort((a, b) => (a.id < b.id ? -1 : 1));
+    const expected = contentOf(replay(records));
+    for (let end = 4; end <= records.length; end++) {
+      const { jobs } = applied(records.slice(0, end));
+      const copies = jobs.all().map((entry) => encodeEvent({ kind: 'put', entry }).slice(0, -1));
+      expect(contentOf(replay(records.toSpliced(end - 4, 0, ...copies)))).toEqual(expected);
+    }
   });
 
   it('keeps limits, wakes parents and saves outcomes if any one record is lost, or all after it', async () => {
