@@ -40,6 +40,21 @@ export class Namespace {
     return `{${this.prefix}}:${name}`;
   }
 
+  /** Returns the sorted keys that match a pattern, without the namespace's prefix. */
+  async keys(pattern = '*'): Promise<string[]> {
+    const keys = (await this.#server.do('keys', this.key(pattern))) as string[];
+    return keys.map((key) => key.slice(this.key('').length)).sort();
+  }
+
+  formatVersion(): Promise<unknown> {
+    return this.#server.do('hget', this.key('fmt'), 'version');
+  }
+
+  /** Requests an index repair in the way that KEYS.md documents. */
+  async requestRepair(): Promise<void> {
+    await this.#server.do('hdel', this.key('fmt'), 'audited');
+  }
+
   /** Creates an adapter without opening it. */
   async adapter(options: RedisStorageOptions = {}): Promise<{ adapter: RedisStorageAdapter; wire: TcpProxy }> {
     const wire = await TcpProxy.before(this.#server.port);

@@ -11,7 +11,7 @@ export interface ClaimStep extends ClaimRequest {
 /** Null means that the step must be repeated, because earlier steps filled the reply or too many jobs of other types were in the way. */
 export type ClaimStepReply = {
   readonly jobs: readonly JobRecord[];
-  /** The time until a delayed job is due or the rate limit allows another job, or null if neither applies. */
+  /** The time until a delayed job is due or a limit may allow another job, or null if neither applies. */
   readonly lookAgainInMs: number | null;
   /** Empty unless the step found no job in a queue that is neither paused nor at a limit. */
   readonly ends: StreamEnds;
@@ -25,7 +25,7 @@ const OWNER_LENGTH = 32;
 
 export function encodeClaims(processId: string, steps: readonly ClaimStep[]): string[] {
   const args = [processId];
-  for (const { queue, limit, leaseMs, owner, promote, rate, types } of steps) {
+  for (const { queue, limit, leaseMs, owner, promote, rate, maxActive, types } of steps) {
     args.push(
       queue,
       String(limit),
@@ -34,6 +34,7 @@ export function encodeClaims(processId: string, steps: readonly ClaimStep[]): st
       promote ? '1' : '0',
       String(rate?.jobs ?? 0),
       String(rate?.perMs ?? 0),
+      String(maxActive ?? 0),
       types === undefined ? '' : ` ${types.toSorted().join(' ')} `,
     );
   }

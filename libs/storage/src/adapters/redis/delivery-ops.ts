@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
-import { LIMITS, type ExtendRequest, type JobError, type Lease, type NackDisposition, type RequeueReason } from '../../contract/index.js';
+import { LIMITS, OrchdError } from '../../contract/index.js';
+import type { ExtendRequest, JobError, Lease, NackDisposition, RequeueReason } from '../../contract/index.js';
 
 /** The functions of the table `operations` in deliver.lua.ts. */
-type Operation = 'ack' | 'ack_result' | 'nack' | 'release' | 'requeue' | 'extend' | 'progress';
+type Operation = 'ack' | 'ack_result' | 'nack' | 'release' | 'wait_for_children' | 'requeue' | 'extend' | 'progress' | 'save';
 
 /** One operation of the deliver script. */
 export type DeliveryOp = readonly [operation: Operation, id: string, epoch: string, ...args: string[]];
@@ -49,12 +50,24 @@ export function releaseOp(lease: Lease, inMs: number): DeliveryOp {
   return ['release', lease.id, String(lease.epoch), digest(String(inMs)), String(inMs)];
 }
 
+export function waitForChildrenOp(lease: Lease, timeoutMs: number): DeliveryOp {
+  return ['wait_for_children', lease.id, String(lease.epoch), digest(`children ${timeoutMs}`), String(timeoutMs)];
+}
+
+export function saveOp(lease: Lease, name: string, text: string): DeliveryOp {
+  return ['save', lease.id, String(lease.epoch), name, text];
+}
+
 /**
  * @param random a uniform number in [0, 1) for the jitter of the backoff
  * @param message empty for the default message
  */
 export function requeueOp(lease: Lease, reason: RequeueReason, random: number, message: string): DeliveryOp {
   return ['requeue', lease.id, String(lease.epoch), digest(reason), reason, String(random), message];
+}
+
+export function leaseLost({ id, epoch }: Lease): OrchdError {
+  return new OrchdError('lease_lost', `job ${id} is not leased with epoch ${epoch}`);
 }
 
 /**

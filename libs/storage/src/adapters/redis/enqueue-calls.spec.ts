@@ -5,13 +5,17 @@ import type { JobOptions } from './format.js';
 const PLAIN: NewJob = { queue: 'default', type: 'mail', payload: '{}' };
 
 /** The type makes this table fail to compile when `NewJob` gains a field. */
-const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload' | 'group' | 'unique' | 'parent' | 'forChildren'>> = {
+const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload'>> = {
   id: 'given',
   delayMs: 1,
   runAt: 1,
   dedupeKey: 'key',
   fingerprint: 'print',
   meta: { tenant: 'acme' },
+  group: { key: 'acme', limit: 1 },
+  unique: { key: 'key' },
+  parent: 'parent',
+  forChildren: true,
 };
 
 describe('the enqueue fast path', () => {

@@ -1,4 +1,5 @@
 import { OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from '../../contract/index.js';
+import { leaseLost } from './delivery-ops.js';
 import { encodeOptions } from './format.js';
 import { hasOnlyPayload, writeRequestFields } from './job-fields.js';
 
@@ -6,10 +7,10 @@ import { hasOnlyPayload, writeRequestFields } from './job-fields.js';
 export type EnqueueCall = readonly CheckedJob[];
 
 /**
- * A script's reply to one call: the state in which all its jobs were created, an outcome for each job, or the 1-based position of the job
- * that conflicts.
+ * A script's reply to one call: the state in which all its jobs were created, an outcome for each job, the 1-based position of the job that
+ * conflicts, or `lease_lost` if the parent is not leased with the given epoch.
  */
-export type EnqueueReply = JobState | readonly (JobState | Duplicate)[] | number;
+export type EnqueueReply = JobState | readonly (JobState | Duplicate)[] | number | 'lease_lost';
 type Duplicate = readonly [id: string, state: JobState, queue: string, type: string];
 
 /** In a batch, this much payload counts as one more job. */
@@ -87,9 +88,13 @@ function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: st
   args[headerAt] = number;
 }
 
-/** Returns the outcomes of one call. Throws `conflict`. */
+/** Returns the outcomes of one call. Throws `conflict` or `lease_lost`. */
 export function decodeReply(jobs: EnqueueCall, reply: EnqueueReply): EnqueueOutcome[] {
   if (typeof reply === 'number') throw conflict(jobs[reply - 1]!);
+  if (reply === 'lease_lost') {
+    const { parent, parentEpoch } = jobs.find((job) => job.parentEpoch !== undefined)!;
+    throw leaseLost({ id: parent!, epoch: parentEpoch! });
+  }
   if (typeof reply === 'string') return jobs.map((job) => created(job, reply));
   return reply.map((outcome, i) => {
     if (typeof outcome === 'string') return created(jobs[i]!, outcome);

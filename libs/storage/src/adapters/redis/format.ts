@@ -1,7 +1,12 @@
-import type { BackoffBounds } from '../../contract/index.js';
+import type { BackoffBounds, JobGroup } from '../../contract/index.js';
 
-/** The version of the stored format, which KEYS.md describes. Nothing in this file can change without a new version. */
+/** The format of a new namespace, which KEYS.md describes. Nothing in this file can change without a new version. */
 export const FORMAT_VERSION = '4';
+/** The format from the first use of groups, unique keys, children or steps on. */
+export const COMPOSED_FORMAT_VERSION = '5';
+
+/** The scores in the tally of a job's finished children. */
+export const OUTCOME_SCORES = { done: 1, dead: 2, cancelled: 3 } as const;
 
 /** The options that a stored job omits. They are separate from the contract's defaults, which may change while stored jobs do not. */
 export const IMPLIED = { priority: 5, maxAttempts: 5, maxRequeues: 10, timeoutMs: 0, baseMs: 10, capMs: 60_000 } as const;
@@ -35,8 +40,15 @@ const IMPLIED_TEXT = Object.values(IMPLIED).join(' ');
 const IMPLIED_BACKOFF: BackoffBounds = Object.freeze({ baseMs: IMPLIED.baseMs, capMs: IMPLIED.capMs });
 const cache = new Map<string, JobOptions>();
 
-/** Returns the queue and the type, followed by all six numbers unless they are all implied. Queues and types cannot contain spaces. */
-export function encodeOptions({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff }: JobOptions): string {
+/**
+ * Returns the queue and the type, followed by all six numbers unless they are all implied. Queues and types cannot contain spaces.
+ *
+ * The type of a job with a group or a parent is prefixed with `+`. Workers of older versions never ask for such a type, so they cannot run
+ * the job in the second before they notice format 5.
+ */
+export function encodeOptions(job: JobOptions & { readonly group?: JobGroup; readonly parent?: string }): string {
+  const { queue, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = job;
+  const type = job.group === undefined && job.parent === undefined ? job.type : `+${job.type}`;
   const numbers = `${priority} ${maxAttempts} ${maxRequeues} ${timeoutMs} ${backoff.baseMs} ${backoff.capMs}`;
   return numbers === IMPLIED_TEXT ? `${queue} ${type}` : `${queue} ${type} ${numbers}`;
 }
@@ -44,7 +56,8 @@ export function encodeOptions({ queue, type, priority, maxAttempts, maxRequeues,
 export function decodeOptions(text: string): JobOptions {
   let options = cache.get(text);
   if (options !== undefined) return options;
-  const [queue = '', type = '', ...numbers] = text.split(' ');
+  const [queue = '', storedType = '', ...numbers] = text.split(' ');
+  const type = storedType.replace(/^\+/, '');
   const [priority, maxAttempts, maxRequeues, timeoutMs, baseMs, capMs] =
     numbers.length === 0 ? Object.values(IMPLIED) : numbers.map(Number);
   const backoff = numbers.length === 0 ? IMPLIED_BACKOFF : Object.freeze({ baseMs: baseMs!, capMs: capMs! });

@@ -2,6 +2,8 @@ import type { Clock, Lease } from '../../contract/index.js';
 
 interface HeldLease {
   readonly epoch: number;
+  /** The job's queue, if the claim had a `maxActive`. */
+  readonly limitedQueue: string | undefined;
   /** The storage keeps the lease at least until this time on the process's monotonic clock, unless the job is settled. */
   untilMs: number;
 }
@@ -27,9 +29,9 @@ export class HeldLeases {
   }
 
   /** @param sentAtMs when the claim was sent. The storage's lease starts later, so it also expires later. */
-  add(lease: Lease, leaseMs: number, sentAtMs: number): void {
+  add(lease: Lease, leaseMs: number, sentAtMs: number, limitedQueue?: string): void {
     this.#longestMs = Math.max(this.#longestMs, leaseMs);
-    this.#leases.set(lease.id, { epoch: lease.epoch, untilMs: sentAtMs + leaseMs });
+    this.#leases.set(lease.id, { epoch: lease.epoch, limitedQueue, untilMs: sentAtMs + leaseMs });
   }
 
   has(lease: Lease): boolean {
@@ -41,8 +43,11 @@ export class HeldLeases {
     if (held !== undefined) held.untilMs = Math.max(held.untilMs, sentAtMs + leaseMs);
   }
 
-  ended(lease: Lease): void {
-    if (this.has(lease)) this.#leases.delete(lease.id);
+  /** Returns the job's queue if the job was claimed with a `maxActive`. */
+  ended(lease: Lease): string | undefined {
+    const held = this.#find(lease);
+    if (held !== undefined) this.#leases.delete(lease.id);
+    return held?.limitedQueue;
   }
 
   /** Drops leases that were neither settled nor extended, because their workers are gone. */

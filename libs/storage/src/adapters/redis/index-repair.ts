@@ -1,8 +1,10 @@
 import type { Clock } from '../../contract/index.js';
 import type { ReconnectingClient } from './connection/reconnecting-client.js';
+import { FORMAT_VERSION } from './format.js';
 import type { HeldLeases } from './held-leases.js';
 import { InterruptibleSleep } from './interruptible-sleep.js';
 import type { KeyNames } from './key-names.js';
+import { sweepComposed, wakeParents } from './lua/repair-composed.lua.js';
 import { dropOrphans, dropStaleEntries, mayRepair, repair, tidy } from './lua/repair.lua.js';
 
 /** The number of jobs or entries per script call. A script blocks all other calls while it runs. */
@@ -97,7 +99,7 @@ export class IndexRepair {
     const { client, names } = this.#parts;
     // A key of another type is not a job, and would make the script fail.
     const filter = ['MATCH', names.jobPattern, 'COUNT', String(SCAN_COUNT), 'TYPE', 'hash'];
-    await this.#repair(true, async (cursor) => {
+    const parents = await this.#repair(true, async (cursor) => {
       const [next, keys] = (await client.call('scan', cursor, ...filter)) as [string, string[]];
       return [next, keys.map((key) => names.idOf(key))];
     });
@@ -111,20 +113,45 @@ export class IndexRepair {
       const args: readonly string[] = [after, String(STEP)];
       after = (await this.#paced(() => client.run(dropOrphans, args))) as string | null;
     }
+    for (let at = 0; at < parents.length && !this.#stopped; at += STEP) {
+      await this.#paced(() => client.run(wakeParents, parents.slice(at, at + STEP)));
+    }
+    if ((await client.call('hget', names.format, 'version')) !== FORMAT_VERSION) await this.#sweepComposed();
     if (!this.#stopped) await this.#tidy('stay');
   }
 
-  async #repair(paced: boolean, scan: (cursor: string) => Promise<[next: string, ids: readonly string[]]>): Promise<void> {
+  async #sweepComposed(): Promise<void> {
+    const { client, names } = this.#parts;
+    const filter = ['MATCH', `${names.composedPrefix}*`, 'COUNT', String(SCAN_COUNT)];
+    let cursor = '0';
+    do {
+      const [next, keys] = (await this.#paced(() => client.call('scan', cursor, ...filter))) as [string, string[]];
+      let remaining = keys.map((key) => key.slice(names.composedPrefix.length));
+      for (let memberCursor = '0'; remaining.length > 0 && !this.#stopped;) {
+        const args = [String(STEP), memberCursor, ...remaining.slice(0, STEP)];
+        const [finished, nextMember] = (await this.#paced(() => client.run(sweepComposed, args))) as [number, string];
+        remaining = remaining.slice(finished);
+        memberCursor = nextMember;
+      }
+      cursor = next;
+    } while (cursor !== '0' && !this.#stopped);
+  }
+
+  /** Repairs the scanned jobs, and resolves with the ids of parents that may have to be woken. */
+  async #repair(paced: boolean, scan: (cursor: string) => Promise<[next: string, ids: readonly string[]]>): Promise<string[]> {
+    const parents = new Set<string>();
     const { client, held } = this.#parts;
     const step = <T>(work: () => Promise<T>): Promise<T> => (paced ? this.#paced(work) : work());
     let cursor = '0';
     do {
       const [next, ids] = await step(() => scan(cursor));
       for (let at = 0; at < ids.length && !this.#stopped; at += STEP) {
-        await step(() => client.run(repair, [String(held.leaseMs), ...ids.slice(at, at + STEP)]));
+        const args = [String(held.leaseMs), ...ids.slice(at, at + STEP)];
+        for (const id of (await step(() => client.run(repair, args))) as string[]) parents.add(id);
       }
       cursor = next;
     } while (cursor !== '0' && !this.#stopped);
+    return [...parents];
   }
 
   async #tidy(own: 'stay' | 'leave'): Promise<void> {

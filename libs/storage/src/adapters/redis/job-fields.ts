@@ -1,9 +1,18 @@
 import { createHash } from 'node:crypto';
-import type { CheckedJob, JobErrorCode, JobMeta, JobRecord, MovedJob, RecordedError } from '../../contract/index.js';
+import type {
+  CheckedJob,
+  JobErrorCode,
+  JobMeta,
+  JobRecord,
+  MovedJob,
+  RecordedError,
+  UniqueUntil,
+  WaitReason,
+} from '../../contract/index.js';
 import { PIECE_BYTES, type JobOptions } from './format.js';
 
 /** The hash fields whose values can exceed 64 bytes. The scripts split them into pieces or move them to their own keys. */
-export const TEXT_FIELDS = ['p', 'r', 'e', 'n', 'k', 'm'] as const;
+export const TEXT_FIELDS = ['p', 'r', 'e', 'n', 'k', 'm', 'group', 'unique', 'parent'] as const;
 export type TextField = (typeof TEXT_FIELDS)[number];
 
 /** Read access to a stored job. */
@@ -34,22 +43,41 @@ type FieldTable<Job, Name extends keyof Job> = {
 /** The fields that decide where a job is placed. The scripts receive them as named arguments. */
 type Placement = keyof JobOptions | 'id' | 'hasNewId' | 'state' | 'createdAt' | 'runAt' | 'delayMs' | 'finishedForMs';
 
-/** The fields of capabilities that this adapter does not declare. Jobs that have them are rejected before they get here. */
-type Unsupported = 'group' | 'unique' | 'parent' | 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'waitsFor' | 'children' | 'saved';
+/** The fields that are stored outside of the hash, in the keys of saved values and children. */
+type OwnKeys = 'children' | 'saved';
 
 /**
  * The fields that a job is enqueued with. Enqueue, import and reading all use this table, so a new job option needs only an entry here.
  * KEYS.md describes the hash fields.
  */
-const REQUEST_FIELDS: FieldTable<CheckedJob, Exclude<keyof CheckedJob, Placement | Unsupported>> = {
+const REQUEST_FIELDS: FieldTable<CheckedJob, Exclude<keyof CheckedJob, Placement>> = {
   fingerprint: { write: (fingerprint, put) => put('print', shortFingerprint(fingerprint)) },
   dedupeKey: text('k'),
   meta: json<JobMeta>('m'),
   payload: text('p'),
+  group: {
+    write({ key, limit }, put) {
+      put('group', key);
+      put('limit', String(limit));
+    },
+    read: (hash) => parsed(hash.get('limit'), (limit) => ({ key: hash.text('group') ?? '', limit: Number(limit) })),
+  },
+  unique: {
+    write({ key, until, replace }, put) {
+      put('unique', key);
+      put('unique_until', until);
+      if (replace !== undefined) put('max_delay_ms', String(replace.maxDelayMs));
+    },
+    read: (hash) => parsed(hash.get('unique_until'), (until) => ({ key: hash.text('unique') ?? '', until: until as UniqueUntil })),
+  },
+  parent: text('parent'),
+  // The enqueue script acts on these two and on max_delay_ms, but does not store them.
+  parentEpoch: { write: (epoch, put) => put('parent_epoch', String(epoch)) },
+  forChildren: { write: (_, put) => put('for_children', '1') },
 };
 
 /** The fields that a job acquires while it runs. The scripts maintain them, so they are written from here only by an import. */
-const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof CheckedJob | Placement | Unsupported>> = {
+const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof CheckedJob | Placement | OwnKeys>> = {
   epoch: counter('epoch'),
   starts: counter('starts'),
   attempts: counter('tries'),
@@ -57,6 +85,11 @@ const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof Checked
   releases: counter('releases'),
   finishedAt: counter('ended'),
   result: text('r'),
+  parentCreatedAt: { write: (createdAt, put) => put('parent_at', String(createdAt)) },
+  waitsFor: {
+    write: (reason, put) => put('waits', reason),
+    read: (hash) => (hash.get('is') === 'delayed' && hash.get('waits') ? (hash.get('waits') as WaitReason) : undefined),
+  },
   startedAt: {
     // The process and the worker of a delivery in another storage are unknown.
     write: (startedAt, put) => put('run', `${startedAt} - -`),

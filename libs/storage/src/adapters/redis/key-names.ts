@@ -13,6 +13,8 @@ export class KeyNames {
   readonly delayed: string;
   /** Matches the hashes of all jobs. */
   readonly jobPattern: string;
+  /** The common prefix of the keys of groups, unique keys, children and saved values. */
+  readonly composedPrefix: string;
   readonly #ns: string;
 
   constructor(prefix: string) {
@@ -22,6 +24,7 @@ export class KeyNames {
     this.control = `${this.#ns}ctl`;
     this.delayed = `${this.#ns}delayed`;
     this.jobPattern = `${this.#ns}j:*`;
+    this.composedPrefix = `${this.#ns}c:`;
   }
 
   stream(queue: string, priority: string): string {

@@ -8,10 +8,14 @@ import type {
   ListQuery,
   QueueCounts,
   QueueStates,
+  SavedPage,
+  SavedQuery,
   StateCount,
 } from '../../contract/index.js';
 import { backlog, byQueue, counts, get, idsInState, list, queues } from './lua/read.lua.js';
+import { getByKey, getWithChildren, saved } from './lua/saved.lua.js';
 import { decodeRecord, type JobReply } from './record-codec.js';
+import { decodeSaved, nameRange } from './saved-values.js';
 import type { ScriptRunner } from './script.js';
 
 /** Bounds the work for a backlog: the number of queues, the script calls per queue, and the entries per call. */
@@ -42,6 +46,27 @@ export class ReadCalls {
     return replies.map((reply) => reply && decodeRecord(reply));
   }
 
+  async getWithChildren(id: string): Promise<JobRecord | null> {
+    const reply = (await this.#runner.run(getWithChildren, [id])) as [JobReply, [number, number, number, number]?] | null;
+    if (reply === null) return null;
+    const [job, children] = reply;
+    if (children === undefined) return decodeRecord(job);
+    const [open, done, dead, cancelled] = children;
+    return { ...decodeRecord(job), children: { open, done, dead, cancelled } };
+  }
+
+  async getByKey(type: string, key: string): Promise<JobRecord | null> {
+    const reply = (await this.#runner.run(getByKey, [type, key])) as JobReply | null;
+    return reply && decodeRecord(reply);
+  }
+
+  async saved(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
+    const args = [id, of, ...nameRange(prefix, cursor), String(limit)];
+    const [page, hasMore] = (await this.#runner.run(saved, args)) as [[name: string, stored: string][], number];
+    const values = page.map(([name, stored]) => decodeSaved(of, name, stored));
+    return { values, nextCursor: hasMore === 1 ? (values.at(-1)?.name ?? null) : null };
+  }
+
   async list({ cursor, limit, budget, state, queue, type, brief, order }: ListStep): Promise<JobPage> {
     const args = [cursor ?? '', String(limit), String(budget), state ?? '', queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
     const [jobs, nextCursor] = (await this.#runner.run(list, args)) as [JobReply[], string];
@@ -59,13 +84,17 @@ export class ReadCalls {
     return { delayed, ready, active, done, dead, cancelled };
   }
 
-  /** Resolves with the queues that are paused or have jobs, sorted by name. */
+  /** Resolves with the queues that are paused or have ready, active or parked jobs, sorted by name. */
   async queues(): Promise<QueueCounts[]> {
-    const [used, paused] = (await this.#runner.run(queues, [])) as [[string, number, number][], string[]];
-    const byName = new Map(used.map(([queue, ready, active]) => [queue, { queue, paused: false, ready, active }]));
-    for (const queue of paused) byName.set(queue, { queue, ready: 0, active: 0, ...byName.get(queue), paused: true });
-    const relevant = [...byName.values()].filter(({ paused, ready, active }) => paused || ready + active > 0);
-    return relevant.sort((left, right) => (left.queue < right.queue ? -1 : 1));
+    const [used, paused, parked] = (await this.#runner.run(queues, [])) as [[string, number, number][], string[], [string, number][]];
+    const byName = new Map<string, QueueCounts>();
+    const update = (queue: string, counts: Partial<QueueCounts>): void => {
+      byName.set(queue, { queue, paused: false, ready: 0, active: 0, ...byName.get(queue), ...counts });
+    };
+    for (const [queue, ready, active] of used) if (ready + active > 0) update(queue, { ready, active });
+    for (const queue of paused) update(queue, { paused: true });
+    for (const [queue, waitingForSlot] of parked) if (waitingForSlot > 0) update(queue, { waitingForSlot });
+    return [...byName.values()].sort((left, right) => (left.queue < right.queue ? -1 : 1));
   }
 
   /** Only ready and active jobs are indexed by queue, so jobs in the other states are examined one by one. */

@@ -9,10 +9,12 @@ type ExternalFields = readonly (string | readonly string[] | null)[] | null;
 export type JobReply = readonly [id: string, hash: readonly string[], external: ExternalFields];
 
 /**
- * A job as the claim script returns it: its hash before the claim, and what the claim changed. A job that has only a short payload and was
- * never delivered is one string, which is the fastest to read: `<epoch> <id> <the field new>`, a line feed, and the payload.
+ * A job as the claim script returns it: its hash before the claim (joined by line feeds if possible), and what the claim changed. A job
+ * that has only a short payload and was never delivered is one string, which is the fastest to read: `<epoch> <id> <the field new>`, a line
+ * feed, and the payload.
  */
-export type ClaimedJob = string | readonly [hash: readonly string[], id: string, epoch: string, starts: string, external: ExternalFields];
+export type ClaimedJob =
+  string | readonly [hash: string | readonly string[], id: string, epoch: string, starts: string, external: ExternalFields];
 
 const NO_LINES: readonly string[] = Object.freeze([]);
 const NEW_PIECES = ['new', 'new2', 'new3', 'new4', 'new5'];
@@ -26,7 +28,7 @@ export function decodeRecord([id, hash, external]: JobReply): JobRecord {
 export function decodeClaimed(job: ClaimedJob, claimedAt: string): JobRecord {
   if (typeof job === 'string') return decodeFirstDelivery(job, Number(claimedAt));
   const [hash, id, epoch, starts, external] = job;
-  const stored = new StoredJob(hash, external);
+  const stored = new StoredJob(typeof hash === 'string' ? hash.split('\n') : hash, external);
   stored.fields.set('is', 'active').set('epoch', epoch).set('starts', starts).set('run', claimedAt).delete('percent');
   return stored.toRecord(id);
 }

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { StorageAdapter } from '../../contract/index.js';
-import { add, all, drain, eventually, take } from './adapter.fixture.js';
+import { add, all, drain, eventually, newJob, take } from './adapter.fixture.js';
 import { describeRedis, RedisServer } from './redis-server.fixture.js';
 import { RedisStorageAdapter } from './redis.adapter.js';
 import { TcpProxy } from './tcp-proxy.fixture.js';
@@ -51,6 +51,24 @@ describeRedis('Redis Cluster', () => {
       await drain(reader);
       expect((await all(reader)).filter(({ state }) => state === 'done')).toHaveLength(2 * MASTERS);
     });
+  });
+
+  it('keeps the keys of groups, unique keys, children and steps in one slot, even if their names contain hash tags', async () => {
+    const adapter = await opened(servers[0]!.url, 'composed');
+    const group = { key: '}{other}', limit: 1 };
+    await add(adapter, { id: 'parent', group });
+    await add(adapter, { group, unique: { key: '{another}' } });
+    const [parent] = await take(adapter);
+    await adapter.save(parent!, '{step}', 'value');
+    await adapter.enqueue([newJob({ parent: 'parent' }), newJob({ parent: 'parent' })], { lease: parent! });
+    await adapter.ack((await take(adapter))[0]!);
+    const owner = servers[await ownerOf('composed')]!;
+    const keys = (await owner.do('keys', '{composed}:c:*')) as string[];
+    expect(keys).toHaveLength(9);
+    const slots = await Promise.all([...keys, '{composed}:fmt'].map((key) => owner.do('cluster', 'keyslot', key)));
+    expect(new Set(slots).size).toBe(1);
+    await adapter.ack(parent!);
+    expect(await drain(adapter)).toHaveLength(2);
   });
 
   it('keeps namespaces apart, on different nodes', async () => {

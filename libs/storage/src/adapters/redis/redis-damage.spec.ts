@@ -7,11 +7,6 @@ const SHORT_LEASE_MS = 1000;
 describeRedis('Redis whose keys were changed by hand', () => {
   const redis = useRedis();
 
-  /** Requests a repair in the way that KEYS.md documents. */
-  async function askForRepair(): Promise<void> {
-    await redis.server.do('hdel', redis.space.key('fmt'), 'audited');
-  }
-
   it.each([
     ['ZREM', (key: string, id: string) => ['zrem', key, id]],
     ['DEL', (key: string) => ['del', key]],
@@ -21,7 +16,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     await add(adapter, { id: 'living' });
     const [, living] = await take(adapter, 2, SHORT_LEASE_MS);
     for (const id of ['dead', 'living']) await redis.server.do(...damage(redis.space.key('lease'), id));
-    await askForRepair();
+    await redis.space.requestRepair();
     await eventually(async () => {
       expect(await adapter.extend([{ lease: living! }], SHORT_LEASE_MS)).toEqual(['held']);
       await adapter.reap(100);
@@ -150,7 +145,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     const first = await redis.space.opened();
     for (const id of ['gone', 'there']) await add(first.adapter, { id, payload: 'x'.repeat(1000) });
     await redis.server.do('del', redis.space.key('j:gone'));
-    await askForRepair();
+    await redis.space.requestRepair();
     const { adapter } = await redis.space.opened();
     await eventually(async () => expect(await adapter.counts()).toMatchObject({ ready: 1 }));
     await eventually(async () => expect(await redis.server.do('exists', redis.space.key('p:gone'))).toBe(0));
@@ -163,7 +158,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     await first.adapter.close();
     await redis.server.do('hset', redis.space.key('fmt'), 'version', '1');
     const { adapter } = await redis.space.adapter();
-    await expect(adapter.open()).rejects.toMatchObject({ code: 'storage_damaged' });
+    for (let attempt = 0; attempt < 2; attempt++) await expect(adapter.open()).rejects.toMatchObject({ code: 'storage_damaged' });
     expect(await redis.server.do('hget', redis.space.key('fmt'), 'version')).toBe('1');
   });
 
@@ -193,7 +188,7 @@ describeRedis('Redis whose keys were changed by hand', () => {
     for (const priority of [1, 5]) await add(adapter, { id: `job-${priority}`, priority });
     await redis.server.do('del', redis.space.key('lanes'));
     await add(adapter, { id: 'later' });
-    await askForRepair();
+    await redis.space.requestRepair();
     const found: string[] = [];
     await eventually(async () => {
       found.push(...(await drain(adapter)));

@@ -1,40 +1,17 @@
 import { randomBytes } from 'node:crypto';
-import { checkJobSupported, hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
-import type {
-  Backlog,
-  CheckedJob,
-  ClaimRequest,
-  Clock,
-  EnqueueOutcome,
-  ExtendOutcome,
-  ExtendRequest,
-  ImportOutcome,
-  JobCounts,
-  JobError,
-  JobImporter,
-  JobPage,
-  JobRecord,
-  JobState,
-  Lease,
-  ListQuery,
-  MovedJob,
-  NackDisposition,
-  PrunePolicy,
-  QueueCounts,
-  QueueStates,
-  RequeueReason,
-  ScheduleChange,
-  ScheduleQuery,
-  ScheduleRecord,
-  StorageCapabilities,
-  StorageHealth,
-} from '../../contract/index.js';
+import { hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
+import type { Backlog, CheckedJob, ClaimRequest, Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest } from '../../contract/index.js';
+import type { ImportOutcome, JobCounts, JobError, JobImporter, JobPage, JobRecord, JobState, Lease } from '../../contract/index.js';
+import type { ListQuery, MovedJob, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../../contract/index.js';
+import type { SavedPage, SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord } from '../../contract/index.js';
+import type { StorageCapabilities, StorageHealth } from '../../contract/index.js';
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
 import type { ClaimStep, ClaimStepReply } from './claim-calls.js';
 import { CommandBatcher, ConcurrencyLimiter, MAX_WEIGHT } from './command-batcher.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
-import { ackOp, DeliveryReply, extendOp, nackOp, progressOp, releaseOp, requeueOp, weighOp, type DeliveryOp } from './delivery-ops.js';
+import { ackOp, extendOp, nackOp, progressOp, releaseOp, requeueOp, saveOp, waitForChildrenOp } from './delivery-ops.js';
+import { DeliveryReply, leaseLost, weighOp, type DeliveryOp } from './delivery-ops.js';
 import { decodeReply, weighCall, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
 import { HeldLeases } from './held-leases.js';
 import { IndexRepair } from './index-repair.js';
@@ -171,6 +148,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       earlierErrors: true,
       meta: true,
       schedules: true,
+      steps: true,
+      groups: true,
+      unique: true,
+      children: true,
     };
   }
 
@@ -184,10 +165,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
-    return this.call(() => {
-      for (const job of jobs) checkJobSupported(this.capabilities, job);
-      return this.#calls.importJobs(jobs, epochFloor);
-    });
+    return this.call(() => this.#calls.importJobs(jobs, epochFloor));
   }
 
   /** Closes the storage. If `open()` is still waiting for Redis, it rejects. */
@@ -234,7 +212,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
         throw error;
       }
       if (reply === null) continue;
-      for (const job of reply.jobs) this.#held.add(job, request.leaseMs, sentAtMs);
+      const limitedQueue = request.maxActive === undefined ? undefined : request.queue;
+      for (const job of reply.jobs) this.#held.add(job, request.leaseMs, sentAtMs, limitedQueue);
       jobs.push(...reply.jobs);
       if (jobs.length === 0 && request.waitMs) this.#notifier.watch(request.queue, reply.ends);
       if (reply.jobs.length < limit || jobs.length === request.limit) return { jobs, lookAgainInMs: reply.lookAgainInMs };
@@ -272,6 +251,14 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#settle(lease, releaseOp(lease, inMs));
   }
 
+  protected override doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
+    return this.#settle(lease, waitForChildrenOp(lease, timeoutMs));
+  }
+
+  protected override async doSave(lease: Lease, name: string, text: string): Promise<void> {
+    if ((await this.#deliveries.push(saveOp(lease, name, text))) === DeliveryReply.lost) throw leaseLost(lease);
+  }
+
   protected override doRequeue(lease: Lease, reason: RequeueReason, message = ''): Promise<void> {
     return this.#settle(lease, requeueOp(lease, reason, this.#random(), message));
   }
@@ -281,9 +268,16 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#reaper.reap(limit);
   }
 
-  protected override async doGet(id: string): Promise<JobRecord | null> {
-    const [job] = await this.#withReadTimeout(this.#reads.get([id]));
-    return job!;
+  protected override doGet(id: string): Promise<JobRecord | null> {
+    return this.#withReadTimeout(this.#reads.getWithChildren(id));
+  }
+
+  protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {
+    return this.#withReadTimeout(this.#reads.getByKey(type, key));
+  }
+
+  protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
+    return this.#largeReads.saved(id, query);
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -357,9 +351,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   async #settle(lease: Lease, op: DeliveryOp): Promise<void> {
     const reply = await this.#deliveries.push(op);
-    this.#held.ended(lease);
+    const limitedQueue = this.#held.ended(lease);
+    if (limitedQueue !== undefined) this.#pending.wake(limitedQueue);
     this.emit({ type: 'ended', id: lease.id });
-    if (reply === DeliveryReply.lost) throw new OrchdError('lease_lost', `job ${lease.id} is not leased with epoch ${lease.epoch}`);
+    if (reply === DeliveryReply.lost) throw leaseLost(lease);
   }
 
   #withReadTimeout<T>(reading: Promise<T>): Promise<T> {

@@ -2,11 +2,11 @@ import type { ImportOutcome, JobRecord, JobState, MovedJob, PrunePolicy } from '
 import { decodeClaimReply, encodeClaims, type ClaimStep, type ClaimStepReply, type RawClaimReply } from './claim-calls.js';
 import type { DeliveryOp } from './delivery-ops.js';
 import { encodeCalls, encodePlain, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
-import { encodeImport } from './import-calls.js';
+import { encodeImport, encodeStaging } from './import-calls.js';
 import { claim } from './lua/claim.lua.js';
 import { deliver } from './lua/deliver.lua.js';
 import { enqueue, enqueuePlain } from './lua/enqueue.lua.js';
-import { importJobs } from './lua/import.lua.js';
+import { importJobs, stageSaved } from './lua/import.lua.js';
 import { cancel, pause, promote, redrive } from './lua/operate.lua.js';
 import { forget, prune } from './lua/prune.lua.js';
 import { reap } from './lua/reap.lua.js';
@@ -68,7 +68,9 @@ export class ScriptCalls {
   }
 
   async importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
-    return (await this.#runner.run(importJobs, encodeImport(jobs, epochFloor))) as ImportOutcome[];
+    const args = encodeImport(jobs, epochFloor);
+    for (const job of jobs) for (const staging of encodeStaging(job)) await this.#runner.run(stageSaved, staging);
+    return (await this.#runner.run(importJobs, args)) as ImportOutcome[];
   }
 
   async claim(steps: readonly ClaimStep[], onMissingStream: () => void): Promise<() => readonly ClaimStepReply[]> {

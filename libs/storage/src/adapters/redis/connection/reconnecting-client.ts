@@ -49,6 +49,7 @@ export class ReconnectingClient {
 
   start(): void {
     this.#closed = false;
+    this.#failures = 0;
     this.#loop = this.#stayConnected();
   }
 

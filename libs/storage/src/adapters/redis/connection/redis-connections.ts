@@ -1,6 +1,6 @@
 import { hasCode, OrchdError, type Clock, type Durability, type Lease } from '../../../contract/index.js';
 import { releaseOp } from '../delivery-ops.js';
-import { FORMAT_VERSION } from '../format.js';
+import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../format.js';
 import type { HeldLeases } from '../held-leases.js';
 import type { KeyNames } from '../key-names.js';
 import { running } from '../lua/repair.lua.js';
@@ -185,10 +185,10 @@ export class RedisConnections {
 
   #check({ version, wasEmpty, lastControlEntry, repairIsDue }: NamespaceStatus): void {
     const { warn, repair } = this.#parts;
-    if (version !== FORMAT_VERSION) {
+    if (version !== FORMAT_VERSION && version !== COMPOSED_FORMAT_VERSION) {
       throw new OrchdError(
         'storage_damaged',
-        `Redis holds jobs in format ${version}, but this version of orchd reads format ${FORMAT_VERSION}`,
+        `Redis holds jobs in format ${version}, but this version of orchd reads formats ${FORMAT_VERSION} and ${COMPOSED_FORMAT_VERSION}`,
       );
     }
     this.#parts.onControlPosition(lastControlEntry);

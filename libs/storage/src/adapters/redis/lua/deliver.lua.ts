@@ -11,7 +11,8 @@ import { FAILURES } from './transitions.lua.js';
  *
  * - Arguments: for each operation, its name, the job id, the epoch and its own arguments (see delivery-ops.ts).
  * - Reads: the job hashes.
- * - Writes: the job hashes, long values and logs, the streams, `lease`, `delayed` and the sets of finished jobs.
+ * - Writes: the job hashes, long values and logs, saved values, the streams, `lease`, `delayed`, the sets of finished jobs, and the
+ *   jobs' groups and parents.
  * - Reply: a `DeliveryReply` for each operation.
  */
 export const deliver = script(
@@ -49,6 +50,27 @@ local function settle(kind, id, epoch, digest, change)
   return HELD
 end
 
+-- Most of these jobs have only a group with a short key, in which case a few fields are enough.
+local function read_to_finish(id, options, cancel_requested)
+  local key = JOB .. id
+  local found = redis.call('HMGET', key, 'limit', 'slot', 'group1', 'group2', 'parent_at')
+  if not found[3] or found[4] or found[5] then return read_job(id) end
+  return { id = id, key = key, options = options, cancel = cancel_requested, limit = found[1], slot = found[2], group1 = found[3] }
+end
+
+local function ack_in_full(job, digest, result)
+  local fields = {}
+  if job.cancel then
+    finish(job, fields, 'cancelled')
+  else
+    put(fields, 'mark', ACKED .. digest)
+    if result then put_field(fields, job.id, 'r', result) end
+    finish(job, fields, 'done', result)
+  end
+  write_job(job.key, fields)
+  return job.cancel and LOST or HELD
+end
+
 -- This is the hot path, so it reads only the fields that it needs.
 local function ack(id, epoch, digest, result)
   local key = JOB .. id
@@ -57,10 +79,8 @@ local function ack(id, epoch, digest, result)
   local options, origin = options_of(key, new)
   if state ~= 'active' or job_epoch ~= epoch or not options then return reply_to_repeat(ACKED, id, epoch, digest) end
   end_delivery(id, options, entry or origin)
-  if cancel_requested then
-    put(newly_finished.cancelled, NOW_US, id)
-    redis.call('HSET', key, 'is', 'cancelled', 'ended', NOW)
-    return LOST
+  if cancel_requested or options.has_group_or_parent then
+    return ack_in_full(read_to_finish(id, options, cancel_requested), digest, result)
   end
   put(newly_finished.done, NOW_US, id)
   if not result then
@@ -88,27 +108,31 @@ function operations.nack(id, epoch)
   local digest, retry_in_ms, code, location, message = next_arg(), next_arg(), next_arg(), next_arg(), next_arg()
   return settle(NACKED, id, epoch, digest, function(job, fields)
     end_delivery(id, job.options, job.entry)
-    record_error(job, fields, code, message, location)
+    failures().record_error(job, fields, code, message, location)
     if job.cancel then return finish(job, fields, 'cancelled') end
-    local attempts = increment(job, fields, 'tries')
-    if retry_in_ms == 'dead' or attempts >= job.options.max_attempts then return finish(job, fields, 'dead') end
+    local attempts = failures().increment(job, fields, 'tries')
+    if retry_in_ms == 'dead' or attempts >= job.options.max_attempts then return finish(job, fields, 'dead', message) end
     run_again(job, fields, tonumber(retry_in_ms))
   end)
 end
 
-function operations.release(id, epoch)
+local function release(id, epoch, for_children)
   local digest, delay_ms = next_arg(), tonumber(next_arg())
   return settle(RELEASED, id, epoch, digest, function(job, fields)
     end_delivery(id, job.options, job.entry)
     if job.cancel then return finish(job, fields, 'cancelled') end
-    increment(job, fields, 'releases')
-    run_again(job, fields, delay_ms)
+    failures().increment(job, fields, 'releases')
+    run_again(job, fields, delay_ms, for_children)
   end)
 end
 
+function operations.release(id, epoch) return release(id, epoch, false) end
+
+function operations.wait_for_children(id, epoch) return release(id, epoch, true) end
+
 function operations.requeue(id, epoch)
   local digest, reason, random, message = next_arg(), next_arg(), next_arg(), next_arg()
-  return settle(REQUEUED, id, epoch, digest, function(job, fields) requeue(job, fields, reason, random, message) end)
+  return settle(REQUEUED, id, epoch, digest, function(job, fields) failures().requeue(job, fields, reason, random, message) end)
 end
 
 function operations.extend(id, epoch)
@@ -139,13 +163,22 @@ function operations.progress(id, epoch)
   return HELD
 end
 
+function operations.save(id, epoch)
+  local name, value = next_arg(), next_arg()
+  local job = read_leased(id, epoch)
+  if not job then return LOST end
+  raise_format()
+  children().save_value('steps', owner_of(job), name, value)
+  return HELD
+end
+
 local replies = {}
 for name in next_arg do
   local id, epoch = next_arg(), next_arg()
   replies[#replies + 1] = operations[name](id, epoch)
 end
 call_in_slices('ZADD', LEASES, extended_leases)
-flush_indexes()
+reconcile()
 return replies
 `,
 );

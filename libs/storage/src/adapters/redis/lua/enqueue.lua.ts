@@ -1,120 +1,140 @@
 import { script } from '../script.js';
+import { UNIQUE_KEYS } from './composition.lua.js';
 import { CHANGE_IDS, IDS } from './ids.lua.js';
 import { DELAY_IN_ORDER } from './index-writes.lua.js';
 import { FIELDS } from './job.lua.js';
 import { STATE_MACHINE } from './parts.js';
 import { ARGUMENTS, CLOCK, NAMES } from './prelude.lua.js';
+import { REQUESTS } from './requests.lua.js';
 import { ENTRY_TIME, STREAMS } from './streams.lua.js';
 
 /**
  * Enqueues the jobs of several calls, in order. Each call is checked completely before any of it is written, so it is atomic (R12).
  *
  * - Arguments: see `encodeCalls` in enqueue-calls.ts.
- * - Reads: the hashes and dedupe keys of possible duplicates.
- * - Writes: the job hashes and long values, the dedupe keys, the streams, `delayed` and the id index.
+ * - Reads: the hashes, dedupe keys and unique keys of possible duplicates, and the hashes of parents.
+ * - Writes: the job hashes and long values, the streams, `delayed`, the id index, and the dedupe keys, unique keys, groups
+ *   and open children.
  * - Reply: an `EnqueueReply` for each call.
  */
 export const enqueue = script(
   'enqueue',
   'write',
-  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, IDS, CHANGE_IDS, DELAY_IN_ORDER],
+  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, IDS, CHANGE_IDS, DELAY_IN_ORDER, UNIQUE_KEYS, REQUESTS],
   `
 local ids_are_sorted = next_arg() == '1'
-
-local headers = {}
-for index = 1, tonumber(next_arg()) do
-  local options_text, has_new_id, timing, field_names = next_arg(), next_arg() == '1', next_arg(), {}
-  for name in string.gmatch(next_arg(), '%S+') do field_names[#field_names + 1] = name end
-  local options = known_options[options_text] or parse_options(options_text)
-  -- If a key of another type has replaced the stream, this fails before the first job is written (R12).
-  redis.call('XLEN', options.stream)
-  headers[int(index)] = { options = options, options_text = options_text, has_new_id = has_new_id, timing = timing, field_names = field_names }
-end
-
--- A request holds its fields under their names in the hash: "p" is the payload, "k" the dedupe key and "print" the fingerprint.
-local function next_request()
-  local header = headers[next_arg()]
-  local request = { header = header, options = header.options, id = next_arg(), due = now }
-  if header.timing == 'delay' then request.due = now + next_arg() end
-  if header.timing == 'run_at' then request.due = tonumber(next_arg()) end
-  for _, name in ipairs(header.field_names) do request[name] = next_arg() end
-  return request
-end
-
-local function find_stored(id)
-  local found = redis.call('HMGET', JOB .. id, 'is', 'print', 'new')
-  if not found[3] then return nil end
-  return { id = id, is = found[1] or 'ready', print = found[2], options = (options_of(JOB .. id, found[3])) }
-end
-
--- Returns the stored job or the earlier request that this request repeats (R11), and whether the two conflict.
-local function find_duplicate(request, earlier_by_id, earlier_by_key)
-  local by_id = not request.header.has_new_id and (earlier_by_id[request.id] or find_stored(request.id))
-  local by_key = nil
-  if request.k then
-    local holder = redis.call('GET', DEDUPE .. request.k)
-    by_key = earlier_by_key[request.k] or holder and find_stored(holder)
-  end
-  local duplicate = by_id or by_key
-  if not duplicate then return nil end
-  local is_same = duplicate.print and duplicate.print == request.print and (not by_key or by_key.id == duplicate.id)
-  return duplicate, not is_same
-end
-
+read_headers()
 local created_ids, fields = {}, {}
-local function create(request)
+
+local function create(request, may_skip_wait_queue)
   local id, header = request.id, request.header
-  local size
-  if request.due <= now then
+  for index = #fields, 1, -1 do fields[index] = nil end
+  local is_due = request.due <= now
+  local is_ready, is_group_full = is_due and not request.limit, false
+  if is_due and request.limit and may_skip_wait_queue then is_ready, is_group_full = groups().has_free_slot(request) end
+  local origin = is_ready and push_ready(header.options, id) or NOW
+  put_new(fields, origin, header.options_text, 0)
+  request.origin = origin
+
+  if is_ready then
     request.is = 'ready'
-    local entry = push_ready(header.options, id)
-    size = put_new(fields, entry, header.options_text, 0)
-    if is_ahead_of_clock(entry) then size = put_field(fields, id, 'at', NOW, size) end
+    if is_ahead_of_clock(origin) then change_field(request, fields, 'at', NOW) end
+    if request.limit then groups().take_slot(request, fields) end
+  elseif is_due then
+    groups().park(request, fields, is_group_full)
   else
-    request.is = 'delayed'
     add_delayed_in_order(id, request.due)
-    size = put_new(fields, NOW, header.options_text, 0)
-    size = put_field(fields, id, 'is', 'delayed', size)
-    size = put_field(fields, id, 'due', int(request.due), size)
+    change_field(request, fields, 'is', 'delayed')
+    put(fields, 'due', int(request.due))
     -- Setting the clock back must not prolong a delay, whereas a fixed run time stays as it is (R9).
-    if header.timing == 'delay' then size = put_field(fields, id, 'lasts', '1', size) end
-  end
-  for _, name in ipairs(header.field_names) do size = put_field(fields, id, name, request[name], size) end
-  if request.k then redis.call('SET', DEDUPE .. request.k, id) end
-  redis.call('HSET', JOB .. id, unpack(fields, 1, size))
-  created_ids[#created_ids + 1] = id
-end
-
-local NONE = {}
-local function enqueue_call(count)
-  local requests, by_id, by_key = {}, NONE, NONE
-  for index = 1, count do requests[index] = next_request() end
-  if count > 1 then by_id, by_key = {}, {} end
-
-  for index, request in ipairs(requests) do
-    local duplicate, is_conflict = find_duplicate(request, by_id, by_key)
-    if is_conflict then return index end
-    request.duplicate = duplicate
-    if not duplicate and count > 1 then
-      by_id[request.id] = request
-      if request.k then by_key[request.k] = request end
+    if header.timing == 'delay' then put(fields, 'lasts', '1') end
+    if request.for_children then
+      change_field(request, fields, 'waits', 'children')
+      children().check_children_of(id)
     end
   end
 
-  local outcomes = {}
-  for index, request in ipairs(requests) do
-    local duplicate = request.duplicate
-    if not duplicate then create(request) end
-    outcomes[index] = duplicate and { duplicate.id, duplicate.is, duplicate.options.queue, duplicate.options.type } or request.is
+  if request.parent then
+    change_field(request, fields, 'parent_at', created_at(request.parent_job))
+    children().open_child(request)
   end
-  return count == 1 and requests[1].is or outcomes
+  if request.unique then redis.call('SET', unique_keys().unique_index_of(request), id) end
+  if request.k then redis.call('SET', DEDUPE .. request.k, id) end
+  if is_composed(request) then raise_format() end
+  local names, size = header.stored_names, #fields
+  for index = 1, #names do size = put_field(fields, id, names[index], request[names[index]], size) end
+  write_job(JOB .. id, fields)
+  created_ids[#created_ids + 1] = id
 end
 
-local replies = {}
-for count in next_arg do replies[#replies + 1] = enqueue_call(tonumber(count)) end
+-- Gives the payload, meta and run time of a request to the job that holds its unique key (R25).
+local function replace(id, request)
+  local holder = read_job(id)
+  if holder.run then return end
+  local changes = {}
+  for _, name in ipairs({ 'p', 'm' }) do
+    clear_text(holder, name)
+    if request[name] then put_field(changes, id, name, request[name]) end
+  end
+  local due = math.min(request.due, created_at(holder) + request.max_delay_ms)
+  if holder.is == 'delayed' and holder.waits ~= 'group' and due > tonumber(holder.due) then
+    put(changes, 'due', int(due))
+    add_delayed_in_order(id, due)
+  end
+  write_job(holder.key, changes)
+end
+
+-- The jobs of a call compete for slots by priority. If those of each group have one priority, they can take free slots as they come.
+local function arrive_in_order(requests)
+  local priorities = nil
+  for _, request in ipairs(requests) do
+    if request.limit then
+      local group = groups().group_of(request)
+      priorities = priorities or {}
+      if (priorities[group] or request.options.priority) ~= request.options.priority then return false end
+      priorities[group] = request.options.priority
+    end
+  end
+  return true
+end
+
+-- Returns the requests, or the reply for a call that is rejected.
+local function enqueue_call(count)
+  local requests = {}
+  for index = 1, count do requests[index] = next_request() end
+  local rejection = match_requests(requests)
+  if rejection then return { rejection = rejection } end
+  local in_order = count == 1 or arrive_in_order(requests)
+  for _, request in ipairs(requests) do
+    if not request.duplicate then
+      create(request, in_order)
+    elseif request.max_delay_ms then
+      replace(request.duplicate.id, request)
+    end
+  end
+  return requests
+end
+
+local function outcome_of(request)
+  local job = request.duplicate or request
+  local state = made_ready[job.id] and 'ready' or job.is
+  return request.duplicate and { job.id, state, job.options.queue, job.options.type } or state
+end
+
+local function reply_to(requests)
+  if requests.rejection then return requests.rejection end
+  if #requests == 1 and not requests[1].duplicate then return outcome_of(requests[1]) end
+  local outcomes = {}
+  for index, request in ipairs(requests) do outcomes[index] = outcome_of(request) end
+  return outcomes
+end
+
+local calls = {}
+for count in next_arg do calls[#calls + 1] = enqueue_call(tonumber(count)) end
 add_ids(created_ids, ids_are_sorted)
-flush_indexes()
-return replies
+reconcile()
+for index, requests in ipairs(calls) do calls[index] = reply_to(requests) end
+return calls
 `,
 );
 

@@ -3,8 +3,12 @@
  * finishes at most one delivery per script, so the order of the changes does not matter.
  */
 export const INDEX_WRITES = `
-local ended_leases, ended_entries, newly_delayed = {}, {}, {}
+local ended_leases, ended_entries = {}, {}
+-- The new score in "delayed" by job id, or false to remove the job.
+local delayed_changes = {}
 local newly_finished = { done = {}, dead = {}, cancelled = {} }
+-- The ids of the jobs that this script has admitted or woken.
+local made_ready = {}
 local earliest_due = nil
 local NOW_US = int(now_us)
 
@@ -20,10 +24,13 @@ local function end_delivery(id, options, entry)
 end
 
 local function add_delayed(id, due, score)
-  put(newly_delayed, score or int(due), id)
+  delayed_changes[id] = score or int(due)
   if not earliest_due or due < earliest_due then earliest_due = due end
 end
 
+local function remove_delayed(id) delayed_changes[id] = false end
+
+-- Only the claim script flushes more than once, and it changes no index other than "delayed".
 local function flush_indexes()
   call_in_slices('ZREM', LEASES, ended_leases)
   for stream, entries in pairs(ended_entries) do
@@ -33,12 +40,21 @@ local function flush_indexes()
       redis.call('XDEL', stream, unpack(entries, first, last))
     end
   end
-  call_in_slices('ZADD', DELAYED, newly_delayed)
+  if next(delayed_changes) then
+    local added, removed = {}, {}
+    for id, score in pairs(delayed_changes) do
+      if score then put(added, score, id) else removed[#removed + 1] = id end
+    end
+    call_in_slices('ZADD', DELAYED, added)
+    call_in_slices('ZREM', DELAYED, removed)
+    delayed_changes = {}
+  end
   for state, jobs in pairs(newly_finished) do call_in_slices('ZADD', NS .. state, jobs) end
   -- Waiting claims sleep until the earliest due time, so they must learn about an earlier one.
   if earliest_due then
     local head = redis.call('ZRANGE', DELAYED, 0, 0, 'WITHSCORES')
     if head[2] and tonumber(head[2]) > earliest_due - 0.5 then notify('due', int(earliest_due)) end
+    earliest_due = nil
   end
 end
 `;

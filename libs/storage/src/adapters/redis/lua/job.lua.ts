@@ -6,8 +6,8 @@ function piecesOf(name: string): string {
 }
 
 /**
- * Encodes the fields of a job's hash. No value exceeds 64 bytes, so that Redis stores the hash as a compact listpack. A string field such as
- * the payload `p` is split into pieces (`p1`, `p2`, ...). If it is too long for that, it gets its own key, and the hash contains `@`.
+ * Encodes the fields of a job's hash. No value exceeds 64 bytes, so that Redis stores the hash as a compact listpack. A string field such
+ * as the payload `p` is split into pieces (`p1`, `p2`, ...). If it is too long for that, it gets its own key, and the hash contains `@`.
  *
  * `fields` is always the argument list of one HSET. The hot paths reuse a single table for it, so some functions take its current size and
  * return the new one.
@@ -21,12 +21,12 @@ local NEW_PIECES = { 'new', 'new2', 'new3', 'new4', 'new5' }
 -- Many jobs have the same options (see encodeOptions in format.ts), so each distinct string is parsed once per script.
 local known_options = {}
 local function parse_options(text)
-  local queue, type_name, rest = string.match(text, '^(%S+) (%S+) ?(.*)$')
+  local queue, plus, type_name, rest = string.match(text, '^(%S+) (%+?)(%S+) ?(.*)$')
   if not queue then return nil end
   local numbers = {}
   for number in string.gmatch(rest, '%d+') do numbers[#numbers + 1] = tonumber(number) end
   local options = {
-    queue = queue, type = type_name, priority = string.format('%d', numbers[1] or ${IMPLIED.priority}),
+    queue = queue, type = type_name, has_group_or_parent = plus == '+', priority = string.format('%d', numbers[1] or ${IMPLIED.priority}),
     max_attempts = numbers[2] or ${IMPLIED.maxAttempts}, max_requeues = numbers[3] or ${IMPLIED.maxRequeues},
     backoff_base = numbers[5] or ${IMPLIED.baseMs}, backoff_cap = numbers[6] or ${IMPLIED.capMs},
   }
@@ -121,7 +121,9 @@ local function created_at(job) return job.at or string.match(job.origin or '', '
 
 local function is_finished(state) return state == 'done' or state == 'dead' or state == 'cancelled' end
 
+-- A job that was built from the script's arguments is not split into pieces.
 local function read_text(job, name)
+  if job.is_argument then return job[name] end
   local names = PIECES[name]
   if not job[names[1]] then return job[name] and redis.call('GET', text_key(name, job.id)) end
   if not job[names[2]] then return job[names[1]] end
@@ -170,6 +172,11 @@ export const WRITE_JOB = `
 local function clear_text(job, name)
   if job[name] then redis.call('UNLINK', text_key(name, job.id)) end
   if job[name] or job[PIECES[name][1]] then redis.call('HDEL', job.key, name, unpack(PIECES[name])) end
+end
+
+local function change_field(job, fields, name, value)
+  if job[name] ~= value then put(fields, name, value) end
+  job[name] = value
 end
 
 local function write_job(key, fields)

@@ -1,5 +1,6 @@
 import { LIMITS } from '../../../contract/index.js';
 import { script } from '../script.js';
+import { UNIQUE_KEYS } from './composition.lua.js';
 import { STATE_MACHINE } from './parts.js';
 import { CLOCK, NAMES } from './prelude.lua.js';
 
@@ -11,7 +12,7 @@ if not job then return 'missing' end
 local fields = {}
 ${body}
 if #fields > 0 then write_job(job.key, fields) end
-flush_indexes()
+reconcile()
 return job_reply(job.id)
 `;
 }
@@ -21,7 +22,7 @@ return job_reply(job.id)
  *
  * - Arguments: the job id.
  * - Reads: the job.
- * - Writes: the job hash, its stream or `delayed`, `cancelled` and `ctl`.
+ * - Writes: the job hash, its stream or `delayed`, `cancelled`, `ctl`, and the job's group and parent.
  * - Reply: the updated job, its state if it has already finished, or `missing`.
  */
 export const cancel = script(
@@ -31,7 +32,7 @@ export const cancel = script(
   changeJob(`
 if is_finished(job.is) then return job.is end
 if job.is ~= 'active' then
-  if job.is == 'delayed' then redis.call('ZREM', DELAYED, job.id) else redis.call('XDEL', job.options.stream, job.entry) end
+  if job.is == 'delayed' then remove_delayed(job.id) else redis.call('XDEL', job.options.stream, job.entry) end
   if job.mark then redis.call('HDEL', job.key, 'mark') end
   finish(job, fields, 'cancelled')
 elseif not job.cancel then
@@ -41,11 +42,11 @@ end`),
 );
 
 /**
- * Makes a delayed job ready before it is due. A ready or active job is left unchanged.
+ * Makes a delayed job due now. A parked, ready or active job is left unchanged.
  *
  * - Arguments: the job id.
  * - Reads: the job.
- * - Writes: the job hash, `delayed` and the job's stream.
+ * - Writes: the job hash, `delayed`, and the job's stream or wait queue.
  * - Reply: the updated job, its state if it has already finished, or `missing`.
  */
 export const promote = script(
@@ -54,30 +55,36 @@ export const promote = script(
   STATE_MACHINE,
   changeJob(`
 if is_finished(job.is) then return job.is end
-if job.is == 'delayed' then
-  redis.call('ZREM', DELAYED, job.id)
-  make_ready(job, fields)
+if job.is == 'delayed' and job.waits ~= 'group' then
+  remove_delayed(job.id)
+  make_due(job, fields)
 end`),
 );
 
 /**
- * Makes a dead job ready and resets its counters.
+ * Makes a dead job due again. It resets the job's counters and removes its unique key (R24).
  *
  * - Arguments: the job id.
  * - Reads: the job.
- * - Writes: the job hash, `dead` and the job's stream.
+ * - Writes: the job hash, `dead`, the job's stream or wait queue, its unique key, and its parent's open children.
  * - Reply: the updated job, its state if it is not dead, or `missing`.
  */
 export const redrive = script(
   'redrive',
   'write',
-  STATE_MACHINE,
+  [...STATE_MACHINE, UNIQUE_KEYS],
   changeJob(`
 if job.is ~= 'dead' then return job.is end
 redis.call('ZREM', DEAD, job.id)
 redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark')
+if job.unique_until then
+  unique_keys().unindex_unique_key(job)
+  clear_text(job, 'unique')
+  redis.call('HDEL', job.key, 'unique_until')
+end
+if job.parent_at and children().parent_of(job).exists then children().open_child(job) end
 put(fields, 'due', NOW)
-make_ready(job, fields)`),
+make_due(job, fields)`),
 );
 
 /**

@@ -1,11 +1,14 @@
+import { FORMAT_VERSION } from '../format.js';
 import { script } from '../script.js';
+import { COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS } from './composition.lua.js';
 import { CHANGE_IDS, IDS } from './ids.lua.js';
 import { FIELDS, READ_JOB } from './job.lua.js';
 import { CLOCK, NAMES, SLICES } from './prelude.lua.js';
 
 /** Deletes jobs with all their keys. A script calls `delete_job` for each job, and then `flush_deletions` once. */
 const DELETE_JOB = `
-local epoch_floor = tonumber(redis.call('HGET', FORMAT, 'floor') or 0)
+local format = redis.call('HMGET', FORMAT, 'floor', 'version')
+local epoch_floor, may_have_saved_values = tonumber(format[1] or 0), format[2] ~= '${FORMAT_VERSION}'
 local deleted_ids = {}
 
 -- The job is nil if its hash is already gone.
@@ -15,6 +18,11 @@ local function delete_job(id, job)
     epoch_floor = math.max(epoch_floor, (job.epoch or 0) + 1)
     local dedupe_key = read_text(job, 'k')
     if dedupe_key and redis.call('GET', DEDUPE .. dedupe_key) == id then redis.call('UNLINK', DEDUPE .. dedupe_key) end
+    if job.unique_until then unique_keys().unindex_unique_key(job) end
+    if may_have_saved_values then
+      local owner = owner_of(job)
+      redis.call('UNLINK', composed_key('open', owner), saved_keys(owner))
+    end
   end
   local keys = { JOB .. id, LOG .. id }
   for name in pairs(PIECES) do
@@ -41,7 +49,7 @@ end
 export const forget = script(
   'forget',
   'drain',
-  [NAMES, FIELDS, READ_JOB, IDS, CHANGE_IDS, DELETE_JOB],
+  [NAMES, FIELDS, READ_JOB, IDS, CHANGE_IDS, COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS, DELETE_JOB],
   `
 local job = read_job(ARGV[1])
 if not job then return 'missing' end
@@ -65,7 +73,7 @@ return reply
 export const prune = script(
   'prune',
   'drain',
-  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, DELETE_JOB],
+  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS, DELETE_JOB],
   `
 local keep_ms, keep_count, keep_dead_ms, limit = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 

@@ -1,4 +1,5 @@
 import { script } from '../script.js';
+import { PARKED_SCORE } from './groups.lua.js';
 import { IDS } from './ids.lua.js';
 import { STREAMS } from './streams.lua.js';
 import { FIELDS, READ_JOB, REPLY_BUDGET } from './job.lua.js';
@@ -70,21 +71,25 @@ return sizes
 );
 
 /**
- * Counts ready and active jobs by queue.
+ * Counts ready, active and parked jobs by queue.
  *
- * - Reads: `lanes`, the streams, `paused`.
- * - Reply: the name and both counts for each queue that has a stream, and the names of the paused queues.
+ * - Reads: `lanes`, the streams, `paused`, `parked`, `delayed`.
+ * - Reply: the ready and active jobs of each queue that has a stream, the paused queues, and the parked jobs of each queue that has any.
  */
 export const queues = script(
   'queues',
   'read',
-  [NAMES, COUNT_ENTRIES],
+  [NAMES, COUNT_ENTRIES, PARKED_SCORE],
   `
 local queues = {}
 local lanes = redis.call('HGETALL', PRIORITIES)
 for at = 1, #lanes, 2 do queues[#queues + 1] = { lanes[at], count_entries(lanes[at], lanes[at + 1]) } end
 local paused = redis.pcall('SMEMBERS', PAUSED)
-return { queues, paused.err and {} or paused }
+local parked = {}
+for index, queue in ipairs(redis.call('SMEMBERS', NS .. 'parked')) do
+  parked[index] = { queue, redis.call('ZCOUNT', DELAYED, parked_score(queue), parked_score(queue)) }
+end
+return { queues, paused.err and {} or paused, parked }
 `,
 );
 

@@ -13,7 +13,7 @@ const JUMP_MS = 2000;
  * - Arguments: the earliest and latest time that the caller expects and the number of jumps it knows about (all empty on its first call),
  *   its lease duration, and a list with one random number in [0, 1) for each job that may be requeued.
  * - Reads: `fmt`, `lease` and the job hashes.
- * - Writes: `fmt`, `lease`, the job hashes, the streams, `delayed` and the sets of finished jobs.
+ * - Writes: `fmt`, `lease`, the job hashes, the streams, `delayed`, the sets of finished jobs, and the jobs' groups and parents.
  * - Reply: the number of requeued jobs, the number of expired leases, the time, the number of jumps so far, and the size of this jump.
  */
 export const reap = script(
@@ -58,14 +58,14 @@ for index, id in ipairs(expired) do
   local job = read_job(id)
   if job and job.is == 'active' and job.options then
     local fields = {}
-    requeue(job, fields, 'lease_expired', randoms[index])
+    failures().requeue(job, fields, 'lease_expired', randoms[index])
     write_job(job.key, fields)
     reaped = reaped + 1
   else
     ended_leases[#ended_leases + 1] = id
   end
 end
-flush_indexes()
+reconcile()
 return { reaped, #expired, NOW, jumps, '0' }
 `,
 );

@@ -1,8 +1,10 @@
 import { script } from '../script.js';
+import { UNIQUE_KEYS } from './composition.lua.js';
 import { CHANGE_IDS, IDS } from './ids.lua.js';
 import { FIELDS } from './job.lua.js';
 import { STATE_MACHINE } from './parts.js';
 import { CLOCK, NAMES, SLICES } from './prelude.lua.js';
+import { REPAIR_COMPOSED } from './repair-composed.lua.js';
 
 /** This exceeds the number of jobs that one process runs at a time. */
 const MAX_RUNNING = 10_000;
@@ -57,12 +59,13 @@ return { own, missing }
  *
  * - Arguments: the caller's lease duration, then the job ids.
  * - Reads: the job hashes and all indexes.
- * - Writes: all indexes, and the stream entry or due time in a job's hash.
+ * - Writes: all indexes, and the stream entry, due time or slot in a job's hash.
+ * - Reply: the ids of jobs that may have to be woken once all hashes have been scanned.
  */
 export const repair = script(
   'repair',
   'drain',
-  [...STATE_MACHINE, IDS, CHANGE_IDS],
+  [...STATE_MACHINE, IDS, CHANGE_IDS, UNIQUE_KEYS, REPAIR_COMPOSED],
   `
 -- Use the longest lease of any process, because the caller may not have claimed a job yet.
 local lease_ms = math.max(tonumber(ARGV[1]), tonumber(redis.call('HGET', FORMAT, 'lease') or 0))
@@ -138,13 +141,16 @@ repairs.done, repairs.dead, repairs.cancelled = repair_finished, repair_finished
 for index = 2, #ARGV do
   local job = read_job(ARGV[index])
   if job and repairs[job.is] and job.options then
-    repairs[job.is](job)
+    if is_composed(job) then repair_composed(job) end
+    if job.waits ~= 'group' then repairs[job.is](job) end
     if not has_id(job.id) then add_ids({ job.id }) end
     local dedupe_key = read_text(job, 'k')
     if dedupe_key then redis.call('SETNX', DEDUPE .. dedupe_key, job.id) end
   end
 end
-return 1
+flush_indexes()
+groups().flush()
+return children().parents_to_check
 `,
 );
 

@@ -1,52 +1,10 @@
+import { readdirSync } from 'node:fs';
 import type { Script } from '../script.js';
-import { claim } from './claim.lua.js';
-import { deliver } from './deliver.lua.js';
-import { enqueue, enqueuePlain } from './enqueue.lua.js';
-import { importJobs } from './import.lua.js';
-import { backlog, byQueue, counts, idsInState, get, list, queues } from './read.lua.js';
-import { cancel, pause, promote, redrive } from './operate.lua.js';
-import { forget, prune } from './prune.lua.js';
-import { reap } from './reap.lua.js';
-import { dropOrphans, dropStaleEntries, mayRepair, repair, running, tidy } from './repair.lua.js';
-import { changeSchedule, readSchedules, scheduleNames } from './schedules.lua.js';
-import { handshake, probe } from './session.lua.js';
 
-const SCRIPTS: readonly Script[] = [
-  ...[
-    enqueue,
-    enqueuePlain,
-    importJobs,
-    claim,
-    deliver,
-    reap,
-    cancel,
-    redrive,
-    forget,
-    prune,
-    get,
-    list,
-    idsInState,
-    counts,
-    backlog,
-    handshake,
-    probe,
-  ],
-  ...[
-    running,
-    repair,
-    dropStaleEntries,
-    dropOrphans,
-    mayRepair,
-    tidy,
-    byQueue,
-    queues,
-    pause,
-    promote,
-    scheduleNames,
-    readSchedules,
-    changeSchedule,
-  ],
-];
+const files = readdirSync(import.meta.dirname).filter((file) => file.endsWith('.lua.ts'));
+const modules: Record<string, Script | string>[] = [];
+for (const file of files) modules.push((await import(`./${file}`)) as Record<string, Script | string>);
+const SCRIPTS = modules.flatMap((exports) => Object.values(exports)).filter((value) => typeof value === 'object');
 const CALL = /redis\.p?call\('(\w+)'/g;
 const named = SCRIPTS.map((script) => [script.name, script] as const);
 
@@ -78,7 +36,7 @@ describe('the scripts', () => {
 
   it('are rejected by a full Redis only if they add work', () => {
     const refused = SCRIPTS.filter(({ mode }) => mode === 'write').map(({ name }) => name);
-    expect(refused.sort()).toEqual(['enqueue', 'enqueue-plain', 'import', 'probe', 'promote', 'redrive']);
+    expect(refused.sort()).toEqual(['enqueue', 'enqueue-plain', 'import', 'probe', 'promote', 'redrive', 'stage-saved']);
     for (const { mode, source } of SCRIPTS) expect(source.startsWith('#!lua flags=allow-oom\n')).toBe(mode === 'drain');
   });
 

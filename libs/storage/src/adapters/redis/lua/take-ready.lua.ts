@@ -22,6 +22,7 @@ const SCAN_POSITION_TTL_MS = 300_000;
 export const TAKE_READY = `
 local PROCESS = next_arg()
 local stream_was_missing, stale_count, scans_left = 0, 0, ${MAX_SCANNED}
+local has_parked_a_job = false
 
 -- The types of the current claim, each surrounded by spaces. Nil means all types.
 local types, types_digest, wanted_by_options = nil, nil, {}
@@ -47,13 +48,6 @@ local function call_with_group(stream, ...)
   return redis.call(...)
 end
 
--- Leaves the entries that did not fit into the reply for the next claim.
-local function unread_after(stream, entries, last)
-  if last == #entries then return end
-  for index = last + 1, #entries do redis.call('XACK', stream, CONSUMER_GROUP, entries[index][1]) end
-  redis.call('XGROUP', 'SETID', stream, CONSUMER_GROUP, entries[last][1])
-end
-
 -- Reassigns the entry of an active job to the process that runs it, and deletes any other entry.
 local function drop_stale(stream, entry, job)
   stale_count = stale_count + 1
@@ -63,6 +57,28 @@ local function drop_stale(stream, entry, job)
     redis.call('XACK', stream, CONSUMER_GROUP, entry)
     redis.call('XDEL', stream, entry)
   end
+end
+
+-- Leaves the entries that did not fit into the reply for the next claim. The entries of active jobs stay pending, as maxActive counts them.
+local function unread_after(stream, entries, last)
+  if last == #entries then return end
+  for index = last + 1, #entries do
+    local entry, id = entries[index][1], entries[index][2][2]
+    local job = redis.pcall('HGET', JOB .. (id or ''), 'is') == 'active' and read_job(id)
+    if job then drop_stale(stream, entry, job) else redis.call('XACK', stream, CONSUMER_GROUP, entry) end
+  end
+  redis.call('XGROUP', 'SETID', stream, CONSUMER_GROUP, entries[last][1])
+end
+
+-- An older process knows nothing of slots, so it can make a job of a group ready without one.
+local function return_to_wait_queue(stream, entry, job)
+  drop_stale(stream, entry, job)
+  job.options = options_of(job.key, job.new)
+  if not job.options then return end
+  local fields = {}
+  transitions().make_due(job, fields)
+  has_parked_a_job = true
+  write_job(job.key, fields)
 end
 
 local function activate(key, last_epoch, starts, run)
@@ -93,6 +109,7 @@ local function claim_entry(stream, entry, id, run)
   for at = 1, #hash, 2 do job[hash[at]] = hash[at + 1] end
   job.entry = current_entry(job.entry, job.new)
   if job.entry ~= entry or job.is ~= 'ready' then return drop_stale(stream, entry, job) end
+  if job.limit and job.slot ~= '1' then return return_to_wait_queue(stream, entry, job) end
   if types and not is_wanted(options_of(key, job.new)) then return false end
   local starts = job.starts and int(job.starts + 1) or '1'
   local epoch = activate(key, job.epoch, starts, run)
@@ -100,7 +117,9 @@ local function claim_entry(stream, entry, id, run)
     clear_text(job, 'n')
     redis.call('HDEL', key, 'mark', 'percent')
   end
-  return { hash, id, epoch, starts, charge_reply(read_external(id, hash)) }
+  -- One string is much cheaper to send and to decode than a list, but it is only unambiguous if no value contains a line feed.
+  local has_line_feed = string.find(table.concat(hash), '\\n', 1, true)
+  return { has_line_feed and hash or table.concat(hash, '\\n'), id, epoch, starts, charge_reply(read_external(id, hash)) }
 end
 
 -- Redis stores a small sorted set as a listpack, which it searches linearly. Briefly adding a long member converts it to a skip list.

@@ -1,31 +1,64 @@
 import { LIMITS } from '../../../contract/index.js';
+import { lazyModule } from './lazy-module.js';
 
 /** From this requeue on, a job waits for its backoff (R6). */
 const FIRST_DELAYED_REQUEUE = 3;
 
-/** The state transitions. Each one adds to `fields`, which the caller then writes to the job's hash. */
+/**
+ * The state transitions. Each one adds to `fields`, which the caller then writes to the job's hash. A script that uses them must call
+ * `reconcile` after its last write.
+ */
 export const TRANSITIONS = `
-local function finish(job, fields, state)
+-- The text is the result of a done job or the error message of a dead one.
+local function finish(job, fields, state, text)
   put(fields, 'is', state)
   put(fields, 'ended', NOW)
   put(newly_finished[state], NOW_US, job.id)
+  if job.limit then
+    groups().release_slot(job, fields)
+    groups().unpark(job, fields)
+  end
+  if job.parent_at then children().close_child(job, state, text) end
 end
 
-local function make_ready(job, fields)
+-- Appends a job to the ready queue, or to the wait queue of its group if it needs a slot (R17).
+local function make_due(job, fields)
+  if job.limit and job.slot ~= '1' then return groups().park(job, fields) end
+  if job.waits then change_field(job, fields, 'waits', '') end
   put(fields, 'is', 'ready')
   put(fields, 'entry', push_ready(job.options, job.id))
 end
 
-local function run_again(job, fields, delay_ms)
-  if delay_ms <= 0 then return make_ready(job, fields) end
+-- In a group with a limit of 1, a delayed job keeps its slot, so that the group stays in order (R19).
+local function run_again(job, fields, delay_ms, for_children)
+  if delay_ms <= 0 then return make_due(job, fields) end
   add_delayed(job.id, now + delay_ms)
   put(fields, 'is', 'delayed')
   put(fields, 'due', int(now + delay_ms))
+  if job.limit and (for_children or job.limit ~= '1') then groups().release_slot(job, fields) end
+  if for_children then
+    raise_format()
+    put(fields, 'waits', 'children')
+    children().check_children_of(job.id)
+  elseif job.waits then
+    change_field(job, fields, 'waits', '')
+  end
+end
+
+-- Wakes parents (R22), then admits parked jobs (R18), and finally writes the collected changes to the indexes.
+local function reconcile()
+  if children_loaded then children_loaded.wake_parents(make_due) end
+  if groups_loaded then groups_loaded.fill_slots() end
+  flush_indexes()
+  if groups_loaded then groups_loaded.flush() end
 end
 `;
 
 /** Failed and lost deliveries. */
-export const FAILURES = `
+export const FAILURES = lazyModule(
+  'failures',
+  ['record_error', 'increment', 'requeue'],
+  `
 -- Moves the last error to the front of the earlier errors. Error n is stored in f<n> and continues in g<n>, and w<n> is its location.
 local function archive_error(job, fields)
   if not job.err then return end
@@ -67,18 +100,20 @@ local function backoff(options, n, random)
 end
 
 local REQUEUE_MESSAGES = {
-  hung = 'the worker was silent for longer than its heartbeat time-out',
-  lease_expired = 'the lease ended before the job did: its process died or was cut off',
+  hung = 'the worker stopped sending heartbeats',
+  lease_expired = 'the lease expired before the job finished: its process died or lost its connection',
 }
 
 -- Takes a job from its worker (R6). If its cancellation was requested, the job is cancelled and the requeue is not counted.
 local function requeue(job, fields, reason, random, message)
   end_delivery(job.id, job.options, job.entry)
   put(fields, 'epoch', next_epoch(job.epoch))
-  record_error(job, fields, reason, message and message ~= '' and message or REQUEUE_MESSAGES[reason])
+  message = message ~= '' and message or REQUEUE_MESSAGES[reason]
+  record_error(job, fields, reason, message)
   if job.cancel then return finish(job, fields, 'cancelled') end
   local requeues = increment(job, fields, 'requeues')
-  if requeues > job.options.max_requeues then return finish(job, fields, 'dead') end
+  if requeues > job.options.max_requeues then return finish(job, fields, 'dead', message) end
   run_again(job, fields, requeues < ${FIRST_DELAYED_REQUEUE} and 0 or backoff(job.options, requeues, random))
 end
-`;
+`,
+);

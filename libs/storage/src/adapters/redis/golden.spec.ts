@@ -1,0 +1,68 @@
+import { readFileSync } from 'node:fs';
+import type { JobRecord, StorageAdapter } from '../../contract/index.js';
+import { drain, useRedis } from './adapter.fixture.js';
+import { describeRedis } from './redis-server.fixture.js';
+
+type Pairs = Record<string, string>;
+
+/** The content of one key, under the name of its Redis type. */
+interface StoredKey {
+  readonly string?: string;
+  readonly hash?: Pairs;
+  readonly list?: string[];
+  readonly set?: string[];
+  readonly zset?: Pairs;
+  readonly stream?: Pairs;
+}
+
+/** A namespace in format 5 as version 0.3.0 writes it, and its jobs. Every later version must read it, so this file must never change. */
+const golden = JSON.parse(readFileSync(new URL('golden/format-5.json', import.meta.url), 'utf8')) as {
+  keys: Record<string, StoredKey>;
+  jobs: JobRecord[];
+};
+
+function* commandsToRestore(key: string, { string, hash, list, set, zset, stream }: StoredKey): Generator<string[]> {
+  if (string) yield ['set', key, string];
+  if (hash) yield ['hset', key, ...Object.entries(hash).flat()];
+  if (list) yield ['rpush', key, ...list];
+  if (set) yield ['sadd', key, ...set];
+  if (zset) yield ['zadd', key, ...Object.entries(zset).flatMap(([member, score]) => [score, member])];
+  if (stream) yield ['xgroup', 'create', key, 'orchd', '0', 'mkstream'];
+  for (const [entry, id] of Object.entries(stream ?? {})) yield ['xadd', key, entry, 'j', id];
+}
+
+describeRedis('a namespace that version 0.3.0 wrote in format 5', () => {
+  const redis = useRedis();
+  let adapter: StorageAdapter;
+
+  beforeEach(async () => {
+    for (const [name, content] of Object.entries(golden.keys)) {
+      for (const command of commandsToRestore(redis.space.key(name), content)) await redis.server.do(...command);
+    }
+    // A recent repair keeps the adapter from rebuilding the indexes, which would hide a change of their format.
+    await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
+    adapter = (await redis.space.opened()).adapter;
+  });
+
+  it('has the same jobs, counts, unique keys and saved values', async () => {
+    expect(await Promise.all(golden.jobs.map(({ id }) => adapter.get(id)))).toEqual(golden.jobs);
+    expect(await adapter.queues()).toEqual([{ queue: 'default', paused: false, ready: 1, active: 0, waitingForSlot: 3 }]);
+    expect(await adapter.getByKey('mail', 'sync:acme')).toEqual(golden.jobs.find(({ unique }) => unique));
+    expect((await adapter.saved('parent', { of: 'steps' })).values).toEqual([
+      { name: 'charge', state: null, text: '{"id":7}' },
+      { name: 'empty', state: null, text: '' },
+    ]);
+    expect((await adapter.saved('parent', { of: 'outcomes' })).values).toEqual([
+      { name: 'cancelled', state: 'cancelled', text: null },
+      { name: 'dead', state: 'dead', text: 'no: never' },
+      { name: 'done', state: 'done', text: '42' },
+      { name: 'large', state: 'done', text: null, omitted: true },
+    ]);
+  });
+
+  it('continues its groups in order, and wakes the parent', async () => {
+    expect(await drain(adapter)).toEqual(['ready']);
+    await adapter.promote('retrying');
+    expect(await drain(adapter)).toEqual(['retrying', 'urgent', 'z', 'a', 'parent']);
+  });
+});

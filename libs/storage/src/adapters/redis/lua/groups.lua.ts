@@ -1,0 +1,162 @@
+import { lazyModule } from './lazy-module.js';
+
+/** The first millisecond of the year 10000. */
+const NEVER_MS = Date.UTC(10_000, 0);
+/** The most wait queue members without a parked job that one script removes. Only damage produces any. */
+const MAX_STALE = 1000;
+/** The most members that are read from a wait queue at once. */
+const MAX_WINDOW = 256;
+
+/** Parked jobs stay in `delayed` with a score that is never due. The score identifies the queue, so they are counted without a counter. */
+export const PARKED_SCORE = `
+local function parked_score(queue)
+  return string.format('%.0f', ${NEVER_MS} + tonumber(string.sub(redis.sha1hex(queue), 1, 12), 16))
+end
+`;
+
+/**
+ * Groups (R17-R19). A script parks jobs and releases slots as it goes, and `fill_slots` then admits jobs in every group that changed. The
+ * work per group is bounded by its limit, however long its wait queue is. The hash fields `waits`, `turn` and `slot` are the source of
+ * truth for both indexes.
+ */
+export const GROUPS = lazyModule(
+  'groups',
+  [
+    'group_named',
+    'group_of',
+    'mark_changed',
+    'touch_parked',
+    'park',
+    'unpark',
+    'has_free_slot',
+    'take_slot',
+    'release_slot',
+    'fill_slots',
+    'flush',
+  ],
+  `${PARKED_SCORE}
+local groups_by_name, changed_groups, parked_scores = {}, {}, {}
+local last_turn, is_turn_unsaved = nil, false
+
+local function group_named(name)
+  local group = groups_by_name[name]
+  if not group then
+    group = { wait_queue = composed_key('wait', name), slots = composed_key('slots', name), is_changed = false, holders = nil }
+    groups_by_name[name] = group
+  end
+  return group
+end
+
+local function group_of(job) return group_named(job.options.queue .. ' ' .. (read_text(job, 'group') or '')) end
+
+local function mark_changed(group)
+  if not group.is_changed then changed_groups[#changed_groups + 1] = group end
+  group.is_changed = true
+  return group
+end
+
+-- Returns the score of a queue's parked jobs, and notes that their number may have changed.
+local function touch_parked(queue)
+  parked_scores[queue] = parked_scores[queue] or parked_score(queue)
+  return parked_scores[queue]
+end
+
+-- Appends a job to its wait queue. A job that is already parked keeps its turn. If the caller knows that the group is too full for the
+-- job, parking it cannot make any job eligible, so the group is not checked again.
+local function park(job, fields, is_full)
+  local group = group_of(job)
+  if not is_full then mark_changed(group) end
+  last_turn = last_turn or tonumber(redis.call('HGET', FORMAT, 'turn') or 0)
+  local turn = job.waits == 'group' and tonumber(job.turn) or last_turn + 1
+  if turn > last_turn then last_turn, is_turn_unsaved = turn, true end
+  change_field(job, fields, 'is', 'delayed')
+  change_field(job, fields, 'waits', 'group')
+  change_field(job, fields, 'turn', int(turn))
+  -- The member includes the limit, so that a full group is recognized without reading the job.
+  redis.call('ZADD', group.wait_queue, int((9 - job.options.priority) * 2 ^ 48 + turn), job.limit .. ' ' .. job.id)
+  delayed_changes[job.id] = touch_parked(job.options.queue)
+end
+
+local function unpark(job, fields)
+  if job.waits ~= 'group' then return end
+  change_field(job, fields, 'waits', '')
+  redis.call('ZREM', mark_changed(group_of(job)).wait_queue, job.limit .. ' ' .. job.id)
+  remove_delayed(job.id)
+  touch_parked(job.options.queue)
+end
+
+-- Returns whether a job can take a slot without joining the wait queue, and whether the group is too full for it.
+local function has_free_slot(job)
+  local group = group_of(job)
+  group.holders = group.holders or redis.call('SCARD', group.slots)
+  if group.holders >= tonumber(job.limit) then return false, true end
+  return not group.is_changed and redis.call('EXISTS', group.wait_queue) == 0, false
+end
+
+local function take_slot(job, fields)
+  change_field(job, fields, 'slot', '1')
+  local group = group_of(job)
+  redis.call('SADD', group.slots, job.id)
+  group.holders = nil
+end
+
+local function release_slot(job, fields)
+  if job.slot ~= '1' then return end
+  change_field(job, fields, 'slot', '')
+  redis.call('SREM', mark_changed(group_of(job)).slots, job.id)
+end
+
+-- Returns false if the job is not parked, which means that it was deleted manually or changed by an older process.
+local function admit(id)
+  local key = JOB .. id
+  local found = redis.call('HMGET', key, 'is', 'waits', 'new')
+  local options = found[1] == 'delayed' and found[2] == 'group' and options_of(key, found[3])
+  if not options then return false end
+  redis.call('HSET', key, 'is', 'ready', 'waits', '', 'slot', '1', 'entry', push_ready(options, id))
+  remove_delayed(id)
+  touch_parked(options.queue)
+  made_ready[id] = true
+  return true
+end
+
+local stale_members = 0
+local function fill_group(group)
+  local window, holders = 2, nil
+  while stale_members < ${MAX_STALE} do
+    local members = redis.call('ZRANGE', group.wait_queue, 0, window - 1)
+    if #members == 0 then return end
+    holders = holders or redis.call('SCARD', group.slots)
+    local removed, admitted = 0, {}
+    for _, member in ipairs(members) do
+      local limit, id = string.match(member, '^(%d+) (.+)$')
+      if holders + #admitted >= tonumber(limit) then break end
+      removed = removed + 1
+      if admit(id) then admitted[#admitted + 1] = id else stale_members = stale_members + 1 end
+    end
+    if removed > 0 then redis.call('ZREMRANGEBYRANK', group.wait_queue, 0, removed - 1) end
+    call_in_slices('SADD', group.slots, admitted)
+    if removed < window then return end
+    window, holders = math.min(2 * window, ${MAX_WINDOW}), holders + #admitted
+  end
+  -- The index repair removes the remaining stale members and then fills the group.
+  redis.call('HDEL', FORMAT, 'audited')
+end
+
+local function fill_slots()
+  for index, group in ipairs(changed_groups) do
+    fill_group(group)
+    group.is_changed, changed_groups[index] = false, nil
+  end
+end
+
+-- Must run after flush_indexes, because it reads "delayed".
+local function flush()
+  if is_turn_unsaved then redis.call('HSET', FORMAT, 'turn', int(last_turn)) end
+  for queue, score in pairs(parked_scores) do
+    local has_parked = #redis.call('ZRANGEBYSCORE', DELAYED, score, score, 'LIMIT', 0, 1) > 0
+    redis.call(has_parked and 'SADD' or 'SREM', NS .. 'parked', queue)
+    parked_scores[queue] = nil
+  end
+end
+`,
+);

@@ -1,0 +1,80 @@
+import { OUTCOME_SCORES } from '../format.js';
+import { script } from '../script.js';
+import { COMPOSED_KEYS, UNIQUE_KEYS } from './composition.lua.js';
+import { FIELDS, READ_JOB, REPLY_BUDGET } from './job.lua.js';
+import { NAMES } from './prelude.lua.js';
+
+/**
+ * Reads one job and counts its children.
+ *
+ * - Arguments: the job id.
+ * - Reads: the job, its open children and the tally of its finished children.
+ * - Reply: nil, or the job and, if it has children, the numbers of open, done, dead and cancelled ones.
+ */
+export const getWithChildren = script(
+  'get-with-children',
+  'read',
+  [NAMES, FIELDS, READ_JOB, COMPOSED_KEYS],
+  `
+local job = read_job(ARGV[1])
+if not job then return false end
+local open, tally = composed_key('open', owner_of(job)), composed_key('tally', owner_of(job))
+if redis.call('EXISTS', open, tally) == 0 then return { job_reply(job.id) } end
+local counts = { redis.call('ZCARD', open) }
+for _, score in ipairs({ ${OUTCOME_SCORES.done}, ${OUTCOME_SCORES.dead}, ${OUTCOME_SCORES.cancelled} }) do
+  counts[#counts + 1] = redis.call('ZCOUNT', tally, score, score)
+end
+return { job_reply(job.id), counts }
+`,
+);
+
+/**
+ * Finds the job that holds a unique key.
+ *
+ * - Arguments: the type and the key.
+ * - Reads: the index of the key, and the job.
+ * - Reply: the job, or nil.
+ */
+export const getByKey = script(
+  'get-by-key',
+  'read',
+  [NAMES, FIELDS, READ_JOB, COMPOSED_KEYS, UNIQUE_KEYS],
+  `
+local type_name, key = ARGV[1], ARGV[2]
+local holder = unique_keys().find_holder(unique_keys().unique_index(type_name, key))
+return holder and job_reply(holder.id)
+`,
+);
+
+/**
+ * Reads a page of a job's steps, outcomes or open children.
+ *
+ * - Arguments: the job id, the kind (`steps`, `outcomes` or `open`), the range of names as for ZRANGEBYLEX, and the page size.
+ * - Reads: the job and its saved values, or its open children and their hashes.
+ * - Reply: each name with its encoded value, and 1 if there may be more. The page is shorter if the values are large.
+ */
+export const saved = script(
+  'saved',
+  'read',
+  [NAMES, FIELDS, READ_JOB, REPLY_BUDGET, COMPOSED_KEYS],
+  `
+local id, kind, min_name, max_name, limit = ARGV[1], ARGV[2], ARGV[3], ARGV[4], tonumber(ARGV[5])
+local job = read_job(id)
+if not job then return { {}, 0 } end
+local key = composed_key(kind, owner_of(job))
+local names_key = kind == 'open' and key or composed_key(kind .. '-names', owner_of(job))
+
+local function value_of(name)
+  if kind ~= 'open' then return redis.call('HGET', key, name) end
+  return redis.call('HGET', JOB .. name, 'is') or 'ready'
+end
+
+local page = {}
+for index, name in ipairs(redis.call('ZRANGEBYLEX', names_key, min_name, max_name, 'LIMIT', 0, limit + 1)) do
+  if index > limit or reply_bytes_left <= 0 then return { page, 1 } end
+  local value = value_of(name)
+  if value then page[#page + 1] = charge_reply({ name, value }) end
+end
+return { page, 0 }
+`,
+);
