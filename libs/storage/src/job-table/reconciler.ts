@@ -31,7 +31,7 @@ export class Reconciler {
   }
 
   /**
-   * Parks the latest ready jobs of groups that are over their limit. That can happen after an import into a busy group, or if the
+   * Parks the latest ready jobs of groups that exceed their limit. That can happen after an import into a busy group, or if the
    * log lost the record that released a slot.
    */
   enforceLimits(entries: readonly JobEntry[], now: Now): void {
