@@ -8,9 +8,9 @@ const read = (file: string) => readFileSync(join(import.meta.dirname, '..', file
 /** Declarations that the code in the table cells relies on. */
 const GIVEN = `
 import { DiscardJob, JobHandler, OnJobEvent, QueueModule, SnoozeJob, WorkerPoolModule } from 'orchd/queue';
-import type { Job, JobContext, QueueService } from 'orchd/queue';
+import type { DurableContext, Job, JobContext, QueueService } from 'orchd/queue';
 import { StorageModule } from 'orchd/storage';
-declare const queue: QueueService, job: Job, ctx: JobContext, id: string, url: string, data: { to: string };
+declare const queue: QueueService, job: Job, ctx: DurableContext, id: string, url: string, data: { to: string };
 `;
 
 describe('docs/from-bullmq.md', () => {
@@ -36,9 +36,13 @@ describe('the examples in the docs', () => {
     'README.md',
     'libs/queue/README.md',
     'libs/api/README.md',
+    'docs/children.md',
+    'docs/groups.md',
     'docs/handlers.md',
     'docs/postgres.md',
     'docs/schedules.md',
+    'docs/steps.md',
+    'docs/unique-jobs.md',
     'docs/workers.md',
   ];
   const modules = documents.flatMap((file) => Array.from(read(file).matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code!));

@@ -16,6 +16,8 @@ const END = process.env.ORCHD_TEST_END ?? 'complete';
 const WORKERS = 2;
 const BATCH = 20;
 const JOB = { queue: 'default', type: 'effect', payload: 'null', maxAttempts: 1000 };
+/** Half of the jobs use `ctx.complete`. The others commit a step, and then sleep and sometimes fail. */
+const PAYLOADS = ['null', '"step"'];
 const PATIENCE_MS = 600_000;
 const LONGEST_START_MS = 20_000;
 
@@ -57,7 +59,7 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
     await transaction.connect();
     while (!isOver()) {
       await transaction.query('BEGIN');
-      const jobs = Array.from({ length: BATCH }, () => ({ ...JOB, maxRequeues: 1000 }));
+      const jobs = Array.from({ length: BATCH }, (_, i) => ({ ...JOB, payload: PAYLOADS[i % 2]!, maxRequeues: 1000 }));
       const made = await storage.enqueue(jobs, { transaction });
       await transaction.query('INSERT INTO wish SELECT unnest($1::text[])', [made.map(({ id }) => id)]);
       await transaction.query(random.next() < 0.2 ? 'ROLLBACK' : 'COMMIT');

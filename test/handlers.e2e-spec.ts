@@ -80,7 +80,7 @@ describe('--handlers', () => {
       ['b-exits.mjs', 'exited while loading'],
       ['c-nameless.mjs', 'does not export a string `type`'],
       ['d-syntax.mjs', 'Unexpected token'],
-      ['f-again.mjs', 'has a handler already'],
+      ['f-again.mjs', 'already has a handler'],
       ['i-own.mjs', `a built-in type`],
       ['j-idle.mjs', 'does not export a function `handle`'],
       ['k-typo.mjs', 'timeOutMs'],

@@ -128,7 +128,7 @@ describe('an installation that cannot work', () => {
     const copy = join(app.orchd, 'node_modules/@nestjs/core');
     cpSync(join(WORKSPACE, 'node_modules/@nestjs/core'), copy, { recursive: true });
     try {
-      await expect(app.run(['dist/main.js', 'show', 'x'], { ORCHD_STORAGE: 'memory' })).rejects.toThrow('`npm dedupe` leaves one');
+      await expect(app.run(['dist/main.js', 'show', 'x'], { ORCHD_STORAGE: 'memory' })).rejects.toThrow('run `npm dedupe`');
     } finally {
       rmSync(join(app.orchd, 'node_modules'), { recursive: true });
     }

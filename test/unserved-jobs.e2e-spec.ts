@@ -57,7 +57,7 @@ describe('jobs that cannot run here', () => {
     const without = await orchd.start({ dataDir });
     expect((await statsOf(without)).unserved).toMatchObject([{ queue: 'default', type: 'mail', jobs: JOBS, reason: 'no_handler' }]);
     await eventually('the log to name them', () =>
-      without.log.some(({ msg }) => msg.includes(`'mail' wait in the queue 'default' (${JOBS}`)),
+      without.log.some(({ msg }) => msg.includes(`'mail' are waiting in the queue 'default' (${JOBS}`)),
     );
     await without.stop();
 

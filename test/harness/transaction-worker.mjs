@@ -11,12 +11,19 @@ const pool = new pg.Pool({ connectionString: url });
 
 class Effect {
   async handle(job, ctx) {
+    if (job.payload !== 'step') return this.insert(job, ctx);
+    await ctx.step('insert', (step) => this.insert(job, step));
+    await ctx.sleep('pause', 5);
+    if (Math.random() < 0.2) throw new Error('random failure after the step');
+  }
+
+  async insert(job, { complete }) {
     const client = await pool.connect();
     try {
       await client.query('BEGIN');
       await client.query('INSERT INTO effect (job) VALUES ($1)', [job.id]);
       if (Math.random() < 0.1) throw new Error('random failure before completing');
-      if (end === 'complete') await ctx.complete({ transaction: client });
+      if (end === 'complete') await complete({ transaction: client });
       if (Math.random() < 0.1) throw new Error('random failure before the commit');
       await client.query('COMMIT');
     } catch (error) {

@@ -14,5 +14,5 @@ export function assertImportedOnce(modules: ModulesContainer | undefined, ...cla
 /** Nest injects the container by its class, so the container is missing if orchd has loaded a second copy of Nest. */
 export function ofThisNest(modules: ModulesContainer | undefined): ModulesContainer {
   if (modules) return modules;
-  throw new Error('orchd loads another copy of Nest than this application: `npm ls @nestjs/core` shows both, `npm dedupe` leaves one');
+  throw new Error('orchd and this application load different copies of Nest. Find them with `npm ls @nestjs/core`, and run `npm dedupe`');
 }

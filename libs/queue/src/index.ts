@@ -25,6 +25,14 @@ export {
   type WaitReason,
 } from '@orchd/storage';
 export {
+  JobSuspended,
+  type ChildOutcome,
+  type ChildOutcomes,
+  type DurableContext,
+  type HandlerFunction,
+  type StepContext,
+} from './handler/durable-context.js';
+export {
   DeliveryEnded,
   type Completion,
   type DeliveryEndReason,
@@ -41,9 +49,8 @@ export { JobHandler, type HandlerDecorator, type HandlerOptionsFactory, type Job
 export type { JobEventName, JobEvents, JobListener } from './handler/job-events.js';
 export { OnJobEvent } from './handler/on-job-event.decorator.js';
 export { DiscardJob, SnoozeJob } from './handler/thrown-outcomes.js';
-export type { Debounce } from './job/composition.js';
 export { readInstant, type Instant } from './job/instant.js';
-export type { JobRequest } from './job/job-request.js';
+export type { Debounce, JobRequest } from './job/job-request.js';
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './job/saved-values.js';

@@ -2,21 +2,11 @@ import { setImmediate } from 'node:timers/promises';
 import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage';
 import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage';
 import type { JobFactory } from './job-factory.js';
-import { requestFingerprint, type JobRequest } from './job/job-request.js';
+import { requestFingerprint, type BatchEntry } from './job/job-request.js';
 
 /** How many jobs of a batch are validated before yielding to the event loop. 10,000 large jobs with keys take more than a second. */
 const JOBS_PER_TURN = 100;
 const MAX_DEPTH = 100;
-
-/** A request, and what the batch needs to know about its origin. */
-export interface BatchEntry {
-  readonly request: JobRequest;
-  /** The request as its sender wrote it. */
-  readonly sentAs: unknown;
-  /** The prefix of its fields in errors, such as `jobs[3].children[0].`. */
-  readonly path: string;
-  readonly parent?: string;
-}
 
 /** Flattens requests and their nested children into one `enqueue` call, and reports errors by the path that the user wrote. */
 export class JobBatch {

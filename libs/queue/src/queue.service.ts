@@ -5,6 +5,7 @@ import {
   InvalidArgumentError,
   OrchdError,
   systemClock,
+  type EnqueueOptions,
   type EnqueueOutcome,
   type JobCounts,
   type ListQuery,
@@ -16,11 +17,11 @@ import {
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import { IgnoredOptions } from './ignored-options.js';
 import { integerOption } from './integer-option.js';
-import { JobBatch, type BatchEntry } from './job-batch.js';
+import { JobBatch } from './job-batch.js';
 import { JobFactory } from './job-factory.js';
 import { cancelTree } from './job/cancel-tree.js';
 import { storedKey } from './job/job-keys.js';
-import type { JobRequest } from './job/job-request.js';
+import type { BatchEntry, JobRequest } from './job/job-request.js';
 import type { JobRequestOf } from './job/job-types.js';
 import { JobWatch } from './job/job-watch.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
@@ -84,6 +85,7 @@ export class QueueService implements OnModuleDestroy {
       warn: (message) => new Logger('schedules').warn(message),
     });
     pool?.scheduleInto(this);
+    pool?.enqueueChildrenWith((entries, lease) => this.#enqueueBatch(entries, { lease }));
   }
 
   /** Whether this process is shutting down. */
@@ -105,7 +107,7 @@ export class QueueService implements OnModuleDestroy {
     this.#assertAccepting();
     this.#ignored.check('second argument of enqueue', options, ENQUEUE_OPTIONS);
     const { sentAs = request, transaction } = options;
-    if (request.children !== undefined) return (await this.#enqueueBatch([{ request, sentAs, path: '' }], transaction))[0]!;
+    if (request.children !== undefined) return (await this.#enqueueBatch([{ request, sentAs, path: '' }], within(transaction)))[0]!;
     const [outcome] = this.#count(await this.storage.enqueue([this.#jobs.create(request, sentAs)], within(transaction)));
     return outcome!;
   }
@@ -124,7 +126,7 @@ export class QueueService implements OnModuleDestroy {
     const entries = Array.from(requests as readonly JobRequest[], (request, i) => {
       return { request, sentAs: options.sentAs?.[i] ?? request, path: `jobs[${i}].` };
     });
-    return this.#enqueueBatch(entries, options.transaction);
+    return this.#enqueueBatch(entries, within(options.transaction));
   }
 
   /** Resolves with the job, or with null if it does not exist. */
@@ -284,10 +286,10 @@ export class QueueService implements OnModuleDestroy {
     this.pool?.drain();
   }
 
-  async #enqueueBatch(entries: readonly BatchEntry[], transaction: Transaction | undefined): Promise<EnqueueOutcome[]> {
+  async #enqueueBatch(entries: readonly BatchEntry[], options: EnqueueOptions): Promise<EnqueueOutcome[]> {
     const batch = new JobBatch(this.#jobs);
     await batch.add(entries);
-    return batch.topLevel(this.#count(await batch.store(this.storage, within(transaction))));
+    return batch.topLevel(this.#count(await batch.store(this.storage, options)));
   }
 
   #count(outcomes: EnqueueOutcome[]): EnqueueOutcome[] {

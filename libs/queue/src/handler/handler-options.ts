@@ -60,7 +60,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   }
   check('recycleAfter', recycleAfter, 0, Number.MAX_SAFE_INTEGER);
   if (schedules !== undefined && (schedules === null || typeof schedules !== 'object' || Array.isArray(schedules))) {
-    throw new InvalidArgumentError('schedules', `of '${type}' must be an object: schedules by name`);
+    throw new InvalidArgumentError('schedules', `of '${type}' must be an object that maps names to schedules`);
   }
   for (const [name, schedule] of Object.entries(schedules ?? {})) new Recurrence(type, name, schedule);
 }

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage';
 import { checkHandlerOptions } from './handler-options.js';
+import type { HandlerFunction } from './durable-context.js';
 import type { Handler, HandlerOptions, RunIn } from './handler.js';
 import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import { JobEvents } from './job-events.js';
@@ -31,17 +32,17 @@ export class HandlerRegistry {
    */
   register<P, R, T extends string = string>(
     type: T,
-    handler: Handler<PayloadOf<T, P>, ResultOf<T, R>> | Handler<PayloadOf<T, P>, ResultOf<T, R>>['handle'] | URL,
+    handler: Handler<PayloadOf<T, P>, ResultOf<T, R>> | HandlerFunction<PayloadOf<T, P>, ResultOf<T, R>> | URL,
     options: HandlerOptions = {},
   ): void {
     if (!TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
     if (this.#handlers.has(type))
       throw new InvalidArgumentError(
         'type',
-        `'${type}' has a handler already: two classes declare it, or one is a provider of two modules`,
+        `'${type}' already has a handler. Either two classes declare it, or one class is a provider in two modules`,
       );
     checkHandlerOptions(type, options);
-    const target = typeof handler === 'function' ? { handle: handler } : handler;
+    const target: Handler | URL = typeof handler === 'function' ? { handle: handler } : handler;
     const inModule = isUrl(target);
     const { runIn = inModule ? 'thread' : 'inline' } = options;
     if (inModule) checkModule(type, target, runIn);
@@ -78,12 +79,12 @@ function isUrl(target: unknown): target is URL {
 function checkModule(type: string, { protocol }: URL, runIn: RunIn): void {
   if (protocol !== 'file:') throw new InvalidArgumentError('module', `of '${type}' must be a file: URL`);
   if (runIn === 'inline')
-    throw new InvalidArgumentError('runIn', `of '${type}' must be 'thread' or 'process': its handler is a module file`);
+    throw new InvalidArgumentError('runIn', `of '${type}' must be 'thread' or 'process', because its handler is a module file`);
 }
 
 function checkObject(type: string, target: Handler | null | undefined, runIn: RunIn): void {
   if (runIn !== 'inline') {
-    throw new InvalidArgumentError('runIn', `of '${type}': '${runIn}' needs the URL of a module file, an object cannot leave its thread`);
+    throw new InvalidArgumentError('runIn', `of '${type}' is '${runIn}', which needs the URL of a module file instead of an object`);
   }
   if (typeof target?.handle !== 'function') throw new InvalidArgumentError('handler', `of '${type}' must have a method handle(job, ctx)`);
 }

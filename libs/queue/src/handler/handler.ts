@@ -63,7 +63,10 @@ export interface HandlerModuleExports<P = unknown, R = unknown> extends Handler<
   close?(): unknown;
 }
 
-/** The second argument of a handler, which connects one delivery of a job to the worker pool. Its functions can be destructured. */
+/**
+ * The second argument of a handler, which connects one delivery of a job to the worker pool. Its functions can be destructured. Declare it as
+ * a `DurableContext` to use steps, sleeps and children.
+ */
 export interface JobContext {
   /**
    * Fires when the handler should stop: the job was cancelled, timed out, hung or lost its lease, or the shutdown grace period has expired.

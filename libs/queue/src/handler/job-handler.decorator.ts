@@ -1,5 +1,6 @@
 import { Injectable, SetMetadata, applyDecorators, type InjectableOptions } from '@nestjs/common';
 import type { JobOf, JobTypes, ResultOf } from '../job/job-types.js';
+import type { DurableContext } from './durable-context.js';
 import type { HandlerOptions, TransactionalContext } from './handler.js';
 
 export const JOB_HANDLER_METADATA = 'orchd:job-handler';
@@ -46,6 +47,6 @@ export type HandlerDecorator<T extends string> = T extends keyof JobTypes
   ? (
       target: abstract new (
         ...args: never[]
-      ) => object & { handle?: (job: JobOf<T>, ctx: TransactionalContext) => ResultOf<T> | PromiseLike<ResultOf<T>> },
+      ) => object & { handle?: (job: JobOf<T>, ctx: TransactionalContext & DurableContext) => ResultOf<T> | PromiseLike<ResultOf<T>> },
     ) => void
   : ClassDecorator;

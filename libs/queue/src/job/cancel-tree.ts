@@ -1,6 +1,6 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { JobWatch } from './job-watch.js';
-import { childIds } from './saved-values.js';
+import { savedNames } from './saved-values.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
 const STOP_TIMEOUT_MS = 3000;
@@ -19,10 +19,10 @@ export async function cancelTree(storage: StorageAdapter, watch: JobWatch, id: s
   }
 
   async function cancelChildren(parent: string): Promise<void> {
-    for await (const ids of childIds(storage, parent, 'open')) await Promise.all(ids.map(stop));
+    for await (const ids of savedNames(storage, parent, { of: 'open' })) await Promise.all(ids.map(stop));
     // Finished children are searched too, because their own children continue without them.
     for (const kind of ['open', 'outcomes'] as const) {
-      for await (const ids of childIds(storage, parent, kind)) {
+      for await (const ids of savedNames(storage, parent, { of: kind })) {
         for (const child of await Promise.all(ids.map((childId) => storage.get(childId)))) {
           // An unrelated job may have reused the id of a deleted child.
           if (child?.parent === parent && child.children) await cancelChildren(child.id);
@@ -33,7 +33,7 @@ export async function cancelTree(storage: StorageAdapter, watch: JobWatch, id: s
 
   await stop(id);
   const job = await storage.get(id);
-  if (job === null) throw new OrchdError('not_found', `job ${id} does not exist`);
+  if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
   await cancelChildren(id);
   return (await storage.get(id)) ?? job;
 }

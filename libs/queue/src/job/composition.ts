@@ -2,20 +2,7 @@ import { InvalidArgumentError, LIMITS, requireCapability } from '@orchd/storage'
 import type { JobGroup, NewJob, StorageCapabilities, UniqueRequest } from '@orchd/storage';
 import { integerOption } from '../integer-option.js';
 import { debounceGroupKey, storedKey } from './job-keys.js';
-import type { JobRequest } from './job-request.js';
-
-/** Combines a burst of requests into one job, which gets the last payload. */
-export interface Debounce {
-  /** Requests with the same type and key are combined. Any non-empty string. */
-  readonly key: string;
-  /** The job runs once no request has arrived for this many milliseconds. */
-  readonly ms: number;
-  /** The job is due at most this many milliseconds after the first request. Defaults to ten times `ms`. */
-  readonly maxMs?: number;
-}
-
-/** The options of a request that relate its job to other jobs. */
-export const COMPOSITION_FIELDS = ['group', 'unique', 'debounce', 'children', 'childrenTimeoutMs'] as const;
+import type { Debounce, JobRequest } from './job-request.js';
 
 type Composition = { -readonly [Field in 'group' | 'unique' | 'delayMs' | 'forChildren']?: NewJob[Field] };
 

@@ -23,20 +23,20 @@ describe('a timestamp', () => {
   });
 
   it.each<[unknown, string]>([
-    [NEW_YEAR_2030 / 1000, `${NEW_YEAR_2030} would be ms`],
+    [NEW_YEAR_2030 / 1000, `Did you mean ${NEW_YEAR_2030}?`],
     [new Date(NEW_YEAR_2030 / 1000), 'looks like seconds'],
-    [NEW_YEAR_2030 * 1000, 'epoch ms'],
+    [NEW_YEAR_2030 * 1000, 'epoch milliseconds'],
     [NEW_YEAR_2030 + 0.5, 'an integer'],
     [-1, 'an integer'],
     [NaN, 'an integer'],
     [new Date('tomorrow'), 'invalid Date'],
-    ['2030-01-01T00:00:00', 'must name its zone'],
+    ['2030-01-01T00:00:00', 'must include a time zone'],
     ['2030-02-31T00:00Z', 'not a valid date'],
     ['2030-01-32T00:00Z', 'not a valid date'],
-    ['2030-01-01', 'ISO text with a zone'],
-    [String(NEW_YEAR_2030), 'epoch ms'],
-    [{ valueOf: () => NEW_YEAR_2030 }, 'epoch ms, a Date'],
-    [null, 'epoch ms, a Date'],
+    ['2030-01-01', 'ISO string with a time zone'],
+    [String(NEW_YEAR_2030), 'epoch milliseconds'],
+    [{ valueOf: () => NEW_YEAR_2030 }, 'epoch milliseconds, a Date'],
+    [null, 'epoch milliseconds, a Date'],
   ])('%p is rejected: %s', (value, problem) => {
     expect(readInstant(value)).toEqual({ problem: expect.stringContaining(problem) });
   });

@@ -15,19 +15,22 @@ const ISO = /^(\d{4})-(\d\d)-(\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(Z|[+-
  */
 export function readInstant(value: unknown): { readonly ms: number } | { readonly problem: string } {
   if (typeof value === 'string') return readText(value);
-  if (typeof value !== 'number' && !isDate(value)) return { problem: 'must be epoch ms, a Date, or ISO text with a zone' };
+  if (typeof value !== 'number' && !isDate(value))
+    return { problem: 'must be epoch milliseconds, a Date or an ISO string with a time zone' };
   const ms = Number(value);
   if (isDate(value) && Number.isNaN(ms)) return { problem: 'is an invalid Date' };
-  if (!Number.isSafeInteger(ms) || (ms < 0 && !isDate(value))) return { problem: 'must be epoch ms, an integer' };
-  if (ms >= FIRST_SECONDS && ms < LAST_SECONDS) return { problem: `must be epoch ms: ${ms} looks like seconds, ${ms * 1000} would be ms` };
-  if (ms > LAST_MS) return { problem: `must be epoch ms: ${ms} lies after the year 9999` };
+  if (!Number.isSafeInteger(ms) || (ms < 0 && !isDate(value))) return { problem: 'must be an integer of epoch milliseconds, 0 or more' };
+  if (ms >= FIRST_SECONDS && ms < LAST_SECONDS)
+    return { problem: `must be epoch milliseconds, but ${ms} looks like seconds. Did you mean ${ms * 1000}?` };
+  if (ms > LAST_MS) return { problem: `must be epoch milliseconds, but ${ms} is after the year 9999` };
   return { ms: Math.max(0, ms) };
 }
 
 function readText(text: string): { readonly ms: number } | { readonly problem: string } {
   const [, year, month, day, time, zone] = ISO.exec(text.trim()) ?? [];
-  if (year === undefined) return { problem: `must be epoch ms, or ISO text with a zone like '2030-01-31T08:00:00+01:00'` };
-  if (zone === undefined) return { problem: `must name its zone, as '${text.trim()}Z' for UTC or '${text.trim()}+01:00'` };
+  if (year === undefined)
+    return { problem: `must be epoch milliseconds or an ISO string with a time zone, such as '2030-01-31T08:00:00+01:00'` };
+  if (zone === undefined) return { problem: `must include a time zone, such as '${text.trim()}Z' for UTC or '${text.trim()}+01:00'` };
   const date = `${year}-${month}-${day}`;
   const ms = Date.parse(`${date}T${time!.replace(',', '.')}${zone.toUpperCase().replace(/^(...)(\d\d)$/, '$1:$2')}`);
   // `Date.parse` would read 31 February as a day in March.

@@ -1,5 +1,4 @@
 import { InvalidArgumentError, type BackoffBounds, type JobGroup, type JobMeta, type NewJob, type UniqueRequest } from '@orchd/storage';
-import { COMPOSITION_FIELDS, type Debounce } from './composition.js';
 import { fingerprintOf } from './fingerprint.js';
 import { readInstant, type Instant } from './instant.js';
 import { jsonText } from './json-text.js';
@@ -54,6 +53,29 @@ export interface JobRequest<P = unknown> {
   readonly children?: readonly JobRequest[];
   /** The job runs after this many milliseconds even if some of its `children` are still open. Defaults to no limit. */
   readonly childrenTimeoutMs?: number;
+}
+
+/** Combines a burst of requests into one job, which gets the last payload. */
+export interface Debounce {
+  /** Requests with the same type and key are combined. Any non-empty string. */
+  readonly key: string;
+  /** The job runs once no request has arrived for this many milliseconds. */
+  readonly ms: number;
+  /** The job is due at most this many milliseconds after the first request. Defaults to ten times `ms`. */
+  readonly maxMs?: number;
+}
+
+/** The options of a request that relate its job to other jobs. */
+const COMPOSITION_FIELDS = ['group', 'unique', 'debounce', 'children', 'childrenTimeoutMs'] as const;
+
+/** A request, and what `JobBatch` needs to know about its origin. */
+export interface BatchEntry {
+  readonly request: JobRequest;
+  /** The request as its sender wrote it. */
+  readonly sentAs: unknown;
+  /** The prefix of its fields in errors, such as `jobs[3].children[0].`. */
+  readonly path: string;
+  readonly parent?: string;
 }
 
 /** The module's values for the options that a request may omit. */

@@ -1,4 +1,4 @@
-import type { JobState, SavedKind, SavedValue, StorageAdapter } from '@orchd/storage';
+import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
 import { parseStored } from './job.js';
 import { readStep, type StepKind } from './step-format.js';
 
@@ -48,11 +48,17 @@ export function toSavedEntry({ name, state, text, omitted }: SavedValue): SavedE
   return { name, kind: 'child', state, value, error: state === 'dead' ? text : null, ...(omitted && { omitted }) };
 }
 
-/** Yields the ids of a job's open or finished children, one page at a time. */
-export async function* childIds(storage: StorageAdapter, id: string, of: 'open' | 'outcomes'): AsyncGenerator<string[]> {
-  for (let cursor: string | null = ''; cursor !== null;) {
-    const page = await storage.saved(id, { of, cursor });
+/** Yields the names of a job's steps or the ids of its children, one page at a time. */
+export async function* savedNames(storage: StorageAdapter, id: string, query: SavedQuery): AsyncGenerator<string[]> {
+  for (let cursor: string | null = query.cursor ?? ''; cursor !== null;) {
+    const page = await storage.saved(id, { ...query, cursor });
     yield page.values.map(({ name }) => name);
     cursor = page.nextCursor;
   }
+}
+
+/** Reads on after an empty page, because a page can be shorter than its limit. */
+export async function firstSaved(storage: StorageAdapter, id: string, query: SavedQuery): Promise<SavedValue | undefined> {
+  const { values, nextCursor } = await storage.saved(id, { ...query, limit: 1 });
+  return values[0] ?? (nextCursor === null ? undefined : firstSaved(storage, id, { ...query, cursor: nextCursor }));
 }

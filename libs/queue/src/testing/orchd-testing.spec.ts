@@ -124,6 +124,31 @@ describe('OrchdTesting', () => {
     await app.close();
   });
 
+  it('runs sleeps, children and groups without reaching the timeout of a parent that has none', async () => {
+    const { app, orchd, queue, registry } = await start({ startAt: 0, workers: { queues: { default: { workers: 4, maxActive: 2 } } } });
+    registry.register('nap', (_, ctx) => ctx.sleep('nap', 1000).then(() => orchd.clock.wallMs()), { groupLimit: 1 });
+    registry.register('parent', (_, ctx) => ctx.children('naps', Array(3).fill({ type: 'nap', group: 'one' })).results());
+    const { id } = await queue.enqueue({ type: 'parent' });
+    expect(await orchd.drain()).toMatchObject({ delayed: 4 });
+    expect(await orchd.waitFor(id)).toMatchObject({ state: 'done', result: [1000, 2000, 3000] });
+    await queue.enqueue({ type: 'parent' });
+    expect(await orchd.drain({ delayed: true })).toMatchObject({ delayed: 0, done: 8 });
+    expect(orchd.clock.wallMs()).toBe(6000);
+    await app.close();
+  });
+
+  it('reaches the timeout of a parent, and reports a parent that would wait forever', async () => {
+    const { app, orchd, queue, registry } = await start({ startAt: 0 });
+    registry.register('noop', () => undefined);
+    const timed = await queue.enqueue({ type: 'noop', children: [{ type: 'noop', delayMs: 9000 }], childrenTimeoutMs: 500 });
+    expect(await orchd.waitFor(timed.id)).toMatchObject({ state: 'done', finishedAt: 500 });
+    await queue.pause('default');
+    const stuck = await queue.enqueue({ type: 'noop', children: [{ type: 'noop' }] });
+    await expect(orchd.waitFor(stuck.id)).rejects.toThrow('no worker takes');
+    expect(orchd.clock.wallMs()).toBe(500);
+    await app.close();
+  });
+
   it('reports a job that no worker can take, and a job that does not exist', async () => {
     const { app, orchd, queue, registry } = await start({}, { init: false });
     registry.register('noop', async () => undefined);
@@ -131,7 +156,7 @@ describe('OrchdTesting', () => {
     const { id } = await queue.enqueue({ type: 'noop' });
     await expect(orchd.waitFor(id)).rejects.toThrow('no worker takes');
     await expect(orchd.drain()).rejects.toThrow('no worker takes');
-    await expect(orchd.waitFor('other')).rejects.toThrow('no job other');
+    await expect(orchd.waitFor('other')).rejects.toThrow('job other does not exist');
     await app.close();
   });
 });

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { JobCounts, StorageAdapter } from '@orchd/storage';
+import { LIMITS, type JobCounts, type JobPage } from '@orchd/storage';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { Job } from '../job/job.js';
 import type { QueueService } from '../queue.service.js';
@@ -8,6 +8,8 @@ import type { WatchedStorage } from './watched-storage.js';
 const FINAL: readonly string[] = ['done', 'dead', 'cancelled'];
 /** A worker claims a due job within a few turns of the event loop, so this many turns mean that none will. */
 const PATIENCE_TURNS = 1000;
+/** A parent without a timeout is due 100 years after it started to wait. The clock never advances to such a time. */
+const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
 
 /**
  * Runs a test's jobs to completion without waiting in real time. The queue, the workers and the storage all use `clock`, which moves only
@@ -21,73 +23,59 @@ export class OrchdTesting {
   ) {}
 
   /**
-   * Resolves with the job when it is done, dead or cancelled, advancing the clock past its delays and backoffs. Rejects if the job does not
-   * exist or no worker takes it.
+   * Resolves with the job counts when no job is ready, due or running. Rejects if no worker takes a ready job.
+   *
+   * @param options.delayed also advances the clock past delays, backoffs, sleeps and the timeouts of parents
    */
   async drain({ delayed = false } = {}): Promise<JobCounts> {
-    await this.#flush();
-    for (let turns = 0; ;) {
-      const change = this.storage.change();
-      const counts = await this.storage.counts();
-      if (counts.active > 0) {
-        await change;
-        turns = 0;
-      } else {
-        const dueAt = counts.delayed > 0 ? await this.#nextDueAt() : Infinity;
-        const isDue = dueAt <= this.clock.wallMs();
-        if (counts.ready === 0 && !isDue && (!delayed || dueAt === Infinity)) return counts;
-        if (counts.ready === 0 && !isDue) turns = 0;
-        await this.#reach(counts.ready > 0 ? 0 : dueAt, ++turns, 'a job');
-      }
-    }
+    return this.#runUntil<JobCounts>('a job', async (counts) => {
+      if (counts.active > 0 || counts.ready > 0) return { dueAt: 0 };
+      const dueAt = await this.#nextDueAt();
+      return dueAt <= this.clock.wallMs() || (delayed && dueAt < Infinity) ? { dueAt } : { result: counts };
+    });
   }
 
   /**
-   * Resolves with the job when it is done, dead or cancelled. Its delays and the backoff between its attempts cost no time: the clock is moved
-   * over them. Rejects when there is no such job, or when no worker takes it.
+   * Resolves with the job when it is done, dead or cancelled. It advances the clock past the job's delays, backoffs and sleeps, and past those
+   * of other jobs while it waits for its children or its group. Rejects if the job does not exist or no worker takes it.
    */
   async waitFor<P = unknown>(jobId: string): Promise<Job<P>> {
-    await this.#flush();
-    for (let turns = 0; ;) {
-      const change = this.storage.change();
+    return this.#runUntil<Job<P>>(`job ${jobId}`, async (counts) => {
       const job = await this.queue.get<P>(jobId);
-      if (job === null) throw new Error(`there is no job ${jobId}`);
-      if (FINAL.includes(job.state)) return job;
-      const { active, ready } = await this.storage.counts();
-      if (active > 0) {
-        await change;
-        turns = 0;
-      } else if (ready === 0 && job.state === 'delayed') {
-        if (job.runAt > this.clock.wallMs()) turns = 0;
-        await this.#reach(job.runAt, ++turns, `job ${jobId}`);
-      } else {
-        await this.#turn(++turns, `job ${jobId}`);
-      }
+      if (job === null) throw new Error(`job ${jobId} does not exist`);
+      if (FINAL.includes(job.state)) return { result: job };
+      if (counts.active > 0 || counts.ready > 0 || job.state !== 'delayed') return { dueAt: 0 };
+      return { dueAt: job.waitsFor === undefined ? job.runAt : await this.#nextDueAt() };
+    });
+  }
+
+  /** Lets the workers run until `check` returns a result. Otherwise `check` returns the time to which the clock may advance. */
+  async #runUntil<T>(subject: string, check: (counts: JobCounts) => Promise<{ result: T } | { dueAt: number }>): Promise<T> {
+    // This lets pending work, such as the first job of a schedule, reach the queue.
+    await setImmediate();
+    for (let idleTurns = 0; idleTurns <= PATIENCE_TURNS; idleTurns++) {
+      const { changes } = this.storage;
+      const change = this.storage.change();
+      const counts = await this.storage.counts();
+      const next = await check(counts);
+      if ('result' in next) return next.result;
+      const aheadMs = next.dueAt === Infinity || this.storage.changes !== changes ? 0 : Math.ceil(next.dueAt - this.clock.wallMs());
+      if (aheadMs > 0) this.clock.advance(aheadMs);
+      await (counts.active > 0 ? change : setImmediate());
+      if (aheadMs > 0 || this.storage.changes !== changes) idleTurns = 0;
     }
+    throw new Error(`no worker takes ${subject}. Check that the application is initialized, and that the queue is served and not paused`);
   }
 
-  /** Lets pending work, such as the first job of a schedule, reach the queue. */
-  async #flush(): Promise<void> {
-    await setImmediate();
-  }
-
-  async #reach(dueAt: number, turns: number, what: string): Promise<void> {
-    const ms = Math.ceil(dueAt - this.clock.wallMs());
-    if (ms > 0) this.clock.advance(ms);
-    await this.#turn(turns, what);
-  }
-
-  async #turn(turns: number, what: string): Promise<void> {
-    if (turns > PATIENCE_TURNS)
-      throw new Error(`no worker takes ${what}: is its queue served and not paused, and the application initialized?`);
-    await setImmediate();
-  }
-
+  /** The earliest time at which the clock alone makes a job ready, or Infinity if there is none. */
   async #nextDueAt(): Promise<number> {
+    const never = this.clock.wallMs() + NO_TIMEOUT_MS;
     let dueAt = Infinity;
     for (let cursor: string | undefined; ;) {
-      const page: Awaited<ReturnType<StorageAdapter['list']>> = await this.storage.list({ state: 'delayed', limit: 1000, cursor });
-      for (const job of page.jobs) dueAt = Math.min(dueAt, job.runAt);
+      const page: JobPage = await this.storage.list({ state: 'delayed', limit: 1000, cursor });
+      for (const { runAt, waitsFor } of page.jobs) {
+        if (waitsFor === undefined || (waitsFor === 'children' && runAt < never)) dueAt = Math.min(dueAt, runAt);
+      }
       if (page.nextCursor === null) return dueAt;
       cursor = page.nextCursor;
     }

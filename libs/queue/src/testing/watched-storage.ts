@@ -16,6 +16,8 @@ import { MemoryStorageAdapter } from '@orchd/storage/memory';
  */
 export class WatchedStorage extends MemoryStorageAdapter {
   declare readonly capabilities: StorageCapabilities;
+  /** How many times `change` has fired. */
+  changes = 0;
   #waiting: (() => void)[] = [];
 
   constructor(...args: ConstructorParameters<typeof MemoryStorageAdapter>) {
@@ -44,6 +46,10 @@ export class WatchedStorage extends MemoryStorageAdapter {
     return this.#notifyAfter(super.doRelease(lease, inMs));
   }
 
+  protected override doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
+    return this.#notifyAfter(super.doWaitForChildren(lease, timeoutMs));
+  }
+
   protected override doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
     return this.#notifyAfter(super.doRequeue(lease, reason, message));
   }
@@ -56,6 +62,7 @@ export class WatchedStorage extends MemoryStorageAdapter {
     try {
       return await outcome;
     } finally {
+      this.changes++;
       for (const resolve of this.#waiting.splice(0)) resolve();
     }
   }

@@ -103,7 +103,7 @@ export class ClaimPacer {
     if (waitMs === 0) this.#foundOtherTypes = jobs > 0;
     // A storage that does not support long polls must not be polled in a tight loop.
     if (jobs === 0 && !signal.aborted && this.settings.clock.monoMs() - sentAtMs < waitMs / 2) return this.#backOff();
-    if (this.#hasWarned) this.settings.log.warn(`claims from queue '${this.queue}' succeed again`);
+    if (this.#hasWarned) this.settings.log.warn(`claims from queue '${this.queue}' are succeeding again`);
     this.#hasWarned = false;
     this.#failures = 0;
     this.wake();

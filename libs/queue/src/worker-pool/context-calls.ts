@@ -1,9 +1,15 @@
 import type { ContextCallTable } from './delivery.js';
+import { assertActive, type DurableCallHandler } from './durable/durable-calls.js';
 import type { Settler } from './settler.js';
 
-/** Answers the `ContextCalls` of `handler-context.ts`. These functions run in the main thread, wherever the handler runs. */
-export function contextCalls(settler: Settler): ContextCallTable {
+/** Answers the `ContextCalls` of `context-port.ts`. These functions run in the main thread, wherever the handler runs. */
+export function contextCalls(settler: Settler, durable: DurableCallHandler): ContextCallTable {
   return {
-    complete: (delivery, completion) => settler.complete(delivery, completion),
+    ...durable.calls,
+    complete: async (delivery, completion) => {
+      // The release of a waiting job may still be on its way, so the storage could accept this call.
+      if (delivery.state === 'suspended') assertActive(delivery);
+      await settler.complete(delivery, completion);
+    },
   };
 }

@@ -2,17 +2,18 @@ import { LIMITS, type Clock, type JobRecord } from '@orchd/storage';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import { DeliverySignals, type DeliverySignal } from './delivery-signals.js';
-import type { ContextCalls, ContextPort } from './handler-context.js';
+import type { ContextCalls, ContextPort } from './context-port.js';
 import { ProgressBuffer } from './progress-buffer.js';
 
 /**
  * - `waiting`: the job has a worker, but its handler has not started because it needs a thread or process.
  * - `running`: the handler has started.
  * - `finished`: the handler has returned or thrown, or could not be started.
+ * - `suspended`: the job is sleeping or waiting for its children, and the handler has yet to unwind.
  * - `abandoned`: the pool has taken the job away, and the handler may still be running.
  * - `late`: the handler of an abandoned delivery has returned, thrown or been terminated.
  */
-export type DeliveryState = 'waiting' | 'running' | 'finished' | 'abandoned' | 'late';
+export type DeliveryState = 'waiting' | 'running' | 'finished' | 'suspended' | 'abandoned' | 'late';
 
 export type Outcome =
   | { readonly kind: 'returned'; readonly value: unknown }
@@ -49,6 +50,8 @@ export class Delivery implements ContextPort {
   cancelRequested = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
+  /** How many of the job's releases were sleeps or waits for children. It is known once the handler has read its steps. */
+  earlierWaits = 0;
   progressSentAtMs = -Infinity;
   #state: DeliveryState = 'waiting';
   #startedAtMs: number | null = null;
@@ -88,6 +91,13 @@ export class Delivery implements ContextPort {
   finish(): void {
     this.#state = this.#state === 'abandoned' ? 'late' : 'finished';
     this.#cancelTimer?.();
+  }
+
+  /** Replaces the time limit with one for leaving the handler. */
+  suspend(unwindMs: number, onOverdue: () => void): void {
+    this.#state = 'suspended';
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.clock.setTimer(unwindMs, onOverdue);
   }
 
   abandon(reason: DeliveryEndReason): void {

@@ -1,31 +1,12 @@
+import type { DurableContext } from '../handler/durable-context.js';
 import type { Completion, TransactionalContext } from '../handler/handler.js';
-import type { DeliverySignals } from './delivery-signals.js';
-
-/**
- * The requests that a context sends to the worker pool. To add a `ctx` method, declare its request here, answer it in `context-calls.ts`
- * and call it from {@link HandlerContext}. It then works inline, in threads and in processes, if its argument and result are JSON values.
- */
-export interface ContextCalls {
-  complete: { argument: Completion; result: void };
-}
-
-export type ContextCall = <Name extends keyof ContextCalls>(
-  name: Name,
-  argument: ContextCalls[Name]['argument'],
-) => Promise<ContextCalls[Name]['result']>;
-
-/** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
-export interface ContextPort {
-  readonly signals: DeliverySignals;
-  heartbeat(): void;
-  reportProgress(percent: number, note?: string): void;
-  log(line: string): void;
-  readonly call: ContextCall;
-}
+import type { ContextPort } from './context-port.js';
+import { DurableMethods } from './durable/durable-methods.js';
 
 /** The `ctx` argument of every handler. Threads and processes load this file, so it must import very little. */
-export class HandlerContext implements TransactionalContext {
+export class HandlerContext implements TransactionalContext, DurableContext {
   readonly #port: ContextPort;
+  #durableMethods: DurableMethods | null = null;
 
   constructor(
     readonly epoch: number,
@@ -41,6 +22,35 @@ export class HandlerContext implements TransactionalContext {
 
   get shutdown(): AbortSignal {
     return this.#port.signals.shutdown;
+  }
+
+  get step(): DurableContext['step'] {
+    return this.#durable.step;
+  }
+
+  get save(): DurableContext['save'] {
+    return this.#durable.save;
+  }
+
+  get cursor(): DurableContext['cursor'] {
+    return this.#durable.cursor;
+  }
+
+  get sleep(): DurableContext['sleep'] {
+    return this.#durable.sleep;
+  }
+
+  get children(): DurableContext['children'] {
+    return this.#durable.children;
+  }
+
+  get outcomes(): DurableContext['outcomes'] {
+    return this.#durable.outcomes;
+  }
+
+  /** Created on first use, so that other jobs do not pay for it. */
+  get #durable(): DurableMethods {
+    return (this.#durableMethods ??= new DurableMethods(this.#port));
   }
 
   // These are arrow functions because handlers may destructure them: `const { heartbeat } = ctx`.

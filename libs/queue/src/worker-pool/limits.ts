@@ -27,7 +27,7 @@ export function explainAbandonment({ job, handler }: Delivery, reason: 'hung' | 
     case 'hung':
       return options.heartbeatTimeoutMs === undefined && pool.heartbeatTimeoutMs === null
         ? `the event loop of its ${runIn} was blocked for ${POLICY.monitor.blockedLoopMs / 60_000} minutes`
-        : `no sign of life for ${silenceLimitMs(handler, pool)} ms (heartbeatTimeoutMs of ${setBy(options.heartbeatTimeoutMs)})`;
+        : `no heartbeat for ${silenceLimitMs(handler, pool)} ms (heartbeatTimeoutMs of ${setBy(options.heartbeatTimeoutMs)})`;
     case 'timeout':
       return `took longer than ${timeLimitMs(job, handler, pool)} ms (timeoutMs of ${job.timeoutMs ? 'the job' : setBy(options.timeoutMs)})`;
     case 'lease_lost':

@@ -201,7 +201,7 @@ describe('Monitor', () => {
       await turns();
     }
     expect(await fixture.queue.stats()).toMatchObject({ requeued: 0, workers: { healthy: 2, longestRunMs: fixture.clock.monoMs() } });
-    expect(fixture.logged.filter((line) => line.includes("timeoutMs of 'job'"))).toHaveLength(1);
+    expect(fixture.logged.filter((line) => line.includes("timeoutMs on the handler of 'job'"))).toHaveLength(1);
     for (const { resolve } of entries) resolve();
     for (const id of ids) expect(await fixture.inState(id, 'done')).toMatchObject({ starts: 1 });
     expect((await fixture.queue.stats()).workers.longestRunMs).toBe(0);

@@ -41,7 +41,7 @@ export class Monitor extends PeriodicService {
   #warnAboutLongRun({ job: { id, type }, hasDeadline }: Delivery): void {
     if (hasDeadline || this.#warnedTypes.has(type)) return;
     this.#warnedTypes.add(type);
-    this.log.warn(`job ${id} has run for ${longRunMs / 60_000} minutes and has no time limit: set timeoutMs of '${type}' to give it one`);
+    this.log.warn(`job ${id} has run for ${longRunMs / 60_000} minutes and has no time limit. Set timeoutMs on the handler of '${type}'`);
   }
 }
 

@@ -47,6 +47,8 @@ export const POLICY = {
   sandbox: {
     /** How long the handler of an abandoned job has to react to its signal before the sandbox is killed. */
     abortGraceMs: 50,
+    /** How long the `catch` and `finally` blocks of a job that has started to wait may run before the sandbox is killed. */
+    unwindMs: 5000,
     /** How long a module's `close` function may take. */
     closeGraceMs: 1000,
     /** How long a closing pool waits for all sandboxes to exit. */

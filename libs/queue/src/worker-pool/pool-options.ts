@@ -17,7 +17,7 @@ import { silentLog, type Log } from '../maintenance/log.js';
 
 export const DEFAULT_LEASE_MS = 30_000;
 
-/** How a delivery finished: `done`, `snoozed`, `cancelled`, or the code of its error. */
+/** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
 export type DeliveryOutcome = 'done' | JobErrorCode | 'snoozed' | 'cancelled';
 
 /**

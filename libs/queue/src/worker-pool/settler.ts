@@ -1,4 +1,12 @@
-import { backoffDelayMs, InvalidArgumentError, LIMITS, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import {
+  backoffDelayMs,
+  InvalidArgumentError,
+  LIMITS,
+  type JobError,
+  type JobRecord,
+  type ReleaseOptions,
+  type StorageAdapter,
+} from '@orchd/storage';
 import type { Completion, DeliveryEndReason } from '../handler/handler.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
 import { ResultText, resultText } from '../job/result-text.js';
@@ -12,6 +20,13 @@ import type { PoolSettings } from './pool-options.js';
 import type { PoolCounters } from './pool-snapshot.js';
 import { isLastAttempt, Reporter } from './reporter.js';
 import { HandlerCrashed, HandlerUnavailable } from './runner.js';
+
+/** The step that records a wait, and the release that starts it. */
+export interface Wait {
+  readonly key: string;
+  readonly text: string;
+  readonly release: ReleaseOptions;
+}
 
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
@@ -42,7 +57,8 @@ export class Settler {
 
   /** Implements `ctx.complete`: acks the job in the handler's transaction. `settle` later checks whether that was committed. */
   async complete(delivery: Delivery, { transaction, result }: Completion): Promise<void> {
-    if (transaction === undefined) throw new InvalidArgumentError('transaction', 'is missing: without one, return the result');
+    if (transaction === undefined)
+      throw new InvalidArgumentError('transaction', 'is missing. Without one, return the result from the handler');
     const { job } = delivery;
     const { text, losses } = resultText(result, LIMITS.text);
     this.#reporter.resultLosses(delivery, losses);
@@ -58,6 +74,21 @@ export class Settler {
   /** Returns the job to its queue without using an attempt. */
   release(job: JobRecord, inMs = 0): void {
     this.#send({ job, send: () => this.storage.release(job, { inMs }) });
+  }
+
+  /** Implements `ctx.sleep` and `ctx.children`. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
+  wait(delivery: Delivery, { key, text, release }: Wait): void {
+    const { job, cancelRequested: cancelled } = delivery;
+    this.#saveProgress(delivery);
+    let isSaved = false;
+    const send = async (): Promise<void> => {
+      // Unlike the release, the save cannot be repeated once the job is waiting.
+      if (!isSaved) await this.storage.save(job, key, text);
+      isSaved = true;
+      await this.storage.release(job, release);
+    };
+    this.#send({ job, cancelled, send });
+    this.#reporter.delivered(delivery, 'snoozed');
   }
 
   /** Releases a job whose handler is missing in this process or fails to load. */
@@ -134,7 +165,7 @@ export class Settler {
   #snooze(delivery: Delivery, requestedMs: number): void {
     const { job, signals } = delivery;
     const { belowMs, afterReleases, cycleMs } = POLICY.snoozeLoop;
-    const isLooping = requestedMs < belowMs && job.releases >= afterReleases && !signals.isDraining;
+    const isLooping = requestedMs < belowMs && job.releases - delivery.earlierWaits >= afterReleases && !signals.isDraining;
     const minimumMs = isLooping ? Math.ceil(cycleMs - (delivery.ranMs(this.settings.clock.monoMs()) ?? 0)) : 0;
     if (minimumMs > requestedMs) this.#reporter.snoozeLoop(job, requestedMs);
     this.#saveProgress(delivery);

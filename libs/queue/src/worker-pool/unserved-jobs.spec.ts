@@ -7,7 +7,7 @@ describe('UnservedJobsWatch', () => {
 
   afterEach(() => fixture.close());
 
-  const warnings = (): string[] => fixture.logged.filter((line) => line.includes('wait in the queue'));
+  const warnings = (): string[] => fixture.logged.filter((line) => line.includes('are waiting in the queue'));
 
   /** Advances the clock in steps, so that each scan can finish. */
   async function pass(ms: number): Promise<void> {
@@ -40,7 +40,7 @@ describe('UnservedJobsWatch', () => {
     const ids = [await fixture.enqueueRaw({ type: 'lost' }), await fixture.enqueueRaw({ type: 'lost' })];
     await pass(60_000);
     expect(warnings()).toHaveLength(1);
-    expect(warnings()[0]).toMatch(/'lost' wait in the queue 'default' \(2, the oldest for \d+ s\): this process has no handler/);
+    expect(warnings()[0]).toMatch(/'lost' are waiting in the queue 'default' \(2, the oldest for \d+ s\): this process has no handler/);
     await pass(HOUR_MS);
     expect(warnings()).toHaveLength(2);
     for (const id of ids) await fixture.storage.cancel(id);

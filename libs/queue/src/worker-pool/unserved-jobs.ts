@@ -92,7 +92,7 @@ export class UnservedJobsWatch extends PeriodicService {
   #warn({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): void {
     const count = `${ready}${hasMore ? ' or more' : ''}`;
     const age = `${Math.max(0, Math.round((this.clock.wallMs() - oldestAt) / 1000))} s`;
-    this.log.warn(`jobs of type '${type}' wait in the queue '${queue}' (${count}, the oldest for ${age}): ${REASONS[reason]}`);
+    this.log.warn(`jobs of type '${type}' are waiting in the queue '${queue}' (${count}, the oldest for ${age}): ${REASONS[reason]}`);
   }
 }
 

@@ -4,13 +4,15 @@ import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from './claim-pacer.js';
 import { Delivery, type DeliveryHost, type Outcome } from './delivery.js';
 import { contextCalls } from './context-calls.js';
+import type { ChildStore } from './durable/child-store.js';
+import { DurableCallHandler } from './durable/durable-calls.js';
 import { silenceLimitMs, timeLimitMs } from './limits.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import type { PoolCounters } from './pool-snapshot.js';
 import { HandlerCrashed, TERMINATED } from './runner.js';
 import type { Runners } from './runners.js';
-import type { Settler } from './settler.js';
+import type { Settler, Wait } from './settler.js';
 
 /** The workers of one queue. A worker is only a slot for one job, so counting the idle ones is enough. */
 interface Lane {
@@ -25,8 +27,8 @@ interface Lane {
  *        ^         |
  *        +- pacer -+     A free worker wakes the pacer of its queue, which decides when to claim and how many jobs.
  *
- * A delivery, which is one run of a job, normally finishes when its handler returns or throws. `abandon` finishes it without waiting for the
- * handler. A claimed job that cannot run here is released by `#assign` instead.
+ * A delivery, which is one run of a job, normally finishes when its handler returns or throws. `abandon` and `suspend` finish it without
+ * waiting for the handler. A claimed job that cannot run here is released by `#assign` instead.
  */
 export class WorkerLoop implements Capacity, DeliveryHost {
   readonly calls: DeliveryHost['calls'];
@@ -42,10 +44,11 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     private readonly runners: Runners,
     private readonly settler: Settler,
     private readonly counters: PoolCounters,
+    children: ChildStore,
     /** Called after a claim has returned or a delivery has been abandoned, because a shutdown may be waiting for that. */
     private readonly onChange: () => void,
   ) {
-    this.calls = contextCalls(settler);
+    this.calls = contextCalls(settler, new DurableCallHandler(storage, settings, children, this));
     for (const [queue, { workers }] of settings.queues) {
       const pacer = new ClaimPacer(storage, settings, queue, this, (plan) => void this.#claim(queue, pacer, plan));
       this.#lanes.set(queue, { idle: workers, pacer });
@@ -82,7 +85,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     } catch (thrown) {
       outcome = { kind: 'threw', error: inspectable(thrown) };
     }
+    const wasSuspended = delivery.state === 'suspended';
     delivery.finish();
+    if (wasSuspended) return;
     if (delivery.state === 'late') return this.#settleLate(delivery, outcome);
     if (outcome.kind === 'threw' && outcome.error instanceof HandlerCrashed) this.counters.replaced++;
     // The next claim and the settle call both run at the end of this event loop turn. Freeing the worker first queues the claim first, so
@@ -101,6 +106,13 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.#free(delivery);
     this.settler.settle(delivery, { kind: 'abandoned', reason });
     this.onChange();
+  }
+
+  /** Releases the job of an active delivery for a sleep or for its children. What the handler returns or throws afterwards is ignored. */
+  suspend(delivery: Delivery, wait: Wait): void {
+    delivery.suspend(POLICY.sandbox.unwindMs, () => this.runners.terminate(delivery));
+    this.#free(delivery);
+    this.settler.wait(delivery, wait);
   }
 
   /** Fires the handler's signal, and abandons the delivery if the handler has not returned a second later. Idempotent. */

@@ -15,6 +15,7 @@ import { Reaper } from '../maintenance/reaper.js';
 import { ScheduleRunner } from '../schedule/schedule-runner.js';
 import { Scheduler, type ScheduledQueue } from '../schedule/scheduler.js';
 import { LoadFailures } from './sandbox/load-failures.js';
+import { ChildStore, type EnqueueChildren } from './durable/child-store.js';
 import { LeaseKeeper } from './lease-keeper.js';
 import { Monitor } from './monitor.js';
 import { handlerWarnings, poolWarnings } from './option-warnings.js';
@@ -40,6 +41,7 @@ export class WorkerPool {
   readonly #settles: PendingSettles;
   readonly #failures: LoadFailures;
   readonly #runners: Runners;
+  readonly #children: ChildStore;
   readonly #loop: WorkerLoop;
   readonly #monitor: Monitor;
   readonly #keeper: LeaseKeeper;
@@ -71,7 +73,8 @@ export class WorkerPool {
     const settler = new Settler(storage, settings, this.#counters, this.#settles, claimsFilterTypes);
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
     this.#runners = new Runners(settings, registry, this.#failures, () => this.#loop.wake());
-    this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, onChange);
+    this.#children = new ChildStore(storage);
+    this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
     this.#monitor = new Monitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type));
@@ -126,6 +129,11 @@ export class WorkerPool {
   /** @internal `QueueService` registers itself here, so that schedules can enqueue their jobs. */
   scheduleInto(queue: ScheduledQueue): void {
     this.#queue = queue;
+  }
+
+  /** @internal `QueueService` calls this, so that `ctx.children` can enqueue jobs. */
+  enqueueChildrenWith(enqueue: EnqueueChildren): void {
+    this.#children.enqueue = enqueue;
   }
 
   /** Returns the current state of the workers and the counters since the start. */

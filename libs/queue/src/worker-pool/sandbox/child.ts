@@ -67,7 +67,7 @@ export class Child extends Sandbox {
 
   #exited(code: number | null, signal: NodeJS.Signals | null): void {
     this.#killGroup();
-    const how = signal ? `the process was killed by ${signal}` : `the process ended with exit code ${code}`;
+    const how = signal ? `the process was killed by ${signal}` : `the process stopped with exit code ${code}`;
     if (this.#pipe.closed) return this.ended(how);
     // A grandchild may have inherited the pipe and left the group. It must not keep this sandbox or the descriptor open.
     const timer = setTimeout(() => this.#pipe.destroy(), PIPE_DRAIN_MS);

@@ -12,8 +12,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
     it.each([
       ['throws', `throw new Error('no such database')`, 'no such database'],
       ['does not parse', `this is no JavaScript`, 'SyntaxError: '],
-      ['exports no handler', `export const handler = 1`, `the module exports no function 'handle'`],
-      ['exports a class', `export default class { handle() {} }`, `the module exports no function 'handle'`],
+      ['exports no handler', `export const handler = 1`, `the module does not export a 'handle' function`],
+      ['exports a class', `export default class { handle() {} }`, `the module does not export a 'handle' function`],
       ['exits', `process.exit(3)`, 'exit code 3'],
     ])('%s is reported with that reason, and its jobs wait', async (_title, source, reason) => {
       fixture.handler('broken', source);

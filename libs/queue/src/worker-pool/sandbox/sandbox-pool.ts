@@ -120,7 +120,7 @@ export class SandboxPool implements SandboxListener {
   gone(sandbox: Sandbox, how: string): void {
     const { runIn, type } = sandbox.handler;
     if (this.#is(sandbox, 'loading', 'slow')) this.#failed(sandbox.handler, how);
-    if (this.#is(sandbox, 'idle')) this.settings.log.warn(`an idle ${runIn} of '${type}' ended: ${how}`);
+    if (this.#is(sandbox, 'idle')) this.settings.log.warn(`an idle ${runIn} of '${type}' stopped: ${how}`);
     this.#change(sandbox, null);
     this.settings.changed();
     if (this.alive === 0) this.#emptied?.();

@@ -22,7 +22,7 @@ export class Thread extends Sandbox {
     });
     this.#worker.on('message', (message: unknown) => this.received(message));
     this.#worker.on('error', (error: unknown) => (this.#error = inWords(error)));
-    this.#worker.on('exit', (code) => this.ended(this.#error ?? `the thread ended with exit code ${code}`));
+    this.#worker.on('exit', (code) => this.ended(this.#error ?? `the thread stopped with exit code ${code}`));
   }
 
   get beats(): number {

@@ -41,7 +41,7 @@ export class HandlerHost {
   #use(module: HandlerModule): void {
     const exported = [module, module.default, (module.default as HandlerModule | undefined)?.default].map(asHandler);
     const handler = exported.find((candidate) => candidate !== null);
-    if (!handler) throw new Error(`the module exports no function 'handle'`);
+    if (!handler) throw new Error(`the module does not export a 'handle' function`);
     this.#handle = (job, ctx) => handler.handle(job, ctx);
     this.#close = () => handler.close?.();
   }

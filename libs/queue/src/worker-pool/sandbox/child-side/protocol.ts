@@ -1,6 +1,6 @@
 import type { Job } from '../../../job/job.js';
 import type { DeliverySignal } from '../../delivery-signals.js';
-import type { ContextCalls } from '../../handler-context.js';
+import type { ContextCalls } from '../../context-port.js';
 import type { ProgressLimits, ProgressUpdate } from '../../progress-buffer.js';
 import type { ThrownValue } from './thrown-value.js';
 

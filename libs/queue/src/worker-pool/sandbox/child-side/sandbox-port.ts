@@ -1,5 +1,5 @@
 import { DeliverySignals } from '../../delivery-signals.js';
-import type { ContextCalls, ContextPort } from '../../handler-context.js';
+import type { ContextCalls, ContextPort } from '../../context-port.js';
 import { ProgressBuffer } from '../../progress-buffer.js';
 import { clearTimeout, nowMs, setTimeout } from './primordials.js';
 import type { CallAnswer, ParentChannel, TextLimits } from './protocol.js';
@@ -49,7 +49,9 @@ export class SandboxPort implements ContextPort {
 
   async call<Name extends keyof ContextCalls>(name: Name, argument: ContextCalls[Name]['argument']): Promise<ContextCalls[Name]['result']> {
     // A transaction belongs to a database client, which cannot be sent to another thread.
-    if (name === 'complete') throw new TypeError('ctx.complete is for handlers that run inline');
+    if (name === 'complete') throw new TypeError('ctx.complete is available only to handlers that run inline');
+    if ((argument as { transaction?: unknown }).transaction !== undefined)
+      throw new TypeError('only handlers that run inline can use a transaction');
     if (this.#isFinished) throw new Error('the context cannot be used after its handler has returned');
     this.heartbeat();
     this.#flush();

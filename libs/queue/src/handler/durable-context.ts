@@ -1,0 +1,92 @@
+import type { JobState, Transaction, TransactionOption } from '@orchd/storage';
+import type { ChildRequest, ResultOf } from '../job/job-types.js';
+import type { Job } from '../job/job.js';
+import type { JobContext, TransactionalContext } from './handler.js';
+
+/**
+ * A {@link JobContext} with steps, sleeps and children. Every handler receives one, whether it runs inline, in a thread or in a process.
+ *
+ * After a wait or a failure, the handler starts again from its first line, and the calls that have finished return immediately. Calls are
+ * identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can have 1,000 names.
+ */
+export interface DurableContext extends JobContext {
+  /**
+   * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
+   * that is not JSON or exceeds 64 KiB makes the job dead, unless you catch the `invalid_argument` error.
+   *
+   * The step runs again if the process dies before the value is saved. {@link StepContext.complete} closes that gap on PostgreSQL.
+   */
+  step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>): Promise<T>;
+  /**
+   * Saves how far the job has come, as a JSON value of up to 64 KiB, and resolves when it is durable. It replaces the previous cursor.
+   *
+   * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
+   */
+  save(this: void, cursor: unknown, options?: TransactionOption): Promise<void>;
+  /** Resolves with the last value passed to {@link save} in any delivery of this job, or with undefined if there is none. */
+  cursor<T = number>(this: void): Promise<T | undefined>;
+  /**
+   * Waits for `ms` milliseconds without occupying a worker or using an attempt. It finishes this delivery and throws {@link JobSuspended},
+   * and resolves in a later delivery. Running the job now stops the sleep early.
+   */
+  sleep(this: void, name: string, ms: number): Promise<void>;
+  /**
+   * Enqueues any number of children, and waits like {@link sleep} until all of them are done, dead or cancelled. The requests must be the
+   * same in every delivery, and cannot have an `id`, a `dedupeKey`, `unique` or `debounce`.
+   *
+   * @param options.timeoutMs stops waiting after this many milliseconds, while the open children continue. Defaults to no limit.
+   */
+  children<C extends string = string>(
+    this: void,
+    name: string,
+    requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
+    options?: { readonly timeoutMs?: number },
+  ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
+  /** The outcomes of the children that this job was enqueued with. `R` is the type of their results. */
+  outcomes<R = unknown>(this: void): ChildOutcomes<R>;
+}
+
+/** A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. */
+export type HandlerFunction<P = unknown, R = unknown> = {
+  handle(job: Job<P>, ctx: DurableContext & TransactionalContext): R | PromiseLike<R>;
+}['handle'];
+
+/** The argument of a step's function. */
+export interface StepContext {
+  /**
+   * Saves the step inside the handler's PostgreSQL transaction, so that both are committed or neither is. Call it just before the commit, and
+   * return after the commit. `result` becomes the value of the step. It is available only to inline handlers.
+   *
+   * Rejects with `lease_lost` if the job was taken from this worker. Roll back in that case.
+   */
+  complete(this: void, completion: { readonly transaction: Transaction; readonly result?: unknown }): Promise<void>;
+}
+
+/** What became of one child. */
+export interface ChildOutcome<R = unknown> {
+  /** The child's id. */
+  readonly id: string;
+  /** `done`, `dead` or `cancelled`. It can be any other state if the wait timed out, the parent was run now or the child was retried. */
+  readonly state: JobState;
+  /** The result of a done child, and null otherwise. */
+  readonly result: R | null;
+  /** The error message of a dead child, and null otherwise. */
+  readonly error: string | null;
+  /** True if the result is lost, because it exceeded 64 KiB and the child has been deleted. */
+  readonly omitted?: true;
+}
+
+/** The outcomes of children, read page by page. They are ordered by id, which is the order of the requests unless you chose the ids. */
+export interface ChildOutcomes<R = unknown> extends AsyncIterable<ChildOutcome<R>> {
+  /** Resolves with all results. If a child is not done, it throws an error that reports the first such child and makes the job dead. */
+  results(): Promise<R[]>;
+}
+
+/** `ctx.sleep` and `ctx.children` throw this to leave the handler. The job is already waiting by then, so catching it changes nothing. */
+export class JobSuspended extends Error {
+  override readonly name = 'JobSuspended';
+
+  constructor(waitName: string) {
+    super(`the job is waiting at '${waitName}' and will continue in a later delivery`);
+  }
+}

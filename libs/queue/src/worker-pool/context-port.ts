@@ -1,0 +1,25 @@
+import type { Completion } from '../handler/handler.js';
+import type { DeliverySignals } from './delivery-signals.js';
+import type { DurableCalls } from './durable/call-types.js';
+
+/**
+ * The requests that a context sends to the worker pool. To add a `ctx` method, declare its request here, answer it in `context-calls.ts`
+ * and call it from `HandlerContext`. It then works inline, in threads and in processes, if its argument and result are JSON values.
+ */
+export interface ContextCalls extends DurableCalls {
+  complete: { argument: Completion; result: void };
+}
+
+export type ContextCall = <Name extends keyof ContextCalls>(
+  name: Name,
+  argument: ContextCalls[Name]['argument'],
+) => Promise<ContextCalls[Name]['result']>;
+
+/** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
+export interface ContextPort {
+  readonly signals: DeliverySignals;
+  heartbeat(): void;
+  reportProgress(percent: number, note?: string): void;
+  log(line: string): void;
+  readonly call: ContextCall;
+}

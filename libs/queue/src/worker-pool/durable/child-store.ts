@@ -1,0 +1,88 @@
+import { hash } from 'node:crypto';
+import { InvalidArgumentError, type JobRecord, type Lease, type SavedValue, type StorageAdapter } from '@orchd/storage';
+import type { BatchEntry, JobRequest } from '../../job/job-request.js';
+import { parsePayload } from '../../job/job.js';
+import { stringify } from '../../job/json-text.js';
+import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../job/saved-values.js';
+import type { ChildBatch } from './call-types.js';
+
+/** A page of the largest outcomes takes 16 MiB. */
+const PAGE_SIZE = 250;
+
+export type EnqueueChildren = (entries: readonly BatchEntry[], lease: Lease) => Promise<unknown>;
+
+/** The pool's side of children. Every method can safely be repeated. */
+export class ChildStore {
+  /** `QueueService` provides this, because it knows the defaults of jobs. */
+  enqueue: EnqueueChildren | null = null;
+
+  constructor(private readonly storage: StorageAdapter) {}
+
+  /** @param mayExist whether an earlier delivery may have enqueued this batch */
+  async add(parent: JobRecord, { name, start, requests }: ChildBatch, mayExist: boolean): Promise<void> {
+    if (this.enqueue === null) throw new InvalidArgumentError('children', 'require a QueueService in this process. Import QueueModule');
+    const prefix = idPrefix(parent, name);
+    const entries = requests.map((json, i) => childEntry(parent, prefix, start + i, parsePayload(json) as JobRequest));
+    // The id of a finished child is free again once the child is pruned, so only its outcome shows that it has run.
+    const finished = new Set<string>();
+    if (mayExist) {
+      const query = { of: 'outcomes', prefix, cursor: start === 0 ? '' : childId(prefix, start - 1) } as const;
+      for await (const ids of savedNames(this.storage, parent.id, query)) for (const id of ids) finished.add(id);
+    }
+    const missing = entries.filter(({ request }) => !finished.has(request.id!));
+    if (missing.length > 0) await this.enqueue(missing, parent);
+  }
+
+  async hasOpen(parent: JobRecord, name: string): Promise<boolean> {
+    return (await firstSaved(this.storage, parent.id, { of: 'open', prefix: idPrefix(parent, name) })) !== undefined;
+  }
+
+  /** Merges the open and the finished children into one page. */
+  async list(parent: JobRecord, name: string | null, cursor: string): Promise<SavedList> {
+    const query = { prefix: name === null ? '' : idPrefix(parent, name), cursor, limit: PAGE_SIZE };
+    // In this order, a child that finishes between the two reads appears in both instead of in neither.
+    const open = await this.storage.saved(parent.id, { of: 'open', ...query });
+    const outcomes = await this.storage.saved(parent.id, { of: 'outcomes', ...query });
+    const [nextCursor = null] = [open.nextCursor, outcomes.nextCursor].filter((next) => next !== null).sort();
+    // A child that is being retried still has its old outcome, so the open entry takes precedence.
+    const byId = new Map<string, SavedValue>([...outcomes.values, ...open.values].map((value) => [value.name, value]));
+    const fromHandler = idPrefix(parent, null);
+    const ids = [...byId.keys()].filter(
+      (id) => (nextCursor === null || id <= nextCursor) && (name !== null || !id.startsWith(fromHandler)),
+    );
+    return { values: ids.sort().map((id) => toSavedEntry(byId.get(id)!)), nextCursor };
+  }
+
+  async result(parent: JobRecord, id: string): Promise<string | null> {
+    const child = await this.storage.get(id);
+    return child?.parent === parent.id ? child.result : null;
+  }
+}
+
+function childEntry(parent: JobRecord, prefix: string, index: number, request: JobRequest): BatchEntry {
+  const path = `children[${index}]`;
+  if (typeof request !== 'object' || request === null) throw new InvalidArgumentError(path, 'must be a job request');
+  const identity = (['id', 'dedupeKey', 'unique', 'debounce'] as const).find((field) => request[field] !== undefined);
+  if (identity)
+    throw new InvalidArgumentError(`${path}.${identity}`, 'cannot be used in ctx.children, which identifies children by position');
+  // A constant `sentAs` makes every repeat match, even if its payload contains the current time.
+  return { request: { ...request, id: childId(prefix, index) }, sentAs: null, path: `${path}.`, parent: parent.id };
+}
+
+/**
+ * The common start of the ids that one `ctx.children` call derives, or that all calls of the parent derive if `name` is null. Like a UUIDv7
+ * it starts with a timestamp, so that lists show the children near their parent. Waiting jobs depend on this format, so it cannot change.
+ */
+function idPrefix({ id, createdAt }: JobRecord, name: string | null): string {
+  const time = Math.floor(createdAt).toString(16).padStart(12, '0');
+  const ofParent = `${time.slice(0, 8)}-${time.slice(8)}-${digest(id)}-`;
+  return name === null ? ofParent : `${ofParent}${digest(name)}-`;
+}
+
+function childId(prefix: string, index: number): string {
+  return `${prefix}${String(index).padStart(10, '0')}`;
+}
+
+function digest(text: string): string {
+  return hash('sha256', stringify(text), 'hex').slice(0, 16);
+}

@@ -1,0 +1,70 @@
+// The handler's side of children: cutting requests into batches, and reading outcomes. Neither holds more than one page in memory.
+import type { ChildOutcome, ChildOutcomes } from '../../handler/durable-context.js';
+import type { JobRequest } from '../../job/job-request.js';
+import { parseStored } from '../../job/job.js';
+import type { SavedEntry, SavedList } from '../../job/saved-values.js';
+import type { ContextPort } from '../context-port.js';
+import { fatal, invalidArgument, strictJson } from './errors.js';
+
+export type ChildRequests = Iterable<JobRequest> | AsyncIterable<JobRequest>;
+
+const BATCH_JOBS = 1000;
+const BATCH_CHARACTERS = 4 * 1024 * 1024;
+
+/** Yields the JSON of the requests in batches, except for the first `skip` requests. */
+export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGenerator<string[]> {
+  if (typeof requests !== 'object' || requests === null || !(Symbol.iterator in requests || Symbol.asyncIterator in requests)) {
+    throw invalidArgument('children', 'must be an iterable or async iterable of job requests');
+  }
+  let batch = { requests: [] as string[], jobs: 0, characters: 0 };
+  let index = -1;
+  for await (const request of requests) {
+    if (++index < skip) continue;
+    const json = strictJson(request ?? null, `children[${index}]`);
+    const jobs = countJobs(request);
+    if (batch.jobs > 0 && (batch.jobs + jobs > BATCH_JOBS || batch.characters + json.length > BATCH_CHARACTERS)) {
+      yield batch.requests;
+      batch = { requests: [], jobs: 0, characters: 0 };
+    }
+    batch.requests.push(json);
+    batch.jobs += jobs;
+    batch.characters += json.length;
+  }
+  if (batch.jobs > 0) yield batch.requests;
+}
+
+/** The request has not been validated yet, but it is known to contain no cycle. */
+function countJobs(request: JobRequest | null): number {
+  const children: unknown = request?.children;
+  return Array.isArray(children) ? (children as JobRequest[]).reduce((sum, child) => sum + countJobs(child), 1) : 1;
+}
+
+/** @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with */
+export function childOutcomes<R>(port: ContextPort, name: string | null): ChildOutcomes<R> {
+  async function* outcomes(): AsyncGenerator<ChildOutcome<R>> {
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const page: SavedList = await port.call('listChildren', { name, cursor });
+      for (const entry of page.values) yield (await outcomeOf(port, entry)) as ChildOutcome<R>;
+      cursor = page.nextCursor;
+    }
+  }
+
+  async function results(): Promise<R[]> {
+    const all: R[] = [];
+    for await (const { id, state, result, error, omitted } of outcomes()) {
+      if (state !== 'done') throw fatal(new Error(`child ${id} is ${state}${error === null ? '' : `: ${error}`}`));
+      if (omitted) throw fatal(new Error(`the result of child ${id} is lost, because it exceeds 64 KiB and the child has been deleted`));
+      all.push(result as R);
+    }
+    return all;
+  }
+
+  return { [Symbol.asyncIterator]: outcomes, results };
+}
+
+async function outcomeOf(port: ContextPort, { name: id, state, value, error, omitted }: SavedEntry): Promise<ChildOutcome> {
+  const outcome = { id, state: state!, result: value, error };
+  if (!omitted) return outcome;
+  const { text } = await port.call('readResult', { id });
+  return text === null ? { ...outcome, omitted } : { ...outcome, result: parseStored(text) };
+}

@@ -1,0 +1,127 @@
+import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability } from '@orchd/storage';
+import type { JobRecord, Lease, SavedPage, StorageAdapter } from '@orchd/storage';
+import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
+import { stringify } from '../../job/json-text.js';
+import { firstSaved } from '../../job/saved-values.js';
+import { readStep, stepKey, stepText } from '../../job/step-format.js';
+import { inWords } from '../../maintenance/log.js';
+import type { ContextCallTable, Delivery, DeliveryHost } from '../delivery.js';
+import type { PoolSettings } from '../pool-options.js';
+import type { Wait } from '../settler.js';
+import type { ChildBatch, DurableCalls, WaitRequest } from './call-types.js';
+import type { ChildStore } from './child-store.js';
+
+const NO_STEPS: SavedPage = { values: [], nextCursor: null };
+
+/** The ways in which a call can finish its delivery. `WorkerLoop` implements them. */
+interface Loop extends Pick<DeliveryHost, 'abandon'> {
+  cancel(lease: Lease): void;
+  suspend(delivery: Delivery, wait: Wait): void;
+}
+
+/** Answers the `DurableCalls` in the main thread. */
+export class DurableCallHandler {
+  readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
+    listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
+    readStep: async (delivery, { key }) => {
+      const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
+      return { text: first?.name === key ? first.text : null };
+    },
+    saveStep: async (delivery, { key, text, transaction }) => {
+      if (transaction === undefined) return this.#save(delivery, key, text);
+      // An error may have aborted the transaction, so this call is not repeated.
+      assertActive(delivery);
+      return this.storage.save(delivery.job, key, text, { transaction });
+    },
+    wait: (delivery, request) => this.#wait(delivery, request),
+    addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
+    listChildren: (delivery, { name, cursor }) => this.#retrying(delivery, () => this.children.list(delivery.job, name, cursor)),
+    readResult: async (delivery, { id }) => ({ text: await this.#retrying(delivery, () => this.children.result(delivery.job, id)) }),
+  };
+
+  constructor(
+    private readonly storage: StorageAdapter,
+    private readonly settings: PoolSettings,
+    private readonly children: ChildStore,
+    private readonly loop: Loop,
+  ) {}
+
+  async #listSteps(delivery: Delivery, cursor: string): Promise<SavedPage> {
+    requireCapability(this.storage.capabilities, 'steps', 'step');
+    assertActive(delivery);
+    if (isFirstDelivery(delivery.job)) return NO_STEPS;
+    const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
+    delivery.earlierWaits += page.values.filter(({ name }) => ['sleep', 'children'].includes(readStep(name, '').kind)).length;
+    return page;
+  }
+
+  async #save(delivery: Delivery, key: string, text: string): Promise<void> {
+    try {
+      await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text));
+    } catch (error) {
+      // This is not the handler's failure. Its signal fires, and nothing more is stored for this delivery.
+      if (hasCode(error, 'lease_lost') && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
+      throw error;
+    }
+  }
+
+  async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<void> {
+    const { job, signals } = delivery;
+    requireCapability(this.storage.capabilities, 'children', 'children');
+    await this.#retrying(delivery, async () => {
+      // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
+      const [lease] = await this.storage.extend([{ lease: job }], this.settings.leaseMs);
+      if (lease === 'cancel_requested') this.loop.cancel(job);
+      else if (lease === 'lost' && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
+      signals.signal.throwIfAborted();
+      await this.children.add(job, batch, !isFirstDelivery(job));
+    });
+  }
+
+  async #wait(delivery: Delivery, { kind, name, ms, state }: WaitRequest): Promise<boolean> {
+    if (delivery.isCompleted) throw new InvalidArgumentError('name', `ctx.${kind}('${name}') cannot be called after ctx.complete`);
+    const { job } = delivery;
+    const forChildren = kind === 'children';
+    const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
+    // This is the storage's time, so the clock of this process does not matter.
+    const now = job.startedAt! + Math.floor(delivery.ranMs(this.settings.clock.monoMs()) ?? 0);
+    const { count, until = now + ms } = state;
+    const isOver = isSatisfied || until <= now;
+    if (isOver && state.until !== undefined) return false;
+    const key = stepKey(kind, name);
+    // If the previous delivery was released for this wait, an operator has run the job now. After a crash, the job has to wait again.
+    const wasRunNow = job.starts - 1 === state.starts && job.releases - 1 === state.releases;
+    if (isOver || wasRunNow) {
+      await this.#save(delivery, key, stepText(name, stringify({ count, until: isOver ? until : now })));
+      return false;
+    }
+    assertActive(delivery);
+    const text = stepText(name, stringify({ count, until, starts: job.starts, releases: job.releases }));
+    this.loop.suspend(delivery, { key, text, release: { inMs: Math.min(until - now, LIMITS.durationMs), forChildren } });
+    return true;
+  }
+
+  /** Repeats a call after transient errors for as long as the delivery lasts, because failing would repeat a step that has already run. */
+  async #retrying<T>(delivery: Delivery, call: () => Promise<T>): Promise<T> {
+    const { clock, random, log } = this.settings;
+    for (let failures = 1; ; failures++) {
+      assertActive(delivery);
+      try {
+        return await call();
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        if (failures === 1) log.warn(`cannot access the steps of job ${delivery.job.id}, trying again: ${inWords(error)}`);
+      }
+      await new Promise<void>((resolve) => clock.setTimer(storageRetryMs(failures, random), resolve));
+    }
+  }
+}
+
+export function assertActive({ isActive, job }: Delivery): void {
+  if (!isActive) throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished`);
+}
+
+/** Retrying a dead job resets `starts` but keeps the error. */
+function isFirstDelivery({ starts, error }: JobRecord): boolean {
+  return starts === 1 && error === null;
+}

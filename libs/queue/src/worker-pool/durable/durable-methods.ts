@@ -1,0 +1,120 @@
+import type { TransactionOption } from '@orchd/storage';
+import type { ChildOutcomes, DurableContext, StepContext } from '../../handler/durable-context.js';
+import type { JobContext } from '../../handler/handler.js';
+import { parsePayload } from '../../job/job.js';
+import type { ContextPort } from '../context-port.js';
+import type { WaitState } from './call-types.js';
+import { batchesOf, childOutcomes, type ChildRequests } from './children.js';
+import { invalidArgument } from './errors.js';
+import { handled, StepLog } from './step-log.js';
+
+/** This is `LIMITS.durationMs` (100 years), which a sandbox cannot import. */
+const MAX_WAIT_MS = 3_155_760_000_000;
+const CURSOR = 'cursor';
+
+/** The methods that `DurableContext` adds, for one delivery. They run where the handler runs, and use the storage through the port. */
+export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
+  readonly #log: StepLog;
+  /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
+  #lastSave: Promise<unknown> = Promise.resolve();
+  #isCursorInDoubt = false;
+
+  constructor(private readonly port: ContextPort) {
+    this.#log = new StepLog(port);
+  }
+
+  readonly step = <T>(name: string, run: (step: StepContext) => T | PromiseLike<T>): Promise<T> =>
+    this.#log.named('step', name, async (saved) => valueOf(saved ?? (await this.#runStep(name, run))) as T);
+
+  readonly save = (cursor: unknown, options?: TransactionOption): Promise<void> => {
+    const previous = this.#lastSave;
+    const saving = this.#log.track(async () => {
+      await previous;
+      await this.#log.save('cursor', CURSOR, cursor, options?.transaction);
+      this.#isCursorInDoubt = options?.transaction !== undefined;
+    });
+    this.#lastSave = saving.catch(() => undefined);
+    return saving;
+  };
+
+  readonly cursor = async <T>(): Promise<T | undefined> => {
+    await this.#lastSave;
+    return valueOf(await (this.#isCursorInDoubt ? this.#log.reread('cursor', CURSOR) : this.#log.get('cursor', CURSOR))) as T | undefined;
+  };
+
+  readonly sleep = (name: string, ms: number): Promise<void> => handled(this.#sleep(name, ms));
+
+  readonly children = ((name: string, requests: ChildRequests, options?: { timeoutMs?: number }) => {
+    const outcomes = handled(this.#children(name, requests, options ?? {}));
+    return Object.assign(outcomes, { results: () => handled(outcomes.then((children) => children.results())) });
+  }) as DurableContext['children'];
+
+  readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null);
+
+  /** Resolves with the JSON of the saved value. */
+  async #runStep(name: string, run: (step: StepContext) => unknown): Promise<string> {
+    if (typeof run !== 'function') throw invalidArgument('run', `must be a function (in step '${name}')`);
+    let isInTransaction = false;
+    const complete: StepContext['complete'] = async ({ transaction, result }) => {
+      if (transaction === undefined) throw invalidArgument('transaction', 'is missing. Without one, return the value from the step');
+      await this.#log.save('step', name, result, transaction);
+      isInTransaction = true;
+    };
+    let failure: unknown;
+    try {
+      const value = await run({ complete });
+      if (!isInTransaction) return await this.#log.save('step', name, value);
+      failure = new Error(`the transaction of step '${name}' was not committed`);
+    } catch (error) {
+      if (!isInTransaction) throw error;
+      failure = error;
+    }
+    // A commit can succeed although its reply is lost, and a function can return after a rollback.
+    const committed = await this.#log.reread('step', name);
+    if (committed === undefined) throw failure;
+    return committed;
+  }
+
+  async #sleep(name: string, requestedMs: number): Promise<void> {
+    const ms = durationOf('ms', requestedMs);
+    const state = await this.#log.named('sleep', name, (saved) => Promise.resolve(stateOf(saved)));
+    await this.#log.wait({ kind: 'sleep', name, ms, state });
+  }
+
+  async #children(name: string, requests: ChildRequests, options: { timeoutMs?: number }): Promise<ChildOutcomes> {
+    if (typeof options !== 'object') throw invalidArgument('options', 'must be { timeoutMs }');
+    const { timeoutMs = MAX_WAIT_MS, ...others } = options;
+    for (const option in others) throw invalidArgument(option, 'is not an option of ctx.children');
+    const ms = durationOf('timeoutMs', timeoutMs);
+    const state = await this.#log.named('children', name, (saved) => this.#enqueue(name, requests, stateOf(saved)));
+    await this.#log.wait({ kind: 'children', name, ms, state });
+    return childOutcomes(this.port, name);
+  }
+
+  /** Saves its position before each further batch, so that a later delivery repeats one batch at most. */
+  async #enqueue(name: string, requests: ChildRequests, state: WaitState): Promise<WaitState> {
+    if (state.until !== undefined) return state;
+    const resumeAt = state.count ?? 0;
+    let count = resumeAt;
+    for await (const batch of batchesOf(requests, resumeAt)) {
+      if (count > resumeAt) await this.#log.save('children', name, { count });
+      await this.port.call('addChildren', { name, start: count, requests: batch });
+      count += batch.length;
+    }
+    return { count };
+  }
+}
+
+function valueOf(json: string | undefined): unknown {
+  return json ? parsePayload(json) : undefined;
+}
+
+function stateOf(json: string | undefined): WaitState {
+  return valueOf(json) ?? {};
+}
+
+/** Like `SnoozeJob`, this rounds up and treats a negative duration as 0, because durations are often computed from a date. */
+function durationOf(field: string, ms: number): number {
+  if (!Number.isFinite(ms) || ms > MAX_WAIT_MS) throw invalidArgument(field, `must be a finite number up to ${MAX_WAIT_MS}`);
+  return Math.max(0, Math.ceil(ms));
+}

@@ -1,0 +1,313 @@
+import { jest } from '@jest/globals';
+import { OrchdError, type JobRecord } from '@orchd/storage';
+import { JobSuspended, type DurableContext } from '../../handler/durable-context.js';
+import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import type { JobRequest } from '../../job/job-request.js';
+import { PoolFixture, turns, until } from '../pool.fixture.js';
+
+const HOUR = 3_600_000;
+const CHILDREN_WAIT = { state: 'delayed', waitsFor: 'children' };
+
+function* numbers(count: number, type = 'echo'): Generator<JobRequest> {
+  for (let payload = 0; payload < count; payload++) yield { type, payload };
+}
+
+function latch(): { promise: Promise<void>; open: () => void } {
+  let open!: () => void;
+  return { promise: new Promise((resolve) => (open = resolve)), open };
+}
+
+describe('a durable handler', () => {
+  let f: PoolFixture;
+  let outcomes: string[];
+  beforeEach(async () => {
+    outcomes = [];
+    f = await PoolFixture.create({ onDelivered: ({ type, outcome }) => type === 'main' && outcomes.push(outcome) });
+    f.registry.register('echo', (job) => job.payload);
+    f.handle('held');
+    f.pool.start();
+  });
+  afterEach(() => f.close());
+
+  function run(handler: (ctx: DurableContext) => unknown, request: Partial<JobRequest> = {}): Promise<string> {
+    f.registry.register('main', (_, ctx) => handler(ctx));
+    return f.enqueue('main', { backoff: { baseMs: 0 }, ...request });
+  }
+  const resultOf = async (id: string): Promise<unknown> => JSON.parse((await f.inState(id, 'done')).result ?? 'null');
+  async function afterWait(id: string, releases: number): Promise<JobRecord> {
+    await until(async () => (await f.record(id)).releases === releases, `wait ${releases}`);
+    return f.record(id);
+  }
+
+  describe('with steps', () => {
+    it('runs each step once across attempts and a retry, with one write each and no read at first', async () => {
+      const [save, saved] = [jest.spyOn(f.storage, 'save'), jest.spyOn(f.storage, 'saved')];
+      const names = ['plain', 'größe 📦', '\ud800', 'x'.repeat(255)];
+      const values = [undefined, null, new Date(0), '\u0000\n'];
+      const work = jest.fn((i: number) => values[i]);
+      const seen: unknown[][] = [];
+      const id = await run(async ({ step }) => {
+        seen.push(await Promise.all(names.map((name, i) => step(name, () => work(i)))));
+        if (seen.length === 1) throw new Error(`reads: ${saved.mock.calls.length}`);
+        if (seen.length === 2) throw new DiscardJob('stop');
+      });
+      expect((await f.inState(id, 'dead')).earlierErrors).toMatchObject([{ message: 'reads: 0' }]);
+      await f.queue.retry(id);
+      await f.inState(id, 'done');
+      expect(seen).toEqual(Array(3).fill([undefined, null, '1970-01-01T00:00:00.000Z', '\u0000\n']));
+      expect([work.mock.calls.length, save.mock.calls.length]).toEqual([4, 4]);
+      const { values: listed } = await f.queue.saved(id, { of: 'steps' });
+      expect(listed.map(({ name }) => name).sort()).toEqual(names.toSorted());
+      expect(listed).toContainEqual({ name: names[3], kind: 'step', state: null, value: '\u0000\n', error: null });
+    });
+
+    it('resumes from the last cursor', async () => {
+      const starts: unknown[] = [];
+      const id = await run(async (ctx) => {
+        starts.push(await ctx.cursor());
+        await Promise.all([ctx.save(1), ctx.save(ctx.attempt * 10)]);
+        if (ctx.attempt === 1) throw new Error('once');
+        return ctx.cursor();
+      });
+      expect([await resultOf(id), starts]).toEqual([20, [undefined, 10]]);
+    });
+
+    it.each<[string, (ctx: DurableContext) => unknown, number]>([
+      ["name: 'a' is used twice", (ctx) => ctx.step('a', () => 1).then(() => ctx.sleep('a', 1)), 2],
+      ['name: must be a string', (ctx) => ctx.step('', () => 1), 2],
+      ["name: 's1000' exceeds", (ctx) => Promise.all(Array.from({ length: 1001 }, (_, i) => ctx.step(`s${i}`, () => i))), 2],
+      ['cannot be called inside a step', (ctx) => ctx.step('a', () => turns().then(() => ctx.sleep('b', 1))), 2],
+      ['value: must not exceed 65536 bytes', (ctx) => ctx.step('a', () => 'é'.repeat(32_768)), 1],
+      ["value.a: must be a JSON value, not a Map (in step 'a')", (ctx) => ctx.step('a', () => ({ a: new Map() })), 1],
+      ['ms: must be a finite number', (ctx) => ctx.sleep('a', Infinity), 2],
+      ['children: must be an iterable', (ctx) => ctx.children('a', {} as never), 2],
+      ['timeout: is not an option', (ctx) => ctx.children('a', [], { timeout: 1 } as never), 2],
+      ['children[0].id: cannot be used', (ctx) => ctx.children('a', [{ type: 'echo', id: 'mine' }]), 2],
+      ['children[0].payload: must be a JSON value', (ctx) => ctx.children('a', [{ type: 'echo', payload: 1n }]), 2],
+      ['children[1].priority: must be', (ctx) => ctx.children('a', [{ type: 'echo' }, { type: 'echo', priority: 10 }]), 2],
+    ])('fails with "%s"', async (message, handler, attempts) => {
+      const job = await f.inState(await run(handler, { maxAttempts: 2 }), 'dead');
+      expect(job).toMatchObject({ attempts, error: { message: expect.stringContaining(message) } });
+      expect((await f.queue.list()).jobs).toHaveLength(1);
+    });
+
+    it('does not run a step on a storage without steps', async () => {
+      f.storage.capabilities = { ...f.storage.capabilities, steps: false };
+      const work = jest.fn();
+      const job = await f.inState(await run((ctx) => ctx.step('a', work), { maxAttempts: 1 }), 'dead');
+      expect([job.error!.message, work.mock.calls]).toEqual([expect.stringContaining('does not support steps'), []]);
+    });
+
+    it('repeats the write, not the step, after a transient error', async () => {
+      const save = jest.spyOn(f.storage, 'save').mockRejectedValueOnce(new OrchdError('outcome_unknown', 'no reply'));
+      const id = await run((ctx) => ctx.step('a', () => ctx.attempt));
+      await until(() => f.logged.some((line) => line.includes('no reply')), 'the warning');
+      f.clock.advance(1000);
+      expect([await resultOf(id), save.mock.calls.length]).toEqual([1, 2]);
+    });
+
+    it('stops without a failure when a save finds the lease lost', async () => {
+      const reasons: unknown[] = [];
+      const id = await run(
+        async (ctx) => {
+          try {
+            return await ctx.step('a', async () => {
+              if (reasons.length === 0) await f.storage.requeue({ id: 'main', epoch: ctx.epoch }, 'lease_expired');
+              return reasons.length;
+            });
+          } finally {
+            reasons.push(ctx.signal.reason);
+          }
+        },
+        { id: 'main' },
+      );
+      expect([await resultOf(id), outcomes]).toEqual([1, ['done']]);
+      expect(reasons[0]).toMatchObject({ reason: 'lease_lost' });
+    });
+
+    it('saves the running step of a cancelled job, and starts no other', async () => {
+      const second = jest.fn();
+      const id = await run((ctx) => ctx.step('a', async () => (await f.queue.cancel('main')).state).then(() => ctx.step('b', second)), {
+        id: 'main',
+      });
+      await f.inState(id, 'cancelled');
+      expect([(await f.queue.saved(id, { of: 'steps' })).values, second.mock.calls]).toMatchObject([[{ name: 'a' }], []]);
+    });
+  });
+
+  describe('that sleeps', () => {
+    it('waits even if it catches the error, and reports no failure', async () => {
+      const caught: unknown[] = [];
+      const id = await run(async (ctx) => {
+        await ctx.sleep('nap', HOUR).catch((error: unknown) => caught.push(error));
+        await ctx.step('after', () => caught.length).catch((error: unknown) => caught.push(error));
+        return caught.length;
+      });
+      expect(await afterWait(id, 1)).toMatchObject({ state: 'delayed', runAt: f.clock.wallMs() + HOUR, attempts: 0, error: null });
+      await until(() => caught.length === 2, 'the handler to return');
+      expect(caught).toEqual([expect.any(JobSuspended), expect.any(JobSuspended)]);
+      expect(f.pool.snapshot().workers.busy).toBe(0);
+      f.clock.advance(HOUR);
+      expect([await resultOf(id), outcomes, f.logged]).toEqual([2, ['snoozed', 'done'], []]);
+    });
+
+    it('lets a running step save its value first', async () => {
+      const slow = latch();
+      const work = jest.fn(() => slow.promise);
+      const id = await run((ctx) => Promise.all([ctx.sleep('a', HOUR), ctx.step('slow', work), ctx.sleep('b', HOUR)]));
+      await turns(20);
+      expect((await f.record(id)).state).toBe('active');
+      slow.open();
+      for (const waits of [1, 2]) {
+        await afterWait(id, waits);
+        f.clock.advance(HOUR);
+      }
+      await f.inState(id, 'done');
+      expect(work).toHaveBeenCalledTimes(1);
+    });
+
+    it('fails instead if that step fails', async () => {
+      const fail = () => turns().then(() => Promise.reject(new Error('broken')));
+      const id = await run((ctx) => Promise.all([ctx.sleep('a', HOUR), ctx.step('b', fail)]), { maxAttempts: 1 });
+      expect(await f.inState(id, 'dead')).toMatchObject({ releases: 0, error: { message: 'broken' } });
+    });
+
+    it('sleeps for the remaining time after a crash', async () => {
+      const release = jest.spyOn(f.storage, 'release').mockResolvedValueOnce();
+      const wakeAt = f.clock.wallMs() + HOUR;
+      const id = await run((ctx) => ctx.sleep('nap', HOUR));
+      await until(() => release.mock.calls.length === 1, 'the lost release');
+      f.clock.advance(1000);
+      await f.storage.requeue(await f.record(id), 'lease_expired');
+      expect(await afterWait(id, 1)).toMatchObject({ state: 'delayed', runAt: wakeAt, starts: 2 });
+    });
+
+    it.each([undefined, { key: 'g', limit: 1 }, { key: 'g', limit: 2 }])(
+      'skips one sleep for good when run now (group %j)',
+      async (group) => {
+        const id = await run(
+          async (ctx) => {
+            await ctx.sleep('long', 2 * HOUR);
+            if (ctx.attempt === 1) throw new Error('once');
+            await ctx.sleep('short', HOUR);
+          },
+          { group },
+        );
+        await afterWait(id, 1);
+        await f.queue.runNow(id);
+        expect(await afterWait(id, 2)).toMatchObject({ attempts: 1, runAt: f.clock.wallMs() + HOUR });
+        await f.queue.runNow(id);
+        await f.inState(id, 'done');
+      },
+    );
+
+    it('is not throttled like a snooze loop', async () => {
+      let hasSnoozed = false;
+      const id = await run(async (ctx) => {
+        for (let i = 0; i < 30; i++) await ctx.sleep(`nap-${i}`, 1);
+        if (hasSnoozed) return;
+        hasSnoozed = true;
+        throw new SnoozeJob(0);
+      });
+      for (let waits = 1; waits <= 30; waits++) {
+        await afterWait(id, waits);
+        f.clock.advance(1);
+      }
+      await f.inState(id, 'done');
+      expect(f.logged).toEqual([]);
+    });
+
+    it('keeps its sleep during a shutdown', async () => {
+      const id = await run((ctx) => ctx.step('stop', () => f.pool.drain()).then(() => ctx.sleep('nap', HOUR)));
+      expect(await afterWait(id, 1)).toMatchObject({ state: 'delayed', runAt: f.clock.wallMs() + HOUR });
+    });
+  });
+
+  describe('with children', () => {
+    it('keeps the outcomes of each call and of the enqueued children apart', async () => {
+      const id = await run(
+        async (ctx) => {
+          const [first, second] = await Promise.all([
+            ctx.children('a', numbers(600)),
+            ctx.children('b', [{ type: 'echo', children: [...numbers(2)] }]),
+          ]);
+          return [await first.results(), await second.results(), await ctx.children('none', []).results(), await ctx.outcomes().results()];
+        },
+        { children: [...numbers(3)] },
+      );
+      expect(await resultOf(id)).toEqual([[...Array(600).keys()], [null], [], [0, 1, 2]]);
+      expect(await f.storage.counts()).toMatchObject({ done: 607 });
+    });
+
+    it('is dead if a result is missing, and waits again when both are retried', async () => {
+      const id = await run((ctx) => ctx.children('a', numbers(1, 'held')).results());
+      const child = await f.entry(1);
+      expect(await afterWait(id, 1)).toMatchObject(CHILDREN_WAIT);
+      child.reject(new DiscardJob('bad row'));
+      expect((await f.inState(id, 'dead')).error!.message).toBe(`child ${child.job.id} is dead: bad row`);
+      await f.queue.retry(child.job.id);
+      await f.queue.retry(id);
+      expect(await afterWait(id, 1)).toMatchObject(CHILDREN_WAIT);
+      (await f.entry(2)).resolve('fixed');
+      expect(await resultOf(id)).toEqual(['fixed']);
+    });
+
+    it.each(['a timeout', 'run now'])('sees the open children after %s', async (cause) => {
+      const id = await run(async (ctx) => {
+        const states: string[] = [];
+        const requests = [{ type: 'echo', delayMs: 2 * HOUR }, ...numbers(300), { type: 'echo', delayMs: 2 * HOUR }];
+        for await (const { state } of await ctx.children('a', requests, { timeoutMs: cause === 'run now' ? undefined : HOUR }))
+          states.push(state);
+        return states;
+      });
+      await afterWait(id, 1);
+      await until(async () => (await f.storage.counts()).done === 300, 'the children');
+      if (cause === 'run now') await f.queue.runNow(id);
+      else f.clock.advance(HOUR);
+      expect(await resultOf(id)).toEqual(['delayed', ...Array<string>(300).fill('done'), 'delayed']);
+    });
+
+    it('runs no child twice after a failure in the middle, even if the children were pruned', async () => {
+      const ran: unknown[] = [];
+      f.registry.register('count', (job) => ran.push(job.payload));
+      async function* rows(attempt: number): AsyncGenerator<JobRequest> {
+        for (const request of numbers(2500, 'count')) {
+          if (request.payload === 2200 && attempt === 1) {
+            await until(async () => (await f.storage.counts()).done === 2000, 'two batches');
+            await f.storage.prune({ keepFinished: 500, keepFinishedMs: 0, keepDeadMs: 0 });
+            await f.storage.prune({ keepFinished: 500, keepFinishedMs: 0, keepDeadMs: 0 });
+            throw new Error('connection lost');
+          }
+          yield request;
+        }
+      }
+      const id = await run(async (ctx) => (await ctx.children('rows', rows(ctx.attempt)).results()).length);
+      expect([await resultOf(id), ran.length, new Set(ran).size]).toEqual([2500, 2500, 2500]);
+    });
+
+    it('reads a large result from the child, and reports it once the child is deleted', async () => {
+      const id = await run(async (ctx) => {
+        const children = await ctx.children('a', [{ type: 'echo', payload: 'x'.repeat(70_000) }]);
+        ctx.log(`length ${String((await children.results())[0]).length}`);
+        for await (const child of children) await f.queue.delete(child.id);
+        await children.results();
+      });
+      const job = await f.inState(id, 'dead');
+      expect([job.log[0], job.error!.message]).toEqual(['length 70000', expect.stringContaining('is lost')]);
+    });
+
+    it('leaves no child open when it is cancelled while adding them', async () => {
+      let cancelling: Promise<unknown> | undefined;
+      function* endless(): Generator<JobRequest> {
+        for (let i = 0; ; i++) {
+          if (i === 1500) cancelling = f.queue.cancel('main', { children: true });
+          yield { type: 'echo', delayMs: HOUR };
+        }
+      }
+      const id = await run((ctx) => ctx.children('a', endless()), { id: 'main' });
+      await f.inState(id, 'cancelled');
+      await cancelling;
+      expect(await f.storage.counts()).toMatchObject({ delayed: 0, cancelled: 1001 });
+    });
+  });
+});

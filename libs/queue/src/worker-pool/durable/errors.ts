@@ -1,0 +1,23 @@
+// Threads and processes cannot afford to load the storage package, so these errors are built without its classes.
+import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { jsonText } from '../../job/json-text.js';
+
+const DISCARD: HandlerOutcome = { verb: 'discard' };
+
+/** `instanceof InvalidArgumentError` accepts the result, because it checks these properties. */
+export function invalidArgument(field: string, problem: string): Error {
+  return Object.assign(new Error(`${field}: ${problem}`), { name: 'OrchdError', code: 'invalid_argument', field });
+}
+
+/** Marks an error so that it makes the job dead, like `DiscardJob`. */
+export function fatal(error: Error): Error {
+  return Object.assign(error, { [HANDLER_OUTCOME]: DISCARD });
+}
+
+/** Serializes a value, with an empty string for `undefined`. Throws the error that `fail` creates for a value that JSON would change. */
+export function strictJson(value: unknown, field: string, fail = invalidArgument): string {
+  const reject = (path: string, found: string): never => {
+    throw fail(path, `must be a JSON value, not ${found}`);
+  };
+  return jsonText(value, field, reject) ?? '';
+}

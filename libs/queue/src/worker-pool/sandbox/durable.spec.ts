@@ -1,0 +1,64 @@
+import { readFileSync } from 'node:fs';
+import { SandboxFixture } from './sandbox.fixture.js';
+
+describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runIn) => {
+  let f: SandboxFixture;
+  beforeEach(async () => {
+    f = await SandboxFixture.create({}, runIn);
+    f.registry.register('echo', (job) => job.payload);
+  });
+  afterEach(() => f.close());
+
+  it('resumes after a crash, a sleep and its children', async () => {
+    const trace = f.file('trace');
+    f.handler(
+      'main',
+      `import { appendFileSync } from 'node:fs';
+       const note = (text) => appendFileSync(${JSON.stringify(trace)}, text);
+       async function* rows() { for (let payload = 0; payload < 1200; payload++) yield { type: 'echo', payload, runAt: new Date(0) } }
+       export async function handle(job, ctx) {
+         const nothing = await ctx.step('größe', () => note('step '));
+         if ((await ctx.cursor()) === undefined) { await ctx.save({ at: 7 }); process.exit(1) }
+         try {
+           await ctx.sleep('nap', 3600000);
+         } catch (error) {
+           return note(error.name + ' ');
+         }
+         const results = await ctx.children('rows', rows()).results();
+         const twice = await ctx.step('nap', () => 1).catch((error) => error.field);
+         const bad = await ctx.children('bad', [{ type: 'echo', priority: 10 }]).catch((error) => error.field);
+         return [nothing === undefined, await ctx.cursor(), results.length, results[1199], await ctx.outcomes().results(), twice, bad];
+       }`,
+    );
+    const id = await f.enqueue('main', { children: [{ type: 'echo', payload: 'first' }] });
+    await f.until(
+      async () => (await f.storage.get(id))!.releases === 1,
+      () => 'the sleep',
+    );
+    await f.queue.runNow(id);
+    const job = await f.done(id);
+    expect(JSON.parse(job.result!)).toEqual([true, { at: 7 }, 1200, 1199, ['first'], 'name', 'children[0].priority']);
+    expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
+  });
+
+  it('fails on an oversized step, a cancelled child and a transaction', async () => {
+    f.handler(
+      'main',
+      `export const handle = (job, ctx) => ({
+         large: () => ctx.step('a', () => 'x'.repeat(70000)),
+         child: () => ctx.outcomes().results(),
+         transaction: () => ctx.step('a', (step) => step.complete({ transaction: { query() {} } })),
+       })[job.payload]()`,
+    );
+    const errorOf = async (id: string): Promise<unknown> => (await f.dead(id)).error;
+    expect(await errorOf(await f.enqueue('main', { payload: 'large' }))).toMatchObject({
+      code: 'discarded',
+      message: expect.stringContaining('value: must not'),
+    });
+    const parent = await f.enqueue('main', { payload: 'child', children: [{ type: 'echo', id: 'late', delayMs: 3_600_000 }] });
+    await f.queue.cancel('late');
+    expect(await errorOf(parent)).toMatchObject({ code: 'discarded', message: 'child late is cancelled' });
+    const inTransaction = await f.enqueue('main', { payload: 'transaction', maxAttempts: 1 });
+    expect(await errorOf(inTransaction)).toMatchObject({ message: expect.stringContaining('run inline') });
+  });
+});
