@@ -3,7 +3,7 @@ import type { UniqueUntil, WaitReason } from '../../contract/index.js';
 import { decodeText, encodeText } from './text-codec.js';
 
 /*
- * Maps each job field to its columns. Inserts, imports, select lists and decoding are all derived from these tables (see row-codec.ts). Their
+ * Maps each job field to its columns. Inserts, imports, select lists and decoding all use these tables (see row-codec.ts). Their
  * types require an entry for every field of CheckedJob, JobRecord and MovedJob, so a new field does not compile until it is added here.
  */
 
@@ -23,7 +23,7 @@ export interface Field<T> {
   readonly decode: (row: JobRow) => T;
 }
 
-type Fields<Job, Key extends keyof Job> = { readonly [K in Key]: Field<Job[K]> };
+type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]> };
 
 /** The fields that need version 2 of the schema. `children` is counted on request, and the import statement stores `saved` separately. */
 type Composed = keyof typeof COMPOSED_FIELDS | 'waitsFor' | 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'children' | 'saved';
@@ -95,7 +95,7 @@ export const STATE_FIELDS: Fields<JobRecord, StateName> = {
   releases: plain('releases', 'int', 0),
   cancelRequested: plain('cancel_requested', 'boolean', false),
   createdAt: plain('created_at', 'bigint'),
-  runAt: { ...plain('run_at', 'bigint'), decode: (row) => (row.real_run_at ?? row.run_at) as number },
+  runAt: plain('run_at', 'bigint'),
   startedAt: plain('started_at', 'bigint'),
   finishedAt: plain('finished_at', 'bigint'),
   progress: converted(

@@ -13,15 +13,21 @@ function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): 
 
 const VERSION_1_FIELDS = Object.entries({ ...OPTION_FIELDS, ...STATE_FIELDS }).filter(([key]) => !(key in HIDDEN_OPTIONS));
 const VERSION_2_FIELDS = Object.entries({ ...COMPOSED_FIELDS, ...WAIT_FIELDS });
-const RECORD_FIELDS = [...VERSION_1_FIELDS, ...VERSION_2_FIELDS];
 const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...OPTION_FIELDS, ...COMPOSED_FIELDS, ...STATE_FIELDS, ...WAIT_FIELDS, ...MOVED_FIELDS });
 
-function selectList(fields: typeof RECORD_FIELDS): string {
-  return fields.flatMap(([, { columns }]) => columns.map(({ name }) => `job.${name}`)).join(', ');
+function selectList(omitted: readonly string[]): string {
+  const [version1, version2] = [VERSION_1_FIELDS, VERSION_2_FIELDS].map((fields) =>
+    fields.flatMap(([, { columns }]) => columns.map(({ name }) => name)),
+  );
+  const list = (names: string[]): string => names.flatMap((name) => (omitted.includes(name) ? [] : `job.${name}`)).join(', ');
+  return list(version1!) + sinceVersion2(`, ${list([...version2!, 'real_run_at'])}`);
 }
 
 /** The select list that {@link decodeJob} reads. */
-export const JOB_COLUMNS = selectList(VERSION_1_FIELDS) + sinceVersion2(`, ${selectList(VERSION_2_FIELDS)}, job.real_run_at`);
+export const JOB_COLUMNS = selectList([]);
+
+/** Omits the columns that are always null in a job that has just been claimed. Each column costs time on the server and in the driver. */
+export const CLAIMED_JOB_COLUMNS = selectList(['finished_at', 'progress', 'result', 'waits_for', 'real_run_at']);
 
 /** The columns that an enqueue copies into the table. */
 export const OPTION_COLUMNS = columnsOf<CheckedJob>(OPTION_FIELDS);
@@ -43,14 +49,49 @@ export const COMPOSED_JOB_COLUMNS: readonly Column<CheckedJob>[] = [
 /** The table's defaults, for a row that is built outside the table. */
 export const INITIAL_VALUES: JobRow = Object.fromEntries(columnsOf<JobRecord>(STATE_FIELDS).map(({ name, initial }) => [name, initial]));
 
+type OptionalName = { [K in keyof JobRecord]-?: undefined extends JobRecord[K] ? K : never }[keyof JobRecord];
+
+const OPTIONAL_FIELDS = Object.entries({
+  meta: OPTION_FIELDS.meta,
+  earlierErrors: STATE_FIELDS.earlierErrors,
+  ...COMPOSED_FIELDS,
+  ...WAIT_FIELDS,
+} satisfies Record<Exclude<OptionalName, 'children'>, unknown>);
+
+/** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */
 export function decodeJob(row: JobRow): JobRecord {
-  const job: Record<string, unknown> = {};
-  for (const [key, { decode }] of RECORD_FIELDS) {
+  const job: Record<Exclude<keyof JobRecord, OptionalName>, unknown> & Record<string, unknown> = {
+    id: row.id,
+    queue: row.queue,
+    type: row.type,
+    payload: OPTION_FIELDS.payload.decode(row),
+    priority: row.priority,
+    dedupeKey: OPTION_FIELDS.dedupeKey.decode(row),
+    maxAttempts: row.max_attempts,
+    maxRequeues: row.max_requeues,
+    timeoutMs: row.timeout_ms,
+    backoff: OPTION_FIELDS.backoff.decode(row),
+    epoch: row.epoch,
+    state: row.state,
+    starts: row.starts,
+    attempts: row.attempts,
+    requeues: row.requeues,
+    releases: row.releases,
+    cancelRequested: row.cancel_requested,
+    createdAt: row.created_at,
+    runAt: row.real_run_at ?? row.run_at,
+    startedAt: row.started_at,
+    finishedAt: row.finished_at ?? null,
+    progress: row.progress === undefined ? null : STATE_FIELDS.progress.decode(row),
+    log: STATE_FIELDS.log.decode(row),
+    result: row.result === undefined ? null : STATE_FIELDS.result.decode(row),
+    error: STATE_FIELDS.error.decode(row),
+  };
+  for (const [key, { decode }] of OPTIONAL_FIELDS) {
     const value = decode(row);
     if (value !== undefined) job[key] = value;
   }
-  // V8 stores an object that was filled key by key as a slow dictionary. The copy has a fixed shape again.
-  return { ...job } as unknown as JobRecord;
+  return job as JobRecord;
 }
 
 /** Returns one array for each of {@link NEW_JOB_COLUMNS}. */

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
-import { JOB_COLUMNS } from '../row-codec.js';
+import { CLAIMED_JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
 import { READ_FORMAT } from './schema.js';
 import { IS_COMPOSED } from './settle.js';
@@ -55,7 +55,7 @@ job AS (
     holder = $4, progress = NULL, settle = NULL
   FROM picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
 )
-SELECT due.until_due, due.has_hints, EXISTS (SELECT FROM share) AS contended, ${JOB_COLUMNS}
+SELECT due.until_due, due.has_hints, EXISTS (SELECT FROM share) AS contended, ${CLAIMED_JOB_COLUMNS}
 FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`,
 };
 

@@ -2,7 +2,7 @@ import { NOW } from './clock.js';
 
 /*
  * Version 2 of the schema adds groups, unique keys, children and steps. Everything in this file is stored in users' databases, so it must not
- * change after its release. The ADR "Hints and reconciliation on PostgreSQL" explains the mechanism.
+ * change after its release. ADR 0033 explains the mechanism.
  */
 
 /** The `run_at` of a job that must not become due by itself. It is in the year 9999. */
@@ -76,6 +76,7 @@ CREATE FUNCTION orchd.on_state_change() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   too_large boolean;
 BEGIN
+  IF NEW.state = 'active' THEN RETURN NULL; END IF;
   IF NEW.state = 'ready' THEN
     IF OLD.state = 'active' OR (OLD.waits_for = 'group' AND NEW.waits_for IS NULL) THEN
       NULL; -- The job keeps its slot, or has just been admitted.
@@ -83,7 +84,7 @@ BEGIN
       UPDATE orchd.job SET state = 'delayed', turn = OLD.turn, real_run_at = least(real_run_at, ${NOW}) WHERE id = NEW.id;
     ELSIF NEW.grp IS NOT NULL AND (OLD.state = 'dead' OR ${groupStatus('OLD')} <> 'slot') THEN
       UPDATE orchd.job SET state = 'delayed', waits_for = 'group', real_run_at = least(run_at, ${NOW}), run_at = ${NEVER},
-        unique_key = CASE WHEN OLD.state <> 'dead' THEN unique_key END
+        unique_key = CASE WHEN OLD.state <> 'dead' THEN unique_key END, turn = turn -- Fires this trigger again, which writes the hint.
       WHERE id = NEW.id;
     ELSIF NEW.waits_for = 'children' THEN
       UPDATE orchd.job SET waits_for = NULL, run_at = least(run_at, ${NOW}) WHERE id = NEW.id;
@@ -109,8 +110,9 @@ BEGIN
 END $$;
 
 -- A BEFORE trigger would lock every row, even if its condition is false. No other transaction sees the state that this one corrects.
-CREATE TRIGGER on_state_change AFTER UPDATE OF state ON orchd.job FOR EACH ROW
-  WHEN (NEW.lease_until IS NULL AND ${isComposed('NEW')}) EXECUTE FUNCTION orchd.on_state_change();
+-- Every change of state sets the turn, except for a claim, which therefore does not pay for evaluating the condition.
+CREATE TRIGGER on_state_change AFTER UPDATE OF turn ON orchd.job FOR EACH ROW
+  WHEN (${isComposed('NEW')}) EXECUTE FUNCTION orchd.on_state_change();
 
 -- An open child counts too, because it may be saving its outcome right now.
 CREATE FUNCTION orchd.on_delete() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$

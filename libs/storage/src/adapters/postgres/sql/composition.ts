@@ -14,7 +14,7 @@ ${notifyWaiting('round, unnest(round.queues) AS queue')}
 SELECT has_more, queues, ${NOTIFIED} FROM round`,
 };
 
-/** Returns those of the jobs in $1 that are no longer delayed. */
+/** Returns the ids in $1 whose jobs have stopped waiting. */
 export const NO_LONGER_DELAYED: Statement = {
   name: 'orchd_no_longer_delayed',
   lane: 'read',

@@ -79,7 +79,7 @@ BEGIN
   deleted := 0;
   SELECT epoch, state, waits_for INTO found_job FROM orchd.job WHERE id = of_id AND created_at = of_created_at;
   IF NOT FOUND THEN
-    -- Whoever has locked a value is about to commit another hint.
+    -- A locked value belongs to a child that is finishing, and its transaction writes another hint.
     DELETE FROM orchd.saved WHERE ctid = ANY (ARRAY(
       SELECT ctid FROM orchd.saved WHERE job_id = of_id AND job_created_at = of_created_at LIMIT ${ROWS_PER_ROUND} FOR UPDATE SKIP LOCKED
     ));

@@ -120,7 +120,7 @@ export const CREATE_TABLES = [
   MARK_VERSION_2,
 ].join(';\n');
 
-/** Gives the objects of version 2 the owner and the privileges of the job table. Without them, other roles could no longer start. */
+/** Gives the objects of version 2 the owner and the privileges of the job table. Otherwise, other roles would fail to start. */
 export const COPY_PRIVILEGES = `
 DO $$
 DECLARE
