@@ -83,4 +83,43 @@ describePostgres('prepared statements, which keep their plans while the table gr
     // These two have to read every active job.
     expect(scans).toEqual([expect.stringMatching(/^orchd_count_active: .* job_active$/), 'orchd_reap: Index Scan job_active']);
   });
+
+  it.each([0, 20])('read few rows in triggers and in reconcile() if those were planned with %d jobs', async (jobs) => {
+    const schema = `functions_${jobs}`;
+    const adapter = new PostgresStorageAdapter({ url: server.url(), schema });
+    const client = new pg.Client(server.url());
+    await Promise.all([adapter.open(), client.connect()]);
+    const job = { queue: 'default', type: 'noop', payload: '', group: { key: 'acme', limit: 1 } };
+    const addFamily = (id: string, children: number, options = {}) =>
+      adapter.enqueue([{ ...job, id, forChildren: true }, ...Array.from({ length: children }, () => ({ ...job, parent: id }))], options);
+    const rowsRead = async (): Promise<number> => {
+      const sum = `SELECT sum(seq_tup_read + idx_tup_fetch)::int AS rows FROM pg_stat_xact_user_tables WHERE schemaname = '${schema}'`;
+      return (await client.query<{ rows: number }>(sum)).rows[0]!.rows;
+    };
+    /** Reaches every statement of the functions, and rolls back. */
+    const exercise = async (): Promise<number> => {
+      const unique = { ...job, unique: { key: 'key', replace: { maxDelayMs: 0 } } };
+      await client.query('BEGIN');
+      const before = await rowsRead();
+      await adapter.enqueue([unique, unique, { ...job, id: 'lone', forChildren: true, group: { key: 'free', limit: 1 } }], {
+        transaction: client,
+      });
+      await addFamily('probe', 1, { transaction: client });
+      const changes = `SELECT orchd.reconcile(); DELETE FROM orchd.job WHERE id = 'probe'; SELECT orchd.reconcile()`;
+      await client.query(inSchema(changes, schema));
+      return (await rowsRead().finally(() => client.query('ROLLBACK'))) - before;
+    };
+    try {
+      if (jobs > 0) await addFamily('first', jobs);
+      await server.do(`VACUUM ANALYZE ${schema}.job, ${schema}.saved, ${schema}.hint`);
+      await client.query(applySettings('session'));
+      await exercise();
+      await addFamily('large', 2000);
+      await adapter.enqueue(Array.from({ length: 500 }, (_, i) => ({ ...job, group: { key: `${i}`, limit: 1 }, unique: { key: `${i}` } })));
+      await server.do(`INSERT INTO ${schema}.saved SELECT 'large', 0, 'steps', generate_series(1, 500)`);
+      expect(await exercise()).toBeLessThan(100);
+    } finally {
+      await Promise.all([adapter.close(), client.end()]);
+    }
+  });
 });

@@ -52,8 +52,8 @@ class Upgrade {
 
   /** Resolves with false if another process is upgrading the schema, or if a lock was not available in time. */
   async attempt(): Promise<boolean> {
-    // A transaction on a second connection holds the lock, which also works behind a pooler. Nobody waits for this lock inside a statement,
-    // because an index build would in turn wait for that statement.
+    // A transaction on a second connection holds the lock, which also works behind a pooler. Other processes poll for the lock, because an
+    // index build would wait for a statement that is blocked on it.
     const guard = await connectClient(this.database);
     try {
       await guard.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0');
@@ -75,14 +75,11 @@ class Upgrade {
     if ((await this.#query(`SELECT WHERE to_regclass('orchd.hint') IS NULL`)).length > 0)
       await this.#query([DISPLACE_AUTOVACUUM, LIMIT_STALL, COMPOSITION_OBJECTS, RECONCILE_FUNCTIONS, COPY_PRIVILEGES].join(';\n'));
     for (const { name, kind, definition } of COMPOSITION_INDEXES) {
-      // The server continues the build of a process that was killed. This waits for it, and gives up before the two can deadlock.
-      await this.#query(`${LIMIT_STALL}; LOCK TABLE orchd.job IN SHARE UPDATE EXCLUSIVE MODE`).catch(() =>
-        this.#query(DISPLACE_AUTOVACUUM),
-      );
       const [index] = await this.#query<{ is_valid: boolean }>(
         `SELECT indisvalid AS is_valid FROM pg_index WHERE indexrelid = to_regclass('orchd.${name}')`,
       );
       if (index?.is_valid) continue;
+      // An interrupted build leaves an invalid index. If that build is still running, this waits for it or deadlocks and is repeated.
       if (index !== undefined) await this.#query(`DROP INDEX CONCURRENTLY orchd.${name}`);
       await this.#query(`CREATE ${kind} CONCURRENTLY ${name} ON orchd.job ${definition}`);
     }
