@@ -28,6 +28,14 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is filling up: {{ $value | humanize1024 }}B free, now or projected in 12 hours'
           description: Free up space, or keep fewer finished jobs (--keep-finished, --keep-dead-ms).
 
+      - alert: OrchdWaitingJobsStuck
+        expr: max(orchd_storage_oldest_hint_seconds) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Jobs that wait for a group, a unique key or their children have been blocked for {{ $value | humanizeDuration }}'
+          description: Check orchd's log output for the reason, and look in pg_locks for a transaction that has locked a row of the job table.
+
       # Both metrics are needed, because the gauge is capped at 10,000 and the counter misses jobs that die with their process.
       - alert: OrchdJobsDie
         expr: >

@@ -30,6 +30,11 @@ const GAUGES: readonly Figure[] = [
   ['orchd_storage_disk_free_bytes', 'Free space on the disk that holds the WAL.', (_, { figures }) => figures.diskFreeBytes],
   ['orchd_storage_fsync_p50_seconds', 'Median duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP50Ms)],
   ['orchd_storage_fsync_p99_seconds', '99th percentile duration of recent fsyncs.', (_, { figures }) => seconds(figures.fsyncP99Ms)],
+  [
+    'orchd_storage_oldest_hint_seconds',
+    'Age of the oldest unprocessed hint on PostgreSQL.',
+    (_, { figures }) => seconds(figures.oldestHintAgeMs),
+  ],
 ];
 
 const COUNTERS: readonly Figure[] = [
