@@ -5,8 +5,9 @@ import { print, warn } from '../cli/output.js';
 import { shadowedVariables } from '../config/shadowed-variables.js';
 
 const HELP = `
-The migration runs in one transaction. The service does the same when it starts,
-so you need this command only if the service's role may not change the schema.
+Other processes can keep running, and an interrupted migration can be repeated.
+The service does the same when it starts, so you need this command only if the
+service's role may not change the schema.
 
 Exit codes:
   0   the schema is up to date
