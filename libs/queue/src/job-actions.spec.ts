@@ -29,7 +29,10 @@ describe('retry, runNow and delete', () => {
     (await f.entry(1)).reject(new DiscardJob('no'));
     await f.inState(id, 'dead');
     expect(await queue.retry(id)).toMatchObject({ state: 'ready', attempts: 0 });
-    (await f.entry(2)).resolve();
+    (await f.entry(2)).reject(new DiscardJob('no'));
+    await f.inState(id, 'dead');
+    expect(await queue.retryMany({ type: 'job' })).toEqual({ ids: [id], nextCursor: null });
+    (await f.entry(3)).resolve();
     await f.inState(id, 'done');
     await queue.delete(id);
     expect(await queue.get(id)).toBeNull();

@@ -5,7 +5,7 @@ import type { SavedList } from '../../job/saved-values.js';
 export interface WaitState {
   /** How many children have been enqueued. */
   readonly count?: number;
-  /** When the wait is over, by the storage's clock. It is absent while children are still being enqueued. */
+  /** When the wait expires, by the storage's clock. It is absent while children are still being enqueued. */
   readonly until?: number;
   /** The job's counters in the delivery that started to wait. They show the next delivery whether the job was really released. */
   readonly starts?: number;
@@ -33,7 +33,7 @@ export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: SavedPage };
   readStep: { argument: { key: string }; result: { text: string | null } };
   saveStep: { argument: { key: string; text: string; transaction?: Transaction }; result: void };
-  /** The result is true if the job is now waiting, and false if the wait is over. */
+  /** The result is true if the job is now waiting, and false if the handler can continue. */
   wait: { argument: WaitRequest; result: boolean };
   addChildren: { argument: ChildBatch; result: void };
   /** A null `name` selects the children that the job was enqueued with. */

@@ -29,7 +29,7 @@ export class StepLog {
 
   constructor(private readonly port: ContextPort) {}
 
-  /** Runs work that a wait must not interrupt. A failure of work that nobody awaits any more does not become an unhandled rejection. */
+  /** Runs work that a wait must not interrupt. If the handler no longer awaits it, its failure is not an unhandled rejection. */
   track<T>(work: () => Promise<T>): Promise<T> {
     if (this.#gate) return handled(this.#gate.then(() => this.track(work)));
     const step = { isRunning: true };
@@ -96,7 +96,7 @@ export class StepLog {
     return json;
   }
 
-  /** Lets running steps save their values first. Resolves if the wait is over, and otherwise throws `JobSuspended`. */
+  /** Lets running steps save their values first. Resolves if the handler can continue, and otherwise throws `JobSuspended`. */
   async wait(request: WaitRequest): Promise<void> {
     do {
       await Promise.allSettled(this.#running);
@@ -149,7 +149,7 @@ export class StepLog {
   }
 }
 
-/** Keeps a rejection that nobody awaits from terminating the process. */
+/** Keeps a rejection that the handler does not await from terminating the process. */
 export function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => undefined);
   return promise;

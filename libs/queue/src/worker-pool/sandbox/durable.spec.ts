@@ -1,4 +1,6 @@
 import { readFileSync } from 'node:fs';
+import { systemClock, type Clock } from '@orchd/storage';
+import { POLICY } from '../policy.js';
 import { SandboxFixture } from './sandbox.fixture.js';
 
 describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runIn) => {
@@ -61,4 +63,15 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     const inTransaction = await f.enqueue('main', { payload: 'transaction', maxAttempts: 1 });
     expect(await errorOf(inTransaction)).toMatchObject({ message: expect.stringContaining('run inline') });
   });
+});
+
+it('terminates a thread that catches its wait and never returns, so that the job can continue', async () => {
+  const clock: Clock = { ...systemClock, setTimer: (ms, run) => systemClock.setTimer(ms === POLICY.sandbox.unwindMs ? 1 : ms, run) };
+  const f = await SandboxFixture.create({ threads: 1, clock });
+  try {
+    f.handler('main', `export const handle = (job, ctx) => ctx.sleep('nap', 1).catch(() => { for (;;); })`);
+    expect(await f.done(await f.enqueue('main'))).toMatchObject({ attempts: 0, requeues: 0, releases: 1 });
+  } finally {
+    await f.close();
+  }
 });
