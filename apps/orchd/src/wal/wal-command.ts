@@ -46,8 +46,8 @@ function directory(name: string): string {
 }
 
 async function loadTools() {
-  const [tools, lines] = await Promise.all([import('@orchd/storage/wal-tools'), import('./wal-report.js')]);
-  return { ...tools, ...lines };
+  const { damageLine, lossLine, recordLines, salvageCommand, verdictLine } = await import('./wal-report.js');
+  return { ...(await import('@orchd/storage/wal-tools')), damageLine, lossLine, recordLines, salvageCommand, verdictLine };
 }
 
 async function verifyLog(dir: string): Promise<void> {

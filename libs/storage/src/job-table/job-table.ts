@@ -13,6 +13,7 @@ import type {
   QueueStates,
   RequeueReason,
 } from '../contract/index.js';
+import { REQUEUE_MESSAGES } from '../contract/requeue-messages.js';
 import { EnqueuePlanner, type EnqueuePlan } from './enqueue-plan.js';
 import { argumentDigest } from './idempotency.js';
 import type { JobEntry, SettleVerb } from './job-entry.js';
@@ -20,7 +21,7 @@ import type * as Events from './job-event.js';
 import type { Now, SettleEvent } from './job-event.js';
 import { JobStore } from './job-store.js';
 import { needsSlot, Reconciler } from './reconciler.js';
-import { applyStart, isFinal, mergeLog, REQUEUE_MESSAGES, restartDelay, waiting } from './transitions.js';
+import { applyStart, isFinal, mergeLog, restartDelay, waiting } from './transitions.js';
 
 /**
  * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/semantics.md.

@@ -1,12 +1,8 @@
-import { LIMITS, type JobState, type RecordedError, type RequeueReason } from '../contract/index.js';
+import { LIMITS, type JobState, type RecordedError } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import type { CancelEvent, Now, ProgressEvent, SettleEvent } from './job-event.js';
 
 const EARLIER_MESSAGE = 300;
-export const REQUEUE_MESSAGES: Record<RequeueReason, string> = {
-  hung: 'the worker was silent for longer than its heartbeat time-out',
-  lease_expired: 'the lease ended before the job did: its process died or was cut off',
-};
 
 /* These functions apply each event to the fields of a job. `StateIndex` maintains the job's state and position. */
 

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../contract/index.js';
-import { insertedJobs, separateRequests, usesComposition, type ComposedRow } from './composed-rows.js';
-import { enqueueOne, type EnqueueReply, type InsertedJob, type JobRows } from './enqueue-calls.js';
+import { insertedJobs, separateRequests, usesComposition, type ComposedRow, type InsertedJob } from './composed-rows.js';
+import { enqueueOne, type EnqueueReply, type JobRows } from './enqueue-calls.js';
 import { newJobRow } from './row-codec.js';
 import type { StepRow } from './saved-calls.js';
 import type { SchemaState } from './schema-state.js';

@@ -1,10 +1,16 @@
 import type { CheckedJob, JobState } from '../../contract/index.js';
-import type { InsertedJob } from './enqueue-calls.js';
 import { composedJobRow } from './row-codec.js';
 import { leaseLost } from './server-errors.js';
 import { encodeText } from './text-codec.js';
 
 /* Builds the argument of the statements in sql/enqueue-composed.ts, and reads their result. */
+
+export interface InsertedJob {
+  readonly id: string;
+  readonly state: JobState;
+  /** Present if another job holds the unique key, so that this one was not inserted. `state` is then the holder's. */
+  readonly holder?: { readonly id: string; readonly queue: string };
+}
 
 export interface ComposedRow {
   readonly is_lost: boolean;

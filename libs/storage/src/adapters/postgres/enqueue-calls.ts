@@ -1,5 +1,5 @@
 import { hasCode, OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from '../../contract/index.js';
-import { insertedJobs, leasedChild, mergedRequests, usesComposition, type ComposedRow } from './composed-rows.js';
+import { insertedJobs, leasedChild, mergedRequests, usesComposition, type ComposedRow, type InsertedJob } from './composed-rows.js';
 import type { Run } from './postgres-connections.js';
 import type { Reconcile } from './reconciler.js';
 import { newJobArrays } from './row-codec.js';
@@ -19,13 +19,6 @@ export interface JobRows {
   find(ids: readonly string[], dedupeKeys: readonly string[]): Promise<readonly KnownJob[]>;
   /** The error message for an id or a key that keeps conflicting with a job that `find` does not return. */
   readonly whyNotFound: string;
-}
-
-export interface InsertedJob {
-  readonly id: string;
-  readonly state: JobState;
-  /** Present if another job holds the unique key, so that this one was not inserted. `state` is then the holder's. */
-  readonly holder?: { readonly id: string; readonly queue: string };
 }
 
 /** The two creation times are absent until the job that they belong to has been read from the table. */

@@ -33,6 +33,7 @@ import type {
   StorageHealth,
   Transaction,
 } from '../../contract/index.js';
+import { REQUEUE_MESSAGES } from '../../contract/requeue-messages.js';
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
 import { ApplicationTransaction } from './application-transaction.js';
 import { ClaimCalls } from './claim-calls.js';
@@ -58,10 +59,6 @@ import { REAP } from './sql/settle.js';
 import { unusedParameterWarnings } from './url-parameters.js';
 
 const RETRY_OPEN_MS = 250;
-const REASONS: Readonly<Record<RequeueReason, string>> = {
-  hung: 'the worker stopped sending heartbeats',
-  lease_expired: 'the lease expired before the job finished: its process died or lost its connection',
-};
 
 /**
  * Stores jobs in a PostgreSQL table that any number of processes can share. Each state transition is one statement in `sql/`. The guarantees
@@ -262,7 +259,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forChildren: true, sameCall: [timeoutMs, 'children'] });
   }
 
-  protected override doRequeue(lease: Lease, reason: RequeueReason, message = REASONS[reason]): Promise<void> {
+  protected override doRequeue(lease: Lease, reason: RequeueReason, message = REQUEUE_MESSAGES[reason]): Promise<void> {
     return this.#settle({ lease, verb: 'requeue', error: { code: reason, message }, sameCall: [reason] });
   }
 
@@ -283,7 +280,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doReap(limit: number): Promise<number> {
-    const jobs = await this.#connections.run<{ id: string; is_composed: boolean }>(REAP, [limit, REASONS.lease_expired]);
+    const jobs = await this.#connections.run<{ id: string; is_composed: boolean }>(REAP, [limit, REQUEUE_MESSAGES.lease_expired]);
     if (jobs.some(({ is_composed }) => is_composed)) await this.#reconciler.reconcile();
     for (const { id } of jobs) this.emit({ type: 'ended', id });
     return jobs.length;

@@ -2,7 +2,7 @@ import { NOW } from './clock.js';
 
 /*
  * Version 2 of the schema adds groups, unique keys, children and steps. Everything in this file is stored in users' databases, so it must not
- * change after its release. ADR 0033 explains the mechanism.
+ * change after its release. ADR 0029 explains the mechanism.
  */
 
 /** The `run_at` of a job that must not become due by itself. It is in the year 9999. */

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
+import { REQUEUE_MESSAGES } from '../../../contract/requeue-messages.js';
 import { lazyModule } from './lazy-module.js';
 
 /** From this requeue on, a job waits for its backoff (R6). */
@@ -100,8 +101,8 @@ local function backoff(options, n, random)
 end
 
 local REQUEUE_MESSAGES = {
-  hung = 'the worker stopped sending heartbeats',
-  lease_expired = 'the lease expired before the job finished: its process died or lost its connection',
+  hung = '${REQUEUE_MESSAGES.hung}',
+  lease_expired = '${REQUEUE_MESSAGES.lease_expired}',
 }
 
 -- Takes a job from its worker (R6). If its cancellation was requested, the job is cancelled and the requeue is not counted.
