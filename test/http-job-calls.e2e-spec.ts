@@ -278,6 +278,7 @@ describe('the probes and the OpenAPI document', () => {
       'get /healthz',
       'get /jobs',
       'get /jobs/{id}',
+      'get /jobs/{id}/saved',
       'get /metrics',
       'get /queues',
       'get /readyz',

@@ -5,6 +5,7 @@ import { JOB_CONTROLLERS, MONITORING_CONTROLLERS } from './controllers.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
 import { mountController } from './mount-controller.js';
+import { SlotWaits } from './slot-waits.js';
 
 /** Adds orchd's HTTP API, dashboard and metrics to a Nest application on Fastify or Express. It needs `StorageModule` and `QueueModule`. */
 @Module({})
@@ -30,6 +31,7 @@ export class OrchdApiModule {
         ...guards,
         DeliveryMetrics,
         DeadJobs,
+        SlotWaits,
         { provide: API_OPTIONS, useValue: options },
         { provide: API_GUARDS, inject: guards, useFactory: (...instances: unknown[]) => instances },
       ],

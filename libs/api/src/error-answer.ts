@@ -66,7 +66,7 @@ export function errorAnswer(error: unknown): ErrorAnswer {
   if (error instanceof HttpProblem) return answer(error.code, error.message, error.details.fields, error.details.headers);
   if (error instanceof InvalidArgumentError) {
     const field = snakeCase(error.field);
-    const problem = error.message.slice(error.field.length + 2);
+    const problem = error.message.slice(error.field.length + 2).replace(/(?<=^cannot be combined with )\w+$/, snakeCase);
     return answer(error.code, `${field}: ${problem}`, { [field]: problem });
   }
   if (error instanceof OrchdError) return answer(error.code, error.message);

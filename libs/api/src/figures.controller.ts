@@ -8,6 +8,7 @@ import type { ActivityDto, ErrorsDto } from './dto/stats.dto.js';
 import type { HttpRequest } from './http-message.js';
 import { Operation } from './operation.js';
 import { listQueues } from './queue-list.js';
+import { SlotWaits } from './slot-waits.js';
 import { readQuery } from './validation/read-input.js';
 
 const SAMPLE_MS = 30_000;
@@ -22,6 +23,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     private readonly storage: StorageAdapter,
     private readonly metrics: DeliveryMetrics,
     private readonly dead: DeadJobs,
+    private readonly slotWaits: SlotWaits,
   ) {}
 
   onModuleInit(): void {
@@ -53,8 +55,10 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   /** Workers report a wait only when they start a job, so jobs that are still waiting must be sampled. */
   async #sampleWaitTimes(): Promise<void> {
     try {
-      for (const { queue, paused, oldest_at: at } of await listQueues(this.storage)) {
-        if (!paused && at !== null) this.metrics.activity.waited(queue, Date.now() - at);
+      const queues = await this.slotWaits.addTo(await listQueues(this.storage));
+      for (const { queue, paused, oldest_at: readyAt, oldest_slot_wait_at: parkedAt } of queues) {
+        const at = Math.min(readyAt ?? Infinity, parkedAt ?? Infinity);
+        if (!paused && at !== Infinity) this.metrics.activity.waited(queue, Date.now() - at);
       }
     } catch (error) {
       this.#log.debug(`cannot sample wait times: ${String(error)}`);

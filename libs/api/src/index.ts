@@ -7,16 +7,21 @@ export { schemaCheck } from './validation/schema-check.js';
 
 // Clients can import the types of all requests and responses.
 export type { ErrorDto } from './dto/error.dto.js';
-export type { BackoffDto, BatchRequestDto, JobRequestDto } from './dto/job-request.dto.js';
+export type { BackoffDto, BatchRequestDto, DebounceDto, GroupDto, JobRequestDto, ReplaceDto, UniqueDto } from './dto/job-request.dto.js';
 export type {
   AcceptedBatchDto,
   AcceptedJobDto,
+  ChildCountsDto,
   JobDto,
   JobErrorDto,
+  JobGroupDto,
   JobPageDto,
   JobProgressDto,
   ListedJobDto,
   RedrivenDto,
+  SavedPageDto,
+  SavedValueDto,
+  UniqueKeyDto,
 } from './dto/job.dto.js';
 export type * from './dto/query.dto.js';
 export type * from './dto/queue.dto.js';

@@ -2,7 +2,7 @@ import { Delete, HttpCode, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from './api-controller.js';
 import { toJobDto, type JobDto, type RedrivenDto } from './dto/job.dto.js';
-import { RetryJobsQueryDto } from './dto/query.dto.js';
+import { CancelJobQueryDto, RetryJobsQueryDto, RunJobQueryDto } from './dto/query.dto.js';
 import type { HttpReply, HttpRequest } from './http-message.js';
 import { Operation } from './operation.js';
 import { readQuery } from './validation/read-input.js';
@@ -11,7 +11,10 @@ const NOT_FOUND = { 404: 'The job does not exist.' };
 const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.' };
 const RETRY = { 200: 'The job is ready.', ...NOT_FOUND, 409: '`not_dead`: the job is not dead.' };
 const RETRY_MANY = { 200: 'The jobs that are ready again.' };
-const RUN = { 200: 'The job. It is unchanged if it was already ready or running.', ...FINISHED };
+const RUN = {
+  200: 'The job. It is unchanged if it was already ready or running. If it has `waits_for`, it has not been started.',
+  ...FINISHED,
+};
 const CANCEL = { 200: 'The job was cancelled.', 202: 'The job is running and was asked to stop.', ...FINISHED };
 const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job has not finished.' };
 
@@ -37,20 +40,22 @@ export class JobActionsController {
     return { ids, next_cursor: nextCursor };
   }
 
-  /** Run a delayed job now. */
+  /** Run a delayed job now. A job in a group still needs a slot. */
   @Post(':id/run')
   @HttpCode(200)
-  @Operation({ id: 'runJob', lenient: true, responses: RUN })
-  async runNow(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
-    return toJobDto(await this.queue.runNow(params.id));
+  @Operation({ id: 'runJob', query: RunJobQueryDto, lenient: true, responses: RUN })
+  async runNow(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
+    const { id } = http.params;
+    const job = readQuery(RunJobQueryDto, http).keep_waiting === 'true' ? await this.queue.get(id) : null;
+    return toJobDto(job?.waitsFor === 'children' ? job : await this.queue.runNow(id));
   }
 
   /** Cancel a job. The job is kept, in the state `cancelled`. */
   @Post(':id/cancel')
-  @Operation({ id: 'requestJobCancellation', responses: CANCEL })
-  async cancel(@Req() { params }: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    const job = await this.queue.cancel(params.id);
-    reply.status(job.state === 'cancelled' ? 200 : 202);
+  @Operation({ id: 'requestJobCancellation', query: CancelJobQueryDto, responses: CANCEL })
+  async cancel(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
+    const job = await this.queue.cancel(http.params.id, { children: readQuery(CancelJobQueryDto, http).children === 'true' });
+    reply.status(job.state === 'active' ? 202 : 200);
     return toJobDto(job);
   }
 
@@ -80,7 +85,7 @@ export class JobActionsController {
 
   /** Alias of `POST /jobs/{id}/cancel`. It does not delete the job. */
   @Delete(':id')
-  @Operation({ id: 'cancelJob', lenient: true, responses: CANCEL })
+  @Operation({ id: 'cancelJob', query: CancelJobQueryDto, lenient: true, responses: CANCEL })
   cancelByDelete(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
     return this.cancel(http, reply);
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { JobRequest } from '@orchd/queue';
 import { errorAnswer } from './error-answer.js';
-import { readBatch, readJob, type PayloadRules } from './job-request.js';
+import { readBatch, readJob, readJobTree, type PayloadRules } from './job-request.js';
 import { schemaCheck } from './validation/schema-check.js';
 
 const PROBABILITY = { type: 'number', minimum: 0, maximum: 1, default: 0 };
@@ -240,5 +240,58 @@ describe('a batch', () => {
     [{ jobs: [GENERAL], queue: 'q' }, 'queue'],
   ])('%j is rejected', async (body, field) => {
     expect(await batchFields(body)).toEqual([field]);
+  });
+});
+
+describe('groups, keys and children', () => {
+  const nested = (depth: number, leaf: object = GENERAL): object => {
+    let job = leaf;
+    for (let i = 0; i < depth; i++) job = { ...GENERAL, children: [job] };
+    return job;
+  };
+
+  const badPaths = (body: object): Promise<string[]> =>
+    readJobTree(body, RULES).then(
+      () => [],
+      (error: unknown) => Object.keys(errorAnswer(error).body.fields ?? { unexpected: '' }).sort(),
+    );
+
+  it('translates the options of a job and of its children', async () => {
+    const children = [{ work_ms: 5, group: 'acme' }];
+    expect((await readJobTree({ ...GENERAL, children, children_timeout_ms: 9 }, RULES)).request).toMatchObject({
+      children: [{ type: 'simulated', payload: { work_ms: 5 }, group: 'acme' }],
+      childrenTimeoutMs: 9,
+    });
+    const unique = { key: 'a', until: 'started', replace: { max_delay_ms: 7 } };
+    expect(request({ ...GENERAL, unique }).unique).toEqual({ key: 'a', until: 'started', replace: { maxDelayMs: 7 } });
+  });
+
+  it('reports every invalid field by its path, including the payloads of children', async () => {
+    const children = [null, { work_ms: -1 }, nested(1, { ...GENERAL, payload: { nope: 1 }, group: { key: 'a', limit: 0 } })];
+    expect(await badPaths({ ...GENERAL, group: ['a'], debounce: { key: '' } })).toEqual(['debounce.key', 'debounce.ms', 'group']);
+    expect(await badPaths({ ...GENERAL, children })).toEqual([
+      'children[0]',
+      'children[1].work_ms',
+      'children[2].children[0].group.limit',
+      'children[2].children[0].payload.nope',
+    ]);
+  });
+
+  it('accepts 100 levels of children and rejects more, however many', async () => {
+    expect(await badPaths(nested(100, { ...GENERAL, backoff: { base_ms: 1 } }))).toEqual([]);
+    for (const depth of [101, 50_000]) expect(await badPaths(nested(depth))).toEqual([`${'children[0].'.repeat(100)}children`]);
+  });
+
+  it('yields to the event loop while it validates many children', async () => {
+    let hasYielded = false;
+    setImmediate(() => (hasYielded = true));
+    await readJobTree({ ...GENERAL, children: new Array(200).fill(GENERAL) }, RULES);
+    expect(hasYielded).toBe(true);
+  });
+
+  it('limits the jobs of the whole batch before it validates any of them', async () => {
+    const parent = (children: number, child: object) => ({ ...GENERAL, children: new Array(children).fill(child) });
+    await expect(readBatch({ jobs: [parent(4999, GENERAL), parent(4999, GENERAL)] }, RULES)).resolves.toHaveLength(2);
+    await expect(readBatch({ jobs: [parent(4999, {}), parent(5000, {})] }, RULES)).rejects.toThrow(/^jobs\[1\].children: .* 10000 jobs$/);
   });
 });

@@ -19,7 +19,7 @@ it('returns consecutive pages that contain each job once', async () => {
   const found: string[] = [];
   let cursor: string | null | undefined;
   while (cursor !== null) {
-    const page = await searchJobs({ list }, { limit: 70, ...(cursor && { cursor }) }, 'timeout');
+    const page = await searchJobs({ list }, { limit: 70, ...(cursor && { cursor }) }, textFilter('timeout'));
     expect(page.jobs.length).toBeLessThanOrEqual(70);
     found.push(...page.jobs.map(({ id }) => id));
     cursor = page.nextCursor;

@@ -1,9 +1,37 @@
-import type { Job, QueueService } from '@orchd/queue';
+import type { Job, JobList, QueueService } from '@orchd/queue';
 import type { ListQuery } from '@orchd/storage';
+import type { ListJobsQueryDto } from './dto/query.dto.js';
+import { invalidField } from './http-problem.js';
 
 const PAGE = 1000;
 /** How long one request searches by default. The next request continues from its cursor. */
 const PATIENCE_MS = 250;
+
+/** Answers `GET /jobs`. The storage applies the filters that it has, and the others are applied here. */
+export async function findJobs(queue: Pick<QueueService, 'list' | 'getByKey'>, parameters: ListJobsQueryDto): Promise<JobList> {
+  const { unique_key: key, ...others } = parameters;
+  if (key !== undefined) return findHolder(queue, key, others);
+  const { text, waits_for: waitsFor, group, parent, patience_ms: patienceMs, ...filters } = others;
+  const { state = waitsFor === undefined ? undefined : 'delayed' } = filters;
+  if (waitsFor !== undefined && state !== 'delayed') throw invalidField('waits_for', `cannot be combined with the state ${state}`);
+  const reasons = waitsFor?.split(',');
+  const tests = [
+    text && textFilter(text),
+    reasons && ((job: Job) => reasons.includes(job.waitsFor ?? 'time')),
+    group && ((job: Job) => job.group?.key === group),
+    parent && ((job: Job) => job.parent === parent),
+  ].filter((test) => typeof test === 'function');
+  const query = { ...filters, state, patienceMs, brief: true };
+  return tests.length === 0 ? queue.list(query) : searchJobs(queue, query, (job) => tests.every((test) => test(job)));
+}
+
+async function findHolder(queue: Pick<QueueService, 'getByKey'>, key: string, { type, ...others }: ListJobsQueryDto): Promise<JobList> {
+  if (type === undefined) throw invalidField('unique_key', 'requires type');
+  const [other] = Object.keys(others);
+  if (other !== undefined) throw invalidField('unique_key', `cannot be combined with ${other}`);
+  const holder = await queue.getByKey(type, key);
+  return { jobs: holder ? [holder] : [], nextCursor: null };
+}
 
 /** Matches jobs whose type, id or error contains the text. `…` is a wildcard. */
 export function textFilter(text: string): (job: Pick<Job, 'type' | 'id' | 'error'>) => boolean {
@@ -20,25 +48,23 @@ export function textFilter(text: string): (job: Pick<Job, 'type' | 'id' | 'error
   };
 }
 
-/** Returns a page of matching jobs. No storage has a text index, so the page may be short or empty even if more matches follow. */
-export async function searchJobs(
-  queue: Pick<QueueService, 'list'>,
-  query: ListQuery,
-  text: string,
-): Promise<{ jobs: Job[]; nextCursor: string | null }> {
-  const matches = textFilter(text);
+/** Returns a page of matching jobs. The jobs are scanned without an index, so the page may be short or empty even if more matches follow. */
+export async function searchJobs(queue: Pick<QueueService, 'list'>, query: ListQuery, matches: (job: Job) => boolean): Promise<JobList> {
   const { limit = 100, patienceMs = PATIENCE_MS } = query;
   const jobs: Job[] = [];
   const startMs = performance.now();
   let cursor = query.cursor;
+  let size = PAGE;
   for (;;) {
-    const page = await queue.list({ ...query, ...(cursor !== undefined && { cursor }), limit: PAGE, patienceMs, brief: true });
-    for (const job of page.jobs) {
-      if (!matches(job)) continue;
-      jobs.push(job);
-      if (jobs.length === limit) return { jobs, nextCursor: job.id };
-    }
-    if (page.nextCursor === null || performance.now() - startMs >= patienceMs) return { jobs, nextCursor: page.nextCursor };
-    cursor = page.nextCursor;
+    const page = await queue.list({ ...query, cursor, limit: size, patienceMs, brief: true });
+    const found = page.jobs.filter(matches);
+    const firstExtra = found[limit - jobs.length];
+    // Only the storage can create a cursor for the order `ended`, so a page with too many matches is read again, up to the first extra one.
+    size = firstExtra === undefined ? PAGE : page.jobs.indexOf(firstExtra);
+    if (firstExtra !== undefined) continue;
+    jobs.push(...found);
+    const { nextCursor } = page;
+    if (nextCursor === null || jobs.length === limit || performance.now() - startMs >= patienceMs) return { jobs, nextCursor };
+    cursor = nextCursor;
   }
 }

@@ -1,5 +1,5 @@
 import { Get, Inject, Post, Req, Res } from '@nestjs/common';
-import { QueueService } from '@orchd/queue';
+import { QueueService, type JobRequest } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from './api-options.js';
@@ -12,12 +12,13 @@ import {
   type AcceptedJobDto,
   type JobDto,
   type JobPageDto,
+  type SavedPageDto,
 } from './dto/job.dto.js';
-import { GetJobQueryDto, ListJobsQueryDto } from './dto/query.dto.js';
+import { GetJobQueryDto, ListJobsQueryDto, SavedQueryDto } from './dto/query.dto.js';
 import { whenGone, type HttpReply, type HttpRequest } from './http-message.js';
 import { idempotencyKey, rejectIdempotencyKey } from './idempotency-key.js';
-import { readBatch, readJob, type PayloadRules } from './job-request.js';
-import { searchJobs } from './job-search.js';
+import { readBatch, readJobTree, type PayloadRules } from './job-request.js';
+import { findJobs } from './job-search.js';
 import { Operation } from './operation.js';
 import { readQuery } from './validation/read-input.js';
 
@@ -44,13 +45,17 @@ export class JobsController {
     lenient: true,
     idempotencyKey: true,
     headers: { Location: 'The path of the job.' },
-    responses: { 200: 'The same request was accepted before. This is its job.', 201: 'The job was enqueued.', 409: KEY_CONFLICT },
+    responses: {
+      200: 'The same request was accepted before, or another job holds the unique key. This is that job.',
+      201: 'The job was enqueued.',
+      409: KEY_CONFLICT,
+    },
   })
   async enqueue(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
-    const { request, sentAs } = readJob(http.body, this.#rules, idempotencyKey(http));
+    const { request, sentAs } = await readJobTree(http.body, this.#rules, idempotencyKey(http));
     const job = await this.queue.enqueue(request, { sentAs });
     reply.status(job.created ? 201 : 200).header('location', `${http.url.replace(/[/]?([?].*)?$/, '')}/${job.id}`);
-    return toAcceptedJobDto(job);
+    return { ...toAcceptedJobDto(job), ...(hasUniqueKey(request) && { created: job.created }) };
   }
 
   /** Enqueue a batch of jobs. Either all of them are enqueued, or none is. */
@@ -67,7 +72,7 @@ export class JobsController {
     const requests = batch.map(({ request }) => request);
     const outcomes = await this.queue.enqueueMany(requests, { sentAs: batch.map(({ sentAs }) => sentAs) });
     reply.status(outcomes.some(({ created }) => created) ? 201 : 200);
-    return { ids: outcomes.map(({ id }) => id) };
+    return { ids: outcomes.map(({ id }) => id), ...(requests.some(hasUniqueKey) && { created: outcomes.map(({ created }) => created) }) };
   }
 
   /** Get a job. With `wait_ms`, the request waits for the job to finish. */
@@ -81,13 +86,25 @@ export class JobsController {
     return toJobDto(job);
   }
 
+  /** List the steps or the children of a job. */
+  @Get(':id/saved')
+  @Operation({ id: 'listSavedValues', query: SavedQueryDto, responses: { 200: 'A page of values.', 404: 'The job does not exist.' } })
+  async saved(@Req() http: HttpRequest<'id'>): Promise<SavedPageDto> {
+    const { id } = http.params;
+    const { values, nextCursor } = await this.queue.saved(id, readQuery(SavedQueryDto, http));
+    if (values.length === 0 && (await this.queue.get(id)) === null) throw new OrchdError('not_found', 'there is no such job');
+    return { values, next_cursor: nextCursor };
+  }
+
   /** List jobs. Payloads and results are omitted. */
   @Get()
   @Operation({ id: 'listJobs', query: ListJobsQueryDto, responses: { 200: 'A page of jobs.' } })
   async list(@Req() http: HttpRequest): Promise<JobPageDto> {
-    const { text, patience_ms: patienceMs, ...filters } = readQuery(ListJobsQueryDto, http);
-    const query = { ...filters, patienceMs, brief: true };
-    const { jobs, nextCursor } = await (text === undefined ? this.queue.list(query) : searchJobs(this.queue, query, text));
+    const { jobs, nextCursor } = await findJobs(this.queue, readQuery(ListJobsQueryDto, http));
     return { jobs: jobs.map(toListedJobDto), next_cursor: nextCursor };
   }
+}
+
+function hasUniqueKey({ unique, debounce }: JobRequest): boolean {
+  return unique !== undefined || debounce !== undefined;
 }

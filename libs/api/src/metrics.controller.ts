@@ -1,6 +1,6 @@
 import { Get, Header } from '@nestjs/common';
 import { QueueService, type ProcessStats } from '@orchd/queue';
-import { StorageAdapter, type StorageHealth } from '@orchd/storage';
+import { StorageAdapter, type JobCounts, type StorageHealth } from '@orchd/storage';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { ApiController } from './api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
@@ -9,9 +9,10 @@ import type { QueueDto } from './dto/queue.dto.js';
 import { toUnservedDto } from './dto/stats.dto.js';
 import { Operation } from './operation.js';
 import { listQueues } from './queue-list.js';
+import { SlotWaits } from './slot-waits.js';
 
 const MS_PER_S = 1000;
-/** With a queue per tenant, a scrape could block the process. Paused queues are reported first, then those with the most ready jobs. */
+/** With a queue per tenant, a scrape could block the process. Paused queues are reported first, then those with the most waiting jobs. */
 const MAX_QUEUES = 1000;
 
 /** If the value is undefined, this kind of storage does not have the figure, and the metric is omitted. */
@@ -47,10 +48,15 @@ const COUNTERS: readonly Figure[] = [
 
 /** These describe the storage, so all processes that share it agree. The exception is unserved jobs, which depend on local handlers. */
 const LABELLED = {
-  jobs: ['orchd_jobs', 'Jobs stored, by state.', ['state']],
-  queueJobs: ['orchd_queue_jobs', 'Ready and active jobs, by queue.', ['queue', 'state']],
+  jobs: [
+    'orchd_jobs',
+    'Jobs stored, by state. Jobs that wait for a slot in their group count as waiting_for_slot, not as delayed.',
+    ['state'],
+  ],
+  queueJobs: ['orchd_queue_jobs', 'Jobs that are ready, active or waiting_for_slot, by queue.', ['queue', 'state']],
   queuePaused: ['orchd_queue_paused', '1 while a queue is paused.', ['queue']],
   oldestReady: ['orchd_queue_oldest_ready_seconds', 'How long the oldest ready job of a queue has waited.', ['queue']],
+  oldestSlotWait: ['orchd_queue_oldest_slot_wait_seconds', 'Estimate of the longest wait for a slot in a group.', ['queue']],
   dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type. Only the 10,000 most recent are counted.', ['queue', 'type']],
   unserved: ['orchd_unserved_jobs', 'Ready jobs for which this process has no handler or no workers.', ['queue', 'type', 'reason']],
   unservedAge: ['orchd_unserved_oldest_seconds', 'How long the oldest unserved job has waited.', ['queue', 'type', 'reason']],
@@ -68,6 +74,7 @@ export class MetricsController {
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
     private readonly dead: DeadJobs,
+    private readonly slotWaits: SlotWaits,
     { registry }: DeliveryMetrics,
   ) {
     this.#registry = registry;
@@ -103,21 +110,18 @@ export class MetricsController {
   async get(): Promise<string> {
     // Metrics matter most while the storage is down, so its errors must not fail the scrape.
     const [counts, queues, unserved, dead, overdue] = await Promise.all([
-      this.storage.counts().catch(() => ({})),
-      listQueues(this.storage).catch(() => []),
+      this.storage.counts().catch(() => null),
+      listQueues(this.storage)
+        .then((listed) => this.slotWaits.addTo(listed))
+        .catch(() => []),
       this.queue.unserved(),
       this.dead.errors().catch(() => null),
       this.queue.schedules.overdue().catch(() => []),
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
-    for (const [state, count] of Object.entries(counts)) gauges.jobs.set({ state }, count);
-    for (const { queue, paused, ready, active, oldest_at: oldestAt } of mostRelevant(queues)) {
-      gauges.queueJobs.set({ queue, state: 'ready' }, ready);
-      gauges.queueJobs.set({ queue, state: 'active' }, active);
-      gauges.queuePaused.set({ queue }, Number(paused));
-      gauges.oldestReady.set({ queue }, oldestAt === null ? 0 : Math.max(0, Date.now() - oldestAt) / MS_PER_S);
-    }
+    for (const [state, count] of Object.entries(counts ? byState(counts, queues) : {})) gauges.jobs.set({ state }, count);
+    for (const queue of mostRelevant(queues)) this.#setQueue(queue);
     const kinds = new Set<string>();
     for (const { queue, type, jobs } of dead?.errors ?? []) {
       if (kinds.size < MAX_QUEUES) kinds.add(`${queue} ${type}`);
@@ -131,11 +135,40 @@ export class MetricsController {
     for (const update of this.#figures) update(this.queue.processStats(), this.storage.health());
     return this.#registry.metrics();
   }
+
+  #setQueue({
+    queue,
+    paused,
+    ready,
+    active,
+    oldest_at: oldestAt,
+    waiting_for_slot: parked,
+    oldest_slot_wait_at: parkedAt,
+  }: QueueDto): void {
+    const gauges = this.#gauges;
+    gauges.queueJobs.set({ queue, state: 'ready' }, ready);
+    gauges.queueJobs.set({ queue, state: 'active' }, active);
+    gauges.queuePaused.set({ queue }, Number(paused));
+    gauges.oldestReady.set({ queue }, oldestAt === null ? 0 : secondsSince(oldestAt));
+    if (parked) gauges.queueJobs.set({ queue, state: 'waiting_for_slot' }, parked);
+    if (parkedAt !== undefined) gauges.oldestSlotWait.set({ queue }, secondsSince(parkedAt));
+  }
+}
+
+/** Separates the jobs that wait for a slot from the other delayed jobs, because they are backlog. The sum of all states stays the same. */
+function byState(counts: JobCounts, queues: readonly QueueDto[]): Record<string, number> {
+  const parked = queues.reduce((sum, queue) => sum + (queue.waiting_for_slot ?? 0), 0);
+  return parked === 0 ? { ...counts } : { ...counts, delayed: Math.max(0, counts.delayed - parked), waiting_for_slot: parked };
+}
+
+function secondsSince(at: number): number {
+  return Math.max(0, Date.now() - at) / MS_PER_S;
 }
 
 function mostRelevant(queues: readonly QueueDto[]): readonly QueueDto[] {
   if (queues.length <= MAX_QUEUES) return queues;
-  return queues.toSorted((a, b) => Number(b.paused) - Number(a.paused) || b.ready - a.ready).slice(0, MAX_QUEUES);
+  const backlog = ({ ready, waiting_for_slot: parked = 0 }: QueueDto): number => ready + parked;
+  return queues.toSorted((a, b) => Number(b.paused) - Number(a.paused) || backlog(b) - backlog(a)).slice(0, MAX_QUEUES);
 }
 
 function seconds(ms: number | undefined): number | undefined {

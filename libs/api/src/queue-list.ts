@@ -1,13 +1,20 @@
 import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage';
 import type { AllQueuesDto, QueueDto } from './dto/queue.dto.js';
 
-/** Lists the queues that are paused or have ready or active jobs, sorted by name. */
+/** Lists the queues that are paused or have jobs that are ready, active or waiting for a slot, sorted by name. */
 export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
   const [queues, backlogs] = await Promise.all([storage.queues(), storage.backlog()]);
   const oldest = new Map<string, number>();
   // The time is capped at now, because a job may have been made ready ahead of time.
   for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));
-  return queues.map(({ queue, paused, ready, active }) => ({ queue, paused, ready, active, oldest_at: oldest.get(queue) ?? null }));
+  return queues.map(({ queue, paused, ready, active, waitingForSlot }) => ({
+    queue,
+    paused,
+    ready,
+    active,
+    oldest_at: oldest.get(queue) ?? null,
+    ...(waitingForSlot && { waiting_for_slot: waitingForSlot }),
+  }));
 }
 
 /** Adds the counts of the other states, and the queues that have only such jobs. The counts in `busy` are newer and take precedence. */

@@ -8,6 +8,7 @@ import type { PausableQueueDto, PausedQueueDto, QueueListDto } from './dto/queue
 import type { HttpRequest } from './http-message.js';
 import { Operation } from './operation.js';
 import { listQueues, withAllStates } from './queue-list.js';
+import { SlotWaits } from './slot-waits.js';
 import { readQuery } from './validation/read-input.js';
 
 /** How long a pause searches for a job in its queue. If the search is inconclusive, the queue counts as known. */
@@ -21,18 +22,20 @@ export class QueuesController {
   constructor(
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
+    private readonly slotWaits: SlotWaits,
     private readonly handlers: HandlerRegistry,
     @Optional() @Inject(WorkerPool) private readonly pool: WorkerPool | null,
   ) {}
 
-  /** List queues. By default, only queues that are paused or have ready or active jobs are listed. */
+  /** List queues. By default, only queues that are paused or have jobs that are ready, active or waiting for a slot are listed. */
   @Get()
   @Operation({ id: 'listQueues', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
     if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await listQueues(this.storage) };
     // The dead count is the cache key, because it must not lag during an incident.
     const allStates = this.storage.counts().then(({ dead }) => this.#states.get(dead));
-    return withAllStates(...(await Promise.all([listQueues(this.storage), allStates])));
+    const busy = listQueues(this.storage).then((queues) => this.slotWaits.addTo(queues));
+    return withAllStates(...(await Promise.all([busy, allStates])));
   }
 
   /** Pause a queue. It delivers no jobs until it is resumed, but running jobs continue. */

@@ -53,7 +53,7 @@ function maskSecret(text: string, secret: string): string {
 }
 
 /** The fields of a job that can quote its request. */
-const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result'];
+const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique'];
 
 /**
  * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the
@@ -68,6 +68,16 @@ export function maskJob<T extends { readonly type: string; readonly payload?: un
     return [field, QUOTING_FIELDS.includes(field) && (isHttp || field !== 'result') ? mapLeaves(value, (text) => mask(text)) : value];
   });
   return Object.fromEntries(fields) as T;
+}
+
+/** Describes a value that a handler saved, in one line and with its credentials masked. */
+export function stepSummary({ kind, value }: { readonly kind: string; readonly value: unknown }, maxLength: number): string {
+  const { until, count } = Object(value) as { until?: number; count?: number };
+  // The `until` of children is left out, because it is 100 years ahead if they have no timeout.
+  if (kind === 'children') return `added ${count} ${count === 1 ? 'child' : 'children'}`;
+  if (kind === 'sleep') return `sleep until ${new Date(until ?? 0).toJSON()}`;
+  const json = JSON.stringify(mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskText(text))));
+  return json.length > maxLength ? `${json.slice(0, maxLength - 1).toWellFormed()}…` : json;
 }
 
 /** A form body starts with a parameter, which `maskText` does not expect. */

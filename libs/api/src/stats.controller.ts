@@ -21,6 +21,7 @@ export class StatsController {
     const [stats, unserved] = await Promise.all([this.queue.stats(), this.queue.unserved()]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = stats;
     const { ready, delayed, active, done, dead, cancelled } = counts;
+    const parked = delayed === 0 ? 0 : await this.#waitingForSlot();
     const { configured, healthy, busy, replaced, zombies, longestRunMs } = workers;
     const { kind, durability } = this.storage.capabilities;
     const { writable, figures } = this.storage.health();
@@ -28,6 +29,7 @@ export class StatsController {
       jobs: ready + delayed + active + done + dead + cancelled,
       ready,
       delayed,
+      ...(parked > 0 && { waiting_for_slot: parked }),
       active,
       done,
       dead,
@@ -53,5 +55,10 @@ export class StatsController {
       },
       uptime_s: Math.round(process.uptime() * MS_PER_S) / MS_PER_S,
     };
+  }
+
+  async #waitingForSlot(): Promise<number> {
+    const queues = this.storage.capabilities.groups ? await this.queue.queues() : [];
+    return queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
   }
 }

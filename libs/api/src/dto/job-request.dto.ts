@@ -6,10 +6,13 @@ import {
   ArrayMinSize,
   IsArray,
   IsDefined,
+  IsIn,
   isInt,
   IsInt,
+  isObject,
   IsObject,
   isString,
+  length,
   Length,
   Matches,
   Max,
@@ -19,6 +22,8 @@ import {
 import { Nested, Satisfies, StringValues } from '../validation/decorators.js';
 
 const DAY_MS = 86_400_000;
+/** The queue hashes keys that a storage cannot hold. This limit only keeps a key short enough to look it up in a URL. */
+export const MAX_KEY_LENGTH = 4096;
 
 /** The delays between the attempts of a job. */
 export class BackoffDto {
@@ -33,6 +38,69 @@ export class BackoffDto {
   @Min(0)
   @Max(DAY_MS)
   readonly cap_ms?: number;
+}
+
+/** Limits how many related jobs of a queue run at the same time, across all processes. */
+export class GroupDto {
+  /** Identifies the group within the job's queue, for example by a tenant's id. */
+  @IsDefined()
+  @Length(1, MAX_KEY_LENGTH)
+  readonly key!: string;
+
+  /** How many jobs of the group may run at a time. With 1, they run in order. */
+  @IsDefined()
+  @IsInt()
+  @Min(1)
+  @Max(LIMITS.groupLimit)
+  readonly limit!: number;
+}
+
+/** Gives a repeat's payload and meta to a key holder that has not started, and postpones the holder to the repeat's run time. */
+export class ReplaceDto {
+  /** The holder is postponed to at most this long after its creation, in ms. */
+  @IsDefined()
+  @IsInt()
+  @Min(0)
+  @Max(LIMITS.durationMs)
+  readonly max_delay_ms!: number;
+}
+
+/** A key that only one job of a type can hold at a time. */
+export class UniqueDto {
+  /** Any string, such as a URL. Jobs of different types can use the same key. */
+  @IsDefined()
+  @Length(1, MAX_KEY_LENGTH)
+  readonly key!: string;
+
+  /** When the job releases the key. Default: `finished`. */
+  @IsIn(['started', 'finished'])
+  readonly until?: 'started' | 'finished';
+
+  /** Without this, a repeat leaves the holder unchanged. */
+  @IsObject()
+  @Nested(() => ReplaceDto)
+  readonly replace?: ReplaceDto;
+}
+
+/** Combines a burst of requests into one job, which gets the last payload. */
+export class DebounceDto {
+  /** Requests with the same type and key are combined. */
+  @IsDefined()
+  @Length(1, MAX_KEY_LENGTH)
+  readonly key!: string;
+
+  /** The job runs once no request has arrived for this long, in ms. */
+  @IsDefined()
+  @IsInt()
+  @Min(0)
+  @Max(LIMITS.durationMs)
+  readonly ms!: number;
+
+  /** The job is due at most this long after the first request, in ms. Default: ten times `ms`. */
+  @IsInt()
+  @Min(0)
+  @Max(LIMITS.durationMs)
+  readonly max_ms?: number;
 }
 
 /** A job to enqueue. */
@@ -107,6 +175,35 @@ export class JobRequestDto {
   @IsObject()
   @StringValues(LIMITS.metaValue)
   readonly meta?: Readonly<Record<string, string>>;
+
+  /** The job's group. A string is a key, and takes its limit from the handler's `groupLimit`. */
+  @Satisfies((value) => isObject(value) || length(value, 1, MAX_KEY_LENGTH), {
+    oneOf: [{ type: 'string', minLength: 1, maxLength: MAX_KEY_LENGTH }, { type: 'object' }],
+  })
+  @Nested(() => GroupDto)
+  readonly group?: string | GroupDto;
+
+  /** While another job holds this key, the request returns that job. It cannot be combined with `id`, `dedupe_key` or `children`. */
+  @IsObject()
+  @Nested(() => UniqueDto)
+  readonly unique?: UniqueDto;
+
+  /** It cannot be combined with `id`, `dedupe_key`, `unique`, `children`, `delay_ms` or `run_at`. */
+  @IsObject()
+  @Nested(() => DebounceDto)
+  readonly debounce?: DebounceDto;
+
+  /** Jobs that must finish before this one runs. They can have children too, up to 100 levels deep and 10,000 jobs in a request. */
+  // There is no @Nested(), because `readJobTree` also checks each child's payload, and yields to the event loop between children.
+  @IsArray()
+  @ArrayMaxSize(LIMITS.batch - 1)
+  readonly children?: readonly JobRequestDto[];
+
+  /** The job runs after this long even if some of its children are still open, in ms. Default: no limit. */
+  @IsInt()
+  @Min(1)
+  @Max(LIMITS.durationMs)
+  readonly children_timeout_ms?: number;
 }
 
 /** Jobs to enqueue atomically. */
@@ -120,7 +217,9 @@ export class BatchRequestDto {
   readonly jobs!: readonly JobRequestDto[];
 }
 
+/** The caller adds the children, after validating each of them. */
 export function toJobRequest(job: JobRequestDto): JobRequest {
+  const { unique, debounce } = job;
   return {
     id: job.id,
     type: job.type,
@@ -135,5 +234,9 @@ export function toJobRequest(job: JobRequestDto): JobRequest {
     backoff: job.backoff && { baseMs: job.backoff.base_ms, capMs: job.backoff.cap_ms },
     dedupeKey: job.dedupe_key,
     meta: job.meta,
+    group: job.group,
+    unique: unique && { key: unique.key, until: unique.until, replace: unique.replace && { maxDelayMs: unique.replace.max_delay_ms } },
+    debounce: debounce && { key: debounce.key, ms: debounce.ms, maxMs: debounce.max_ms },
+    childrenTimeoutMs: job.children_timeout_ms,
   };
 }

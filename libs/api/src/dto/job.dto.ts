@@ -1,5 +1,5 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
-import type { Job } from '@orchd/queue';
+import type { Job, SavedEntry } from '@orchd/queue';
 import type { JobErrorCode, JobState } from '@orchd/storage';
 import type { Float } from './float.js';
 
@@ -31,7 +31,7 @@ export type ListedJobDto = {
   cancel_requested: boolean;
   /** When the job was enqueued, in epoch ms. */
   created_at: number;
-  /** When the job is or was due, in epoch ms. */
+  /** When the job is or was due, in epoch ms. While it waits for its children, this is the timeout, or 100 years ahead if it has none. */
   run_at: number;
   /** When the job last started, in epoch ms. */
   started_at: number | null;
@@ -43,6 +43,14 @@ export type ListedJobDto = {
   progress: JobProgressDto | null;
   /** The most recent failure. It is kept even if the job succeeds later. */
   error: JobErrorDto | null;
+  /** Present if a delayed job waits for a slot in its group or for its children, rather than for its run time. */
+  waits_for?: 'group' | 'children';
+  /** Present if the job is in a group. */
+  group?: JobGroupDto;
+  /** Present if the job was enqueued with `unique` or `debounce`. It remains after the job has released the key. */
+  unique?: UniqueKeyDto;
+  /** The id of the job's parent. Present if the job is a child. */
+  parent?: string;
 };
 
 /** A job with all of its details. */
@@ -56,7 +64,55 @@ export type JobDto = ListedJobDto & {
   earlier_errors: readonly JobErrorDto[];
   /** The strings that were attached to the job when it was enqueued. */
   meta: Readonly<Record<string, string>>;
+  /** Present in the response of `GET /jobs/{id}` if the job has children. */
+  child_counts?: ChildCountsDto;
 };
+
+/** The group of a job. */
+export interface JobGroupDto {
+  /** Keys that start with `orchd:` are derived, either for `debounce` or from a key that was too long to store. */
+  readonly key: string;
+  readonly limit: number;
+}
+
+/** The unique key of a job. */
+export interface UniqueKeyDto {
+  /** A key that was too long to store appears as a hash. */
+  readonly key: string;
+  readonly until: 'started' | 'finished';
+}
+
+/** The children of a job by state. A child is open until it is done, dead or cancelled. */
+export interface ChildCountsDto {
+  readonly open: number;
+  readonly done: number;
+  readonly dead: number;
+  readonly cancelled: number;
+}
+
+/** A value that a job's handler saved, or one of the job's children. */
+export interface SavedValueDto {
+  /** The name of the step, or the id of the child. */
+  readonly name: string;
+  /** Which `ctx` method saved the value, or `child`. `cursor` stands for `ctx.save`. */
+  readonly kind: SavedEntry['kind'];
+  /** The state of a child. It is null for the other kinds. */
+  readonly state: JobState | null;
+  /** The saved value, or the result of a done child. A `sleep` has `until` in epoch ms, and `children` also has `count`. */
+  readonly value: unknown;
+  /** The error message of a dead child. */
+  readonly error: string | null;
+  /** Present if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  readonly omitted?: boolean;
+}
+
+/** A page of saved values. It can be shorter than the limit, and the last page can be empty. */
+export interface SavedPageDto {
+  /** Steps are ordered by kind and name, and children by id. */
+  readonly values: readonly SavedValueDto[];
+  /** The `cursor` for the next page, or null on the last page. */
+  readonly next_cursor: string | null;
+}
 
 /** The progress of a job, as reported by its handler. */
 export interface JobProgressDto {
@@ -96,12 +152,16 @@ export interface AcceptedJobDto {
   readonly state: JobState;
   readonly queue: string;
   readonly type: string;
+  /** Present if the request has `unique` or `debounce`. If it is false, the response describes the job that holds the key. */
+  readonly created?: boolean;
 }
 
 /** A batch that has been stored. */
 export interface AcceptedBatchDto {
-  /** The job ids, in the order of the request. */
+  /** The job ids, in the order of the request, without those of children. */
   readonly ids: readonly string[];
+  /** Whether each request created a job. Present if one of them has `unique` or `debounce`. */
+  readonly created?: readonly boolean[];
 }
 
 export function toAcceptedJobDto({ id, state, queue, type }: AcceptedJobDto): AcceptedJobDto {
@@ -110,9 +170,24 @@ export function toAcceptedJobDto({ id, state, queue, type }: AcceptedJobDto): Ac
 
 /** The fields are ordered for someone who reads the response in a terminal. */
 export function toJobDto(job: Job): JobDto {
-  const { payload, result, log, meta = {}, earlierErrors = [] } = job;
+  const { payload, result, log, meta = {}, earlierErrors = [], childCounts } = job;
   const { id, queue, type, state, priority, progress, error, ...rest } = toListedJobDto(job);
-  return { id, queue, type, state, priority, payload, ...rest, progress, log, result, error, earlier_errors: earlierErrors, meta };
+  return {
+    id,
+    queue,
+    type,
+    state,
+    priority,
+    payload,
+    ...rest,
+    progress,
+    log,
+    result,
+    error,
+    earlier_errors: earlierErrors,
+    meta,
+    ...(childCounts && { child_counts: childCounts }),
+  };
 }
 
 export function toListedJobDto(job: Job): ListedJobDto {
@@ -138,5 +213,9 @@ export function toListedJobDto(job: Job): ListedJobDto {
     finished_at: job.finishedAt,
     progress: job.progress,
     error: job.error,
+    ...(job.waitsFor && { waits_for: job.waitsFor }),
+    ...(job.group && { group: job.group }),
+    ...(job.unique && { unique: job.unique }),
+    ...(job.parent && { parent: job.parent }),
   };
 }

@@ -1,6 +1,7 @@
-import { ID_PATTERN, JOB_STATES, LIMITS, QUEUE_PATTERN, TYPE_PATTERN, type JobState } from '@orchd/storage';
-import { IsIn, IsInt, isString, IsString, Matches, Max, Min } from 'class-validator';
+import { ID_PATTERN, JOB_STATES, LIMITS, QUEUE_PATTERN, SAVED_KINDS, TYPE_PATTERN, type JobState, type SavedKind } from '@orchd/storage';
+import { IsDefined, IsIn, IsInt, isString, IsString, Length, Matches, Max, Min } from 'class-validator';
 import { Satisfies } from '../validation/decorators.js';
+import { MAX_KEY_LENGTH } from './job-request.dto.js';
 
 const MAX_WAIT_MS = 60_000;
 const MAX_TEXT_LENGTH = 500;
@@ -51,9 +52,25 @@ export class ListJobsQueryDto extends JobPageQueryDto {
   })
   readonly text?: string;
 
+  /** Selects only delayed jobs that wait for their run `time`, a slot in their `group` or their `children`. Separate several with commas. */
+  @Matches(/^(time|group|children)(,(time|group|children))*$/)
+  readonly waits_for?: string;
+
+  /** Selects only jobs whose `group.key` is this. */
+  @Length(1, LIMITS.key)
+  readonly group?: string;
+
+  /** Selects only children of this job. */
+  @Matches(ID_PATTERN)
+  readonly parent?: string;
+
+  /** Returns the job that holds this key of `unique` or `debounce`, if any. It requires `type`, and allows no other parameter. */
+  @Length(1, MAX_KEY_LENGTH)
+  readonly unique_key?: string;
+
   /**
    * How long to search for matches, in ms. When the time is up, the page may be short or empty, and `next_cursor` continues the search.
-   * Default: 250 with `text`, otherwise no limit.
+   * Default: 250 with `text`, `waits_for`, `group` or `parent`, otherwise no limit.
    */
   @IsInt()
   @Min(0)
@@ -68,6 +85,38 @@ export class GetJobQueryDto {
   @Min(0)
   @Max(MAX_WAIT_MS)
   readonly wait_ms?: number;
+}
+
+/** The query parameters of `GET /jobs/:id/saved`. */
+export class SavedQueryDto {
+  /** What to list: the values that the handler saved, the outcomes of finished children, or the open children. */
+  @IsDefined()
+  @IsIn(SAVED_KINDS)
+  readonly of!: SavedKind;
+
+  /** The `next_cursor` of the previous page. An empty string selects the first page. */
+  @Length(0, LIMITS.key)
+  readonly cursor?: string;
+
+  /** The page size. Default: 100. */
+  @IsInt()
+  @Min(1)
+  @Max(LIMITS.list)
+  readonly limit?: number;
+}
+
+/** The query parameters of `POST /jobs/:id/run`. */
+export class RunJobQueryDto {
+  /** Leaves the job unchanged if it waits for its children. By default it stops waiting. */
+  @IsIn(['true', 'false'])
+  readonly keep_waiting?: 'true' | 'false';
+}
+
+/** The query parameters of `POST /jobs/:id/cancel`. */
+export class CancelJobQueryDto {
+  /** Also cancels all open descendants. This is not atomic, so it can be repeated, even after the job has finished. */
+  @IsIn(['true', 'false'])
+  readonly children?: 'true' | 'false';
 }
 
 /** The query parameters of `GET /queues`. */

@@ -9,7 +9,11 @@ export interface QueueDto {
   readonly active: number;
   /** When the oldest ready job became due, in epoch ms. It is null if no job is ready. */
   readonly oldest_at: number | null;
-  /** Present with `states=all`. */
+  /** How many jobs are due but wait for a slot in their group. They are part of the backlog. It is absent if there are none. */
+  readonly waiting_for_slot?: number;
+  /** When the oldest of those jobs became due, in epoch ms. It is estimated from a sample, and only with `states=all`. */
+  readonly oldest_slot_wait_at?: number;
+  /** Present with `states=all`. It includes the jobs that wait for a slot or for their children. */
   readonly delayed?: number;
   /** Present with `states=all`. */
   readonly done?: number;

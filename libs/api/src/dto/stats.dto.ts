@@ -8,7 +8,10 @@ export type StatsDto = {
   /** The number of stored jobs, which is the sum of the six states. */
   jobs: number;
   ready: number;
+  /** Jobs that wait for their run time, for a slot in their group or for their children. */
   delayed: number;
+  /** How many of the delayed jobs are due but wait for a slot. They are part of the backlog. It is absent if there are none. */
+  waiting_for_slot?: number;
   active: number;
   done: number;
   dead: number;

@@ -4,8 +4,8 @@ import { fieldPath, isJsonObject, type Check } from './check.js';
 import { dtoCheck, type DtoClass } from './dto-check.js';
 import { expectation, type Schema } from './field-schema.js';
 
-/** Keeps a recursive DTO from overflowing the stack. */
-const MAX_DEPTH = 100;
+/** Keeps a recursive DTO from overflowing the stack. It leaves room for the options of a child that is nested 100 deep. */
+const MAX_DEPTH = 128;
 
 /** Accepts the values that pass `validate`. The schema describes the same values for the error message and the OpenAPI document. */
 export function Satisfies(validate: (value: unknown) => boolean, schema: Schema): PropertyDecorator {

@@ -29,7 +29,8 @@ describe('a request class', () => {
     ['ScheduleTiming', ScheduleTimingDto, {}],
   ])('accepts exactly what the OpenAPI schema %s allows, around every limit', (name, dto, smallest) => {
     const allows = reference.compile({ $ref: `openapi#/components/schemas/${name}` });
-    const fields = [...dtoFields(dto).keys(), 'nope'];
+    // The items of `children` are validated one by one in job-request.ts.
+    const fields = [...dtoFields(dto).keys(), 'nope'].filter((field) => field !== 'children');
     const bodies = [...PLAIN, ...fields.flatMap((field) => VALUES.map((value) => ({ ...smallest, [field]: value })))];
     const accepted = new Set(bodies.filter((body) => Object.keys(problemsOf(dto, body)).length === 0));
 
@@ -80,6 +81,6 @@ describe('a nested class', () => {
   it('rejects nesting that would overflow the stack', () => {
     let tree: Tree = {};
     for (let i = 0; i < 20_000; i++) tree = { children: [tree] };
-    expect(Object.values(problemsOf(Tree, tree))).toEqual(['must not be nested more than 100 levels deep']);
+    expect(Object.values(problemsOf(Tree, tree))).toEqual(['must not be nested more than 128 levels deep']);
   });
 });
