@@ -56,6 +56,20 @@ groups:
           summary: 'A job in {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}'
           description: There are too few workers, or the handlers are slow. `orchd top` shows which.
 
+      # The age is missing if orchd could not find a waiting job quickly, and the alert then fires on the count alone.
+      - alert: OrchdGroupsWait
+        expr: >
+          max by (queue) (orchd_queue_jobs{state="waiting_for_slot"}) > 0
+          unless on (queue) max by (queue) (orchd_queue_oldest_slot_wait_seconds) <= 300
+          unless on (queue) max by (queue) (orchd_queue_paused) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} jobs in {{ $labels.queue }} are waiting for a slot in their group'
+          description: >
+            A group receives more jobs than its limit lets it run, or a retrying job blocks a group with a limit of 1.
+            `orchd jobs list --waits-for group --oldest --queue {{ $labels.queue }}` shows the groups.
+
       - alert: OrchdJobsUnserved
         expr: max by (queue, type, reason) (orchd_unserved_jobs) > 0
         for: 5m

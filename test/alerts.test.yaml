@@ -66,6 +66,25 @@ tests:
       - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 100m, exp_samples: [] }
       - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 125m, exp_samples: [{ labels: '{}', value: 1 }] }
 
+  - name: jobs wait for a slot in their group
+    interval: 1m
+    input_series:
+      - { series: 'orchd_queue_jobs{queue="blocked",state="waiting_for_slot"}', values: '40x30' }
+      - { series: 'orchd_queue_oldest_slot_wait_seconds{queue="blocked"}', values: '0+60x30' }
+      - { series: 'orchd_queue_jobs{queue="busy",state="waiting_for_slot"}', values: '900x30' }
+      - { series: 'orchd_queue_oldest_slot_wait_seconds{queue="busy"}', values: '20x30' }
+      - { series: 'orchd_queue_jobs{queue="no-age",state="waiting_for_slot"}', values: '_x10 7x20' }
+      - { series: 'orchd_queue_jobs{queue="paused",state="waiting_for_slot"}', values: '40x30' }
+      - { series: 'orchd_queue_oldest_slot_wait_seconds{queue="paused"}', values: '0+60x30' }
+      - { series: 'orchd_queue_paused{queue="paused"}', values: '1x30' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="OrchdGroupsWait",alertstate="firing"}', eval_time: 9m, exp_samples: [] }
+      - expr: count by (queue) (ALERTS{alertname="OrchdGroupsWait",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{queue="blocked"}', value: 1 }
+          - { labels: '{queue="no-age"}', value: 1 }
+
   - name: no orchd at all
     interval: 1m
     input_series: [{ series: 'up{job="orchd"}', values: '0x20' }]
