@@ -57,9 +57,19 @@ export default {
       ...common,
       displayName: 'e2e-redis',
       globals: { suiteStorage: 'redis' },
-      testMatch: ['delays', 'http-job-calls', 'http-jobs', 'kill9', 'loadgen', 'queues', 'repeats', 'schedules', 'shutdown', 'workers'].map(
-        (name) => `<rootDir>/test/${name}.e2e-spec.ts`,
-      ),
+      testMatch: [
+        'composition',
+        'delays',
+        'http-job-calls',
+        'http-jobs',
+        'kill9',
+        'loadgen',
+        'queues',
+        'repeats',
+        'schedules',
+        'shutdown',
+        'workers',
+      ].map((name) => `<rootDir>/test/${name}.e2e-spec.ts`),
     },
   ],
 };

@@ -5,6 +5,7 @@
 const QUICK_E2E = [
   'api-token',
   'command-line',
+  'composition',
   'docs',
   'handlers',
   'http-job-calls',

@@ -62,7 +62,12 @@ export class AppModule {
 function workerPool(settings: Settings): DynamicModule {
   const { workers, healthCheck, timeoutMs, threads, leaseMs, shutdownGraceMs, keepFinishedMs, keepFinished, keepDeadMs } = settings;
   return WorkerPoolModule.forRoot({
-    queues: Object.fromEntries(settings.queues.map(({ name, workers: own, rate }) => [name, { workers: own ?? workers, rate }])),
+    queues: Object.fromEntries(
+      settings.queues.map(({ name, workers: own, rate }) => [
+        name,
+        { workers: own ?? workers, rate, maxActive: settings.maxActive.get(name) },
+      ]),
+    ),
     healthCheck,
     timeoutMs,
     ...(threads > 0 && { threads }),

@@ -1,10 +1,12 @@
-import type { JobDto, JobRequestDto } from '@orchd/api';
+import type { AcceptedJobDto, JobDto, JobRequestDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import type { Command } from 'commander';
+import { UsageError } from '../cli/command-error.js';
 import { report, warn } from '../cli/output.js';
 import { firstLine } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
 import { clientCommand, type ClientContext } from './client-command.js';
+import { compose, COMPOSITION_FLAGS } from './composition-flags.js';
 import { describeJob, FINAL_STATES } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
 import { pathOf } from './service-client.js';
@@ -32,14 +34,24 @@ export function addEnqueueCommand(program: Command): void {
     .description('add a job and print its ID')
     .argument('<type>', 'job type')
     .argument('[payload]', PAYLOAD_HELP);
-  addFlags(command, JOB_FLAGS).option('--wait', 'wait until the job finishes, and exit with 1 unless it succeeds');
+  addFlags(command, JOB_FLAGS);
+  addFlags(command, COMPOSITION_FLAGS).option('--wait', 'wait until the job finishes, and exit with 1 unless it succeeds');
   clientCommand(command, enqueue);
 }
 
 async function enqueue(context: ClientContext<{ wait?: true }>, type: string, payload: string | undefined): Promise<void> {
-  const request: JobRequestDto = { ...requestFields(JOB_FLAGS, context.flags), type, payload: await readPayload(payload) };
-  const { status, body: accepted } = await context.service.request<Pick<JobDto, 'id' | 'state'>>('POST', '/jobs', {}, request);
-  if (status === 200 && request.dedupe_key !== undefined) {
+  const composition = requestFields(COMPOSITION_FLAGS, context.flags);
+  if (payload === '-' && composition.children === '-')
+    throw new UsageError('the payload and --children cannot both be read from standard input');
+  const request = await compose({ ...requestFields(JOB_FLAGS, context.flags), type, payload: await readPayload(payload) }, composition);
+  const { status, body: accepted } = await context.service.request<AcceptedJobDto>('POST', '/jobs', {}, request);
+  if (accepted.created === false) {
+    report(
+      request.debounce
+        ? 'a job with this key is waiting, and now has this payload'
+        : `a job that is ${accepted.state} holds this key, so no job was added`,
+    );
+  } else if (status === 200 && request.dedupe_key !== undefined) {
     warn(`a job with this key already exists and is ${accepted.state}, so no job was added`);
   } else if (accepted.state !== 'delayed' && Date.parse(String(request.run_at)) < Date.now() - PAST_TOLERANCE_MS) {
     warn('--at is in the past, so the job is due now');

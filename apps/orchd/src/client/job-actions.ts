@@ -1,4 +1,4 @@
-import type { JobDto } from '@orchd/api';
+import type { JobDto, ListedJobDto } from '@orchd/api';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { progressReporter, report, warn } from '../cli/output.js';
@@ -10,6 +10,11 @@ import { pathOf, ServiceRejection, type ServiceClient } from './service-client.j
 import { requestFields } from './values.js';
 
 const CONCURRENT_REQUESTS = 16;
+/** Explains why `run` did not start a job. */
+const STILL_WAITING = {
+  group: 'is due, but must wait for a slot in its group',
+  children: 'waits for its children; pass --stop-waiting to run it without their results',
+};
 
 /** Something that can be done to a list of jobs, or to all that match a filter. */
 export interface JobAction {
@@ -17,13 +22,17 @@ export interface JobAction {
   readonly pastTense: string;
   /** The states that `--all` selects. */
   readonly states: readonly string[];
-  readonly apply: (service: ServiceClient, jobPath: string) => Promise<JobDto>;
+  /** Whether `--all` leaves a job out, because it waits for a slot or for its children. */
+  readonly skips?: (job: ListedJobDto, flags: ActionFlags) => boolean;
+  readonly apply: (service: ServiceClient, jobPath: string, flags: ActionFlags) => Promise<JobDto>;
 }
 
 export interface ActionFlags {
   readonly all?: true;
   readonly yes?: true;
   readonly resume?: true;
+  readonly children?: true;
+  readonly stopWaiting?: true;
 }
 
 interface Outcome {
@@ -41,7 +50,7 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
 
   const outcome: Outcome = { changed: [], refused: [] };
   try {
-    await applyToEach(action, service, paths, outcome);
+    await applyToEach(action, context, paths, outcome);
   } catch (error) {
     // The changes that were made before the failure remain, so they are still reported.
     if (outcome.changed.length > 0) printOutcome(action, context, outcome);
@@ -60,13 +69,24 @@ function checkUsage({ all, yes, resume }: ActionFlags, filter: JobFilter, ids: r
 }
 
 async function selectAndConfirm(action: JobAction, context: ClientContext<ActionFlags>, filter: JobFilter): Promise<readonly string[]> {
-  const { ids, newer } = await selectJobs(context.service, action.states, filter);
+  const { ids, newer, skipped } = await selectJobs(
+    context.service,
+    action.states,
+    filter,
+    (job) => action.skips?.(job, context.flags) ?? false,
+  );
+  if (skipped > 0) report(`skipping ${counted(skipped, 'job')} that must wait for a slot or for children`);
   if (newer > 0) report(`skipping ${counted(newer, 'job')} that arrived after this command started`);
   if (ids.length === 0 || context.flags.yes || (await confirm(`${action.verb} ${counted(ids.length, 'job')}?`))) return ids;
   throw new CommandError(EXIT.incomplete, 'aborted; nothing was changed');
 }
 
-async function applyToEach(action: JobAction, service: ServiceClient, paths: ReadonlyMap<string, string>, outcome: Outcome): Promise<void> {
+async function applyToEach(
+  action: JobAction,
+  { service, flags }: ClientContext<ActionFlags>,
+  paths: ReadonlyMap<string, string>,
+  outcome: Outcome,
+): Promise<void> {
   const progress = progressReporter();
   const pending = paths.entries();
   const failures: unknown[] = [];
@@ -74,8 +94,9 @@ async function applyToEach(action: JobAction, service: ServiceClient, paths: Rea
   const work = async (): Promise<void> => {
     for (const [id, path] of pending) {
       try {
-        const job = await action.apply(service, path);
-        outcome.changed.push(id);
+        const job = await action.apply(service, path, flags);
+        if (job.waits_for === undefined) outcome.changed.push(id);
+        else outcome.refused.push({ id, code: `waits_for_${job.waits_for}`, message: STILL_WAITING[job.waits_for] });
         if (job.state === 'active' && job.cancel_requested) stopping++;
       } catch (error) {
         if (concernsOneJob(error)) outcome.refused.push({ id, code: error.code, message: error.message });

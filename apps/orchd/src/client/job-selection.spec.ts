@@ -32,7 +32,7 @@ it.each([-HOUR_MS, 0, HOUR_MS])('selects the jobs that existed, whatever their I
   ];
   const arrivals = ['a', 'z'].map((id) => ({ id, created_at: now + 600_000, state: 'ready' }));
   const service = serviceWith(jobs, now, () => jobs.push(...arrivals.splice(0)));
-  expect(await selectJobs(service, ['ready'], {})).toEqual({ ids: ['y', 'b'], newer: 2 });
+  expect(await selectJobs(service, ['ready'], {})).toEqual({ ids: ['y', 'b'], newer: 2, skipped: 0 });
 });
 
 it('selects the jobs of a database whose clock is ahead of the service', async () => {

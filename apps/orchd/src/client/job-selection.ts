@@ -10,6 +10,8 @@ export interface JobFilter {
   readonly queue?: string;
   readonly type?: string;
   readonly text?: string;
+  readonly group?: string;
+  readonly parent?: string;
   readonly limit?: number;
 }
 
@@ -17,6 +19,8 @@ export const FILTER_FLAGS: RequestFlags<JobFilter> = {
   queue: ['--queue <queue>', 'only jobs in this queue', word],
   type: ['--type <type>', 'only jobs of this type', word],
   text: ['--text <text>', 'only jobs whose error, type or ID contains this text; … matches anything', freeText],
+  group: ['--group <key>', 'only jobs in this group', freeText],
+  parent: ['--parent <id>', 'only children of this job', word],
   limit: ['--limit <n>', 'at most this many jobs, starting with the oldest', positiveNumber],
 };
 
@@ -25,6 +29,8 @@ export interface Selection {
   readonly ids: readonly string[];
   /** How many matching jobs were left out because they arrived after the selection had started. */
   readonly newer: number;
+  /** How many matching jobs were left out because the action does not apply to them. */
+  readonly skipped: number;
 }
 
 /** Yields the jobs that match `query`, fetching them page by page. */
@@ -44,19 +50,26 @@ export async function* listJobs(service: ServiceClient, query: Query, limit = In
  * Selects the jobs for an `--all` action before any of them is changed, so the action cannot reach jobs that arrive while it runs. Jobs that
  * arrive during the selection itself are recognized by `created_at`, because callers may choose IDs that do not rise with time.
  */
-export async function selectJobs(service: ServiceClient, states: readonly string[], { limit, ...filter }: JobFilter): Promise<Selection> {
+export async function selectJobs(
+  service: ServiceClient,
+  states: readonly string[],
+  { limit, ...filter }: JobFilter,
+  skips: (job: ListedJobDto) => boolean = () => false,
+): Promise<Selection> {
   const startedAt = await storageTime(service);
   const createdAt = new Map<string, number>();
   const newer = new Set<string>();
+  const skipped = new Set<string>();
   // A job can move to a state that has already been listed. A second pass finds it.
   for (const state of states.length > 1 ? [...states, ...states] : states) {
     for await (const job of listJobs(service, { ...filter, state })) {
-      if (job.created_at <= startedAt) createdAt.set(job.id, job.created_at);
+      if (skips(job)) skipped.add(job.id);
+      else if (job.created_at <= startedAt) createdAt.set(job.id, job.created_at);
       else newer.add(job.id);
     }
   }
   const oldestFirst = [...createdAt].sort(([, first], [, second]) => first - second);
-  return { ids: oldestFirst.slice(0, limit).map(([id]) => id), newer: newer.size };
+  return { ids: oldestFirst.slice(0, limit).map(([id]) => id), newer: newer.size, skipped: skipped.size };
 }
 
 /**

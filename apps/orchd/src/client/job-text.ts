@@ -1,13 +1,28 @@
-import type { JobDto, ListedJobDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
-import { age, firstLine, plain, table } from '../cli/text.js';
+import type { ChildCountsDto, JobDto, ListedJobDto, SavedPageDto } from '@orchd/api';
+import { maskJob, maskText, stepSummary } from '@orchd/api/safe-text';
+import { age, count, firstLine, plain, table } from '../cli/text.js';
 
 const ERROR_WIDTH = 60;
+const KEY_WIDTH = 30;
+const STEP_WIDTH = 200;
+/** A parent without a timeout is stored with one of 100 years. */
+const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
 export const FINAL_STATES: readonly string[] = ['done', 'dead', 'cancelled'];
+
+type Fact = readonly [name: string, value: string | null];
+
+/** Each of these columns appears only if a listed job has a value for it. */
+const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobDto) => string | undefined])[] = [
+  ['WAITS FOR', (job) => job.waits_for],
+  ['GROUP', ({ group }) => group && firstLine(group.key, KEY_WIDTH)],
+  ['KEY', ({ unique }) => unique && firstLine(unique.key, KEY_WIDTH)],
+  ['PARENT', ({ parent }) => parent && plain(parent)],
+];
 
 /** The output of `jobs list`. */
 export function jobTable(jobs: readonly ListedJobDto[]): string {
   const now = Date.now();
+  const columns = OPTIONAL_COLUMNS.filter(([, cell]) => jobs.some((job) => cell(job) !== undefined));
   const rows = jobs.map((job) => [
     plain(job.id),
     job.state,
@@ -15,23 +30,26 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
     plain(job.type),
     `${job.attempts}/${job.max_attempts}`,
     age(now - job.created_at),
+    ...columns.map(([, cell]) => cell(job) ?? '-'),
     job.error === null ? '' : firstLine(job.error.message, ERROR_WIDTH),
   ]);
-  return table(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', 'LAST ERROR'], rows);
+  return table(['ID', 'STATE', 'QUEUE', 'TYPE', 'ATTEMPTS', 'AGE', ...columns.map(([head]) => head), 'LAST ERROR'], rows);
 }
 
 /** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */
-export function describeJob(unmasked: JobDto): string {
+export function describeJob(unmasked: JobDto, steps?: SavedPageDto): string {
   const job = maskJob(unmasked);
   const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
-  const facts: readonly (readonly [string, string | null])[] = [
+  const facts: readonly Fact[] = [
     ['id', job.id],
     ['state', job.state],
+    ['waits for', waitReason(job)],
     ['queue', job.queue],
     ['type', job.type],
+    ...relations(job),
     ['attempts', `${job.attempts} of ${job.max_attempts} failed`],
     ['created', timestamp(job.created_at)],
-    ['due', timestamp(job.run_at)],
+    dueFact(job),
     ['started', timestamp(job.started_at)],
     ['finished', timestamp(job.finished_at)],
     ['progress', job.progress && `${job.progress.percent}% ${job.progress.note ?? ''}`],
@@ -40,9 +58,41 @@ export function describeJob(unmasked: JobDto): string {
     ...Object.entries(meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
     ['payload', JSON.stringify(job.payload)],
     ['result', job.result == null ? null : JSON.stringify(job.result)],
+    ...(steps ? stepFacts(steps) : []),
     ...log.map((line) => ['log', line] as const),
   ];
   return facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(value)}\n`)).join('');
+}
+
+function waitReason({ waits_for: waitsFor }: JobDto): string | null {
+  if (waitsFor === undefined) return null;
+  return waitsFor === 'group' ? 'a slot in its group' : 'its children';
+}
+
+function relations({ group, unique, parent, child_counts: children }: JobDto): Fact[] {
+  return [
+    ['group', group ? `${group.key}, at most ${group.limit} at a time` : null],
+    ['key', unique ? `${unique.key}, held until the job has ${unique.until}` : null],
+    ['parent', parent ?? null],
+    ['children', children ? childProgress(children) : null],
+  ];
+}
+
+function childProgress({ open, done, dead, cancelled }: ChildCountsDto): string {
+  const finished = done + dead + cancelled;
+  return `${count(finished)} of ${count(finished + open)} finished: ${count(done)} done, ${count(dead)} dead, ${count(cancelled)} cancelled`;
+}
+
+/** A waiting parent's `run_at` is its timeout, which it keeps if it is cancelled. */
+function dueFact({ state, waits_for: waitsFor, run_at: at }: JobDto): Fact {
+  const isNever = at - Date.now() > NO_TIMEOUT_MS;
+  if (waitsFor === 'children') return ['timeout', isNever ? 'none' : timestamp(at)];
+  return ['due', timestamp(isNever && state !== 'delayed' ? null : at)];
+}
+
+function stepFacts({ values, next_cursor: next }: SavedPageDto): Fact[] {
+  const facts = values.map((step): Fact => ['step', `${maskText(step.name)}: ${stepSummary(step, STEP_WIDTH)}`]);
+  return [...facts, ['step', next === null ? null : '… (GET /jobs/:id/saved lists all steps)']];
 }
 
 function timestamp(at: number | null): string {

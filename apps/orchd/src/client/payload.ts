@@ -10,13 +10,13 @@ const TOKENS = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|-?\d[\d.eE+-]*|[{}]/g;
 /** A double that is printed with this many significant digits is read back unchanged. */
 const DOUBLE_DIGITS = 17;
 
-/** Reads the payload operand. Throws a `UsageError` for anything that would reach the handler with another value. */
-export async function readPayload(operand: string | undefined): Promise<unknown> {
+/** Reads the payload, or another JSON argument. Throws a `UsageError` for anything that would reach the handler with another value. */
+export async function readPayload(operand: string | undefined, name = 'payload'): Promise<unknown> {
   if (operand === undefined) return undefined;
-  return parsePayload(operand === '-' ? decodeText(await buffer(process.stdin), 'payload:') : operand);
+  return parsePayload(operand === '-' ? decodeText(await buffer(process.stdin), `${name}:`) : operand, name);
 }
 
-export async function parsePayload(text: string): Promise<unknown> {
+export async function parsePayload(text: string, name = 'payload'): Promise<unknown> {
   const json = text.replace(/^\ufeff/, '');
   let payload: unknown;
   try {
@@ -24,39 +24,39 @@ export async function parsePayload(text: string): Promise<unknown> {
     // The request is serialized later, which overflows the stack if the payload is nested thousands of levels deep.
     JSON.stringify(payload);
   } catch (error) {
-    if (error instanceof RangeError) throw new UsageError('payload: is nested too deeply', { cause: error });
+    if (error instanceof RangeError) throw new UsageError(`${name}: is nested too deeply`, { cause: error });
     const { jsonMistake } = await import('../http/json-mistake.js');
     const hint = /^\s*[\p{L}]/u.test(json) ? `. Write a string as '"text"', and read a file with - < FILE` : '';
-    throw new UsageError(`payload: ${jsonMistake(json)}${hint}`, { cause: error });
+    throw new UsageError(`${name}: ${jsonMistake(json)}${hint}`, { cause: error });
   }
-  checkNothingIsLost(json);
+  checkNothingIsLost(json, name);
   return payload;
 }
 
 /** `JSON.parse` silently rounds numbers and keeps only the last value of a repeated key. */
-function checkNothingIsLost(json: string): void {
+function checkNothingIsLost(json: string, name: string): void {
   const keysOfOpenObjects: Set<string>[] = [];
   for (const [token, string, colon] of json.matchAll(TOKENS)) {
     if (token === '{') keysOfOpenObjects.push(new Set());
     else if (token === '}') keysOfOpenObjects.pop();
-    else if (string === undefined) checkNumber(token);
+    else if (string === undefined) checkNumber(token, name);
     else if (colon !== undefined) {
       const keys = keysOfOpenObjects.at(-1)!;
       const key = JSON.parse(string) as string;
-      if (keys.has(key)) throw new UsageError(`payload: the key ${string} appears twice in one object`);
+      if (keys.has(key)) throw new UsageError(`${name}: the key ${string} appears twice in one object`);
       keys.add(key);
     }
   }
 }
 
-function checkNumber(literal: string): void {
+function checkNumber(literal: string, name: string): void {
   const value = Number(literal);
   const digits = literal.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
   const isChangedInteger =
     !Number.isSafeInteger(value) && /^-?\d+$/.test(literal) && value.toLocaleString('en-US', { useGrouping: false }) !== literal;
   if (!Number.isFinite(value) || isChangedInteger || (value === 0 && digits !== '')) {
-    throw new UsageError(`payload: the number ${literal.slice(0, 40)} does not fit in a double; send it as a string`);
+    throw new UsageError(`${name}: the number ${literal.slice(0, 40)} does not fit in a double; send it as a string`);
   }
   if (digits.length > DOUBLE_DIGITS && literal.includes('.'))
-    warn(`payload: a number is rounded to ${value}; send it as a string to keep it`);
+    warn(`${name}: a number is rounded to ${value}; send it as a string to keep it`);
 }

@@ -1,9 +1,16 @@
-import type { AllQueuesDto } from '@orchd/api';
+import type { AllQueuesDto, StatsDto } from '@orchd/api';
 import type { Command } from 'commander';
 import { warn } from '../cli/output.js';
 import { age, plain, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
 import { pathOf } from './service-client.js';
+
+interface Backlog {
+  readonly waiting: number;
+  /** How many of the waiting jobs wait for a slot in their group. */
+  readonly parked: number;
+  readonly scheduled: number;
+}
 
 interface PauseDto {
   readonly queue: string;
@@ -17,12 +24,28 @@ export function addQueueCommands(program: Command): void {
   clientCommand(program.command('resume <queue...>').description('resume paused queues'), setPaused('resume'));
 }
 
+/** The service counts jobs that wait for a slot as delayed. They are already due, so the tables count them as waiting. */
+export function backlogOf({
+  ready,
+  delayed,
+  waiting_for_slot: parked = 0,
+}: Pick<StatsDto, 'ready' | 'delayed' | 'waiting_for_slot'>): Backlog {
+  return { waiting: ready + parked, parked, scheduled: Math.max(0, delayed - parked) };
+}
+
 export function queueTable({ queues, partial }: AllQueuesDto): string {
-  const rows = queues.map(({ queue, ready, oldest_at: at, active, delayed, done, dead, paused }) => {
-    return [plain(queue), ready, at === null ? '-' : age(Date.now() - at), active, delayed, done, dead, paused ? 'paused' : ''];
+  const hasParked = queues.some((queue) => queue.waiting_for_slot);
+  const rows = queues.map((counts) => {
+    const { queue, active, done, dead, paused } = counts;
+    const { waiting, parked, scheduled } = backlogOf(counts);
+    const since = Math.min(counts.oldest_at ?? Infinity, counts.oldest_slot_wait_at ?? Infinity);
+    const oldest = since === Infinity ? '-' : age(Date.now() - since);
+    return [plain(queue), waiting, ...(hasParked ? [parked] : []), oldest, active, scheduled, done, dead, paused ? 'paused' : ''];
   });
   const note = partial.length === 0 ? '' : `The counts of ${partial.join(', ')} jobs are lower bounds.\n`;
-  return table(['QUEUE', 'WAITING', 'OLDEST', 'RUNNING', 'SCHEDULED', 'DONE', 'DEAD', ''], rows) + note;
+  return (
+    table(['QUEUE', 'WAITING', ...(hasParked ? ['FOR A SLOT'] : []), 'OLDEST', 'RUNNING', 'SCHEDULED', 'DONE', 'DEAD', ''], rows) + note
+  );
 }
 
 async function list({ service, answer }: ClientContext): Promise<void> {

@@ -37,7 +37,7 @@ export class ServiceUnreachable extends CommandError {
 
 /**
  * The HTTP API of a running service. A request that gets a 503 or 429 is retried a few times, after the delay that the service asks for. A retry
- * cannot create a second job, because every new job has an idempotency key.
+ * cannot create a second job, because every new job has an idempotency key or a unique key.
  */
 export class ServiceClient {
   constructor(
@@ -126,6 +126,5 @@ export function pathOf(collection: 'jobs' | 'queues' | 'schedules', name: string
 }
 
 function hasKey(body: unknown): boolean {
-  const { id, dedupe_key: key } = body as { id?: string; dedupe_key?: string };
-  return id !== undefined || key !== undefined;
+  return ['id', 'dedupe_key', 'unique', 'debounce'].some((field) => (body as Record<string, unknown>)[field] !== undefined);
 }

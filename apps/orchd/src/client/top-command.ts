@@ -5,7 +5,7 @@ import { CommandError } from '../cli/command-error.js';
 import { print } from '../cli/output.js';
 import { count, plain, table } from '../cli/text.js';
 import { clientCommand, type ClientContext } from './client-command.js';
-import { queueTable } from './queue-commands.js';
+import { backlogOf, queueTable } from './queue-commands.js';
 
 const REFRESH_MS = 1000;
 const MINUTE_MS = 60_000;
@@ -47,8 +47,10 @@ export function ratesSince(previous: ActivityDto | null, current: ActivityDto): 
   return `${increase('done')} done and ${increase('died')} dead in the last second, in this process.\n`;
 }
 
-function screen({ ready, delayed, active, done, dead, workers }: StatsDto, rates: string, all: AllQueuesDto): string {
-  const totals = table(['WAITING', 'SCHEDULED', 'RUNNING', 'DONE', 'DEAD'], [[ready, delayed, active, done, dead]]);
+function screen(stats: StatsDto, rates: string, all: AllQueuesDto): string {
+  const { active, done, dead, workers } = stats;
+  const { waiting, scheduled } = backlogOf(stats);
+  const totals = table(['WAITING', 'SCHEDULED', 'RUNNING', 'DONE', 'DEAD'], [[waiting, scheduled, active, done, dead]]);
   const busy = `${count(workers.busy)} of ${count(workers.configured)} workers in this process are busy.\n`;
   return `${totals}\n${rates}${busy}${all.queues.length === 0 ? '' : `\n${queueTable(all)}`}`;
 }

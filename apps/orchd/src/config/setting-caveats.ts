@@ -31,6 +31,11 @@ export const needsQueueWithoutCount = ignoredIf(
   'every queue in --queues has its own number of workers',
 );
 
+export const needsServedQueues: Caveat = ({ queues, maxActive }) => {
+  const others = [...maxActive.keys()].filter((queue) => !queues.some(({ name }) => name === queue));
+  return others.length === 0 ? null : `has no effect on ${others.join(', ')}, which --queues does not list`;
+};
+
 export const needsMoreWorkers = ignoredIf(
   ({ threads, queues, workers }) => threads > queues.reduce((sum, queue) => sum + (queue.workers ?? workers), 0),
   'there are fewer workers than threads; raise --workers as well',

@@ -138,6 +138,19 @@ export function queueList(maxWorkers: number): SettingParser<readonly QueueSetti
   };
 }
 
+/** Parses `name:jobs,...`, which gives some queues a limit on their active jobs. */
+export const queueLimits: SettingParser<ReadonlyMap<string, number>> = (text) => {
+  const limits = new Map<string, number>();
+  if (text === '') return limits;
+  eachOf(text, (item) => {
+    const [, name = '', jobs = ''] = /^([^:]*?)\s*:\s*(.*)$/.exec(item) ?? [];
+    if (!QUEUE_PATTERN.test(name)) throw new BadSetting('must be queue:jobs,... such as mail:20');
+    if (limits.has(name)) throw new BadSetting(`lists the queue ${name} twice`);
+    limits.set(name, partOf(`jobs of ${name}`, integer(1, LIMITS.maxActive), jobs));
+  });
+  return limits;
+};
+
 /** Parses one part of a setting, and adds the name of the part to any error. */
 function partOf<T>(name: string, parse: SettingParser<T>, text: string): T {
   try {

@@ -24,6 +24,7 @@ describe('a setting that has no effect', () => {
     ['--workers 2', { ORCHD_WORKERS: '3' }, /^ORCHD_WORKERS .*--workers overrides/],
     [`--api-token ${TOKEN}`, { ORCHD_API_TOKEN_FILE: '/nowhere' }, /^ORCHD_API_TOKEN_FILE .*overrides/],
     ['--api-token=', { ORCHD_API_TOKEN: TOKEN }, /^ORCHD_API_TOKEN .*overrides/],
+    ['--queues a --max-active a:2,b:2', {}, /^--max-active .*no effect on b,/],
     ['--queues a --queues b', {}, /^--queues is given 2 times/],
     ['', { ORCHD_API_TOKEN: '' }, /^ORCHD_API_TOKEN .*empty/],
     ['', { ORCHD_API_TOKEN_FILE: '' }, /^ORCHD_API_TOKEN_FILE .*empty/],

@@ -44,6 +44,8 @@ export interface Settings {
   readonly redisSentinelTls: boolean;
   readonly role: (typeof ROLES)[number];
   readonly queues: readonly QueueSetting[];
+  /** The limit on active jobs across all processes, by queue name. */
+  readonly maxActive: ReadonlyMap<string, number>;
   readonly workers: number;
   /** The directory of handler modules, if there is one. */
   readonly handlers: string | null;

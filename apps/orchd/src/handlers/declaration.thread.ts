@@ -6,6 +6,8 @@ import { parentPort, workerData } from 'node:worker_threads';
 interface ModuleExports extends Partial<HandlerModuleExports> {
   readonly type?: unknown;
   readonly options?: HandlerOptions;
+  /** Shorthand for `options.groupLimit`. */
+  readonly groupLimit?: unknown;
   readonly default?: unknown;
 }
 
@@ -20,7 +22,7 @@ const handles = candidates.some(
 );
 const options: unknown = exported.options ?? inner?.options ?? {};
 try {
-  parentPort!.postMessage({ type: exported.type ?? inner?.type, options, handles });
+  parentPort!.postMessage({ type: exported.type ?? inner?.type, options, groupLimit: exported.groupLimit ?? inner?.groupLimit, handles });
 } catch (error) {
   // A value that cannot be cloned causes a DOMException, which cannot be sent to the parent thread either.
   throw new Error(`its \`type\` or \`options\` contain a value that is not plain data: ${(error as Error).message}`, { cause: error });

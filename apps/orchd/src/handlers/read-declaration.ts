@@ -8,7 +8,7 @@ export interface Declaration {
 }
 
 /** The thread's message is untrusted, because the module can post to the same port. */
-type Declared = Partial<Record<keyof Declaration | 'handles', unknown>> | null;
+type Declared = Partial<Record<keyof Declaration | 'groupLimit' | 'handles', unknown>> | null;
 
 const THREAD = new URL('./declaration.thread.js', import.meta.url);
 const LIMIT_MS = 30_000;
@@ -39,9 +39,12 @@ export async function readDeclaration(module: URL): Promise<Declaration> {
 }
 
 function checked(declared: Declared): Declaration {
-  const { type, options, handles } = declared ?? {};
+  const { type, options, groupLimit, handles } = declared ?? {};
   if (typeof type !== 'string') throw new Error('it does not export a string `type`');
   if (handles !== true) throw new Error('it does not export a function `handle`');
   if (typeof options !== 'object' || options === null) throw new Error('its `options` export is not an object');
-  return { type, options };
+  if (groupLimit === undefined) return { type, options };
+  if ('groupLimit' in options) throw new Error('it exports `groupLimit` both by itself and in `options`');
+  // The registry validates the value.
+  return { type, options: { ...options, groupLimit: groupLimit as number } };
 }
