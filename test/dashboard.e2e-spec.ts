@@ -62,7 +62,7 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     const { page } = await open(`${service.url}/dashboard#/jobs?state=dead`);
     expect(await page.locator('tbody tr').first().textContent()).toContain('0-last');
     await page.goto(`${service.url}/dashboard#/jobs?state=waiting`);
-    await page.locator('.empty >> text=state: must be one of').waitFor();
+    await page.locator('.empty >> text=state: must be').waitFor();
     const { epoch } = await jobs.get('0-last');
     await page.click('.rail >> text=Overview');
     await page.click('.first >> text=Pause default');
@@ -99,6 +99,54 @@ describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], '
     await page.locator('article >> text="Job not found"').waitFor();
     await page.keyboard.press('Escape');
     await page.locator('article').waitFor({ state: 'detached' });
+  });
+
+  it('counts jobs that wait for their group as waiting, and does not offer to run them', async () => {
+    const service = await orchd.start();
+    const grouped = { work_ms: 3_600_000, group: { key: '<b>https://ada:hunter2@example.org', limit: 1 } };
+    await service.post('/jobs/batch', { jobs: [grouped, grouped, grouped, { work_ms: 0, delay_ms: 3_600_000 }] });
+    const { page, complaints } = await open(`${service.url}/dashboard`);
+    await page.locator('.flow .scheduled b', { hasText: /^1$/ }).waitFor();
+    await page.click('.flow .waiting:has-text("2 for a slot") a');
+    await page.locator('.tabs [aria-current]', { hasText: 'Waiting for a slot 2' }).waitFor();
+    expect(await page.locator('tbody .text').allInnerTexts()).toEqual(
+      new Array(2).fill('Waiting for a slot in <b>https://ada:[secret]@example.org'),
+    );
+    await page.click('tbody a');
+    await page.locator('article >> text=at most 1 at a time').waitFor();
+    expect(await page.locator('article button').allInnerTexts()).toEqual(['Cancel job…', 'Copy as curl']);
+    expect(await page.content()).not.toContain('hunter2');
+    expect(complaints).toEqual([]);
+  });
+
+  it('links a parent and its children, keeps it waiting through a bulk "run now", and cancels it with them', async () => {
+    const service = await orchd.start();
+    const jobs = new JobClient(service);
+    const children = Array.from({ length: 12 }, (_, i) => ({ id: `child-${10 + i}`, work_ms: 3_600_000 }));
+    await jobs.accepted({ id: 'parent', work_ms: 0, children: [...children, { ...DYING, id: 'broken' }] });
+    await service.post('/jobs/batch', { jobs: new Array(60).fill({ work_ms: 0, delay_ms: 3_600_000 }) });
+    await jobs.reached('broken', 'dead');
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?state=delayed`, { bypassCSP: true });
+    await page.check('thead input');
+    await page.click('text=Select all 61 matching jobs');
+    await page.click('text=Run now…');
+    await page.click('dialog >> text="Run all matching jobs now"');
+    await page.locator('text=Started 60 jobs. 1 job must still wait').waitFor();
+
+    await page.click('tr:has-text("after its children") a');
+    await page.locator('article >> text="Runs when 12 open children have finished."').waitFor();
+    await page.locator('#children >> text=1 of 13 children finished').waitFor();
+    await page.addScriptTag({ path: AXE });
+    expect(await accessibilityMistakes(page)).toEqual([]);
+    await page.click('.saved.open >> text=Next page');
+    await page.click('.saved.open >> text=child-21');
+    await page.click('article dd >> text="parent"');
+    await page.locator('#children').waitFor();
+    await page.click('article >> text=Cancel job…');
+    await page.click('dialog >> text=Cancel all');
+    await page.locator('#children a', { hasText: '12 cancelled' }).waitFor();
+    expect(await jobs.get('parent')).toMatchObject({ state: 'cancelled', starts: 0 });
+    expect(complaints).toEqual([]);
   });
 
   it('keeps searching, and says so, when the first jobs do not match', async () => {

@@ -6,10 +6,18 @@ export interface Address {
   readonly type?: string;
   /** Text to search for in the error, type or ID. */
   readonly text?: string;
+  readonly group?: string;
+  readonly parent?: string;
+  /** With `group`, the delayed jobs that wait for a slot are listed instead of the other delayed jobs. */
+  readonly waits?: string;
   readonly order?: string;
   readonly cursor?: string;
   /** The job that is open next to the list. */
   readonly job?: string;
+  /** The cursors of the open job's steps, open children and finished children. */
+  readonly steps?: string;
+  readonly open?: string;
+  readonly outcomes?: string;
 }
 
 export const VIEWS = ['overview', 'jobs', 'workers', 'schedules'] as const;
@@ -31,9 +39,25 @@ export function linkTo({ view, ...parts }: Address): string {
 
 /** Builds a link to the first page of the same list, with some parts changed. */
 export function listWith(address: Address, change: Partial<Address>): string {
-  return linkTo({ ...address, view: 'jobs', cursor: undefined, job: undefined, ...change });
+  return linkTo({ ...withJob(address, undefined), view: 'jobs', cursor: undefined, ...change });
 }
 
 export function isSameList(one: Address, other: Address): boolean {
-  return linkTo({ ...one, job: undefined }) === linkTo({ ...other, job: undefined });
+  return linkTo(withJob(one, undefined)) === linkTo(withJob(other, undefined));
+}
+
+/** Opens another job next to the same list, or closes the open one. */
+export function withJob(address: Address, job: string | undefined): Address {
+  return { ...address, job, steps: undefined, open: undefined, outcomes: undefined };
+}
+
+/** Whether a filter other than the state applies, so that the counts of the states do not describe the list. */
+export function isNarrowed({ queue, type, text, group, parent }: Address): boolean {
+  return [queue, type, text, group, parent].some(Boolean);
+}
+
+/** Returns the filters of `GET /jobs` that select the list. */
+export function filtersOf({ state, queue, type, text, group, parent, waits }: Address): Readonly<Record<string, string | undefined>> {
+  const waitsFor = waits === 'group' ? 'group' : 'time,children';
+  return { state, queue, type, text, group, parent, waits_for: state === 'delayed' ? waitsFor : undefined };
 }

@@ -1,7 +1,11 @@
+import type { ErrorDto } from '@orchd/api';
+
 /** The API's root is derived from the script's URL, so the page also works behind a proxy that serves orchd under a path. */
 const ROOT = new URL('..', import.meta.url);
 const TOKEN_KEY = 'orchd.token';
 const TIMEOUT_MS = 10_000;
+/** Cancelling a parent with 100,000 children takes much longer than any read. */
+const CHANGE_TIMEOUT_MS = 120_000;
 /** Whitespace and invisible characters often come along when a token is copied from a document. */
 const PASTE_NOISE = /[\s\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g;
 
@@ -34,7 +38,7 @@ export function hasToken(): boolean {
 export type Query = Readonly<Record<string, string | number | undefined>>;
 
 /**
- * Calls the API. Rejects with an {@link ApiError} for any status other than 2xx, and with another error after ten seconds without a response.
+ * Calls the API. Rejects with an {@link ApiError} for any status other than 2xx, and with another error if no response arrives in time.
  *
  * @param query empty and undefined values are not sent
  */
@@ -46,8 +50,9 @@ export async function call<T>(method: 'GET' | 'POST' | 'PUT' | 'DELETE', path: s
     ...(token !== null && { authorization: `Bearer ${token.replaceAll(/[^!-~]/g, '?')}` }),
     ...(json && { 'content-type': 'application/json' }),
   };
-  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal: AbortSignal.timeout(TIMEOUT_MS) });
-  const body = (await response.json().catch(() => ({}))) as { code?: string; message?: string; fields?: ApiError['fields'] };
+  const signal = AbortSignal.timeout(method === 'GET' ? TIMEOUT_MS : CHANGE_TIMEOUT_MS);
+  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal });
+  const body = (await response.json().catch(() => ({}))) as Partial<ErrorDto>;
   if (!response.ok)
     throw new ApiError(response.status, body.code ?? '', body.message ?? `orchd responded with status ${response.status}`, body.fields);
   return body as T;

@@ -1,5 +1,5 @@
 import type { JobDto, JobPageDto } from '@orchd/api';
-import { call, ApiError } from './api.js';
+import { call, ApiError, type Query } from './api.js';
 import type { Verb } from './states.js';
 
 const PAGE = 500;
@@ -26,27 +26,31 @@ export interface Limits {
   readonly onProgress: (done: number) => void;
 }
 
-const ROUTES = { retry: 'redrive', run: 'run', delete: 'forget' } as const;
-
-export function actOn(verb: Verb, id: string): Promise<JobDto> {
-  const path = `jobs/${encodeURIComponent(id)}`;
-  if (verb === 'cancel') return call('DELETE', path);
-  return call('POST', `${path}/${ROUTES[verb]}`);
+export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto> {
+  return call('POST', `jobs/${encodeURIComponent(id)}/${verb}`, query);
 }
 
-/** Applies an action page by page and resolves with the number of jobs changed. An abort or a failure does not undo earlier changes. */
+export interface Outcome {
+  readonly done: number;
+  /** How many jobs "run now" did not start, because they wait for a slot or for their children. */
+  readonly waiting: number;
+}
+
+/** Applies an action page by page. An abort or a failure does not undo earlier changes. */
 export async function actOnAll(
   verb: Verb,
   targets: Targets,
   { limit = Infinity, perSecond = Infinity, signal, onProgress }: Limits,
-): Promise<number> {
+): Promise<Outcome> {
   const startedAt = performance.now();
   let tried = 0;
   let done = 0;
+  let waiting = 0;
   const actOnOne = async (id: string) => {
     try {
-      await actOn(verb, id);
-      done++;
+      const job = await actOn(verb, id, verb === 'run' ? { keep_waiting: 'true' } : {});
+      if (verb === 'run' && job.waits_for !== undefined) waiting++;
+      else done++;
     } catch (error) {
       if (!(error instanceof ApiError && ALREADY_HANDLED.has(error.code))) throw error;
     }
@@ -65,7 +69,7 @@ export async function actOnAll(
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
     if (tried >= limit || signal.aborted) break;
   }
-  return done;
+  return { done, waiting };
 }
 
 async function* idsOf(targets: Targets): AsyncGenerator<readonly string[]> {

@@ -1,6 +1,6 @@
 import { html, nothing, render, type TemplateResult } from './html.js';
 import { VERB_LABELS, type Verb } from './states.js';
-import { count, jobs, duration } from './format.js';
+import { children, count, jobs, duration } from './format.js';
 
 /** How a bulk action proceeds. */
 export interface Pace {
@@ -18,31 +18,74 @@ const DEFAULT_RATE = 20;
  *
  * @param paused the queue of the jobs to retry, if it is paused
  */
-export function ask(verb: Verb, total: number | null, paused?: string): Promise<Pace | null> {
-  const dialog = document.querySelector<HTMLDialogElement>('#ask')!;
+export async function ask(verb: Verb, total: number | null, paused?: string): Promise<Pace | null> {
   const isMany = verb === 'retry' && (total === null || total > TRIAL_SIZE);
   let rate = DEFAULT_RATE;
+  const setRate = (value: number) => {
+    rate = value;
+    render(howToRetry(total, paused, rate, setRate), dialogElement());
+  };
+  const answer = await show(isMany ? howToRetry(total, paused, rate, setRate) : areYouSure(verb, total, paused));
+  const paces: Record<string, Pace> = { few: { limit: TRIAL_SIZE }, slowly: { perSecond: rate }, all: {}, resume: { resumes: true } };
+  return paces[answer] ?? null;
+}
+
+/** Asks whether to cancel a parent's open children too. Resolves with null if the user declines. */
+export async function askToCancelParent(open: number): Promise<{ children: boolean } | null> {
+  const answer = await show(
+    html`<form method="dialog">
+      <h1 id="ask-h">Cancel this job?</h1>
+      <p>It has ${children(open, 'open')}.</p>
+      <div class="way">
+        <p><b>With its children</b><br /><small>Their own open children are cancelled too.</small></p>
+        <button class="b risk" value="children">Cancel all</button>
+      </div>
+      <div class="way">
+        <p><b>Only this job</b><br /><small>Its children continue.</small></p>
+        <button class="b" value="alone">Cancel 1 job</button>
+      </div>
+      <button class="b" value="" autofocus>Go back</button>
+    </form>`,
+  );
+  return answer === '' ? null : { children: answer === 'children' };
+}
+
+export async function askToStopWaiting(open: number): Promise<boolean> {
+  const answer = await show(
+    html`<form method="dialog">
+      <h1 id="ask-h">Stop waiting for ${children(open, 'open')}?</h1>
+      <p>The job runs now, without their results. The children continue.</p>
+      <div class="row">
+        <button class="b risk" value="stop">Stop waiting</button>
+        <button class="b" value="" autofocus>Go back</button>
+      </div>
+    </form>`,
+  );
+  return answer !== '';
+}
+
+function dialogElement(): HTMLDialogElement {
+  return document.querySelector<HTMLDialogElement>('#ask')!;
+}
+
+/** Resolves with the value of the button that closed the dialog, which is empty if it was dismissed. */
+function show(form: TemplateResult): Promise<string> {
+  const dialog = dialogElement();
   return new Promise((resolve) => {
-    const setRate = (value: number) => {
-      rate = value;
-      draw();
-    };
-    const draw = () => render(isMany ? howToRetry(total, paused, rate, setRate) : areYouSure(verb, total, paused), dialog);
     dialog.onclose = () => {
       render(nothing, dialog);
-      const paces: Record<string, Pace> = { few: { limit: TRIAL_SIZE }, slowly: { perSecond: rate }, all: {}, resume: { resumes: true } };
-      resolve(paces[dialog.returnValue] ?? null);
+      resolve(dialog.returnValue);
     };
     dialog.returnValue = '';
-    draw();
+    render(form, dialog);
     dialog.showModal();
   });
 }
 
 const CONSEQUENCES: Readonly<Record<Verb, string>> = {
   retry: 'Each job starts again with all of its attempts.',
-  run: 'Each job becomes ready now instead of at its scheduled time.',
-  cancel: 'Running jobs are asked to stop, and waiting jobs will not start.',
+  run: 'Each job becomes ready now instead of at its scheduled time. Group limits still apply, and parents keep waiting for their children.',
+  cancel: 'Running jobs are asked to stop, and waiting jobs will not start. Children of these jobs continue.',
   delete: 'Payloads, errors and results are deleted too. This cannot be undone.',
 };
 
@@ -82,7 +125,7 @@ function howToRetry(total: number | null, paused: string | undefined, rate: numb
     <div class="way">
       <p>
         <b
-          >At limit
+          >At most
           <input type="number" .value=${String(rate)} min="1" max="10000" aria-label="Jobs per second" @input=${type} @keydown=${enter} />
           per second</b
         ><br /><small>${estimate}</small>

@@ -1,5 +1,6 @@
+import type { ListedJobDto } from '@orchd/api';
 import { html, type nothing, type TemplateResult } from './html.js';
-import { STATES, type State } from './states.js';
+import { STATES, WAIT_LABELS, type State } from './states.js';
 import { dateTime, fromNow } from './format.js';
 
 export type Content = TemplateResult | string | number | typeof nothing | null;
@@ -11,6 +12,11 @@ export function icon(name: string): TemplateResult {
 /** A state always appears with the same icon, colour and label. */
 export function stateMark(state: State, text: Content = STATES[state].label): TemplateResult {
   return mark(STATES[state].tone, text);
+}
+
+/** Like `stateMark`, but a delayed job that waits for a slot or for its children is not shown as scheduled. */
+export function jobMark({ state, waits_for: waitsFor }: ListedJobDto, wrap: (label: string) => Content = (label) => label): TemplateResult {
+  return waitsFor === undefined ? stateMark(state, wrap(STATES[state].label)) : mark('waiting', wrap(WAIT_LABELS[waitsFor]));
 }
 
 export function mark(tone: string, text: Content): TemplateResult {

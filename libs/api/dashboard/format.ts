@@ -14,6 +14,10 @@ export function jobs(value: number): string {
   return `${count(value)} ${value === 1 ? 'job' : 'jobs'}`;
 }
 
+export function children(value: number, adjective?: string): string {
+  return [count(value), adjective, value === 1 ? 'child' : 'children'].filter(Boolean).join(' ');
+}
+
 /** Formats a duration with at most two units, such as `4 min 10 s`. */
 export function duration(ms: number): string {
   if (ms > 0 && ms < 100) return join(Math.max(1, Math.round(ms)), 'ms');

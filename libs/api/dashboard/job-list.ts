@@ -1,11 +1,24 @@
-import type { JobPageDto, ListedJobDto } from '@orchd/api';
+import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
+import { maskText } from '@orchd/api/safe-text';
 import { html, nothing, type TemplateResult } from './html.js';
 import { repeat } from 'lit-html/directives/repeat.js';
-import { linkTo, listWith, type Address } from './address.js';
+import { isNarrowed, linkTo, listWith, withJob, type Address } from './address.js';
 import { PAGE_SIZE, type PageData } from './page-data.js';
 import { errorList } from './overview.js';
-import { button, stateMark, screenReaderText, relativeTime } from './elements.js';
-import { isState, stateTimestamp, STATE_NAMES, STATES, VERB_LABELS, VERBS, type State, type Verb } from './states.js';
+import { button, jobMark, screenReaderText, relativeTime } from './elements.js';
+import {
+  isState,
+  shownCount,
+  stateTimestamp,
+  STATE_NAMES,
+  STATES,
+  VERB_LABELS,
+  VERBS,
+  verbsOf,
+  WAIT_LABELS,
+  type State,
+  type Verb,
+} from './states.js';
 import { clock, count, errorSummary, jobs, shortId, duration } from './format.js';
 
 /** The rows as the user last saw them. A refresh updates them in place, so they never move under the pointer. */
@@ -47,8 +60,8 @@ export interface Selection {
 
 export function jobList(data: PageData, rows: Rows, selection: Selection, actions: ListActions): TemplateResult {
   const { address, errors, page } = data;
-  const { state, text, cursor, queue, type } = address;
-  const isPlain = !text && !queue && !type && !cursor;
+  const { state, cursor } = address;
+  const isPlain = !isNarrowed(address) && !cursor;
   return html`<div class="page list">
     ${filters(data, rows, actions)} ${tabs(data)}
     ${
@@ -68,7 +81,11 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
 }
 
 function filters({ address, queues }: PageData, { newer }: Rows, { search, showNewer }: ListActions): TemplateResult {
-  const { queue = '', text = '', type } = address;
+  const { queue = '', text = '', type, group, parent } = address;
+  const chip = (filter: keyof Address, label: string) =>
+    html`<a class="b chip" href=${listWith(address, { [filter]: undefined })}
+      ><bdi>${label}</bdi> ✕${screenReaderText(', remove this filter')}</a
+    >`;
   const names = [...new Set([...queues.map((one) => one.queue), ...(queue ? [queue] : [])])].sort();
   const submit = (event: Event) => {
     event.preventDefault();
@@ -92,20 +109,29 @@ function filters({ address, queues }: PageData, { newer }: Rows, { search, showN
       <option value="">All queues</option>
       ${names.map((name) => html`<option .selected=${name === queue}>${name}</option>`)}
     </select>
-    ${type ? html`<a class="b" href=${listWith(address, { type: undefined })}>${type} ✕${screenReaderText(', show all types')}</a>` : nothing}
+    ${type ? chip('type', type) : nothing} ${group ? chip('group', `Group ${group}`) : nothing}
+    ${parent ? chip('parent', `Children of ${shortId(parent)}`) : nothing}
     ${newer > 0 ? button(`Show ${count(newer)}${newer === 50 ? ' or more' : ''} newer`, showNewer, 'bare') : nothing}
   </form>`;
 }
 
 function tabs({ address, stats }: PageData): TemplateResult {
-  const isCounted = !address.queue && !address.type && !address.text;
-  const tab = (state: State | undefined, label: string, value: number) =>
-    html`<a href=${listWith(address, { state, order: undefined })} aria-current=${state === address.state ? 'page' : nothing}
-      >${label} ${isCounted ? html`<b>${count(value)}</b>` : nothing}</a
+  const tab = (label: string, state?: State, waits?: 'group') =>
+    html`<a
+      href=${listWith(address, { state, waits, order: undefined })}
+      aria-current=${state === address.state && waits === address.waits ? 'page' : nothing}
+      >${label} ${isNarrowed(address) ? nothing : html`<b>${count(state ? tabCount(stats, state, waits) : stats.jobs)}</b>`}</a
     >`;
-  return html`<nav class="tabs" aria-label="State">
-    ${tab(undefined, 'All', stats.jobs)}${STATE_NAMES.map((state) => tab(state, STATES[state].label, stats[state]))}
-  </nav>`;
+  const hasParked = Boolean(stats.waiting_for_slot ?? address.waits);
+  const labelOf = (state: State) => (state === 'ready' && hasParked ? 'Waiting for a worker' : STATES[state].label);
+  const [scheduled, ...others] = STATE_NAMES.map((state) => tab(labelOf(state), state));
+  const parked = hasParked ? tab(WAIT_LABELS.group, 'delayed', 'group') : nothing;
+  return html`<nav class="tabs" aria-label="State">${tab('All')}${scheduled}${parked}${others}</nav>`;
+}
+
+function tabCount(stats: StatsDto, state: State, waits: string | undefined): number {
+  if (state !== 'delayed') return stats[state];
+  return waits ? (stats.waiting_for_slot ?? 0) : shownCount(stats, state);
 }
 
 function table(
@@ -133,16 +159,15 @@ function table(
         />
       </td>
       <td class="lead">
-        ${state === undefined ? stateMark(job.state, screenReaderText(STATES[job.state].label)) : nothing}<a
-          href=${linkTo({ ...address, job: job.id })}
-          >${job.type}</a
-        >
+        ${state === undefined ? jobMark(job, screenReaderText) : nothing}<a href=${linkTo(withJob(address, job.id))}>${job.type}</a>
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
       </td>
       <td class="x">${job.queue}</td>
       <td class="text">${gone.has(job.id) ? 'Has left this list' : summary(job, paused)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
-      <td class="n when">${relativeTime(at, now)} <small class="x">${clock(at)}</small></td>
+      <td class="n when">
+        ${state === 'delayed' && job.waits_for === 'children' ? 'after its children' : html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
+      </td>
     </tr>`;
   };
   // Scheduled jobs are sorted by when they were added, not by when they run, so their column has no sort arrow.
@@ -168,7 +193,7 @@ function table(
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>
         <th class="n x">Failed</th>
-        <th class="n when">${state === 'delayed' ? STATES.delayed.since : orderLink}</th>
+        <th class="n when">${state === 'delayed' ? STATES[address.waits ? 'ready' : 'delayed'].since : orderLink}</th>
       </tr>
     </thead>
     <tbody>
@@ -184,6 +209,8 @@ function summary(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult
     case 'dead':
       return error ?? 'Failed';
     case 'delayed':
+      if (job.waits_for === 'group') return html`Waiting for a slot in <bdi>${maskText(job.group?.key ?? '')}</bdi>`;
+      if (job.waits_for === 'children') return 'Waiting for its children';
       return error === null || job.attempts === 0 ? 'Waiting for its scheduled time' : html`Attempt ${job.attempts + 1}, after ${error}`;
     case 'ready':
       return paused.has(job.queue) ? `Waiting: ${job.queue} is paused` : 'Waiting for a free worker';
@@ -197,9 +224,15 @@ function summary(job: ListedJobDto, paused: ReadonlySet<string>): TemplateResult
 }
 
 function empty({ address, stats, badFilter }: PageData): TemplateResult {
-  const { state, text, queue, type, cursor } = address;
-  const label = isState(state) ? STATES[state].label.toLowerCase() : '';
-  const where = [queue ? `in ${queue}` : '', type ? `of type ${type}` : ''].join(' ');
+  const { state, text, queue, type, group, parent, waits, cursor } = address;
+  const label = isState(state) && !waits ? STATES[state].label.toLowerCase() : '';
+  const where = [
+    waits && 'waiting for a slot',
+    queue && `in ${queue}`,
+    type && `of type ${type}`,
+    group && 'in this group',
+    parent && 'with this parent',
+  ].join(' ');
   const title = stats.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
   const explanation = text
     ? `No ${label} job ${where} has “${text}” in its error, type or ID. Payloads are not searched.`
@@ -235,12 +268,11 @@ function selectionBar(
   actions: ListActions,
 ): TemplateResult | typeof nothing {
   if (ids.size === 0 && !isAll) return nothing;
-  const states = isState(address.state)
-    ? [address.state]
-    : [...new Set(rows.jobs.filter(({ id }) => ids.has(id)).map(({ state }) => state))];
-  const verbs = (['retry', 'run', 'cancel', 'delete'] as const).filter((verb) => states.every((state) => VERBS[state].includes(verb)));
-  const isCounted = !address.queue && !address.type && !address.text && isState(address.state);
-  const total = isCounted ? count(stats[address.state]) : '';
+  const allowed = rows.jobs.filter(({ id }) => ids.has(id)).map(verbsOf);
+  if (isAll && isState(address.state)) allowed.push(address.waits ? ['cancel'] : VERBS[address.state]);
+  const verbs = (['retry', 'run', 'cancel', 'delete'] as const).filter((verb) => allowed.every((ofJob) => ofJob.includes(verb)));
+  const isCounted = !isNarrowed(address) && isState(address.state);
+  const total = isCounted ? count(tabCount(stats, address.state, address.waits)) : '';
   const canTakeAll = !isAll && isState(address.state) && page?.next_cursor !== null && ids.size >= rows.jobs.length;
   return html`<div class="picked row">
     <b>${isAll ? `All ${total} matching jobs selected`.replace('  ', ' ') : `${count(ids.size)} selected`}</b>

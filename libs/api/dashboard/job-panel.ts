@@ -1,9 +1,15 @@
-import type { JobDto } from '@orchd/api';
+import type { JobDto, JobErrorDto } from '@orchd/api';
 import { html, nothing, type TemplateResult } from './html.js';
+import { linkTo, withJob } from './address.js';
 import { addressOf } from './api.js';
-import { bar, button, icon, stateMark } from './elements.js';
-import { VERBS, type Verb } from './states.js';
-import { clock, dateTime, fromNow, duration } from './format.js';
+import { bar, button, icon, jobMark } from './elements.js';
+import { childrenSection, relations, stepsSection } from './job-relations.js';
+import type { OpenJob, PageData } from './page-data.js';
+import { verbsOf, type Verb } from './states.js';
+import { children, clock, dateTime, fromNow, duration } from './format.js';
+
+/** A parent without a timeout is stored with one of 100 years. */
+const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
 
 export interface PanelActions {
   readonly act: (verb: Verb, job: JobDto) => void;
@@ -11,8 +17,8 @@ export interface PanelActions {
 }
 
 /** Shows one job next to the list, or the reason why it could not be loaded. */
-export function jobPanel(job: JobDto | string, back: string, now: number, actions: PanelActions): TemplateResult {
-  const close = html`<a class="b bare" href=${back} id="close">Close</a>`;
+export function jobPanel(job: OpenJob | string, { address, now }: PageData, actions: PanelActions): TemplateResult {
+  const close = html`<a class="b bare" href=${linkTo(withJob(address, undefined))} id="close">Close</a>`;
   if (typeof job === 'string')
     return html`<article class="job" aria-labelledby="job-h">
       <div class="head">
@@ -24,17 +30,19 @@ export function jobPanel(job: JobDto | string, back: string, now: number, action
   const { id, type, state, payload, result, log, progress, queue, cancel_requested: isCancelled } = job;
   return html`<article class="job" aria-labelledby="job-h">
     <div>
-      <div class="head">${stateMark(state)}${close}</div>
+      <div class="head">${jobMark(job)}${close}</div>
       <h1 id="job-h" tabindex="-1">${type}</h1>
       <p class="m"><bdi>${id}</bdi></p>
       <p>${statusSentence(job, now)}</p>
       ${isCancelled && state === 'active' ? html`<p><b>Cancellation has been requested.</b></p>` : nothing}
     </div>
     <div class="row">
-      ${VERBS[state].map((verb) => button(BUTTON_LABELS[verb], () => actions.act(verb, job), verb === 'retry' ? 'main' : ''))}
+      ${verbsOf(job).map((verb) => button(BUTTON_LABELS[verb], () => actions.act(verb, job), verb === 'retry' ? 'main' : ''))}
+      ${job.waits_for === 'children' ? button('Stop waiting…', () => actions.act('run', job)) : nothing}
       ${button('Copy as curl', () => actions.copy(asCurl(id)))}
     </div>
-    ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`} ${history(job, now)}
+    ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
+    ${childrenSection(job, address)} ${stepsSection(job, address)} ${history(job, now)}
     ${
       log.length === 0
         ? nothing
@@ -92,10 +100,17 @@ function statusSentence(job: JobDto, now: number): string {
     case 'ready':
       return `Waiting for ${duration(now - due)}${afterFailures}.`;
     case 'delayed':
+      if (job.waits_for !== undefined) return waitSentence(job, now);
       return `${failed > 0 ? `Runs again` : 'Runs'} ${fromNow(due, now)}${afterFailures}.`;
     case 'cancelled':
       return `Cancelled${finished === null ? '' : ` ${fromNow(finished, now)}`}.`;
   }
+}
+
+function waitSentence({ waits_for: waitsFor, run_at: due, child_counts: counts }: JobDto, now: number): string {
+  if (waitsFor === 'group') return `Due for ${duration(now - due)}. It runs when earlier jobs of its group free a slot.`;
+  const timeout = due - now > NO_TIMEOUT_MS ? '' : `, or ${fromNow(due, now)} at the latest`;
+  return `Runs when ${children(counts?.open ?? 0, 'open')} ${counts?.open === 1 ? 'has' : 'have'} finished${timeout}.`;
 }
 
 /** Lists the latest attempt, the recorded errors, and how often the job was requeued. */
@@ -126,7 +141,7 @@ function event(tone: string, what: string, how: string, at: string, details: Tem
   return html`<li class=${tone}>${icon(tone)}<b>${what}</b> ${how} <small>${at}</small> ${details}</li>`;
 }
 
-function errorBox({ message, place }: NonNullable<JobDto['error']>): TemplateResult {
+function errorBox({ message, place }: JobErrorDto): TemplateResult {
   const [first = '', ...rest] = message.split('\n');
   return html`<pre><bdi><b>${first}</b>${rest.length > 0 ? `\n${rest.join('\n')}` : ''}</bdi></pre>
     ${

@@ -1,9 +1,9 @@
-import type { JobDto, ListedJobDto } from '@orchd/api';
+import type { ErrorGroupDto, JobDto, ListedJobDto } from '@orchd/api';
 import { html, nothing, render, type TemplateResult } from './html.js';
-import { isSameList, linkTo, listWith, readAddress, VIEWS, type Address } from './address.js';
-import { call, clearToken, hasToken, ApiError, rememberToken } from './api.js';
+import { filtersOf, isSameList, linkTo, listWith, readAddress, VIEWS, type Address } from './address.js';
+import { call, clearToken, hasToken, ApiError, rememberToken, type Query } from './api.js';
 import { actOn, actOnAll, type Targets } from './bulk.js';
-import { ask } from './dialog.js';
+import { ask, askToCancelParent, askToStopWaiting } from './dialog.js';
 import { load, type PageData } from './page-data.js';
 import { jobList, keepRows, searching, type ListActions, type Rows, type Selection } from './job-list.js';
 import { jobPanel } from './job-panel.js';
@@ -13,7 +13,7 @@ import { button, icon } from './elements.js';
 import { schedules } from './schedules.js';
 import { signIn } from './sign-in.js';
 import type { Verb } from './states.js';
-import { findProblems, groupMatcher, type ErrorGroup } from './problems.js';
+import { findProblems, groupMatcher } from './problems.js';
 import { clock, jobs, duration } from './format.js';
 import { workers } from './workers.js';
 
@@ -119,31 +119,52 @@ async function actOnMany(verb: Verb, targets: Targets, total: number | null, que
     if (pace.resumes) await call('POST', `queues/${encodeURIComponent(queue!)}/resume`);
     onProgress(0);
     addEventListener('beforeunload', holdPage);
-    const done = await actOnAll(verb, targets, { ...pace, signal: stop.signal, onProgress }).finally(() =>
+    const outcome = await actOnAll(verb, targets, { ...pace, signal: stop.signal, onProgress }).finally(() =>
       removeEventListener('beforeunload', holdPage),
     );
-    toast(`${PAST_TENSE[verb]} ${jobs(done)}${stop.signal.aborted ? ', then stopped' : ''}`);
+    toast(`${PAST_TENSE[verb]} ${jobs(outcome.done)}${stop.signal.aborted ? ', then stopped' : ''}${stillWaiting(outcome.waiting)}`);
     selection = NONE;
     rows = null;
   });
 }
 
-async function actOnOne(verb: Verb, { id }: JobDto | ListedJobDto): Promise<void> {
-  if ((verb === 'cancel' || verb === 'delete') && (await ask(verb, 1)) === null) return;
+function stillWaiting(waiting: number): string {
+  return waiting === 0 ? '' : `. ${jobs(waiting)} must still wait for a slot or for children.`;
+}
+
+async function actOnOne(verb: Verb, job: ListedJobDto & Pick<JobDto, 'child_counts'>): Promise<void> {
+  const query = await confirmOne(verb, job);
+  if (query === null) return;
   await perform(async () => {
-    await actOn(verb, id);
-    toast(`${PAST_TENSE[verb]} 1 job`);
+    if (query.children) toast('Cancelling the job and its children…', undefined, true);
+    const { waits_for: waitsFor } = await actOn(verb, job.id, query);
+    if (waitsFor !== undefined)
+      toast(waitsFor === 'group' ? 'The job is due, and waits for a slot in its group' : 'The job waits for its children');
+    else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
   });
 }
 
-function retryGroup(group: ErrorGroup): void {
+/** Resolves with the query parameters of the action, or with null if the user declines. */
+async function confirmOne(verb: Verb, job: Pick<JobDto, 'waits_for' | 'child_counts'>): Promise<Query | null> {
+  const open = job.child_counts?.open ?? 0;
+  if (verb === 'retry') return {};
+  if (verb === 'run') {
+    if (job.waits_for !== 'children') return { keep_waiting: 'true' };
+    return (await askToStopWaiting(open)) ? {} : null;
+  }
+  if (verb === 'delete' || open === 0) return (await ask(verb, 1)) && {};
+  const choice = await askToCancelParent(open);
+  return choice && { children: choice.children ? 'true' : undefined };
+}
+
+function retryGroup(group: ErrorGroupDto): void {
   const { queue, type, error, jobs: total } = group;
   const matches = groupMatcher(group, shown?.errors.errors ?? []);
   void actOnMany('retry', { query: { state: 'dead', queue, type, text: error }, matches }, total, queue);
 }
 
 const LIST_ACTIONS: ListActions = {
-  search: (change) => go({ ...readAddress(location.hash), view: 'jobs', cursor: undefined, job: undefined, ...change }),
+  search: (change) => (location.hash = listWith(readAddress(location.hash), change)),
   select(ids, isSelected) {
     const chosen = new Set(selection.isAll ? (rows?.jobs.map(({ id }) => id) ?? []) : selection.ids);
     for (const id of ids)
@@ -166,9 +187,9 @@ const LIST_ACTIONS: ListActions = {
     draw();
   },
   act(verb) {
-    const { state, queue, type, text } = readAddress(location.hash);
+    const address = readAddress(location.hash);
     const { ids, isAll } = selection;
-    void actOnMany(verb, isAll ? { query: { state, queue, type, text } } : { ids: [...ids] }, isAll ? null : ids.size, queue);
+    void actOnMany(verb, isAll ? { query: filtersOf(address) } : { ids: [...ids] }, isAll ? null : ids.size, address.queue);
   },
 };
 
@@ -212,7 +233,7 @@ function page(): TemplateResult | typeof nothing {
 }
 
 function view(data: PageData): TemplateResult {
-  const { address, job, now } = data;
+  const { address, job } = data;
   switch (address.view) {
     case 'overview':
       return overview(data, minute, { setPaused, retry: retryGroup, readMinute });
@@ -221,10 +242,7 @@ function view(data: PageData): TemplateResult {
     case 'schedules':
       return schedules(data, (work) => void perform(work));
     case 'jobs': {
-      const panel =
-        job === null
-          ? nothing
-          : jobPanel(job, linkTo({ ...address, job: undefined }), now, { act: (verb, one) => void actOnOne(verb, one), copy });
+      const panel = job === null ? nothing : jobPanel(job, data, { act: (verb, one) => void actOnOne(verb, one), copy });
       return html`<div class="split ${job === null ? '' : 'has'}">
         ${jobList(data, rows ?? keepRows(null, data.page!), selection, LIST_ACTIONS)} ${panel}
       </div>`;

@@ -1,4 +1,4 @@
-import type { ListedJobDto } from '@orchd/api';
+import type { ErrorGroupDto, ListedJobDto } from '@orchd/api';
 import { html, nothing, type TemplateResult } from './html.js';
 import { escapeControls, maskText } from '@orchd/api/safe-text';
 import { linkTo } from './address.js';
@@ -6,13 +6,13 @@ import type { PageData } from './page-data.js';
 import { lastHour } from './charts.js';
 import { bar, button, icon, stateMark } from './elements.js';
 import { queuePicker, queueTable } from './queues.js';
-import { STATE_NAMES, STATES, type State } from './states.js';
-import { findProblems, LATE_MS, type ErrorGroup, type Problem } from './problems.js';
+import { shownCount, STATE_NAMES, STATES, waitingSince, type State } from './states.js';
+import { findProblems, LATE_MS, type Problem } from './problems.js';
 import { count, errorSummary, firstLine, duration } from './format.js';
 
 export interface OverviewActions {
   readonly setPaused: (queue: string, paused: boolean) => void;
-  readonly retry: (group: ErrorGroup) => void;
+  readonly retry: (group: ErrorGroupDto) => void;
   readonly readMinute: (minute: number | null) => void;
 }
 
@@ -54,8 +54,9 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
 }
 
 function allClear({ now, queues, stats }: PageData): TemplateResult {
-  const oldest = Math.min(...queues.map(({ oldest_at: at }) => at ?? now));
-  const waiting = oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : 'No jobs are waiting.';
+  const oldest = Math.min(...queues.map((queue) => waitingSince(queue) ?? now));
+  const idle = stats.waiting_for_slot ? '' : 'No jobs are waiting.';
+  const waiting = oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : idle;
   const isNew = stats.jobs === 0;
   return html`<div class="trouble first done">
     ${icon('done')}
@@ -89,6 +90,7 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
       ${shows === 'schedules' ? html`<a class="b" href=${linkTo({ view: 'schedules', text: type })}>Show schedules</a>` : nothing}
       ${shows === 'workers' ? html`<a class="b" href=${linkTo({ view: 'workers' })}>Show workers</a>` : nothing}
+      ${shows === 'slots' ? html`<a class="b" href=${linkTo({ view: 'jobs', state: 'delayed', waits: 'group', queue, order: 'oldest' })}>Show jobs</a>` : nothing}
       ${shows === 'waiting' ? html`<a class="b" href=${linkTo({ view: 'jobs', state: 'ready', queue, type, order: 'oldest' })}>Show jobs</a>` : nothing}
     </div>
   </div>`;
@@ -102,13 +104,17 @@ function pauseOrResume(queue: string, isPaused: boolean, isFirst: boolean, { set
 
 /** Shows the count of each state in life-cycle order, linked to its jobs. */
 function flow({ now, queues, stats, errors }: PageData): TemplateResult {
-  const waiting = queues.filter(({ paused, oldest_at: at }) => !paused && at !== null).map(({ oldest_at: at }) => now - at!);
+  const waiting = queues
+    .filter(({ paused }) => !paused)
+    .flatMap((queue) => waitingSince(queue) ?? [])
+    .map((at) => now - at);
+  const parked = stats.waiting_for_slot ?? 0;
   const oldest = Math.max(0, ...waiting);
   const died = errors.last_hour;
   const more = errors.has_more && died === errors.looked_at ? '+' : '';
   const notes: Partial<Record<State, TemplateResult>> = {
     ready: html`<small class=${oldest > LATE_MS ? 'late' : ''}
-      >${waiting.length > 0 ? `oldest ${duration(oldest)}` : 'none overdue'}</small
+      >${[waiting.length > 0 && `oldest ${duration(oldest)}`, parked > 0 && `${count(parked)}\u00a0for\u00a0a\u00a0slot`].filter(Boolean).join(', ') || 'none overdue'}</small
     >`,
     active: html`<small>${stats.workers.busy} of ${stats.workers.configured} workers busy</small>`,
     done: html`<small>recently finished</small>`,
@@ -117,9 +123,11 @@ function flow({ now, queues, stats, errors }: PageData): TemplateResult {
     >`,
     delayed: html`<small>due later</small>`,
   };
+  const listOf = (state: State) =>
+    linkTo(state === 'ready' && parked > stats.ready ? { view: 'jobs', state: 'delayed', waits: 'group' } : { view: 'jobs', state });
   const cell = (state: State) =>
     html`<li class=${STATES[state].tone}>
-      <a href=${linkTo({ view: 'jobs', state })}>${stateMark(state)}<b>${count(stats[state])}</b>${notes[state] ?? nothing}</a>
+      <a href=${listOf(state)}>${stateMark(state)}<b>${count(shownCount(stats, state))}</b>${notes[state] ?? nothing}</a>
     </li>`;
   return html`<ul class="flow" aria-label="Jobs by state">
     ${STATE_NAMES.filter((state) => state !== 'cancelled').map(cell)}
@@ -135,7 +143,7 @@ function running({ id, type, progress, started_at: started }: ListedJobDto, now:
 }
 
 /** Lists the errors of dead jobs, grouped by cause, most frequent first. */
-export function errorList(groups: readonly ErrorGroup[]): TemplateResult {
+export function errorList(groups: readonly ErrorGroupDto[]): TemplateResult {
   const largest = Math.max(1, ...groups.map((group) => group.jobs));
   if (groups.length === 0) return html`<p><small>There are no dead jobs.</small></p>`;
   return html`<ul class="why">
@@ -151,7 +159,7 @@ export function errorList(groups: readonly ErrorGroup[]): TemplateResult {
   </ul>`;
 }
 
-export function linkToGroup({ queue, type, error }: ErrorGroup): string {
+export function linkToGroup({ queue, type, error }: ErrorGroupDto): string {
   // In a search, `…` matches anything. It keeps credentials and invisible characters out of the URL and the search field.
   return linkTo({ view: 'jobs', state: 'dead', queue, type, text: escapeControls(maskText(firstLine(error), '…'), () => '…') });
 }

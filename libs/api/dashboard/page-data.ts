@@ -6,11 +6,12 @@ import type {
   ListedJobDto,
   ListedScheduleDto,
   ErrorsDto,
+  SavedPageDto,
   SchedulesDto,
   StatsDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
-import type { Address } from './address.js';
+import { filtersOf, type Address } from './address.js';
 import { call, ApiError } from './api.js';
 import { mergeActivity } from './activity.js';
 import { isMergedCursor, newestFirst } from './job-order.js';
@@ -21,6 +22,7 @@ export const PAGE_SIZE = 50;
 const MAX_ACTIVE = 1000;
 const MAX_ERRORS = 20;
 const STEP_MS = 200;
+const SAVED_PAGE_SIZE = 10;
 
 /** Everything that a view shows, loaded together. */
 export interface PageData extends AllQueuesDto {
@@ -43,7 +45,14 @@ export interface PageData extends AllQueuesDto {
   readonly schedules: SchedulesDto | null;
   readonly overdue: readonly ListedScheduleDto[];
   /** The open job with its credentials masked, or the reason why it could not be loaded. */
-  readonly job: JobDto | string | null;
+  readonly job: OpenJob | string | null;
+}
+
+export type SavedKind = 'steps' | 'open' | 'outcomes';
+
+/** A job with one page each of its steps, open children and finished children. */
+export interface OpenJob extends JobDto {
+  readonly saved: Readonly<Record<SavedKind, SavedPageDto>>;
 }
 
 /**
@@ -57,7 +66,7 @@ export async function load(address: Address, known: PageData | null, shouldConti
     view === 'overview' || view === 'workers' ? call<JobPageDto>('GET', 'jobs', { state: 'active', limit: MAX_ACTIVE }) : null,
     view === 'jobs' ? findJobs(address, shouldContinue).catch(badFilter) : { page: null, searchedMs: 0 },
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules', { text }) : null,
-    job ? call<JobDto>('GET', `jobs/${encodeURIComponent(job)}`).then(maskJob, missingJobReason) : null,
+    job ? loadJob(job, address).catch(missingJobReason) : null,
   ]);
   const longestFirst = (active?.jobs ?? []).toSorted((a, b) => (a.started_at ?? 0) - (b.started_at ?? 0));
   return {
@@ -73,13 +82,26 @@ export async function load(address: Address, known: PageData | null, shouldConti
   };
 }
 
-async function findJobs(
-  { state, queue, type, text, order = isFinal(state) ? 'ended' : 'newest', cursor }: Address,
-  shouldContinue: () => boolean,
-) {
+async function loadJob(id: string, address: Address): Promise<OpenJob> {
+  const path = `jobs/${encodeURIComponent(id)}`;
+  const job = await call<JobDto>('GET', path);
+  const none: SavedPageDto = { values: [], next_cursor: null };
+  // A storage without steps rejects the request, and the job must still be shown.
+  const page = (of: SavedKind) =>
+    call<SavedPageDto>('GET', `${path}/saved`, { of, cursor: address[of], limit: SAVED_PAGE_SIZE }).catch((error: unknown) => {
+      if (error instanceof ApiError && error.status === 400) return none;
+      throw error;
+    });
+  const isParent = job.child_counts !== undefined;
+  const [steps, open, outcomes] = await Promise.all([page('steps'), isParent ? page('open') : none, isParent ? page('outcomes') : none]);
+  return { ...maskJob(job), saved: { steps, open, outcomes } };
+}
+
+async function findJobs(address: Address, shouldContinue: () => boolean) {
+  const { state, text, order = isFinal(state) ? 'ended' : 'newest', cursor } = address;
   let firstResponseAt: number | undefined;
   const fetchPage = async (from: string | undefined, limit = PAGE_SIZE) => {
-    const page = await call<JobPageDto>('GET', 'jobs', { state, queue, type, text, order, cursor: from, limit, patience_ms: STEP_MS });
+    const page = await call<JobPageDto>('GET', 'jobs', { ...filtersOf(address), order, cursor: from, limit, patience_ms: STEP_MS });
     firstResponseAt ??= performance.now();
     return page;
   };

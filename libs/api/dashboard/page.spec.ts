@@ -1,12 +1,12 @@
 import { expect, it } from '@jest/globals';
-import type { ActivityDto, ListedJobDto, QueueDto } from '@orchd/api';
+import type { ActivityDto, ErrorGroupDto, ListedJobDto, QueueDto } from '@orchd/api';
 import { mergeActivity } from './activity.js';
 import { linkTo, listWith, readAddress } from './address.js';
 import { findFailureStart } from './charts.js';
 import { keepRows } from './job-list.js';
 import { newestFirst, type FetchPage } from './job-order.js';
 import { failureTitle } from './job-panel.js';
-import { findProblems, groupMatcher, type ErrorGroup, type Facts } from './problems.js';
+import { findProblems, groupMatcher, type Facts } from './problems.js';
 import { fromNow, duration } from './format.js';
 
 const MIN = 60_000;
@@ -41,7 +41,7 @@ it('keeps every filter in the URL, and supports links that predate views', () =>
 });
 
 const queue = (change: Partial<QueueDto>): QueueDto => ({ queue: 'mail', paused: false, ready: 0, active: 0, oldest_at: null, ...change });
-const group = (change: Partial<ErrorGroup>): ErrorGroup => {
+const group = (change: Partial<ErrorGroupDto>): ErrorGroupDto => {
   return {
     error: 'SMTP 535',
     queue: 'mail',
@@ -55,7 +55,7 @@ const group = (change: Partial<ErrorGroup>): ErrorGroup => {
 };
 const facts = (change: {
   queues?: QueueDto[];
-  errors?: ErrorGroup[];
+  errors?: ErrorGroupDto[];
   healthy?: number;
   writable?: boolean;
   unserved?: unknown[];
@@ -68,6 +68,13 @@ const facts = (change: {
 it('finds no problem in old dead jobs, short waits and paused queues without jobs', () => {
   const queues = [queue({ ready: 9, oldest_at: NOW - 5000 }), queue({ queue: 'off', paused: true })];
   expect(findProblems(facts({ queues, errors: [group({ last_hour: 0 })] }))).toEqual([]);
+});
+
+it('reports jobs that wait long for a slot, even if no job is ready', () => {
+  const parked = (change: Partial<QueueDto>) => findProblems(facts({ queues: [queue({ waiting_for_slot: 40, ...change })] }));
+  expect(parked({ oldest_slot_wait_at: NOW - 5000 })).toEqual([]);
+  expect(parked({ oldest_slot_wait_at: NOW - 5 * MIN })).toMatchObject([{ title: 'Groups in mail are falling behind', shows: 'slots' }]);
+  expect(parked({ paused: true, ready: 2 })).toMatchObject([{ title: 'mail is paused', text: '42 jobs are waiting.' }]);
 });
 
 it('lists the worst problem first', () => {

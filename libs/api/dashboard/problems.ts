@@ -1,17 +1,16 @@
-import type { ErrorsDto, ListedScheduleDto, QueueDto, StatsDto, UnservedJobsDto } from '@orchd/api';
+import type { ErrorGroupDto, ErrorsDto, ListedScheduleDto, QueueDto, StatsDto, UnservedJobsDto } from '@orchd/api';
 import { clockMinute, count, firstLine, jobs, duration } from './format.js';
+import { waitingSince } from './states.js';
 
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
 const MAX_ERRORS = 3;
 
-export type ErrorGroup = ErrorsDto['errors'][number];
-
 /** The API groups errors by this many characters of their first line. */
 const ERROR_LENGTH = 300;
 
 /** Returns a predicate that matches the errors of a group. A text search is not enough, because `code 1` also finds `code 10`. */
-export function groupMatcher({ queue, type, error }: ErrorGroup, all: readonly ErrorGroup[]): (message: string) => boolean {
+export function groupMatcher({ queue, type, error }: ErrorGroupDto, all: readonly ErrorGroupDto[]): (message: string) => boolean {
   const fixedLength = (pattern: string): number => pattern.replaceAll('…', '').length;
   const narrower = all.filter((one) => one.queue === queue && one.type === type && fixedLength(one.error) > fixedLength(error));
   return (message) => {
@@ -46,9 +45,9 @@ export interface Problem {
   readonly type?: string;
   readonly isPaused?: boolean;
   /** The dead jobs that this is about. */
-  readonly group?: ErrorGroup;
+  readonly group?: ErrorGroupDto;
   /** The view that has more details. */
-  readonly shows?: 'waiting' | 'workers' | 'schedules';
+  readonly shows?: 'waiting' | 'slots' | 'workers' | 'schedules';
 }
 
 export interface Facts {
@@ -85,22 +84,43 @@ export function findProblems({ now, stats, queues, errors, overdue }: Facts): Pr
   }
   found.push(...unserved.map(unservedJobs));
   if (overdue.length > 0) found.push(overdueSchedules(overdue, now));
-  for (const { queue, ready, active, paused: isPaused, oldest_at: oldest } of queues) {
-    const waited = oldest === null ? 0 : now - oldest;
-    if (isPaused && ready > 0) {
-      const text = `${jobs(ready)} ${ready === 1 ? 'is' : 'are'} waiting${waited > LATE_MS ? `, the oldest for ${duration(waited)}` : ''}.`;
-      found.push({ tone: 'paused', title: `${queue} is paused`, text, queue, isPaused });
-    } else if (!isPaused && waited > LATE_MS && !unserved.some((one) => one.queue === queue)) {
-      found.push({
-        tone: 'waiting',
-        title: `${queue} is falling behind`,
-        text: `${jobs(ready)} ${ready === 1 ? 'is' : 'are'} waiting, the oldest for ${duration(waited)}.${active === 0 ? ' None is running. Check that a process has their handler and workers for this queue.' : ''}`,
-        queue,
-        shows: 'waiting',
-      });
-    }
+  for (const queue of queues) {
+    const problem = queue.paused ? pausedQueue(queue, now) : (fallingBehind(queue, now) ?? heldByGroups(queue, now));
+    if (problem && (queue.paused || !unserved.some((one) => one.queue === queue.queue))) found.push(problem);
   }
   return found;
+}
+
+function areWaiting(waiting: number): string {
+  return `${jobs(waiting)} ${waiting === 1 ? 'is' : 'are'} waiting`;
+}
+
+function pausedQueue(counts: QueueDto, now: number): Problem | null {
+  const { queue, ready, waiting_for_slot: parked = 0 } = counts;
+  if (ready + parked === 0) return null;
+  const waited = now - (waitingSince(counts) ?? now);
+  const text = `${areWaiting(ready + parked)}${waited > LATE_MS ? `, the oldest for ${duration(waited)}` : ''}.`;
+  return { tone: 'paused', title: `${queue} is paused`, text, queue, isPaused: true };
+}
+
+function fallingBehind({ queue, ready, active, oldest_at: oldest, waiting_for_slot: parked }: QueueDto, now: number): Problem | null {
+  if (oldest === null || now - oldest <= LATE_MS) return null;
+  const sentences = [
+    `${areWaiting(ready)}, the oldest for ${duration(now - oldest)}.`,
+    parked && `Another ${areWaiting(parked)} for a slot in a group.`,
+    active === 0 && 'None is running. Check that a process has their handler and workers for this queue.',
+  ];
+  return { tone: 'waiting', title: `${queue} is falling behind`, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
+}
+
+function heldByGroups({ queue, active, waiting_for_slot: parked, oldest_slot_wait_at: oldest }: QueueDto, now: number): Problem | null {
+  if (!parked || oldest === undefined || now - oldest <= LATE_MS) return null;
+  const advice =
+    active === 0
+      ? 'No job is running. A job that waits for a retry blocks a group with a limit of 1, so run it now or cancel it.'
+      : 'Their groups are at their limits, so more workers will not help.';
+  const text = `${areWaiting(parked)} for a slot, the oldest for ${duration(now - oldest)}. ${advice}`;
+  return { tone: 'waiting', title: `Groups in ${queue} are falling behind`, text, queue, shows: 'slots' };
 }
 
 const REASONS: Readonly<Record<UnservedJobsDto['reason'], string>> = {
@@ -122,7 +142,7 @@ function overdueSchedules(overdue: Facts['overdue'], now: number): Problem {
   return { tone: 'waiting', title, text, type: overdue.every((one) => one.type === type) ? type : undefined, shows: 'schedules' };
 }
 
-function dying(group: ErrorGroup, isPaused: boolean, now: number): Problem {
+function dying(group: ErrorGroupDto, isPaused: boolean, now: number): Problem {
   const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
   const isOngoing = now - last < 60_000;
   const took = last - first;

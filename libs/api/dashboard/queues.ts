@@ -2,7 +2,7 @@ import { html, nothing, type TemplateResult } from './html.js';
 import { linkTo } from './address.js';
 import type { PageData } from './page-data.js';
 import { mark, pauseButton, screenReaderText, type Content } from './elements.js';
-import { STATE_NAMES, type State } from './states.js';
+import { shownCount, STATE_NAMES, waitingSince, type State } from './states.js';
 import { LATE_MS } from './problems.js';
 import { count, duration } from './format.js';
 
@@ -25,7 +25,7 @@ export function queuePicker({ queues, address }: PageData): Content {
 
 export function queueTable(data: PageData, setPaused: SetPaused): TemplateResult {
   const { queues } = data;
-  const work = ({ ready, active, dead }: Queue) => ready + active + dead;
+  const work = (queue: Queue) => shownCount(queue, 'ready') + queue.active + queue.dead;
   const shown =
     queues.length <= MAX_QUEUES
       ? queues
@@ -56,10 +56,12 @@ export function queueTable(data: PageData, setPaused: SetPaused): TemplateResult
 }
 
 function row(counts: Queue, { now, partial, errors }: PageData, setPaused: SetPaused): TemplateResult {
-  const { queue, paused, oldest_at: at } = counts;
+  const { queue, paused, waiting_for_slot: parked } = counts;
+  const at = waitingSince(counts);
   const number = (state: State) => {
-    const text = count(counts[state]) + (partial.includes(state) ? '+' : '');
-    return counts[state] === 0 ? html`<small>${text}</small>` : text;
+    const value = shownCount(counts, state);
+    const text = count(value) + (partial.includes(state) ? '+' : '');
+    return value === 0 ? html`<small>${text}</small>` : text;
   };
   const isEmpty = STATE_NAMES.every((state) => counts[state] === 0);
   const isDying = errors.errors.some((group) => group.queue === queue && group.last_hour > 0);
@@ -68,7 +70,9 @@ function row(counts: Queue, { now, partial, errors }: PageData, setPaused: SetPa
       <a href=${linkTo({ view: 'jobs', queue })}>${queue}</a> ${paused ? mark('paused', 'Paused') : nothing}
       ${paused && isEmpty ? html`<br /><small>This queue has no jobs. Check its name.</small>` : nothing}
     </th>
-    <td class="n">${number('ready')}</td>
+    <td class="n">
+      ${number('ready')}${parked ? html`<br /><a href=${linkTo({ view: 'jobs', state: 'delayed', waits: 'group', queue })}><small>${count(parked)} for a slot</small></a>` : nothing}
+    </td>
     <td class="n ${at !== null && now - at > LATE_MS && !paused ? 'late' : ''}">
       ${at === null ? html`<small>–</small>` : duration(now - at)}
     </td>

@@ -1,4 +1,4 @@
-import type { ScheduleDto } from '@orchd/api';
+import type { ScheduleDto, ScheduleRequestDto, ScheduleTimingDto } from '@orchd/api';
 import { escapeControls } from '@orchd/api/safe-text';
 import { ApiError } from './api.js';
 
@@ -27,20 +27,20 @@ function interval(ms: number): string {
 }
 
 /** One field accepts both a cron expression and an interval, because no cron expression looks like `10m`. */
-export function timingOf({ when, time_zone: zone }: Draft): object {
+export function timingOf({ when, time_zone: zone }: Draft): ScheduleTimingDto {
   const [, number, unit = ''] = /^(?:every )?(\d+(?:\.\d+)?) ?(ms|s|min|m|h|d)$/.exec(when.toLowerCase()) ?? [];
   return number === undefined ? { cron: when, time_zone: zone || undefined } : { every_ms: Math.round(Number(number) * UNITS[unit]!) };
 }
 
 /** Builds the body of `PUT /schedules/:name`. Throws an {@link ApiError} if the payload is not valid JSON. */
-export function requestOf(draft: Draft, before: ScheduleDto | null): object {
+export function requestOf(draft: Draft, before: ScheduleDto | null): ScheduleRequestDto {
   const { type, queue, payload, missed } = draft;
   return {
     type,
     queue: queue || undefined,
     payload: parsed(payload),
     meta: before?.meta,
-    missed: Number(missed) || missed,
+    missed: missed === 'one' || missed === 'none' ? missed : Number(missed),
     if_version: before?.version ?? 0,
     ...timingOf(draft),
   };

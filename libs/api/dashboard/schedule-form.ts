@@ -1,4 +1,4 @@
-import type { ScheduleDto } from '@orchd/api';
+import type { NextRunsDto, ScheduleDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import { html, nothing, render, type TemplateResult } from './html.js';
 import { call, ApiError } from './api.js';
@@ -82,7 +82,7 @@ class ScheduleForm {
     let runs: readonly number[] = [];
     let problems: Partial<Draft> = {};
     try {
-      if (this.#draft.when) runs = (await call<ScheduleDto>('POST', 'schedules/preview', {}, timingOf(this.#draft))).next_runs;
+      if (this.#draft.when) runs = (await call<NextRunsDto>('POST', 'schedules/preview', {}, timingOf(this.#draft))).next_runs;
     } catch (error) {
       if (error instanceof ApiError) problems = problemsOf(error);
     }

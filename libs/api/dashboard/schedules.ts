@@ -1,4 +1,4 @@
-import type { ListedScheduleDto as Schedule, ScheduleDto } from '@orchd/api';
+import type { AcceptedJobDto, ListedScheduleDto as Schedule, ScheduleDto, ScheduleRunDto } from '@orchd/api';
 import { linkTo } from './address.js';
 import { call } from './api.js';
 import { button, mark, pauseButton, relativeTime, screenReaderText, stateMark, type Content } from './elements.js';
@@ -13,7 +13,6 @@ const MAX_SHOWN = 200;
 
 /** Runs an action, reports its failure and refreshes the page. */
 type Perform = (work: () => Promise<void>) => void;
-type Run = NonNullable<Schedule['recent_runs']>[number];
 
 /** Schedules are sorted by name, so no row moves under the pointer when its schedule runs. */
 export function schedules(data: PageData, perform: Perform): TemplateResult {
@@ -87,7 +86,7 @@ function rows(schedule: Schedule, { now, queues }: PageData, perform: Perform): 
 function recentRuns({ type, recent_runs: runs }: Schedule, now: number): Content {
   const [latest, ...earlier] = runs ?? [];
   if (latest === undefined) return html`<small>${runs ? 'No runs yet' : '–'}</small>`;
-  const show = (run: Run, isLatest: boolean): TemplateResult => {
+  const show = (run: ScheduleRunDto, isLatest: boolean): TemplateResult => {
     const { at, state, job_id: job } = run;
     const hasJob = state !== 'skipped' && state !== 'deleted';
     const label = hasJob ? STATES[state].label : state === 'skipped' ? 'Skipped' : 'Job deleted';
@@ -110,7 +109,7 @@ function nextRun({ paused, overdue, next_at: at }: Schedule, now: number): Conte
 function actions({ name, source, type, paused }: Schedule, perform: Perform): TemplateResult {
   const path = schedulePath(name);
   const run = async () => {
-    const { id } = await call<{ id: string }>('POST', `${path}/run`);
+    const { id } = await call<AcceptedJobDto>('POST', `${path}/run`);
     toast(`Enqueued a job for ${name}`, { label: 'Show', run: () => (location.hash = linkTo({ view: 'jobs', type, job: id })) });
   };
   const setPaused = (_: string, pause: boolean) =>

@@ -1,4 +1,4 @@
-import type { JobDto } from '@orchd/api';
+import type { JobDto, ListedJobDto, QueueDto } from '@orchd/api';
 
 export type State = JobDto['state'];
 
@@ -34,8 +34,29 @@ export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   cancelled: ['delete'],
 };
 
-/** Returns when the job entered its state or, for a delayed job, when it will run. */
-export function stateTimestamp(job: Pick<JobDto, 'state' | 'run_at' | 'started_at' | 'finished_at' | 'created_at'>, now: number): number {
+/** "Run now" would do nothing for a job that waits for a slot. A parent's wait is only stopped from its own panel. */
+export function verbsOf({ state, waits_for: waitsFor }: Pick<ListedJobDto, 'state' | 'waits_for'>): readonly Verb[] {
+  return waitsFor === undefined ? VERBS[state] : ['cancel'];
+}
+
+export const WAIT_LABELS = { group: 'Waiting for a slot', children: 'Waiting for children' } as const;
+
+/** The API counts jobs that wait for a slot as delayed. They are already due, so the page counts them as waiting. */
+export function shownCount(counts: Readonly<Record<State, number>> & Pick<QueueDto, 'waiting_for_slot'>, state: State): number {
+  const parked = counts.waiting_for_slot ?? 0;
+  if (state === 'delayed') return Math.max(0, counts.delayed - parked);
+  return state === 'ready' ? counts.ready + parked : counts[state];
+}
+
+/** Returns since when the oldest job of a queue has been waiting for a worker or a slot. */
+export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: QueueDto): number | null {
+  return parked === undefined ? ready : Math.min(parked, ready ?? parked);
+}
+
+/** Returns when the job entered its state or, for a scheduled job, when it will run. */
+export function stateTimestamp(job: ListedJobDto, now: number): number {
+  // A waiting parent's run_at is its timeout.
+  if (job.waits_for === 'children') return job.started_at ?? job.created_at;
   if (job.state === 'delayed') return job.run_at;
   // After "run now", a ready job's run_at can still be in the future.
   if (job.state === 'ready') return Math.min(job.run_at, now);
