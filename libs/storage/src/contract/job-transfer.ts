@@ -10,7 +10,10 @@ export interface MovedJob extends JobRecord {
   readonly delayMs: number | null;
   /** How long ago the job finished, by the clock of its storage (R16). */
   readonly finishedForMs: number | null;
-  /** The `createdAt` of the job's parent, which distinguishes the parent from a later job with the same id. Absent if there is no parent. */
+  /**
+   * The `createdAt` of the job's parent, which distinguishes the parent from a later job with the same id. It is 0 if the parent has been
+   * deleted, and absent if the job is not a child.
+   */
   readonly parentCreatedAt?: number;
   /** The job's steps (their `state` is null) and the outcomes of its children. Absent if there are none. */
   readonly saved?: readonly SavedValue[];

@@ -57,7 +57,8 @@ function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
     fingerprint: keys?.fingerprint ?? null,
     delayMs: timer === null || timer.isInstant ? null : timer.delayMs,
     finishedForMs: detail?.finishedAt == null ? null : now.mono - detail.finishedMono,
-    parentCreatedAt: keys?.parentLink?.createdAt,
+    // A job that has reused the id of a deleted parent can have been created in the same millisecond, and must not adopt its children.
+    parentCreatedAt: keys?.parentLink?.isDeleted ? 0 : keys?.parentLink?.createdAt,
     saved: values.length === 0 ? undefined : values.map(({ value }) => ({ ...value })),
   } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord>, unknown>;
   return { ...entry.toRecord(), ...required, ...(parentCreatedAt !== undefined && { parentCreatedAt }), ...(saved && { saved }) };
