@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { typeErrors } from './harness/type-check.js';
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, '..', file), 'utf8');
@@ -50,5 +50,37 @@ describe('the examples in the docs', () => {
   it('compile, each as a separate file', () => {
     expect(modules.length).toBeGreaterThanOrEqual(documents.length);
     expect(typeErrors(...modules)).toEqual([]);
+  });
+});
+
+describe('the links between pages', () => {
+  const skipped = /(^|\/)(node_modules|dist|reports|coverage|\.git)$|^docs\/api$/;
+  const pagesIn = (dir: string): string[] =>
+    readdirSync(join(import.meta.dirname, '..', dir), { withFileTypes: true }).flatMap((entry) => {
+      const path = join(dir, entry.name);
+      if (entry.isDirectory()) return skipped.test(path) ? [] : pagesIn(path);
+      return path.endsWith('.md') ? [path] : [];
+    });
+  const prose = (page: string) => read(page).replace(/^```.*?^```$/gms, '');
+  const anchors = (page: string) =>
+    Array.from(prose(page).matchAll(/^#+ (.*)$/gm), ([, title]) =>
+      title!
+        .toLowerCase()
+        .replace(/[^\w -]/g, '')
+        .replaceAll(' ', '-'),
+    );
+
+  it('lead to files and headings that exist', () => {
+    const links = pagesIn('.').flatMap((page) =>
+      Array.from(prose(page).matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g), ([, file, anchor]) => ({
+        page,
+        target: file === '' ? page : join(dirname(page), file!),
+        anchor,
+      })),
+    );
+    expect(links.length).toBeGreaterThan(100);
+    const exists = (target: string) => existsSync(join(import.meta.dirname, '..', target));
+    const broken = links.filter(({ target, anchor }) => !exists(target) || (anchor !== undefined && !anchors(target).includes(anchor)));
+    expect(broken).toEqual([]);
   });
 });

@@ -1,13 +1,13 @@
-// npm run bench -- composition [--quick] [--repeats N] [--only groups,fairness,children,many-children,steps]: measures groups, children and
-// steps on every storage. Every measurement runs in its own process.
-import { children, fairness, groups, manyChildren, steps } from './composition/parts.mjs';
+// npm run bench -- composition [--quick] [--repeats N] [--only groups,short-backlog,fairness,children,many-children,steps]: measures
+// groups, children and steps on every storage. Every measurement runs in its own process.
+import { children, fairness, groups, manyChildren, shortBacklog, steps } from './composition/parts.mjs';
 import { startStorages } from './composition/storages.mjs';
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
 
-const PARTS = { groups, fairness, children, 'many-children': manyChildren, steps };
+const PARTS = { groups, 'short-backlog': shortBacklog, fairness, children, 'many-children': manyChildren, steps };
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();

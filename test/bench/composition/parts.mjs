@@ -45,6 +45,21 @@ export async function groups({ repeats, quick, measure, progress }) {
   };
 }
 
+/** pg-boss slows down as its backlog grows, so the comparison is repeated with a short one. */
+export async function shortBacklog({ repeats, measure, progress }) {
+  const args = { jobs: 10_000, groups: 1000, runMs: 3000 };
+  const variant = (measurement) => () => measure('PostgreSQL', measurement, args);
+  const runs = await inTurn(repeats, { orchd: variant('groupRate'), 'pg-boss': variant('pgBossGroupRate') }, progress);
+  return {
+    title: 'Groups on PostgreSQL with a short backlog',
+    about: 'The same measurement, with only 10,000 waiting jobs in 1,000 groups.',
+    columns: ['', 'jobs/s'],
+    rows: Object.entries(runs).map(([name, rates]) => [name, shown(median(rates), 0)]),
+    figures: [figure('orchd / pg-boss', ratio(runs.orchd, runs['pg-boss']))],
+    runs,
+  };
+}
+
 export async function fairness({ quick, measure, progress }) {
   const jobs = quick ? 10_000 : 1_000_000;
   const runs = await onEachStorage(progress, 'fairness', (storage) => measure(storage, 'smallGroupDelay', { jobs }));
