@@ -20,17 +20,25 @@ const QUICK_E2E = [
   'two-services',
 ];
 
-/** The unit specs that `npm test` leaves to the long suite. Most of them crash servers and wait for real timeouts. */
+/** The unit specs that `npm test` leaves to the long suite. They crash servers, wait for real timeouts or repeat the conformance kit. */
 const LONG_UNIT = [
+  'kit-goes-red',
+  'kit-stays-green',
+  'postgres-hosted',
   'postgres-outage',
   'postgres-pooler',
   'redis-aof',
   'redis-clients',
   'redis-cluster',
+  'redis-damage',
   'redis-hygiene',
   'redis-oldest-client',
   'redis-outage',
   'redis-sentinel',
+  'sandboxes',
+  'schema-upgrade',
+  'small-segments',
+  'src/migration',
   'sqlite.adapter',
   'wal/log/faults',
   'wal/log/power-cut',

@@ -2,7 +2,7 @@
 import Sequencer from '@jest/test-sequencer';
 
 const SLOW =
-  /(\.adapter|simulation|kill9|kill-while-cleaning|dashboard|exactly-once|rolling-deploy|-outage|-pooler|-cluster|-sentinel)\.(e2e-)?spec\.ts$/;
+  /(\.adapter|small-segments|simulation|kill9|kill-while-cleaning|dashboard|exactly-once|rolling-deploy|-outage|-pooler|-cluster|-sentinel)\.(e2e-)?spec\.ts$/;
 
 export default class SlowFirstSequencer extends Sequencer {
   sort(tests) {

@@ -4,8 +4,6 @@ import { settled } from './log/log.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 
 describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture() });
-describeStorageAdapter('WalStorageAdapter with segments of 4 KiB', { create: () => new WalFixture({ segmentBytes: 4096 }) });
-describeStorageAdapter('WalStorageAdapter with fsync never', { create: () => new WalFixture({ fsync: 'never', segmentBytes: 4096 }) });
 
 it('aborts its replay when it is closed, and loses nothing', async () => {
   const fixture = new WalFixture({ segmentBytes: 4096 });
