@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import type { AcceptedBatchDto, AcceptedJobDto, AllQueuesDto, ErrorDto, JobDto, JobPageDto, SavedPageDto } from '@orchd/api';
+import type { AcceptedBatchDto, AcceptedJobDto, AllQueuesDto, ErrorDto, JobDto, JobPageDto, SavedPageDto } from 'orchd/api';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describePostgres, PostgresServer } from '../libs/storage/src/adapters/postgres/postgres-server.fixture.js';

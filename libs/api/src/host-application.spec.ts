@@ -39,7 +39,7 @@ describe.each([
   it('is not affected by global pipes, or by interceptors that cache, wrap or replace errors', async () => {
     let cached: unknown;
     const cache: NestInterceptor = {
-      intercept: (_context, next) => (cached ? of(cached) : next.handle().pipe(tap((value) => (cached = value)))),
+      intercept: (_context, next) => (cached ? of(cached) : next.handle().pipe(tap((value: unknown) => (cached = value)))),
     };
     const wrap: NestInterceptor = {
       intercept: (_context, next) =>

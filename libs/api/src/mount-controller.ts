@@ -15,8 +15,9 @@ export function mountController(controller: Type, options: OrchdApiOptions): Typ
   if (!isAccessChecked(options)) UseInterceptors(DirectReplyInterceptor)(mounted);
 
   for (const [name, original] of Object.entries(Object.getOwnPropertyDescriptors(controller.prototype as Record<string, Handler>))) {
-    if (original.value === undefined || !Reflect.hasMetadata('method', original.value)) continue;
-    let descriptor: PropertyDescriptor = { ...original, value: copyHandler(original.value) };
+    const handler = original.value as Handler | undefined;
+    if (handler === undefined || !Reflect.hasMetadata('method', handler)) continue;
+    let descriptor: PropertyDescriptor = { ...original, value: copyHandler(handler) };
     for (const decorate of options.decorators ?? []) descriptor = decorate(mounted.prototype, name, descriptor) ?? descriptor;
     Object.defineProperty(mounted.prototype, name, descriptor);
   }
