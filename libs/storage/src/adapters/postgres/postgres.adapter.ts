@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { hasCode, isExtendedSchedule, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
-import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, Durability, EnqueueOutcome } from '../../contract/index.js';
+import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome } from '../../contract/index.js';
 import type { ExtendOutcome, ExtendRequest, ImportOutcome, JobCounts, JobError, JobImporter, JobPage } from '../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJob, NackDisposition, PrunePolicy } from '../../contract/index.js';
 import type { QueueCounts, QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery } from '../../contract/index.js';
@@ -55,7 +55,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #notifier: JobNotifier | null = null;
   #broadcaster!: Broadcaster;
   #reconciler!: Reconciler;
-  #durability: Durability = 'unknown';
+  /** It is kept, because building it for each job would take a fifth of a worker's CPU time. */
+  #capabilities: StorageCapabilities = { ...CAPABILITIES, durability: 'unknown', records: true };
 
   /** Throws `invalid_argument` for a bad option. It does not connect until `open()` is called. */
   constructor(options: PostgresStorageOptions = {}) {
@@ -72,7 +73,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   get capabilities(): StorageCapabilities {
-    return { ...CAPABILITIES, durability: this.#durability, records: this.#schema.has(RECORD_TABLE) };
+    return this.#capabilities;
   }
 
   health(): StorageHealth {
@@ -95,7 +96,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const { durability, sharesSessions } = server;
     await this.#schema.open(server);
     if (sharesSessions && notify) this.#warn('a pooler in transaction mode does not forward notifications, so workers poll for jobs', {});
-    this.#durability = durability;
+    this.#capabilities = { ...CAPABILITIES, durability, records: this.#schema.has(RECORD_TABLE) };
     this.#connections = new PostgresConnections({
       ...this.#options,
       sharesSessions,

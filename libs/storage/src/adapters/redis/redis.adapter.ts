@@ -65,6 +65,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #counts: LastKnown<JobCounts>;
   readonly #queues: LastKnown<QueueCounts[]>;
   readonly #backlog: LastKnown<Backlog[]>;
+  /** It is kept, because the worker pool reads it for each job. */
+  #capabilities: StorageCapabilities = { kind: 'redis', durability: 'unknown', shared: true, persistent: true, ...FEATURES };
 
   constructor(options: RedisStorageOptions = {}) {
     super();
@@ -145,7 +147,9 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   get capabilities(): StorageCapabilities {
-    return { kind: 'redis', durability: this.#connections.durability, shared: true, persistent: true, ...FEATURES };
+    const { durability } = this.#connections;
+    if (durability !== this.#capabilities.durability) this.#capabilities = { ...this.#capabilities, durability };
+    return this.#capabilities;
   }
 
   health(): StorageHealth {
