@@ -17,6 +17,10 @@ const NAMED_FIELDS = new Set<string>([...NAMED_EXTRAS, 'waitsFor', 'parentCreate
 type Keys = [dedupeKey: string | null, fingerprint: string | null, meta?: JobMeta];
 type Counters = [epoch: number, starts: number, attempts: number, requeues: number, releases: number, turn: number];
 type History = [...Counters, ...unknown[]];
+type Identity = [kind: string, id: string, queue: string, type: string, payload: string, priority: number, state: JobState];
+type Times = [createdAt: number, runAt: number, delayMs: number, instant: number];
+type Limits = [maxAttempts: number, maxRequeues: number, timeoutMs: number, custom: number, baseMs: number, capMs: number];
+type JobFields = [...Identity, ...Times, ...Limits, keys?: Keys | 0, history?: History | 0, named?: NamedFields];
 
 /**
  * Encodes a whole job. Its history is included only if the job has been ready or delivered. The payload is not quoted, because quoting and
@@ -114,30 +118,21 @@ function namedFieldsOf({ keys, waitsFor }: JobEntry): NamedFields | undefined {
 
 /** Decodes the fields of a `j` or `J` record. Throws `storage_damaged` for a named field that this version does not know. */
 export function decodeJob(fields: unknown[], knownOptions: KnownOptions): JobEntry {
-  const [, id, queue, type, payload, priority, state, createdAt, runAt, delayMs, instant, maxAttempts, maxRequeues, timeoutMs] = fields as [
-    string,
-    string,
-    string,
-    string,
-    string,
-    number,
-    JobState,
-    number,
-    number,
-    number,
-    number,
-    number,
-    number,
-    number,
-  ];
-  const [custom, baseMs, capMs, keys, history, named] = fields.slice(14) as [
-    number,
-    number,
-    number,
-    (Keys | 0)?,
-    (History | 0)?,
-    NamedFields?,
-  ];
+  // Destructuring by index is several times faster than by position, which uses an iterator.
+  const {
+    1: id,
+    2: queue,
+    3: type,
+    4: payload,
+    5: priority,
+    6: state,
+    7: createdAt,
+    8: runAt,
+    9: delayMs,
+    10: instant,
+  } = fields as JobFields;
+  const { 11: maxAttempts, 12: maxRequeues, 13: timeoutMs, 14: custom, 15: baseMs, 16: capMs } = fields as JobFields;
+  const { 17: keys, 18: history, 19: named } = fields as JobFields;
   const backoff = custom === 0 ? DEFAULT_BACKOFF : { baseMs, capMs };
   const options = knownOptions.of({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff });
   const entry = new JobEntry(id, options, payload, createdAt, runAt, keys || named ? decodeKeys(keys, named) : null);

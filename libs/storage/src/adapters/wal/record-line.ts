@@ -7,8 +7,6 @@ export const PAYLOAD_MARK = '\t';
 export const PLAIN = 0;
 export const IN_JSON = 1;
 const PAYLOAD_AT = 4;
-/** V8 copies slices that are shorter than this. A longer slice keeps the whole original string in memory. */
-const SLICE_LENGTH = 13;
 
 /** Parses a record into its array, with the payload in place. Throws `storage_damaged`. */
 export function fieldsOf(line: string): unknown[] {
@@ -27,11 +25,9 @@ function parse(text: string): unknown {
   }
 }
 
-/** Copies a string, because a slice would keep the whole batch in memory. */
+/** Copies a string, because a slice would keep the whole batch in memory. V8 implements a join as a copy, unlike a concatenation. */
 export function copied(text: string): string {
-  if (text.length < SLICE_LENGTH) return text;
-  const encoding = /[^\0-\xff]/.test(text) ? 'utf16le' : 'latin1';
-  return Buffer.from(text, encoding).toString(encoding);
+  return [text.charAt(0), text.slice(1)].join('');
 }
 
 /** The message does not quote the record, because payloads and keys are private and error messages get shared. */

@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import path from 'node:path';
 import { BatchCodec, align, ALIGNMENT, BATCH_MARK, type DecodedBatch } from './batch-codec.js';
 import { unavailable } from './damage.js';
@@ -75,9 +76,11 @@ export class SegmentImage {
   /** Returns the records of a batch, without line feeds. */
   linesOf(batch: DecodedBatch): string[] {
     const body = this.bytes.subarray(batch.bodyStart, batch.bodyEnd - 1);
+    // One wide character would double the size of every string that is cut from its piece, so such a batch is decoded line by line.
+    const pieceBytes = isAscii(body) ? PIECE_BYTES : 0;
     const lines: string[] = [];
     for (let at = 0, end; at <= body.length; at = end + 1) {
-      end = body.indexOf(LINE_FEED, at + PIECE_BYTES);
+      end = body.indexOf(LINE_FEED, at + pieceBytes);
       if (end === -1) end = body.length;
       for (const line of body.toString('utf8', at, end).split('\n')) lines.push(line);
     }
