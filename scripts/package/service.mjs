@@ -48,6 +48,17 @@ const plainRequire = {
   },
 };
 
+/**
+ * Nest and error messages rely on the names of classes, which `keepNames` restores after esbuild has renamed them. Its helper also redefines
+ * the name of every closure each time one is created, which costs a quarter of the rate of `POST /jobs`. This limits it to renamed functions.
+ */
+function nameOnlyRenamed(files) {
+  const helper = 'var __name = (target, value) => ';
+  const found = files.map((file) => [file, readFileSync(file, 'utf8')]).filter(([, text]) => text.includes(helper));
+  if (found.length === 0) throw new Error('the helper of keepNames was not found, so esbuild may have changed it');
+  for (const [file, text] of found) writeFileSync(file, text.replace(helper, `${helper}!target.name || target.name === value ? target : `));
+}
+
 export async function bundleService() {
   const { metafile } = await build({
     absWorkingDir: root,
@@ -68,6 +79,7 @@ export async function bundleService() {
     plugins: [notInstalled, plainRequire],
     logLevel: 'warning',
   });
+  nameOnlyRenamed(Object.keys(metafile.outputs).map((file) => join(root, file)));
   cpSync(join(root, 'apps/orchd/launch'), join(root, 'dist/service'), { recursive: true });
   writeFileSync(join(root, 'dist/service/licences.txt'), licencesOf([...Object.keys(metafile.inputs), ...(await bundleDashboard())]));
 }
