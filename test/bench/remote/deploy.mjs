@@ -1,20 +1,23 @@
 import { createStorage } from '@orchd/storage';
-import { Agent, request } from 'node:http';
 import { setTimeout } from 'node:timers/promises';
+import { Pool } from 'undici';
 import { freshFolder } from '../lib/folders.mjs';
-import { shown, withInterval } from '../lib/format.mjs';
+import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { startOrchd } from '../lib/processes.mjs';
+import { runScript, startOrchd } from '../lib/processes.mjs';
+import { median } from '../lib/statistics.mjs';
 
 const BODY = JSON.stringify({ work_ms: 0 });
+const HEADERS = ['content-type', 'application/json'];
 const PHASE_MS = 1500;
+const WARM_UP_S = 2;
 /** Bounds the run on a machine that cannot keep up with the rate. */
-const MAX_IN_FLIGHT = 5000;
+const MAX_IN_FLIGHT = 20_000;
 
 export async function deploys({ work, repeats, quick, progress }) {
   const finished = quick ? 2000 : 100_000;
   const variants = {};
-  for (const rate of quick ? [100] : [100, 2000]) {
+  for (const rate of quick ? [100] : [100, 1000, 2000]) {
     for (const who of ['owner', 'client'])
       variants[`${shown(rate, 0)} a second, the ${who} stops`] = () => deploy(work, finished, rate, who);
   }
@@ -24,15 +27,13 @@ export async function deploys({ work, repeats, quick, progress }) {
     title: 'A deploy on a shared data directory',
     about:
       `Two services with \`--share-data-dir\` use a WAL that holds ${shown(finished, 0)} finished jobs. Requests to \`POST /jobs\` arrive at a ` +
-      'fixed rate. They move to one service, and the other then gets SIGTERM. The wait of a request is counted from the time at which it was due. ' +
+      'fixed rate, after a warm-up of both services. They move to one service, and the other then gets SIGTERM. The wait of a request is ' +
+      'counted from the time at which it was due, and the table has the median of the runs. The wait before the stop shows whether the machine keeps up with the rate. ' +
       `A request is skipped if ${shown(MAX_IN_FLIGHT, 0)} are unanswered, which means that the machine is too slow for the rate.`,
-    columns: ['Requests', 'Longest wait (ms)', 'Sent', 'Skipped', 'Rejected', 'Jobs requeued'],
+    columns: ['Requests', 'Longest wait before the stop (ms)', 'From the stop on (ms)', 'Sent', 'Skipped', 'Rejected', 'Jobs requeued'],
     rows: Object.keys(runs).map((name) => [
       name,
-      withInterval(
-        runs[name].map(({ longestMs }) => longestMs),
-        0,
-      ),
+      ...['beforeMs', 'longestMs'].map((field) => shown(median(runs[name].map((run) => run[field])), 0)),
       ...['sent', 'skipped', 'rejected', 'requeued'].map((field) => shown(total(name, field), 0)),
     ]),
     runs,
@@ -46,11 +47,14 @@ async function deploy(work, finished, rate, who) {
   const owner = await startOrchd(flags);
   const client = await startOrchd(flags);
   const [old, next] = who === 'owner' ? [owner, client] : [client, owner];
+  for (const { url } of [next, old]) await runScript('post-client.mjs', [`${url}/jobs`, '32', '0', String(WARM_UP_S), BODY]);
   const since = Date.now();
   const load = new Load(old, rate);
   await setTimeout(PHASE_MS);
   await load.moveTo(next);
+  load.longestMs = 0;
   await setTimeout(PHASE_MS);
+  const beforeMs = load.longestMs;
   load.longestMs = 0;
   await old.stop();
   await setTimeout(PHASE_MS);
@@ -58,7 +62,7 @@ async function deploy(work, finished, rate, who) {
   await next.stop();
   const requeued = await countRequeued(folder, since);
   remove();
-  return { longestMs: load.longestMs, sent: load.sent, skipped: load.skipped, rejected: load.rejected, requeued };
+  return { beforeMs, longestMs: load.longestMs, sent: load.sent, skipped: load.skipped, rejected: load.rejected, requeued };
 }
 
 async function fill(dataDir, count) {
@@ -91,18 +95,17 @@ class Load {
   skipped = 0;
   rejected = 0;
   longestMs = 0;
-  #agent = new Agent({ keepAlive: true, maxSockets: 256 });
-  #inFlight = new Set();
-  #server;
+  #inFlight = 0;
+  #pool;
   #timer;
 
   constructor(server, rate) {
-    this.#server = server;
+    this.#pool = new Pool(server.url, { connections: 256 });
     const startMs = performance.now();
     this.#timer = setInterval(() => {
       const due = ((performance.now() - startMs) * rate) / 1000;
       for (let i = this.sent + this.skipped; i < due; i++) {
-        if (this.#inFlight.size < MAX_IN_FLIGHT) this.#send(startMs + (i * 1000) / rate);
+        if (this.#inFlight < MAX_IN_FLIGHT) this.#send(startMs + (i * 1000) / rate);
         else this.skipped++;
       }
     }, 1);
@@ -110,27 +113,32 @@ class Load {
 
   /** Resolves when the previous server has answered its requests, as a load balancer waits for them. */
   async moveTo(server) {
-    this.#server = server;
-    await Promise.all(this.#inFlight);
+    const previous = this.#pool;
+    this.#pool = new Pool(server.url, { connections: 256 });
+    await previous.close();
   }
 
   async stop() {
     clearInterval(this.#timer);
-    await Promise.all(this.#inFlight);
-    this.#agent.destroy();
+    await this.#pool.close();
   }
 
+  /** Uses `dispatch`, which creates no stream per response, because the services need the same cores. */
   #send(dueMs) {
     this.sent++;
-    const options = { method: 'POST', agent: this.#agent, headers: { 'content-type': 'application/json' } };
-    const answered = new Promise((resolve) => {
-      const sending = request(`${this.#server.url}/jobs`, options, (response) => resolve(response.resume().statusCode));
-      sending.on('error', resolve).end(BODY);
-    }).then((status) => {
-      this.#inFlight.delete(answered);
+    this.#inFlight++;
+    let status;
+    const finish = () => {
+      this.#inFlight--;
       if (status !== 201) this.rejected++;
       this.longestMs = Math.max(this.longestMs, performance.now() - dueMs);
-    });
-    this.#inFlight.add(answered);
+    };
+    const handler = {
+      onRequestStart() {},
+      onResponseStart: (_controller, code) => (status = code),
+      onResponseEnd: finish,
+      onResponseError: finish,
+    };
+    this.#pool.dispatch({ method: 'POST', path: '/jobs', headers: HEADERS, body: BODY }, handler);
   }
 }

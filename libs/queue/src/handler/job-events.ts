@@ -81,7 +81,7 @@ export class JobEvents {
     change: Partial<Job> = {},
     thrown?: unknown,
   ): void {
-    if (this.#subscriptions.length === 0) return;
+    if (!this.#subscriptions.some(({ event }) => events.includes(event))) return;
     const matching = events.flatMap((event) => this.#matching(event, record));
     if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown));
   }

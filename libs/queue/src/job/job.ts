@@ -69,7 +69,7 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
   };
   for (const field in optional) {
     const value = optional[field as OptionalJobField];
-    if (value != null) Object.assign(job, { [field]: value });
+    if (value != null) (job as Partial<typeof optional>)[field as OptionalJobField] = value;
   }
   return job;
 }
