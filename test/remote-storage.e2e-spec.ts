@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { createQueue, type CreateQueueOptions, type Queue } from '../libs/queue/src/standalone/index.js';
 import { command, describeWith, eventually, freePort, ServiceFixture, type ServiceProcess } from './harness/index.js';
+import { describeServices } from './harness/every-storage.js';
 import { startNginx } from './harness/nginx.js';
 
 const orchd = new ServiceFixture();
@@ -41,40 +42,46 @@ async function openStorage(settings: StorageSettings) {
   return storage;
 }
 
-it('runs steps, children, schedules and live events on a pool that has only the scopes work and enqueue', async () => {
-  const service = await orchd.start({ flags: FLAGS });
-  const { queue: admin } = await openQueue(as('admin', service));
-  const ticks: unknown[] = [];
-  const { queue: worker, problems } = await openQueue({
-    ...as('worker', service),
-    handlers: {
-      'app.tick': ({ payload }) => ticks.push(payload),
-      'app.child': ({ payload }) => (payload as number) * 2,
-      async 'app.parent'({ payload }, ctx) {
-        const length = await ctx.step('length', () => (payload as { password: string }).password.length);
-        const children = await ctx.children('double', [{ type: 'app.child', payload: length }]);
-        for await (const { result } of children) return result;
-        return null;
+describeServices((place) => {
+  it('runs steps, children, schedules and live events on a pool that has only the scopes work and enqueue', async () => {
+    const { flags = [], storage } = place();
+    const service = await orchd.start({ storage, flags: [...flags, ...FLAGS] });
+    const { queue: admin } = await openQueue(as('admin', service));
+    const ticks: unknown[] = [];
+    const { queue: worker, problems } = await openQueue({
+      ...as('worker', service),
+      handlers: {
+        'app.tick': ({ payload }) => ticks.push(payload),
+        'app.child': ({ payload }) => (payload as number) * 2,
+        async 'app.parent'({ payload }, ctx) {
+          const length = await ctx.step('length', () => (payload as { password: string }).password.length);
+          const children = await ctx.children('double', [{ type: 'app.child', payload: length }]);
+          for await (const { result } of children) return result;
+          return null;
+        },
       },
-    },
-  });
-  const { id } = await worker.enqueue({ type: 'app.parent', payload: { password: 'abc' } });
-  expect(await admin.result(id)).toBe(6);
+    });
+    const { id } = await worker.enqueue({ type: 'app.parent', payload: { password: 'abc' } });
+    expect(await admin.result(id)).toBe(6);
 
-  const { queue: reader } = await openQueue(as('reader', service));
-  const events: unknown[] = [];
-  await reader.watch({ queue: 'default' }, (event) => events.push(event));
+    const { queue: reader } = await openQueue(as('reader', service));
+    const events: unknown[] = [];
+    await reader.watch({ queue: 'default' }, (event) => events.push(event));
 
-  await admin.schedules.put('tick', { type: 'app.tick', payload: 'tock', everyMs: 1000 });
-  await eventually('a scheduled job', () => ticks.includes('tock'));
-  await eventually('a live event', () => events.length > 0);
-  await admin.fleet.overrideQueue('default', { workers: 3 });
-  await eventually('the new setting', () => worker.workerPool!.queues.get('default')!.workers === 3);
-  await eventually('a heartbeat', async () => {
-    const { body } = await service.call<ProcessListDto>('GET', '/processes', { headers: ADMIN });
-    return body.processes.some(({ pid }) => pid === process.pid);
+    await admin.schedules.put('tick', { type: 'app.tick', payload: 'tock', everyMs: 1000 });
+    await eventually('a scheduled job', () => ticks.includes('tock'));
+    await eventually('a live event', () => events.length > 0);
+    await admin.fleet.overrideQueue('default', { workers: 3 });
+    await eventually('the new setting', () => worker.workerPool!.queues.get('default')!.workers === 3);
+    await eventually('a heartbeat', async () => {
+      const { body } = await service.call<ProcessListDto>('GET', '/processes', { headers: ADMIN });
+      return body.processes.some(({ pid }) => pid === process.pid);
+    });
+
+    await admin.enqueueMany([1, 2, 3].map((payload) => ({ type: 'app.child', payload, queue: 'unserved' })));
+    expect(await admin.bulk('cancel', { queue: 'unserved' })).toMatchObject({ count: 3 });
+    expect(problems).toEqual([]);
   });
-  expect(problems).toEqual([]);
 });
 
 it('applies scopes, redaction and the audit trail to the stream', async () => {

@@ -1,10 +1,8 @@
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { join } from 'node:path';
 import type { ClaimedDto, JobDto, JobPageDto } from 'orchd/api';
-import { describePostgres, PostgresServer } from '../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { describeServices } from './harness/every-storage.js';
 import { command, describeWith, eventually, freePort, ServiceFixture, type ServiceProcess } from './harness/index.js';
-import { REDIS, RedisFixture } from './harness/redis.js';
-import type { ServiceOptions } from './harness/service-fixture.js';
 
 const WORKER = join(import.meta.dirname, '../examples/python-worker/worker.py');
 const orchd = new ServiceFixture();
@@ -13,11 +11,12 @@ const claim = async (service: ServiceProcess, body: object) => (await service.po
 const getJob = async (service: ServiceProcess, id: string, waitMs = 0) =>
   (await service.call<JobDto>('GET', `/jobs/${id}?wait_ms=${waitMs}`)).body;
 
-function itServesRemoteWorkers(place: () => ServiceOptions): void {
+describeServices((place) => {
   it('keeps leases across kill -9, and reaps, prunes and runs schedules without workers of its own', async () => {
-    const { flags = [], ...storage } = place();
+    const { flags = [], storage } = place();
     const options = {
-      ...storage,
+      storage,
+      dataDir: storage === 'wal' ? orchd.folder() : undefined,
       flags: [...flags, '--role', 'api', '--remote-types', 'py.*', '--keep-finished', '1', '--max-active', 'few:1'],
     };
     const before = await orchd.start(options);
@@ -46,11 +45,9 @@ function itServesRemoteWorkers(place: () => ServiceOptions): void {
     for (let i = 0; i < 2; i++) expect((await service.post('/work/ack', acks)).body).toEqual([{ status: 'ok' }, { status: 'ok' }]);
     await eventually('pruning', async () => (await service.call<JobPageDto>('GET', '/jobs?state=done')).body.jobs.length === 1);
   });
-}
+});
 
 describe('a service on the WAL', () => {
-  itServesRemoteWorkers(() => ({ storage: 'wal', dataDir: orchd.folder() }));
-
   it('with workers of its own accepts only the remote types, and takes outcomes while it drains', async () => {
     const service = await orchd.start({ storage: 'wal', flags: ['--remote-types', 'resize'] });
     expect((await service.post('/jobs', { type: 'other' })).status).toBe(400);
@@ -64,20 +61,6 @@ describe('a service on the WAL', () => {
     expect((await service.post('/work/claim', {})).body).toMatchObject({ code: 'draining' });
     expect((await service.post('/work/ack', { id: job!.id, epoch: job!.epoch, result: 'x'.repeat(2_000_000) })).status).toBe(200);
   });
-});
-
-describeWith([REDIS], 'a service on Redis', () => {
-  const redis = new RedisFixture();
-  itServesRemoteWorkers(() => ({ storage: 'memory', flags: ['--storage', 'redis', ...redis.flagsFor('remote-workers')] }));
-});
-
-describePostgres('a service on PostgreSQL', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start('fsync=off');
-  });
-  afterAll(() => server.stop());
-  itServesRemoteWorkers(() => ({ storage: 'postgres', flags: ['--postgres-url', server.url()] }));
 });
 
 describeWith([command('python3')], 'the Python worker', () => {

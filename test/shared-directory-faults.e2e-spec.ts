@@ -1,4 +1,5 @@
 import { expect, it } from '@jest/globals';
+import { container, CONTAINERS } from './harness/container.js';
 import {
   C_COMPILER,
   describeWith,
@@ -72,6 +73,23 @@ it.each([
     await eventually('the requeue', async () => (await new JobClient(next).get(running)).requeues === 1);
     await next.call('DELETE', `/jobs/${running}`);
     expect(violations(await recount(next), ledger, seen)).toEqual([]);
+  });
+});
+
+describeWith(CONTAINERS, 'two containers that share a volume', () => {
+  it('requeue the job of a killed owner and keep that of the survivor, although both processes have pid 1', async () => {
+    const dataDir = orchd.folder();
+    const start = (mountedAt = orchd.folder()) =>
+      orchd.start({ storage: 'wal', dataDir: mountedAt, wrapper: container(dataDir, mountedAt), flags: [...WORKER, '--workers', '1'] });
+    const [owner, survivor] = [await start(), await start()];
+    const jobs = new JobClient(survivor);
+    const ids = [await jobs.accepted(ENDLESS), await jobs.accepted(ENDLESS)];
+    for (const id of ids) await jobs.reached(id, 'active');
+
+    await owner.kill();
+    await eventually('the requeue', async () => (await statsOf(survivor)).ready === 1);
+    const after = await Promise.all(ids.map((id) => jobs.get(id)));
+    expect(after.map(({ state, requeues }) => `${state} ${requeues}`).sort()).toEqual(['active 0', 'ready 1']);
   });
 });
 

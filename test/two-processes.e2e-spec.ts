@@ -2,7 +2,8 @@ import { describe, expect, it } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { command, describeWith, eventually, listAll, ROOT, ServiceFixture, statsOf, type ServiceProcess } from './harness/index.js';
+import { describeWith, eventually, listAll, ServiceFixture, statsOf, type ServiceProcess } from './harness/index.js';
+import { container, CONTAINERS } from './harness/container.js';
 import { digests } from './harness/digests.js';
 import { JobClient } from './harness/job-client.js';
 import { NO_ADDON } from './harness/no-addon.js';
@@ -13,7 +14,9 @@ const orchd = new ServiceFixture();
 async function expectOccupied(service: ServiceProcess, holder = /pid \d+/): Promise<void> {
   expect(await service.exited).toEqual(OCCUPIED);
   expect(service.stderr).toMatch(
-    new RegExp(`^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. To run several processes, use Redis or PostgreSQL\\.\n$`),
+    new RegExp(
+      `^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL\\.\n$`,
+    ),
   );
 }
 
@@ -104,16 +107,7 @@ describe('a second process on the same data directory', () => {
   });
 });
 
-describeWith([ROOT, command('unshare')], 'a second process in another container', () => {
-  /**
-   * Gives the process its own mounts, pids, host name and network. The data directory is mounted at another path, as when two containers
-   * share a volume.
-   */
-  const container = (dataDir: string, mountedAt: string): string[] => {
-    const script = `mount --bind ${dataDir} ${mountedAt} && echo other > /proc/sys/kernel/hostname && exec "$@"`;
-    return ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--uts', '--net', 'sh', '-c', script, 'sh'];
-  };
-
+describeWith(CONTAINERS, 'a second process in another container', () => {
   it.each([
     ['with the addon', []],
     ['without it', NO_ADDON],
@@ -122,7 +116,7 @@ describeWith([ROOT, command('unshare')], 'a second process in another container'
     const { service } = await stoodStill(dataDir);
     const before = digests(dataDir);
     const mountedAt = orchd.folder();
-    const wrapper = container(dataDir, mountedAt);
+    const wrapper = container(dataDir, mountedAt, '--net');
     const second = orchd.launch({ dataDir: mountedAt, wrapper, nodeFlags, flags: ['--lock-wait', '0', '--host', '0.0.0.0'] });
     await expectOccupied(second, new RegExp(`pid ${service.pid} on ${hostname()}`));
     expect(digests(dataDir)).toEqual(before);

@@ -25,9 +25,10 @@ async function fork() {
   return worker;
 }
 
-function finish(worker) {
+async function finish(worker) {
   worker.send('finish');
-  return once(worker, 'exit');
+  const [code] = await once(worker, 'exit');
+  if (code !== 0) throw new Error(`a worker exited with ${code}`);
 }
 
 async function runPrimary() {

@@ -24,7 +24,7 @@ const JOB_FLAGS: RequestFlags<JobRequestDto> = {
   priority: ['--priority <n>', '0 to 9; 9 runs first', wholeNumber],
   delay_ms: ['--delay <duration>', 'run after a delay such as 30s, 5m or 2h', duration],
   run_at: ['--at <timestamp>', 'run at a time such as 2027-01-31T08:00:00Z', word],
-  dedupe_key: ['--key <key>', 'idempotency key; repeating it returns the existing job. With --file, it names the import', freeText],
+  dedupe_key: ['--key <key>', 'dedupe key; repeating it returns the existing job. With --file, it names the import', freeText],
   max_attempts: ['--max-attempts <n>', 'failed attempts before the job is dead', wholeNumber],
   meta: META_FLAG,
   remove_on_done: ['--remove-on-done', 'delete the job as soon as it is done', () => true],

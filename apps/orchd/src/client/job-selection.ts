@@ -15,7 +15,7 @@ export const FILTER_FLAGS: RequestFlags<JobFilter> = {
   meta: ['--meta <a=b,c=d>', 'only jobs with these entries in their meta', metaEntries],
   group: ['--group <key>', 'only jobs in this group', freeText],
   unique_key: ['--unique <key>', 'only jobs with this unique or debounce key', freeText],
-  dedupe_key: ['--key <key>', 'only the job with this idempotency key', freeText],
+  dedupe_key: ['--key <key>', 'only the job with this dedupe key', freeText],
   parent: ['--parent <id>', 'only children of this job', word],
   created_from: ['--from <timestamp>', 'only jobs created at or after a time such as 2027-01-31T08:00:00Z', word],
   created_before: ['--before <timestamp>', 'only jobs created before this time', word],

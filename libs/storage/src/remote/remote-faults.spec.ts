@@ -116,6 +116,22 @@ describe('when the response to a call is lost', () => {
 });
 
 describe('when the server stops', () => {
+  it('delivers a job again with a higher epoch if a power cut has lost its claim', async () => {
+    await client.enqueue([JOB]);
+    served.kill();
+    await served.serve(await wal.reopen()); // With fsync `never`, this is what makes the job durable.
+    const [lost] = await client.claim(CLAIM);
+    served.kill();
+    wal.disk.cutPower();
+    await served.serve(await wal.crash());
+
+    const [again] = await client.claim(CLAIM);
+    expect(again!.id).toBe(lost!.id);
+    expect(again!.epoch).toBeGreaterThan(lost!.epoch);
+    await expect(client.ack(lost!)).rejects.toMatchObject({ code: 'lease_lost' });
+    await client.ack(again!);
+  });
+
   it('repeats any call on the next server after a bye, and listens to broadcasts again', async () => {
     let receive!: (text: string) => void;
     const received = new Promise((resolve) => (receive = resolve));

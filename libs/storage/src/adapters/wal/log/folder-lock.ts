@@ -129,7 +129,7 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
 function lockedError(folder: string, holder: string | undefined): OrchdError {
   return new OrchdError(
     'storage_locked',
-    `${folder} is in use by another orchd (${holder ?? 'pid unknown'}). To run several processes, use Redis or PostgreSQL.`,
+    `${folder} is in use by another orchd (${holder ?? 'pid unknown'}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.`,
   );
 }
 
