@@ -113,7 +113,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       announce: isNotified ? (queue, forMs) => run(WAIT, [queue, this.#watch.process, forMs]) : null,
       sweep: this.#watch.sweep(this.#connections, isNotified),
     });
-    this.#reconciler = new Reconciler(run, (queue) => this.#pending.wake(queue), this.#warn);
+    this.#reconciler = new Reconciler(run, marks, (queue) => this.#pending.wake(queue), this.#warn);
     this.#calls = new Calls(this.#connections, this.#reconciler.reconcile, this.#clock, marks);
     this.#notifier = new JobNotifier({
       database: this.#options,

@@ -1,8 +1,9 @@
 import { CommandBatcher } from './command-batcher.js';
 import type { Run } from './postgres-connections.js';
 import type { Warn } from './postgres-options.js';
+import type { ScanMarks } from './scan-marks.js';
 import { messageOf } from './server-errors.js';
-import { RECONCILE } from './sql/composition.js';
+import { RECONCILE, reconcileFrom } from './sql/composition.js';
 
 /** This is enough for the largest batch. If other processes write hints even faster, the callers stop waiting and the next probe continues. */
 const MAX_ROUNDS = 20;
@@ -20,6 +21,7 @@ export class Reconciler {
 
   constructor(
     private readonly run: Run,
+    private readonly marks: ScanMarks,
     private readonly onJobs: (queue: string) => void,
     private readonly warn: Warn,
   ) {}
@@ -39,7 +41,8 @@ export class Reconciler {
   async #runRounds(): Promise<void> {
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        const [row] = await this.run<{ has_more: boolean; queues: string[] }>(RECONCILE);
+        const { hint } = this.marks.latest;
+        const [row] = await this.run<{ has_more: boolean; queues: string[] }>(hint === 0 ? RECONCILE : reconcileFrom(hint));
         for (const queue of row!.queues) this.onJobs(queue);
         if (!row!.has_more) break;
       }

@@ -62,8 +62,8 @@ describePostgres('while another user holds an old snapshot', () => {
   const pass = (ms: number): Promise<unknown> => server.do(`SELECT pg_sleep(${ms / 1000})`);
 
   /** Takes jobs through the states delayed, ready, active and done. */
-  async function churn(jobs: number, options: Partial<NewJob> = {}): Promise<void> {
-    await adapter.enqueue(Array.from({ length: jobs }, () => ({ ...JOB, delayMs: 1, ...options })));
+  async function churn(jobs: number, optionsOf: () => Partial<NewJob> = () => ({})): Promise<void> {
+    await adapter.enqueue(Array.from({ length: jobs }, () => ({ ...JOB, delayMs: 1, ...optionsOf() })));
     for (let done = 0; done < jobs;) {
       const claimed = await claim({ types: ['m'] });
       await Promise.all(claimed.map((job) => adapter.ack(job)));
@@ -78,29 +78,34 @@ describePostgres('while another user holds an old snapshot', () => {
     await untilAge((ageMs) => ageMs < 1000);
   });
 
-  it('reads no more pages after thousands of jobs, although some jobs stay ready or active', async () => {
+  it.each([
+    ['jobs', false],
+    ['jobs that waited for their groups', true],
+  ])('reads no more pages after thousands of %s, although some jobs stay ready or active', async (_, hasGroups) => {
+    let groups = 0;
+    const churnJobs = (jobs: number): Promise<void> => churn(jobs, () => (hasGroups ? { group: { key: `${++groups}`, limit: 1 } } : {}));
     await adapter.enqueue([JOB, { ...JOB, type: 'z', priority: 0 }]);
     await claim({ limit: 1 });
     const pagesAfter = async (jobs: number): Promise<Record<string, number>> => {
-      await churn(jobs);
+      await churnJobs(jobs);
       while ((await adapter.prune(KEEP)) > 0);
       await pass(150);
-      await churn(2);
-      await churn(2);
+      await churnJobs(2);
+      await churnJobs(2);
       await server.do('SELECT pg_stat_statements_reset()');
-      await churn(2);
+      await churnJobs(2);
       await claim({ types: ['m'], maxActive: 10 });
       await adapter.reap(10);
       await adapter.prune(KEEP);
       const rows = (await server.do(`
-        SELECT substring(query FROM 'END AS heads|AS epochs|AS until_expiry|promoted AS|AS expired|AS newest_dead|count\\(\\*\\) AS jobs FROM unnest') AS part,
+        SELECT substring(query FROM 'END AS heads|round AS|AS epochs|AS until_expiry|promoted AS|AS expired|AS newest_dead|count\\(\\*\\) AS jobs FROM unnest') AS part,
           (sum(shared_blks_hit + shared_blks_read) / sum(calls))::int AS pages
         FROM pg_stat_statements WHERE userid = 'orchd'::regrole GROUP BY 1`)) as { part: string | null; pages: number }[];
       return Object.fromEntries(rows.flatMap(({ part, pages }) => (part === null ? [] : [[part, pages] as const])));
     };
     const early = await pagesAfter(1000);
     const late = await pagesAfter(5000);
-    expect(Object.keys(late)).toHaveLength(7);
+    expect(Object.keys(late)).toHaveLength(hasGroups ? 8 : 7);
     // A scan from the start would read at least 150 more pages.
     expect(Object.entries(late).filter(([part, pages]) => pages > early[part]! + 75)).toEqual([]);
   });

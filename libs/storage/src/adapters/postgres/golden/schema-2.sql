@@ -134,7 +134,7 @@ BEGIN
   RETURN NULL;
 END $$;
 
-CREATE FUNCTION golden.reconcile(OUT has_more boolean, OUT queues text[]) RETURNS record
+CREATE FUNCTION golden.reconcile(mark bigint DEFAULT 0, OUT has_more boolean, OUT queues text[]) RETURNS record
     LANGUAGE plpgsql
     SET enable_sort TO 'off'
     AS $$
@@ -151,13 +151,13 @@ DECLARE
 BEGIN
   has_more := false;
   queues := '{}';
-  PERFORM FROM golden.hint ORDER BY id LIMIT 1;
+  PERFORM FROM golden.hint WHERE id >= mark ORDER BY id LIMIT 1;
   IF NOT FOUND THEN RETURN; END IF;
   -- The statement that promotes due jobs takes the same lock.
   PERFORM pg_advisory_xact_lock(hashtextextended('golden.promote', 0));
 
   -- Groups come last, because these jobs may join a wait queue.
-  taken := golden.take_hints(false);
+  taken := golden.take_hints(false, mark);
   has_more := taken.has_more;
   FOREACH next IN ARRAY taken.hints LOOP
     IF deleted >= 5000 OR next.scope = ANY (blocked_keys) THEN
@@ -177,7 +177,7 @@ BEGIN
     END IF;
   END LOOP;
 
-  taken := golden.take_hints(true);
+  taken := golden.take_hints(true, mark);
   FOREACH next IN ARRAY taken.hints LOOP
     IF cardinality(admitted) >= 5000 THEN
       postponed := postponed || next;
@@ -254,13 +254,13 @@ CREATE TABLE golden.hint (
 )
 WITH (vacuum_truncate='false');
 
-CREATE FUNCTION golden.take_hints(of_groups boolean, OUT hints golden.hint[], OUT has_more boolean) RETURNS record
+CREATE FUNCTION golden.take_hints(of_groups boolean, mark bigint, OUT hints golden.hint[], OUT has_more boolean) RETURNS record
     LANGUAGE plpgsql
     AS $$
 BEGIN
   WITH taken AS (
     DELETE FROM golden.hint
-    WHERE id = ANY (ARRAY(SELECT id FROM golden.hint WHERE (kind = 'group') = of_groups ORDER BY id LIMIT 1000))
+    WHERE id = ANY (ARRAY(SELECT id FROM golden.hint WHERE id >= mark AND (kind = 'group') = of_groups ORDER BY id LIMIT 1000))
     RETURNING *
   ),
   merged AS (

@@ -3,16 +3,21 @@ import { JOB_COLUMNS } from '../row-codec.js';
 import { HOLDS_KEY } from './composition-schema.js';
 import { asOpaqueResult, matches, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
 
-/** Runs one round of `reconcile()`. Its commit need not be durable, because losing it also restores the hints. */
-export const RECONCILE: Statement = {
-  name: 'orchd_reconcile',
+/**
+ * Runs one round of `reconcile()` from the mark of the hints. Its commit need not be durable, because losing it also restores the hints. A
+ * self-contained statement cannot have parameters, so the mark is part of the text.
+ */
+export const reconcileFrom = (mark: number): Statement => ({
   lane: 'worker',
   isSelfContained: true,
   text: `
-WITH round AS MATERIALIZED (SELECT *, set_config('synchronous_commit', 'off', true) FROM orchd.reconcile()),
+WITH round AS MATERIALIZED (SELECT *, set_config('synchronous_commit', 'off', true) FROM orchd.reconcile(${mark})),
 ${notifyWaiting('round, unnest(round.queues) AS queue')}
 SELECT has_more, queues, ${NOTIFIED} FROM round`,
-};
+});
+
+/** Without an old snapshot the mark is 0, so the statement can be prepared. */
+export const RECONCILE: Statement = { ...reconcileFrom(0), name: 'orchd_reconcile' };
 
 /** Returns the ids in $1 whose jobs have stopped waiting. */
 export const NO_LONGER_DELAYED: Statement = {

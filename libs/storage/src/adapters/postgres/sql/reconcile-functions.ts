@@ -15,11 +15,11 @@ const ROWS_PER_ROUND = 5000;
 const TAKE_HINTS = `
 -- Deletes the oldest hints and merges duplicates. The caller must examine the jobs in later statements, which see everything that was
 -- committed together with these hints.
-CREATE FUNCTION orchd.take_hints(of_groups boolean, OUT hints orchd.hint[], OUT has_more boolean) LANGUAGE plpgsql AS $$
+CREATE FUNCTION orchd.take_hints(of_groups boolean, mark bigint, OUT hints orchd.hint[], OUT has_more boolean) LANGUAGE plpgsql AS $$
 BEGIN
   WITH taken AS (
     DELETE FROM orchd.hint
-    WHERE id = ANY (ARRAY(SELECT id FROM orchd.hint WHERE (kind = 'group') = of_groups ORDER BY id LIMIT ${HINTS_PER_ROUND}))
+    WHERE id = ANY (ARRAY(SELECT id FROM orchd.hint WHERE id >= mark AND (kind = 'group') = of_groups ORDER BY id LIMIT ${HINTS_PER_ROUND}))
     RETURNING *
   ),
   merged AS (
@@ -131,8 +131,10 @@ BEGIN
 END $$;`;
 
 const RECONCILE = `
--- Processes one round of hints, and returns the queues that have new jobs. It must run in a READ COMMITTED transaction of its own.
-CREATE FUNCTION orchd.reconcile(OUT has_more boolean, OUT queues text[]) LANGUAGE plpgsql SET enable_sort = off AS $$
+-- Processes one round of the hints from the id mark on, and returns the queues that have new jobs. It must run in a READ COMMITTED
+-- transaction of its own.
+CREATE FUNCTION orchd.reconcile(mark bigint DEFAULT 0, OUT has_more boolean, OUT queues text[])
+LANGUAGE plpgsql SET enable_sort = off AS $$
 DECLARE
   taken record;
   next orchd.hint;
@@ -146,13 +148,13 @@ DECLARE
 BEGIN
   has_more := false;
   queues := '{}';
-  PERFORM FROM orchd.hint ORDER BY id LIMIT 1;
+  PERFORM FROM orchd.hint WHERE id >= mark ORDER BY id LIMIT 1;
   IF NOT FOUND THEN RETURN; END IF;
   -- The statement that promotes due jobs takes the same lock.
   PERFORM pg_advisory_xact_lock(hashtextextended('orchd.promote', 0));
 
   -- Groups come last, because these jobs may join a wait queue.
-  taken := orchd.take_hints(false);
+  taken := orchd.take_hints(false, mark);
   has_more := taken.has_more;
   FOREACH next IN ARRAY taken.hints LOOP
     IF deleted >= ${ROWS_PER_ROUND} OR next.scope = ANY (blocked_keys) THEN
@@ -172,7 +174,7 @@ BEGIN
     END IF;
   END LOOP;
 
-  taken := orchd.take_hints(true);
+  taken := orchd.take_hints(true, mark);
   FOREACH next IN ARRAY taken.hints LOOP
     IF cardinality(admitted) >= ${ROWS_PER_ROUND} THEN
       postponed := postponed || next;

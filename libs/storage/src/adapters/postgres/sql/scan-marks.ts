@@ -3,6 +3,8 @@ import { sinceVersion2, type Statement } from './statement.js';
 
 export const FINISHED = `state IN ('done', 'cancelled')`;
 export const DEAD = `state = 'dead'`;
+/** Waiting claims poll much more often than this, so they do not miss a job that is due later. */
+const LOOK_AHEAD_MS = 60_000;
 
 /**
  * Reads the sequence and the clock, and then lists the transactions that may still commit an earlier value of either. A statement locks the
@@ -44,9 +46,13 @@ SELECT ${nextRunAt('$1')} AS delayed,
   )} AS epochs`,
 };
 
-/** The due time of the next delayed job. `mark` is the time from which to scan. */
+/**
+ * The due time of the next delayed job, if that is within a minute. `mark` is the time from which to scan. Jobs that waited for a group or
+ * for children leave their dead entries far in the future, and the limit keeps the scan from walking through them.
+ */
 export function nextRunAt(mark: string): string {
-  return `(SELECT run_at FROM orchd.job WHERE state = 'delayed' AND run_at >= ${mark}::bigint ORDER BY run_at LIMIT 1)`;
+  const isNear = `run_at BETWEEN ${mark}::bigint AND (SELECT ${NOW} + ${LOOK_AHEAD_MS})`;
+  return `(SELECT run_at FROM orchd.job WHERE state = 'delayed' AND ${isNear} ORDER BY run_at LIMIT 1)`;
 }
 
 /** Whether there is a hint that no process is about to reconcile. `mark` is the id from which to scan. */
