@@ -1,4 +1,4 @@
-// npm run bench -- log [--quick] [--repeats N] [--only growth,compactor,post,restart,steps,storm]: measures the write-ahead log over time and at
+// npm run bench -- log [--quick] [--repeats N] [--only growth,compactor,post,steps,storm]: measures the write-ahead log over time and at
 // scale. Every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
@@ -6,11 +6,10 @@ import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
 import { cost, growth } from './log/churn.mjs';
 import { postLatency } from './log/post-latency.mjs';
-import { restart } from './log/restart.mjs';
 import { retryStorm } from './log/retry-storm.mjs';
 import { steps } from './log/steps.mjs';
 
-const PARTS = { growth, compactor: cost, post: postLatency, restart, steps, storm: retryStorm };
+const PARTS = { growth, compactor: cost, post: postLatency, steps, storm: retryStorm };
 const child = (measurement, args, nodeFlags = []) => runScript('log-child.mjs', [measurement, JSON.stringify(args)], nodeFlags);
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { payload, TYPE } from '../in-process/jobs.mjs';
 import { freshFolder } from '../lib/folders.mjs';
@@ -12,7 +12,7 @@ import { median } from '../lib/statistics.mjs';
 
 /** The finished jobs are the default retention. More jobs than that have run, so the log also holds pruned jobs and copies. */
 const LOGS = {
-  waiting: { jobs: 1_000_000, runs: 0, rounds: 2 },
+  waiting: { jobs: 1_000_000, runs: 0, rounds: 3 },
   finished: { jobs: 100_000, runs: 250_000, rounds: 3 },
 };
 const BATCH = 1000;
@@ -106,6 +106,8 @@ async function redisLoad(work, { jobs, runs }) {
   return { seconds, cpuSeconds: cpu.reduce((sum, [, value]) => sum + Number(value), 0) };
 }
 
+const versionOf = (checkout) => JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version;
+
 /** Measures how long a start takes. `BENCH_BASELINE` can be the root of another built checkout, which is then measured too. */
 export async function restart({ work, quick, child, progress }) {
   const checkout = process.env.BENCH_BASELINE;
@@ -124,7 +126,7 @@ export async function restart({ work, quick, child, progress }) {
       cpSync(folder, copy.folder, { recursive: true });
       return child('restart-open', { folder: copy.folder, jobs: log.jobs, ...more }).finally(copy.remove);
     };
-    const variants = { orchd: () => openCopy({}), ...(checkout && { 'orchd, baseline': () => openCopy({ checkout }) }) };
+    const variants = { orchd: () => openCopy({}), ...(checkout && { [`orchd ${versionOf(checkout)}`]: () => openCopy({ checkout }) }) };
     const runs = (results[name] = await inTurn(log.rounds, variants, progress));
     runs['JSON.parse of the records'] = [await child('restart-parse', { folder })];
     remove();
@@ -138,10 +140,11 @@ export async function restart({ work, quick, child, progress }) {
     figures.push(figure(`start with ${title}`, medianOf('orchd', 'seconds'), { unit: 's', digits: 2 }));
   }
   return {
-    title: 'Restart',
+    title: 'The time to open a log',
     about:
       'The median time of `open()` in a new process, with the log in the page cache and payloads of about 100 bytes. CPU time includes the ' +
-      'threads of the garbage collector. Redis is timed from its start until it has loaded its append-only file and accepts connections.',
+      'threads of the garbage collector. Redis is timed from its start until it has loaded its append-only file and accepts connections.' +
+      (checkout ? ' `BENCH_BASELINE` pointed to a built checkout of the other version of orchd.' : ''),
     columns: ['log', '', 'seconds', 'CPU seconds', 'times JSON.parse'],
     rows,
     figures,
