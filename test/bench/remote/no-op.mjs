@@ -1,9 +1,9 @@
 import { freshFolder } from '../lib/folders.mjs';
-import { shown, withInterval } from '../lib/format.mjs';
+import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
 import { runScript, startOrchd } from '../lib/processes.mjs';
 import { figure } from '../lib/report.mjs';
-import { mean } from '../lib/statistics.mjs';
+import { median } from '../lib/statistics.mjs';
 import { startRedis } from '../rivals/redis-server.mjs';
 
 const WORKERS = 64;
@@ -34,21 +34,21 @@ export async function noOpJobs({ work, repeats, quick, progress }) {
     ),
   };
   const runs = await inTurn(repeats, variants, progress);
-  const all = (name, field) => runs[name].map((run) => run[field]);
+  const middle = (name, field) => median(runs[name].map((run) => run[field]));
   return {
     title: 'No-op jobs',
     about:
       `One process with ${WORKERS} workers finishes a backlog of ${shown(sizes.jobs, 0)} jobs, after a warm-up of half as many. The server is a ` +
       `second process on the same machine. The latency is the time from calling \`enqueue\` to the start of the handler, for ${sizes.probes} ` +
-      'jobs on an idle queue.',
+      'jobs on an idle queue. The figures are medians of the runs.',
     columns: ['Storage', 'Jobs per second', 'Idle latency, p50 (ms)', 'p99 (ms)'],
     rows: Object.keys(runs).map((name) => [
       name,
-      withInterval(all(name, 'perSecond'), 0),
-      withInterval(all(name, 'p50Ms'), 2),
-      withInterval(all(name, 'p99Ms'), 2),
+      shown(middle(name, 'perSecond'), 0),
+      shown(middle(name, 'p50Ms'), 2),
+      shown(middle(name, 'p99Ms'), 2),
     ]),
-    figures: [figure('`remote` compared with Redis', mean(all(REMOTE, 'perSecond')) / mean(all(REDIS, 'perSecond')), { unit: 'times' })],
+    figures: [figure('`remote` compared with Redis', middle(REMOTE, 'perSecond') / middle(REDIS, 'perSecond'), { unit: 'times' })],
     runs,
   };
 }

@@ -95,6 +95,22 @@ describePostgres('the statements of an idle process', () => {
     expect(await prune()).toBe(1);
   });
 
+  it('count the finished jobs once for consecutive batches, and again after the last one', async () => {
+    await open();
+    const finish = async (jobs: number) => {
+      const outcomes = await adapter.enqueue(Array.from({ length: jobs }, () => JOB));
+      await Promise.all(outcomes.map(({ id }) => adapter.cancel(id)));
+    };
+    const prune = (keepFinished = 10) => adapter.prune({ keepFinished, keepFinishedMs: 0, keepDeadMs: 0 });
+    await finish(1015);
+    expect(await prune()).toBe(1000);
+    await finish(2);
+    expect([await prune(), await prune(), await prune()]).toEqual([5, 2, 0]);
+
+    await finish(1005);
+    expect([await prune(), await prune(20)]).toEqual([1000, 0]);
+  });
+
   it('include no reap before the earliest lease can expire', async () => {
     await open();
     await adapter.reap(1);

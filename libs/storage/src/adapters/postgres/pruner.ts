@@ -10,6 +10,16 @@ interface Ends {
   readonly dead_age: number | null;
 }
 
+interface Pruned {
+  readonly expired: number;
+  readonly deleted: number;
+  /** This and the next are the turns below which jobs exceed the number limits. */
+  readonly finished: number;
+  readonly dead: number;
+}
+
+/** Counting 100,000 kept jobs costs far more than deleting a batch, so consecutive full batches share one count for this long. */
+const SHARE_COUNT_MS = 5000;
 /** A job that is imported, or whose transaction commits late, does not change the ends. It is counted after this time at the latest. */
 const RECOUNT_MS = 300_000;
 
@@ -17,6 +27,8 @@ const RECOUNT_MS = 300_000;
 export class Pruner {
   /** Describes the last call that left nothing to delete. */
   #complete: { readonly key: string; readonly atMs: number } | null = null;
+  /** Set if the last call deleted a full batch. `atMs` is the time of its count. */
+  #incomplete: { readonly policy: string; readonly cutoffs: Pruned; readonly atMs: number } | null = null;
 
   constructor(
     private readonly run: Run,
@@ -33,14 +45,18 @@ export class Pruner {
     const atMs = this.clock.monoMs();
     const isUnchanged = this.#complete?.key === key && atMs - this.#complete.atMs < RECOUNT_MS;
     if (isUnchanged && !isOlder(ends.finished_age, keepFinishedMs) && !isOlder(ends.dead_age, keepDeadMs)) return 0;
-    const { expired, deleted } = (await this.run<{ expired: number; deleted: number }>(PRUNE, [...policy, finished, dead]))[0]!;
-    this.#complete = deleted === expired && deleted < LIMITS.prune ? { key, atMs } : null;
-    return deleted;
+    const last = this.#incomplete;
+    const known = last?.policy === policy.join() && atMs - last.atMs < SHARE_COUNT_MS ? last : null;
+    const pruned = (await this.run<Pruned>(PRUNE, [...policy, finished, dead, known?.cutoffs.finished, known?.cutoffs.dead]))[0]!;
+    const isFull = pruned.deleted === LIMITS.prune;
+    this.#incomplete = isFull ? (known ?? { policy: policy.join(), cutoffs: pruned, atMs }) : null;
+    this.#complete = known === null && !isFull && pruned.deleted === pruned.expired ? { key, atMs } : null;
+    return pruned.deleted;
   }
 
   /** Makes the next call count the jobs. */
   reset(): void {
-    this.#complete = null;
+    this.#complete = this.#incomplete = null;
   }
 }
 

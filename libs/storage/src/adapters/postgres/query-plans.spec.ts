@@ -28,7 +28,7 @@ const PREPARED = [claim, composition, enqueue, enqueueComposed, importing, jobCh
   .flatMap((value): Partial<Statement>[] => (typeof value === 'object' && 'batch' in value ? [value.batch, value.single] : [value]))
   .filter(
     (statement): statement is Required<Statement> =>
-      statement.name !== undefined && statement.text !== undefined && statement.lane !== 'scan',
+      statement.name !== undefined && statement.text !== undefined && (statement.lane !== 'scan' || statement === operate.PRUNE),
   );
 
 /** The columns by which each index must be searched. */
@@ -45,7 +45,7 @@ const LOOKUPS: Readonly<Record<string, RegExp>> = {
 /** Lists the parts of a plan whose cost grows with the size of the job table or the table of saved values. */
 function unboundedScans(node: PlanNode, parent?: PlanNode): string[] {
   const { 'Node Type': type, 'Relation Name': table, 'Index Name': index = '', 'Index Cond': condition = '', Plans = [] } = node;
-  const isLookup = LOOKUPS[index]?.test(condition) === true;
+  const isLookup = type === 'Tid Scan' || LOOKUPS[index]?.test(condition) === true;
   const isHead =
     ['job_ready', 'job_delayed', 'job_finished', 'job_dead'].includes(index) && ['Limit', 'LockRows'].includes(parent?.['Node Type'] ?? '');
   const isUnbounded = (table === 'job' || table === 'saved') && type.endsWith('Scan') && !isLookup && !isHead;
@@ -89,7 +89,8 @@ describePostgres('prepared statements, which keep their plans while the table gr
     } finally {
       await client.end();
     }
-    expect(scans).toEqual([]);
+    // These two count the jobs that pruning keeps.
+    expect(scans).toEqual(['orchd_prune: Index Only Scan job_finished', 'orchd_prune: Index Only Scan job_dead']);
   });
 
   it.each([0, 20])('read few rows in triggers and in reconcile() if those were planned with %d jobs', async (jobs) => {

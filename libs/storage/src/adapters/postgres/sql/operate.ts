@@ -7,24 +7,34 @@ const finished = (mark: string): string => `${FINISHED} AND turn >= ${mark}::big
 const dead = (mark: string): string => `${DEAD} AND turn >= ${mark}::bigint`;
 const AGE = `(SELECT ${NOW}) - coalesce(finished_since, finished_at)`;
 
-/** Selects the oldest `jobs` that exceed the age limit or the number limit. */
-const expired = (jobs: string, keepMs: string, keep: string): string => `
-  SELECT id FROM (
-    SELECT id, ${AGE} AS age, row_number() OVER (ORDER BY turn) AS place FROM orchd.job WHERE ${jobs} ORDER BY turn LIMIT ${LIMITS.prune}
-  ) AS oldest
-  WHERE (${keepMs}::bigint > 0 AND age > ${keepMs}) OR (${keep}::bigint > 0 AND place <= (SELECT count(*) FROM orchd.job WHERE ${jobs}) - ${keep})`;
+/** The turn of the oldest of the `jobs` that the number limit keeps, or 0. Finding it reads all kept jobs, unless it is already `known`. */
+const cutoff = (jobs: string, keep: string, known: string): string => `coalesce(
+  ${known}::bigint,
+  (SELECT turn FROM orchd.job WHERE ${jobs} AND ${keep}::bigint > 0 ORDER BY turn DESC OFFSET greatest(${keep} - 1, 0) LIMIT 1),
+  0
+)`;
 
-/** $1 is keepFinishedMs, $2 keepFinished, $3 keepDeadMs and $4 keepDead. For each, 0 means no limit (R16). $5 and $6 are marks. Locked jobs are skipped. */
+/** Selects the oldest `jobs` that exceed the age limit or the number limit. */
+const expired = (jobs: string, keepMs: string, cutoffColumn: string): string => `
+  SELECT id FROM (SELECT id, turn, ${AGE} AS age FROM orchd.job WHERE ${jobs} ORDER BY turn LIMIT ${LIMITS.prune}) AS oldest
+  WHERE (${keepMs}::bigint > 0 AND age > ${keepMs}) OR turn < (SELECT ${cutoffColumn} FROM cutoffs)`;
+
+/**
+ * $1 is keepFinishedMs, $2 keepFinished, $3 keepDeadMs and $4 keepDead. For each, 0 means no limit (R16). $5 and $6 are marks. $7 and $8 are
+ * the cutoffs that an earlier call has returned, or null. Locked jobs are skipped.
+ */
 export const PRUNE: Statement = {
+  name: 'orchd_prune',
   lane: 'scan',
   text: `
-WITH old AS MATERIALIZED (${expired(finished('$5'), '$1', '$2')} UNION ALL ${expired(dead('$6'), '$3', '$4')} LIMIT ${LIMITS.prune}),
+WITH cutoffs AS MATERIALIZED (SELECT ${cutoff(finished('$5'), '$2', '$7')} AS finished, ${cutoff(dead('$6'), '$4', '$8')} AS dead),
+old AS MATERIALIZED (${expired(finished('$5'), '$1', 'finished')} UNION ALL ${expired(dead('$6'), '$3', 'dead')} LIMIT ${LIMITS.prune}),
 deleted AS (
   DELETE FROM orchd.job WHERE ctid = ANY (ARRAY(
     SELECT ctid FROM orchd.job WHERE id = ANY (ARRAY(SELECT id FROM old)) AND finished_at IS NOT NULL FOR UPDATE SKIP LOCKED
   )) RETURNING id
 )
-SELECT (SELECT count(*) FROM old) AS expired, (SELECT count(*) FROM deleted) AS deleted`,
+SELECT (SELECT count(*) FROM old) AS expired, (SELECT count(*) FROM deleted) AS deleted, cutoffs.* FROM cutoffs`,
 };
 
 const ends = (jobs: string, name: string): string => `

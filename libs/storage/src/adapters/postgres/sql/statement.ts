@@ -6,7 +6,7 @@ export const LANES = ['worker', 'write', 'read', 'scan'] as const;
  * - `worker`: claims, lease renewals, settlements and the health probe.
  * - `write`: enqueues and operator actions.
  * - `read`: lookups of single jobs.
- * - `scan`: lists, counts and pruning, which read many rows and are planned each time.
+ * - `scan`: lists, counts and pruning, which read many rows. They are planned each time, unless they have a name.
  */
 export type Lane = (typeof LANES)[number];
 
