@@ -1,12 +1,12 @@
-// npm run bench -- rivals [--quick] [--repeats N] [--only enqueue,no-op,memory,idle]: compares orchd with BullMQ on one Redis server.
+// npm run bench -- rivals [--quick] [--repeats N] [--only enqueue,no-op,memory]: compares orchd with BullMQ on one Redis server.
 // They take turns, and every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
-import { enqueueRates, idleCommands, memoryPerJob, noOpRates } from './rivals/parts.mjs';
+import { enqueueRates, memoryPerJob, noOpRates } from './rivals/parts.mjs';
 
-const PARTS = { enqueue: enqueueRates, 'no-op': noOpRates, memory: memoryPerJob, idle: idleCommands };
+const PARTS = { enqueue: enqueueRates, 'no-op': noOpRates, memory: memoryPerJob };
 
 const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();

@@ -84,15 +84,6 @@ export async function bulk({ side: name, port, jobs }) {
   return rate;
 }
 
-/** Keeps workers waiting on an empty queue. */
-export async function idle({ side: name, port, inFlight, runMs }) {
-  const side = await SIDES[name](port);
-  side.wait(inFlight);
-  await setTimeout(runMs);
-  await side.close();
-  return runMs;
-}
-
 /** Returns the jobs per second that start at a constant backlog. */
 export async function steady({ side: name, port, waiting, inFlight, runMs }) {
   const side = await SIDES[name](port);

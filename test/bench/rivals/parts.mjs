@@ -1,4 +1,3 @@
-import { setTimeout } from 'node:timers/promises';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
@@ -8,8 +7,6 @@ import { MODES, startRedis } from './redis-server.mjs';
 
 const CALLERS = 32;
 const NAMES = { orchd: 'orchd', storage: 'orchd, storage alone', bullmq: 'BullMQ' };
-/** The commands that either queue sends while it is idle. Redis also counts the commands inside scripts, but no script calls these. */
-const SENT = /cmdstat_(?:evalsha|eval|xread|scan|exists|ping|bzpopmin|client\|\w+):calls=(\d+)/g;
 
 export async function enqueueRates(run) {
   const variant = (side) => (redis) => run.child('enqueue', { side, port: redis.port, callers: CALLERS, runMs: run.quick ? 500 : 3000 });
@@ -82,28 +79,6 @@ export async function memoryPerJob(run) {
   };
 }
 
-export async function idleCommands(run) {
-  const runMs = run.quick ? 4000 : 10_000;
-  const settleMs = 2000;
-  const perSecond = (side) => async (redis) => {
-    const measured = run.child('idle', { side, port: redis.port, inFlight: 16, runMs: runMs + 2 * settleMs });
-    await setTimeout(settleMs);
-    await redis.redis.config('RESETSTAT');
-    await setTimeout(runMs);
-    const sent = await commandsSent(redis);
-    await measured;
-    return (sent * 1000) / runMs;
-  };
-  const { none } = await inEachMode(run, 'idle', { orchd: perSecond('orchd'), bullmq: perSecond('bullmq') }, ['none']);
-  return {
-    title: 'Commands of an idle process',
-    about: 'The commands per second that a process sends while 16 workers wait on an empty queue.',
-    columns: ['', 'commands/s'],
-    rows: Object.entries(none).map(([side, values]) => [NAMES[side], shown(median(values), 1)]),
-    runs: none,
-  };
-}
-
 /** Starts one Redis server per mode. The queues take turns on it, and it is emptied before each measurement. */
 async function inEachMode({ work, repeats, progress }, what, sides, modes = Object.keys(MODES)) {
   const runs = {};
@@ -132,9 +107,4 @@ function ratio(results, side) {
 
 async function usedMemory({ redis }) {
   return Number(/used_memory:(\d+)/.exec(await redis.info('memory'))[1]);
-}
-
-async function commandsSent({ redis }) {
-  const stats = await redis.info('commandstats');
-  return [...stats.matchAll(SENT)].reduce((sum, [, calls]) => sum + Number(calls), 0);
 }
