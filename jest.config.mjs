@@ -1,5 +1,10 @@
 // Jest runs in ES module mode (`npm run jest`). Unit tests import the sources, and end-to-end tests run the built service.
 // scripts/test-suites.mjs divides the files between `npm test` and `npm run test:all`.
+import { deriveSeed } from './scripts/jest/commit-seed.mjs';
+
+// Jest's workers inherit the variable, so every randomized test of a run gets the same seed.
+process.env.ORCHD_TEST_SEED ??= String(deriveSeed());
+
 const swc = {
   jsc: {
     target: 'es2022',
@@ -13,7 +18,7 @@ const swc = {
 
 const common = {
   rootDir: import.meta.dirname,
-  testEnvironment: '<rootDir>/scripts/jest/environment.mjs',
+  testEnvironment: '<rootDir>/scripts/jest/leak-check-environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
   modulePathIgnorePatterns: ['/dist/', '<rootDir>/reports/'],

@@ -15,8 +15,6 @@ const results = [];
 for (const name of all ? ['quick', 'long', 'e2e-redis'] : ['quick']) results.push(await runSuite(name));
 // Installs and compilers run last, because they would starve the services that the end-to-end tests watch.
 const last = [];
-// An install file runs much longer than any other, so its deadline in CI is eight minutes earlier.
-if (process.env.ORCHD_TEST_DEADLINE) process.env.ORCHD_TEST_DEADLINE = String(Number(process.env.ORCHD_TEST_DEADLINE) - 8 * 60);
 if (all) last.push(runSuite('install', { quiet: true }));
 if (check) last.push(step('check', 'npm', ['run', '--silent', 'check', '--', '--static'], { quiet: true }));
 results.push(...(await Promise.all(last)));

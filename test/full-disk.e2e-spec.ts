@@ -76,7 +76,7 @@ async function readyAgain(service: ServiceProcess): Promise<void> {
 }
 
 describeWith([ROOT, command('mount')], 'a full disk', () => onFullDisk('tmpfs'));
-describeWith([ROOT, command('mount'), BTRFS], 'a full copy-on-write disk', () => onFullDisk('btrfs'));
+describeWith([ROOT, command('mount'), command('mkfs.btrfs'), BTRFS], 'a full copy-on-write disk', () => onFullDisk('btrfs'));
 
 function onFullDisk(kind: 'tmpfs' | 'btrfs'): void {
   let disk: SmallDisk;

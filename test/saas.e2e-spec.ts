@@ -2,17 +2,17 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { transformFileSync } from '@swc/core';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { JobDto } from 'orchd/api';
 import pg from 'pg';
 import { chromium } from 'playwright-core';
 import { describePostgres, PostgresServer } from '../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { BROWSER, CHROMIUM } from './harness/browser.js';
 import { call, describeWith, eventually, freePort } from './harness/index.js';
 
 const SOURCE = join(import.meta.dirname, '../examples/saas');
 const CACHE = join(import.meta.dirname, '../node_modules/.cache');
-const BROWSER = '/usr/bin/chromium';
 
 /** Compiles the example without checking its types, which `npm run types` does. The result imports the built `orchd` package. */
 function compile(): string {
@@ -190,7 +190,7 @@ describePostgres('examples/saas', () => {
     expect((await admin.send('GET', path)).status).toBe(404);
   });
 
-  describeWith([{ name: 'chromium', met: existsSync(BROWSER), optional: true }], 'in a browser', () => {
+  describeWith([CHROMIUM], 'in a browser', () => {
     it('moves the progress bar while the worker imports', async () => {
       const browser = await chromium.launch({ executablePath: BROWSER, chromiumSandbox: false });
       try {

@@ -4,9 +4,9 @@ import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import type { Need } from './describe-with.js';
 
-const BROWSER = '/usr/bin/chromium';
+export const BROWSER = '/usr/bin/chromium';
 
-export const CHROMIUM: Need = { name: 'chromium', met: existsSync(BROWSER), optional: true };
+export const CHROMIUM: Need = { name: 'chromium', met: existsSync(BROWSER) };
 export const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
 
 /** Shares one browser between the tests of a file. Each page has its own storage, and is closed after its test. */

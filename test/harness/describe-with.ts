@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process';
 export interface Need {
   readonly name: string;
   readonly met: boolean;
-  /** If true, the tests are skipped even in CI when the requirement is missing. */
+  /** Marks what cannot be installed, such as a kernel feature. Without it, the tests are skipped even in CI. */
   readonly optional?: boolean;
 }
 

@@ -15,7 +15,7 @@ export { cutPower } from './power-cut.js';
 export { RawSocket } from './raw-socket.js';
 export { listAll, quiet, recount, statsOf } from './recount.js';
 export { SUITE_STORAGE } from './redis.js';
-export { seeded, type SeededRandom } from './seeded-random.js';
+export { commitSeed, seeded, type SeededRandom } from './seeded-random.js';
 export { SeenJobs } from './seen-jobs.js';
 export { ServiceFixture } from './service-fixture.js';
 export { ServiceProcess } from './service-process.js';

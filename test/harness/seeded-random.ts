@@ -24,9 +24,16 @@ export class SeededRandom {
   }
 }
 
-/** Runs a randomized test, and adds its seed to any error. Set `ORCHD_TEST_SEED` to repeat the same random choices. */
+/** Returns the seed of this test run, which jest.config.mjs derives from the commit. Set `ORCHD_TEST_SEED` to use another one. */
+export function commitSeed(): number {
+  const value = process.env.ORCHD_TEST_SEED ?? '';
+  if (!/^\d+$/.test(value)) throw new Error(`ORCHD_TEST_SEED must be a whole number, not ${JSON.stringify(value)}`);
+  return Number(value);
+}
+
+/** Runs a randomized test with the seed of this test run, and adds the seed to any error. */
 export async function seeded(test: (random: SeededRandom) => Promise<void>): Promise<void> {
-  const seed = Number(process.env.ORCHD_TEST_SEED ?? Math.floor(Math.random() * 2 ** 32));
+  const seed = commitSeed();
   try {
     await test(new SeededRandom(seed));
   } catch (thrown) {

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync, truncateSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Need } from './describe-with.js';
@@ -10,11 +10,8 @@ const BLOCK = Buffer.alloc(4096, 1);
 const BTRFS_MIB = 192;
 
 export const BTRFS: Need = {
-  name: 'btrfs',
-  met:
-    spawnSync('mkfs.btrfs', ['--version']).error === undefined &&
-    existsSync('/dev/loop-control') &&
-    readFileSync('/proc/filesystems', 'latin1').includes('btrfs'),
+  name: 'a kernel with btrfs and loop devices',
+  met: existsSync('/dev/loop-control') && readFileSync('/proc/filesystems', 'latin1').includes('btrfs'),
   optional: true,
 };
 

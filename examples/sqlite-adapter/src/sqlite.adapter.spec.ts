@@ -41,4 +41,4 @@ function create(): StorageFixture {
   };
 }
 
-describeStorageAdapter('SqliteStorageAdapter', { create, seeds: 1 });
+describeStorageAdapter('SqliteStorageAdapter', { create });

@@ -49,5 +49,5 @@ describePostgres('PostgreSQL', () => {
     };
   }
 
-  describeStorageAdapter('PostgresStorageAdapter', { create, seeds: 1 });
+  describeStorageAdapter('PostgresStorageAdapter', { create });
 });

@@ -26,7 +26,7 @@ describeRedis('Redis', () => {
     };
   }
 
-  describeStorageAdapter('RedisStorageAdapter', { create, seeds: 1 });
+  describeStorageAdapter('RedisStorageAdapter', { create });
 
   it('keeps the message of a requeue as the error of its job', async () => {
     const { adapter } = await redis.space.opened();

@@ -2,8 +2,5 @@ import { describeStorageAdapter } from '../../testing/index.js';
 import { WalFixture } from './wal.fixture.js';
 
 // With small segments, the cases of the kit also rotate and compact the log.
-describeStorageAdapter('WalStorageAdapter with segments of 4 KiB', { create: () => new WalFixture({ segmentBytes: 4096 }), seeds: 1 });
-describeStorageAdapter('WalStorageAdapter with fsync never', {
-  create: () => new WalFixture({ fsync: 'never', segmentBytes: 4096 }),
-  seeds: 0,
-});
+describeStorageAdapter('WalStorageAdapter with segments of 4 KiB', { create: () => new WalFixture({ segmentBytes: 4096 }) });
+describeStorageAdapter('WalStorageAdapter with fsync never', { create: () => new WalFixture({ fsync: 'never', segmentBytes: 4096 }) });

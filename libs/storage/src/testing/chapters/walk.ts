@@ -6,7 +6,13 @@ import { Walk } from '../walk/walk.js';
 import type { Workbench } from '../workbench.js';
 
 /** ORCHD_KIT_SEED replaces the default seeds with a number, or with several numbers separated by commas. */
-const SEEDS = process.env.ORCHD_KIT_SEED?.split(',').map(Number) ?? [1, 2, 3, 4];
+const REQUESTED_SEEDS = process.env.ORCHD_KIT_SEED?.split(',').map(Number);
+/** ORCHD_TEST_SEED adds to the default seeds, so that a test run can try a new one each time. */
+const ADDED_SEEDS = process.env.ORCHD_TEST_SEED?.split(',').map(Number) ?? [];
+
+function seeds(...defaults: number[]): number[] {
+  return REQUESTED_SEEDS ?? [...defaults, ...ADDED_SEEDS];
+}
 
 /** A walk on a shared storage is shorter, because its steps wait for a server. */
 function stepCount({ capabilities }: Workbench, onSharedStorage: number): number {
@@ -15,7 +21,7 @@ function stepCount({ capabilities }: Workbench, onSharedStorage: number): number
 
 export const walk: KitChapter = {
   title: 'a random walk',
-  cases: SEEDS.map((seed): KitCase => ({
+  cases: seeds(1, 2, 3, 4).map((seed): KitCase => ({
     title: `matches the reference model (seed ${seed})`,
     run: (bench) => new Walk(bench, seed).run(stepCount(bench, 200), STEPS, WEIGHTS),
   })),
@@ -23,7 +29,7 @@ export const walk: KitChapter = {
 
 export const composedWalk: KitChapter = {
   title: 'a random walk with composed jobs',
-  cases: SEEDS.map((seed): KitCase => ({
+  cases: seeds(1, 2, 3, 4).map((seed): KitCase => ({
     title: `matches the reference model (seed ${seed})`,
     only: ['steps', 'groups', 'unique', 'children', 'promotes'],
     run: (bench) => new Walk(bench, seed, true).run(stepCount(bench, 500), COMPOSED_STEPS, COMPOSED_WEIGHTS),
@@ -32,7 +38,7 @@ export const composedWalk: KitChapter = {
 
 export const managedWalk: KitChapter = {
   title: 'a random walk with edited and removed jobs',
-  cases: SEEDS.slice(-2).map((seed): KitCase => ({
+  cases: seeds(3, 4).map((seed): KitCase => ({
     title: `matches the reference model (seed ${seed})`,
     only: ['steps', 'groups', 'unique', 'children', 'promotes', 'retention', 'edits'],
     run: (bench) => new Walk(bench, seed, true, true).run(stepCount(bench, 500), MANAGED_STEPS, MANAGED_WEIGHTS),
