@@ -13,7 +13,7 @@ interface Pending {
   /** The call was sent on an earlier connection, which broke without `bye`. */
   isInDoubt: boolean;
   isAborted: boolean;
-  /** How long the call has waited for a server. */
+  /** The total duration of the outages that the call has been part of. */
   waitedMs: number;
 }
 
@@ -26,9 +26,17 @@ export class PendingCalls {
   #channel: Channel | null = null;
   #lastNumber = 0;
   #claims = 0;
+  /** It is null while there is a connection. */
+  #outage: { readonly ageMs: number; readonly reason: Error } | null = null;
 
-  /** @param onChange Called after a call was added or removed. */
-  constructor(private readonly onChange: () => void) {}
+  /**
+   * @param limitMs Returns the age of an outage at which a call is rejected.
+   * @param onChange Called after a call was added or removed.
+   */
+  constructor(
+    private readonly limitMs: (call: OutgoingCall) => number,
+    private readonly onChange: () => void,
+  ) {}
 
   get size(): number {
     return this.#calls.size;
@@ -49,7 +57,9 @@ export class PendingCalls {
       if (this.#calls.size >= MAX_PENDING && !CALLS[call.name].movesLease) {
         throw new OrchdError('storage_busy', `${MAX_PENDING} calls are already waiting for the server`);
       }
-      const pending = { call, resolve, reject, isSent: false, isInDoubt: false, isAborted: false, waitedMs: 0 };
+      const waitedMs = this.#outage?.ageMs ?? 0;
+      if (this.#outage !== null && waitedMs >= this.limitMs(call)) throw unavailable(this.#outage.reason);
+      const pending = { call, resolve, reject, isSent: false, isInDoubt: false, isAborted: false, waitedMs };
       this.#calls.set(++this.#lastNumber, pending);
       if (call.name === 'claim') this.#claims++;
       this.#send(this.#lastNumber, pending);
@@ -75,6 +85,7 @@ export class PendingCalls {
 
   attach(channel: Channel): void {
     this.#channel = channel;
+    this.#outage = null;
     for (const [number, pending] of this.#calls) this.#send(number, pending);
   }
 
@@ -86,13 +97,15 @@ export class PendingCalls {
       pending.isSent = false;
       if (pending.isInDoubt && !pending.call.isRepeatable) this.#fail(number, reason);
     }
+    this.tick(0, reason);
   }
 
   /** Call this at regular intervals while there is no connection. It rejects the calls that have waited for their limit. */
-  tick(elapsedMs: number, limitMs: (call: OutgoingCall) => number, reason: Error): void {
+  tick(elapsedMs: number, reason: Error): void {
+    this.#outage = { ageMs: (this.#outage?.ageMs ?? 0) + elapsedMs, reason };
     for (const [number, pending] of this.#calls) {
-      if (pending.waitedMs >= limitMs(pending.call)) this.#fail(number, reason);
       pending.waitedMs += elapsedMs;
+      if (pending.waitedMs >= this.limitMs(pending.call)) this.#fail(number, reason);
     }
   }
 
@@ -112,7 +125,7 @@ export class PendingCalls {
   #fail(number: number, reason: Error): void {
     const { call, isSent, isInDoubt, reject } = this.#remove(number);
     if (isSent || isInDoubt) reject(unknownOutcome(call.newIds ?? [], reason));
-    else reject(new OrchdError('storage_unavailable', reason.message, { cause: reason }));
+    else reject(unavailable(reason));
   }
 
   #remove(number: number): Pending {
@@ -122,4 +135,8 @@ export class PendingCalls {
     this.onChange();
     return pending;
   }
+}
+
+function unavailable(reason: Error): OrchdError {
+  return new OrchdError('storage_unavailable', reason.message, { cause: reason });
 }

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { RemoteStorageAdapter } from '../adapters/remote/index.js';
 import { WalFixture } from '../adapters/wal/wal.fixture.js';
 import type { NewJob } from '../contract/index.js';
@@ -148,13 +148,25 @@ describe('when the server stops', () => {
   });
 
   it('rejects calls that have waited too long, and lists the ids of an enqueue that was sent', async () => {
-    const impatient = new RemoteStorageAdapter({ url: served.url, waitMs: 1 });
+    const impatient = new RemoteStorageAdapter({ url: served.url, outageWaitMs: 1 });
     await impatient.open();
     served.intercept = (_name, _args, run) => run().finally(() => served.kill());
     const error = (await impatient.enqueue([JOB]).catch((reason: unknown) => reason)) as Error;
     const [job] = (await wal.adapter.list()).jobs;
     expect(error).toMatchObject({ code: 'outcome_unknown', message: expect.stringContaining(job!.id) as string });
     await expect(impatient.enqueue([JOB])).rejects.toMatchObject({ code: 'storage_unavailable' });
+    await impatient.close();
+  });
+
+  it.each([0, 300])('rejects calls immediately once an outage is %d ms old, and never executes them', async (outageWaitMs) => {
+    const impatient = new RemoteStorageAdapter({ url: served.url, outageWaitMs });
+    await impatient.open();
+    await served.stop();
+    await expect(impatient.enqueue([JOB])).rejects.toMatchObject({ code: 'storage_unavailable' });
+    await expect(Promise.race([impatient.enqueue([JOB]), setImmediate()])).rejects.toMatchObject({ code: 'storage_unavailable' });
+    await served.serve(wal.adapter);
+    await until(() => impatient.health().writable);
+    expect(await impatient.counts()).toMatchObject({ ready: 0 });
     await impatient.close();
   });
 });

@@ -26,8 +26,8 @@ export interface StorageClientOptions {
   readonly emit: (event: StorageEvent) => void;
   /** Called with the reason when the connection is lost, and with null when there is a new one. */
   readonly onConnection?: (lostBecause: Error | null) => void;
-  /** How long a call waits for a server. */
-  readonly waitMs: number;
+  /** Calls wait for a server until the connection has been lost for this long. */
+  readonly outageWaitMs: number;
   /** The longest pause between attempts to connect. */
   readonly maxPauseMs: number;
 }
@@ -43,7 +43,10 @@ const NULLABLE: ReadonlySet<CallName> = new Set(['get', 'getByKey']);
 
 /** Sends the calls of the contract to a `StorageServer`. When the connection is lost, it connects again and repeats what is safe to repeat. */
 export class StorageClient {
-  readonly #calls = new PendingCalls(() => this.#onCallsChanged());
+  readonly #calls = new PendingCalls(
+    (call) => this.#waitLimitMs(call),
+    () => this.#onCallsChanged(),
+  );
   readonly #listeners = new BroadcastListeners();
   readonly #stopClaims = new Set<() => void>();
   readonly #closed = new AbortController();
@@ -182,12 +185,15 @@ export class StorageClient {
   }
 
   #tick(): void {
+    if (this.#connection === null) return this.#calls.tick(TICK_MS, this.#lostBecause);
     const { leasesExpire } = this.options.capabilities();
-    const limitMs = ({ name }: OutgoingCall): number => (!leasesExpire && CALLS[name].movesLease ? Infinity : this.options.waitMs);
-    if (this.#connection === null) return this.#calls.tick(TICK_MS, limitMs, this.#lostBecause);
     this.#connection.tick(TICK_MS);
     // A network can lose a connection silently. A local socket cannot, so its server is only blocked and will respond later.
     if (leasesExpire && this.#connection.silentMs >= SILENT_MS) this.#connection.destroy(`the server has sent nothing for ${SILENT_MS} ms`);
+  }
+
+  #waitLimitMs({ name }: OutgoingCall): number {
+    return CALLS[name].movesLease && !this.options.capabilities().leasesExpire ? Infinity : this.options.outageWaitMs;
   }
 
   #onCallsChanged(): void {

@@ -16,8 +16,8 @@ export interface RemoteStorageOptions {
   readonly token?: string;
   /** Returns the certificate authorities to trust instead of Node's, in PEM. It is called for each new connection. */
   readonly ca?: () => string;
-  /** How long a call waits while the service cannot be reached. Default: 15,000. */
-  readonly waitMs?: number;
+  /** Calls wait for the service until an outage has lasted this long, and then fail immediately. Default: 15,000. */
+  readonly outageWaitMs?: number;
   /** Called when the connection is lost, and when it is restored. */
   readonly warn?: (message: string, details: object) => void;
 }
@@ -54,7 +54,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
   }
 
   protected override async doOpen(): Promise<void> {
-    const { waitMs = DEFAULT_WAIT_MS, warn } = this.#options;
+    const { outageWaitMs = DEFAULT_WAIT_MS, warn } = this.#options;
     const details = { url: this.#target.url.href };
     this.#client = new StorageClient(await this.#firstConnection(), {
       id: randomUUID(),
@@ -63,7 +63,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
       emit: (event) => this.emit(event),
       onConnection: (lost) =>
         warn?.(lost ? `lost the connection to the service: ${lost.message}` : 'connected to the service again', details),
-      waitMs,
+      outageWaitMs,
       maxPauseMs: MAX_PAUSE_MS,
     });
   }

@@ -14,8 +14,8 @@ import { DirectoryOwner } from './directory-owner.js';
 import { DirectorySockets, OWNER_SOCKET, peerSocket } from './directory-sockets.js';
 
 export interface SharedDirectoryOptions extends WalStorageOptions {
-  /** How long a call waits while the directory has no owner. Claims and settles wait without a limit. Default: 15,000. */
-  readonly waitMs?: number;
+  /** Calls wait until the directory has had no owner for this long. Claims and settles wait without a limit. Default: 15,000. */
+  readonly outageWaitMs?: number;
 }
 
 const MAX_PAUSE_MS = 100;
@@ -71,7 +71,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
         capabilities: () => this.capabilities,
         // The owner gets its events from the WAL.
         emit: (event) => (this.#isDirect ? undefined : this.emit(event)),
-        waitMs: this.#options.waitMs ?? DEFAULT_WAIT_MS,
+        outageWaitMs: this.#options.outageWaitMs ?? DEFAULT_WAIT_MS,
         maxPauseMs: MAX_PAUSE_MS,
       });
     } catch (error) {

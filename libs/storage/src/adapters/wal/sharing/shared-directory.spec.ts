@@ -113,7 +113,7 @@ it('restores sockets that were deleted', async () => {
 it('waits for an owner that does not share, with a limit on all calls except claims and settles', async () => {
   let mayLock = false;
   const fs: FileSystem = { ...nodeFileSystem, openLocked: async (...args) => (mayLock ? nodeFileSystem.openLocked(...args) : undefined) };
-  const [owner, client] = [await open(), await open({ waitMs: 1, fs })];
+  const [owner, client] = [await open(), await open({ outageWaitMs: 1, fs })];
   await owner.enqueue([JOB]);
   const [job] = await client.claim(CLAIM);
   await owner.close();

@@ -50,7 +50,7 @@ it('rejects the calls that wait too long for a replay, and completes claims and 
     },
   };
   const owner = await open();
-  const survivors = [await open({ waitMs: 1, fs }), await open({ waitMs: 1, fs: NEVER_LOCKS })];
+  const survivors = [await open({ outageWaitMs: 1, fs }), await open({ outageWaitMs: 1, fs: NEVER_LOCKS })];
   await owner.enqueue([JOB, JOB, JOB, JOB]);
   const leases = (await Promise.all(survivors.map((adapter) => adapter.claim(CLAIM)))).flat();
   await owner.close();
