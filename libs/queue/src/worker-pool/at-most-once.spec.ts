@@ -57,6 +57,22 @@ describe('atMostOnce', () => {
     expect((await f.inState(id, 'dead')).releases).toBe(0);
   });
 
+  it.each([
+    ['stored', 'cancelled'],
+    ['lost', 'dead'],
+  ] as const)('does not release a started job whose cancellation is %s', async (cancellation, state) => {
+    f.pool.start();
+    const { ctx } = await f.entry(1);
+    if (cancellation === 'stored') await f.queue.cancel(id);
+    else f.storage['emit']({ type: 'cancel_requested', lease: await f.record(id) });
+    await until(async () => {
+      ctx.heartbeat();
+      f.clock.advance(100);
+      return (await f.record(id)).state !== 'active' || f.entries.length > 1;
+    }, 'the end of the delivery');
+    expect(await f.record(id)).toMatchObject({ state, starts: 1, releases: 0 });
+  });
+
   it('starts the handler only when the claim is durable, and releases the job if a shutdown comes first', async () => {
     const get = f.storage.get.bind(f.storage);
     let finishRead: (() => void) | undefined;

@@ -35,6 +35,7 @@ export interface Wait {
 }
 
 const INTERRUPTED: JobError = { code: 'discarded', message: 'a shutdown interrupted it, and its handler has the option atMostOnce' };
+const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interrupted it, and its handler has the option atMostOnce' };
 
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
@@ -140,7 +141,9 @@ export class Settler {
     const { job, cancelRequested } = delivery;
     if (reason === 'shutdown') return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.release(job, 0, cancelRequested);
     if (reason === 'cancelled') {
-      this.release(job, 0, true);
+      // A crash of the storage can lose the cancellation, and a released job would then start again.
+      if (this.#isSpent(delivery)) this.#send(this.#nack(delivery, CANCELLED, { dead: true }, true));
+      else this.release(job, 0, true);
       return this.#reporter.delivered(delivery, 'cancelled');
     }
     const message = explainAbandonment(delivery, reason, this.settings);
