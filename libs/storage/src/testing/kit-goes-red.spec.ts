@@ -1,12 +1,14 @@
-import type { StorageAdapter } from '../contract/index.js';
+import { jest } from '@jest/globals';
+import { OrchdError, type StorageAdapter } from '../contract/index.js';
 import { MemoryStorageAdapter } from '../adapters/memory/index.js';
 import { WalFixture } from '../adapters/wal/wal.fixture.js';
+import assert from './assert.js';
 import { badArguments } from './chapters/arguments.js';
 import { chapters } from './chapters/index.js';
 import { limits } from './chapters/limits.js';
 import { composedWalk, managedWalk, walk, WALKS } from './chapters/walk.js';
-import { within } from './expectations.js';
-import { runCase, type KitChapter } from './kit-case.js';
+import { turns } from './expectations.js';
+import { runCase, type KitCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
 import { compositionMutations } from './mutations/composition-mutations.fixture.js';
 import { enqueueMutations } from './mutations/enqueue-mutations.fixture.js';
@@ -65,21 +67,52 @@ function inLog(fault: Fault): StorageFixture {
   };
 }
 
-/** A broken storage can make a case hang, which counts as a failure after this long. */
-const HANG_MS = 3000;
+/** A storage in memory has settled every call that it will ever settle after this many turns of the event loop. */
+const QUIET_TURNS = 1000;
 
-/** Returns the title of the first case of the chapter that fails, or null if all of them pass. */
-async function firstRed(chapter: KitChapter, create: () => StorageFixture): Promise<string | null> {
-  for (const kitCase of chapter.cases) {
-    try {
-      // A walk never waits, so it cannot hang, and it can take longer than the limit on a slow machine.
-      const run = runCase(kitCase, { create });
-      await (WALKS.includes(chapter) ? run : within(run, kitCase.title, HANG_MS));
-    } catch {
-      return kitCase.title;
-    }
+/** Runs a case, and returns `pass`, `assertion`, `hang` or the code of the storage's error. Any other error is thrown. */
+async function outcomeOf(kitCase: KitCase, create: () => StorageFixture): Promise<string> {
+  try {
+    await runCase(kitCase, { create });
+    return 'pass';
+  } catch (thrown) {
+    // A walk wraps the error, to add its seed and its steps.
+    const { message, cause } = thrown as Error;
+    const error = message.startsWith('The storage and the model diverge') ? cause : thrown;
+    if (error instanceof OrchdError) return error.code;
+    if (error instanceof assert.AssertionError) return error.message.includes('no result within') ? 'hang' : 'assertion';
+    throw thrown;
   }
-  return null;
+}
+
+/** Fires the kit's deadlines once the storage has nothing left to do, so that real time plays no part in detecting a hang. */
+async function withEarlyDeadlines(run: () => Promise<string>): Promise<string> {
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
+  try {
+    const outcome = run();
+    await turns(QUIET_TURNS);
+    jest.runOnlyPendingTimers();
+    return await outcome;
+  } finally {
+    jest.useRealTimers();
+  }
+}
+
+async function expectRuleFails(
+  { noticedBy, rule, failsWith }: Omit<Mutation, 'name' | 'fault'>,
+  create: () => StorageFixture,
+): Promise<void> {
+  const cases = noticedBy.cases.filter(({ title }) => title.startsWith(rule));
+  expect(cases.map(({ title }) => title)).toHaveLength(1);
+  const run = (): Promise<string> => outcomeOf(cases[0]!, create);
+  expect(await (failsWith === 'hang' ? withEarlyDeadlines(run) : run())).toBe(failsWith ?? 'assertion');
+}
+
+/** The last seed of a walk changes with each commit, so one of the others must find the fault. */
+async function expectWalkFails({ cases }: KitChapter, { fault, failsWith }: Mutation): Promise<void> {
+  let outcome = 'pass';
+  for (const kitCase of cases.slice(0, -1)) if (outcome === 'pass') outcome = await outcomeOf(kitCase, () => inMemory([fault]));
+  expect(['assertion', failsWith]).toContain(outcome);
 }
 
 const named = (mutations: readonly Mutation[]) => mutations.map((mutation) => [mutation.name, mutation] as const);
@@ -93,26 +126,26 @@ describe('The conformance kit', () => {
   });
 
   it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations]))('fails when %s', async (_, mutation) => {
-    expect(await firstRed(mutation.noticedBy, () => inMemory([mutation.fault]))).not.toBeNull();
+    await expectRuleFails(mutation, () => inMemory([mutation.fault]));
   });
 
   it('fails when a backoff has no jitter', async () => {
-    expect(await firstRed(limits, () => inMemory([], () => 0))).not.toBeNull();
+    await expectRuleFails({ noticedBy: limits, rule: 'adds jitter' }, () => inMemory([], () => 0));
   });
 
   it.each(named(restartMutations))('fails when %s', async (_, mutation) => {
-    expect(await firstRed(mutation.noticedBy, () => inLog(mutation.fault))).not.toBeNull();
+    await expectRuleFails(mutation, () => inLog(mutation.fault));
   });
 
   it.each(named(seenByWalk(MUTATIONS)))('fails in a random walk when %s', async (_, mutation) => {
-    expect(await firstRed(walk, () => inMemory([mutation.fault]))).not.toBeNull();
+    await expectWalkFails(walk, mutation);
   });
 
   it.each(named(seenByWalk(compositionMutations)))('fails in a composed random walk when %s', async (_, mutation) => {
-    expect(await firstRed(composedWalk, () => inMemory([mutation.fault]))).not.toBeNull();
+    await expectWalkFails(composedWalk, mutation);
   });
 
   it.each(named(seenByWalk(managementMutations)))('fails in a random walk with edits when %s', async (_, mutation) => {
-    expect(await firstRed(managedWalk, () => inMemory([mutation.fault]))).not.toBeNull();
+    await expectWalkFails(managedWalk, mutation);
   });
 });

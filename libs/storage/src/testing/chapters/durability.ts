@@ -43,6 +43,11 @@ export const durability: KitChapter = {
         await bench.checkInvariants();
       }
     }),
+    ...both('keeps a job as soon as its enqueue has resolved', async (bench, die) => {
+      const id = await bench.add();
+      await die();
+      await bench.assertStates({ [id]: 'ready' });
+    }),
     ...both('keeps the order of ready jobs, including those that became ready again', async (bench, die) => {
       const ids = await bench.addAll(6, (i) => ({ id: `${['z', 'c', 'y', 'a', 'x', 'b'][i]}-job`, priority: i === 3 ? 9 : 5 }));
       const back = await bench.claim({ limit: 3 });

@@ -27,31 +27,37 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'a group admits one job too many',
     noticedBy: groups,
+    rule: 'parks the jobs beyond the limit, and reports them as delayed and as waiting for a slot',
     fault: keeps(({ group }) => (group ? { group: { ...group, limit: Math.min(1000, group.limit + 1) } } : {})),
   },
   {
     name: 'all groups of a queue share their slots',
     noticedBy: groups,
+    rule: 'identifies a group by its queue and its exact key',
     fault: keeps(({ group }) => (group ? { group: { ...group, key: 'shared' } } : {})),
   },
   {
     name: 'a wait queue ignores priorities',
     noticedBy: groups,
+    rule: 'admits jobs by priority and then by arrival, also within one batch',
     fault: keeps(({ group, priority }) => (group && priority !== undefined ? { priority: 5 } : {})),
   },
   {
     name: 'a parked job looks like any delayed job',
     noticedBy: groups,
+    rule: 'parks the jobs beyond the limit, and reports them as delayed and as waiting for a slot',
     fault: shows(({ waitsFor }) => (waitsFor === 'group' ? { waitsFor: undefined } : {})),
   },
   {
     name: 'parked jobs are not counted by queue',
     noticedBy: groups,
+    rule: 'parks the jobs beyond the limit, and reports them as delayed and as waiting for a slot',
     fault: (sound) => ({ queues: async () => (await sound.queues()).map(({ waitingForSlot: _, ...counts }) => counts) }),
   },
   {
     name: 'maxActive limits each claim instead of the queue',
     noticedBy: maxActive,
+    rule: 'counts the active jobs of every claim in its queue',
     fault: (sound) => ({
       claim: ({ maxActive: max = Infinity, ...request }) => sound.claim({ ...request, limit: Math.min(request.limit, max) }),
     }),
@@ -59,22 +65,26 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'a unique key is always released by the first claim',
     noticedBy: unique,
+    rule: 'are held until the job finishes by default',
     fault: requests(({ unique: key }) => (key ? { unique: { ...key, until: 'started' } } : {})),
   },
   {
     name: 'replace is ignored',
     noticedBy: unique,
+    rule: 'replace the payload and metadata of a holder only until it has started',
     fault: requests(({ unique: key }) => (key ? { unique: { ...key, replace: undefined } } : {})),
   },
   {
     name: 'replace postpones a job without a limit',
-    walk: false,
     noticedBy: unique,
+    rule: 'postpone a waiting holder, but never make it earlier or later',
+    walk: false,
     fault: requests(({ unique: key }) => (key?.replace ? { unique: { ...key, replace: { maxDelayMs: 2 ** 40 } } } : {})),
   },
   {
     name: 'getByKey returns a job that has released its key',
     noticedBy: unique,
+    rule: 'are held until the job finishes by default',
     fault: (sound) => ({
       getByKey: async (type, key) =>
         (await sound.getByKey(type, key)) ?? (await findJob(sound, (job) => job.type === type && job.unique?.key === key)) ?? null,
@@ -83,6 +93,7 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'a parent is woken by its first finished child',
     noticedBy: children,
+    rule: 'keep their parent waiting until the last of them has finished',
     fault: (sound) => ({
       async ack(lease, result) {
         await sound.ack(lease, result);
@@ -94,11 +105,13 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'a running job that waits for its children only sleeps',
     noticedBy: children,
+    rule: 'can be added to a running job, which then waits without using an attempt',
     fault: (sound) => ({ release: (lease, options) => sound.release(lease, { inMs: options?.inMs }) }),
   },
   {
     name: 'children can be added with an old lease',
     noticedBy: children,
+    rule: 'need the lease of a parent that is not in their batch',
     fault: (sound) => ({
       enqueue: async (jobs, { lease } = {}) => sound.enqueue(jobs, { lease: lease && ((await sound.get(lease.id)) ?? lease) }),
     }),
@@ -106,6 +119,7 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'an outcome is deleted with its child',
     noticedBy: outcomes,
+    rule: 'remain after the child is deleted',
     fault: (sound) => ({
       async saved(id, query) {
         const page = await sound.saved(id, query);
@@ -118,21 +132,25 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'cancelled children are not counted',
     noticedBy: outcomes,
+    rule: 'contain the state and the result or error of each finished child',
     fault: shows(({ children: counts }) => (counts ? { children: { ...counts, cancelled: 0 } } : {})),
   },
   {
     name: 'a step can be saved with an old epoch',
     noticedBy: steps,
+    rule: 'can only be saved under the current lease',
     fault: (sound) => ({ save: async (lease, name, text) => sound.save((await sound.get(lease.id)) ?? lease, name, text) }),
   },
   {
     name: 'the list of saved values stops after its first page',
     noticedBy: steps,
+    rule: 'are listed by name, in pages, and can be selected by prefix',
     fault: (sound) => ({ saved: async (id, query) => ({ ...(await sound.saved(id, query)), nextCursor: null }) }),
   },
   {
     name: 'an import loses saved values',
     noticedBy: movingComposed,
+    rule: 'keep their steps, their outcomes and their open children',
     walk: false,
     fault: (sound) => ({
       importJobs: (jobs, epochFloor) =>

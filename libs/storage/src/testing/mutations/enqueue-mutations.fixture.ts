@@ -11,6 +11,7 @@ export const enqueueMutations: readonly Mutation[] = [
   {
     name: 'a batch with a conflict is half accepted',
     noticedBy: enqueue,
+    rule: 'stores nothing from a batch with a conflict at any position (R12)',
     fault: (sound) => ({
       enqueue: (jobs) =>
         sound.enqueue(jobs).catch(async (error: unknown) => {
@@ -22,6 +23,7 @@ export const enqueueMutations: readonly Mutation[] = [
   {
     name: 'a dedupe key is forgotten when its job is done',
     noticedBy: dedupe,
+    rule: 'frees an id or key only when its job is deleted',
     fault: (sound) => ({
       async enqueue(jobs) {
         const { jobs: done } = await sound.list({ state: 'done' });
@@ -33,6 +35,7 @@ export const enqueueMutations: readonly Mutation[] = [
   {
     name: 'a dedupe key outlives its job',
     noticedBy: dedupe,
+    rule: 'frees an id or key only when its job is deleted',
     fault(sound) {
       const answers = new Map<string | undefined, EnqueueOutcome>();
       return {
@@ -46,17 +49,29 @@ export const enqueueMutations: readonly Mutation[] = [
       };
     },
   },
-  { name: 'any two requests with the same ID or key count as equal', noticedBy: dedupe, fault: keeps(() => ({ fingerprint: 'same' })) },
+  {
+    name: 'any two requests with the same ID or key count as equal',
+    noticedBy: dedupe,
+    rule: 'rejects a different request with the same id or the same key',
+    fault: keeps(() => ({ fingerprint: 'same' })),
+  },
   {
     name: 'meta is lost when a job fails',
     noticedBy: meta,
+    rule: 'is returned by claims and lists, also after a failure and a crash',
     walk: false,
     fault: shows(({ attempts }) => (attempts > 0 ? { meta: undefined } : {})),
   },
-  { name: 'dedupe keys are ignored', noticedBy: dedupe, fault: noDedupeKeys },
+  {
+    name: 'dedupe keys are ignored',
+    noticedBy: dedupe,
+    rule: 'returns the existing job for a request with the same key and fingerprint',
+    fault: noDedupeKeys,
+  },
   {
     name: 'a job with a runAt in the past is delayed',
     noticedBy: delayed,
+    rule: 'treats a delay of 0 and a runAt in the past as now',
     fault: (sound, clock) =>
       keeps(({ runAt }) => (runAt !== undefined && runAt < clock.wallMs() ? { runAt: clock.wallMs() + 1 } : {}))(sound, clock, 0),
   },

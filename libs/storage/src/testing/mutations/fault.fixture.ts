@@ -1,4 +1,12 @@
-import { OrchdError, type Clock, type JobExporter, type JobImporter, type JobRecord, type NewJob } from '../../contract/index.js';
+import {
+  OrchdError,
+  type Clock,
+  type ErrorCode,
+  type JobExporter,
+  type JobImporter,
+  type JobRecord,
+  type NewJob,
+} from '../../contract/index.js';
 import type { Lease, StorageAdapter } from '../../contract/index.js';
 import type { KitChapter } from '../kit-case.js';
 
@@ -18,6 +26,10 @@ export interface Mutation {
   readonly name: string;
   /** The chapter that must detect the fault. */
   readonly noticedBy: KitChapter;
+  /** The start of the title of the one case in that chapter that must fail. */
+  readonly rule: string;
+  /** By default, an assertion of the case must fail. Use an error code if a valid call is rejected, or `hang` if a result never arrives. */
+  readonly failsWith?: ErrorCode | 'hang';
   /** False if a random walk against the model does not reach the fault. */
   readonly walk?: false;
   readonly fault: Fault;

@@ -18,7 +18,12 @@ function ignoresEpoch(verb: 'ack' | 'nack' | 'release' | 'requeue' | 'extend'): 
     };
     return { [verb]: calls[verb] };
   };
-  return { name: `${verb} ignores the epoch`, noticedBy: lease, fault };
+  return {
+    name: `${verb} ignores the epoch`,
+    noticedBy: lease,
+    rule: 'rejects every call of a worker whose lease was requeued and claimed again',
+    fault,
+  };
 }
 
 /** Accepts a repeated call although the job has changed since the first one. */
@@ -48,15 +53,22 @@ export function forgetsSettles(where: (job: JobRecord | null) => boolean = () =>
 
 export const leaseMutations: readonly Mutation[] = [
   ...(['ack', 'nack', 'release', 'requeue', 'extend'] as const).map(ignoresEpoch),
-  { name: 'a requeue does not raise the epoch', noticedBy: lease, fault: countsEpochs(({ epoch, requeues }) => epoch - requeues) },
+  {
+    name: 'a requeue does not raise the epoch',
+    noticedBy: lease,
+    rule: 'increases the epoch with every claim and every requeue',
+    fault: countsEpochs(({ epoch, requeues }) => epoch - requeues),
+  },
   {
     name: 'only the first claim raises the epoch',
     noticedBy: lease,
+    rule: 'increases the epoch with every claim and every requeue',
     fault: countsEpochs(({ epoch, starts }) => epoch - Math.max(0, starts - 1)),
   },
   {
     name: 'a redrive sets the epoch to 0',
     noticedBy: lease,
+    rule: 'increases the epoch with every claim and every requeue',
     fault(sound, clock, boot) {
       const before = new Map<string, number>();
       return {
@@ -72,24 +84,45 @@ export const leaseMutations: readonly Mutation[] = [
   {
     name: 'the first epoch of a job is 1, even if its ID was used before',
     noticedBy: dedupe,
+    rule: 'does not let a job inherit the leases of a deleted job with the same id',
     fault: countsEpochs(({ starts, requeues }) => starts + requeues),
   },
-  { name: 'a repeated settle is not recognized', noticedBy: repeat, fault: forgetsSettles() },
-  { name: 'the last settle outlives the next claim', noticedBy: repeat, fault: repeatsAfter(({ state }) => state === 'active') },
+  {
+    name: 'a repeated settle is not recognized',
+    noticedBy: repeat,
+    rule: 'accepts an ack again, and rejects any other call with that lease',
+    failsWith: 'lease_lost',
+    fault: forgetsSettles(),
+  },
+  {
+    name: 'the last settle outlives the next claim',
+    noticedBy: repeat,
+    rule: 'forgets the last settle with the next claim',
+    fault: repeatsAfter(({ state }) => state === 'active'),
+  },
   {
     name: 'the last settle is lost when the job is promoted',
     noticedBy: repeat,
+    rule: 'still remembers the last settle after the job has become due',
+    failsWith: 'lease_lost',
     fault: forgetsSettles((job) => job?.state === 'ready' && job.runAt > (job.error?.at ?? Infinity)),
   },
-  { name: 'the last settle outlives a cancel', noticedBy: repeat, fault: repeatsAfter(({ state }) => state === 'cancelled') },
+  {
+    name: 'the last settle outlives a cancel',
+    noticedBy: repeat,
+    rule: 'forgets the last settle with a cancel and with a redrive',
+    fault: repeatsAfter(({ state }) => state === 'cancelled'),
+  },
   {
     name: 'the last settle outlives a redrive',
     noticedBy: repeat,
+    rule: 'forgets the last settle with a cancel and with a redrive',
     fault: repeatsAfter(({ state, starts, epoch }) => state === 'ready' && starts === 0 && epoch > 0),
   },
   {
     name: 'any settle with the epoch of the last one counts as a repeat',
     noticedBy: repeat,
+    rule: 'accepts an ack again, and rejects any other call with that lease',
     fault(sound, clock, boot) {
       const ended = new Map<string, number>();
       return settles(async ({ lease: { id, epoch }, call }) => {

@@ -11,27 +11,32 @@ export const managementMutations: readonly Mutation[] = [
   {
     name: 'a dead job is kept despite removeOnDead',
     noticedBy: retention,
+    rule: 'deletes a job only in the state that its option specifies',
     fault: keeps(({ removeOnDead }) => (removeOnDead ? { removeOnDead: false } : {})),
   },
   {
     name: 'an ack ignores remove',
     noticedBy: retention,
+    rule: 'deletes a job on request of the settle, which can be repeated',
     fault: (sound) => ({ ack: (lease, result) => sound.ack(lease, result) }),
   },
   {
     name: 'an emptied job keeps its payload',
     noticedBy: retention,
+    rule: 'empties a job with a dedupe key, which still prevents a duplicate and cannot run again',
     fault: shows(({ emptied }) => (emptied ? { payload: 'secret' } : {})),
   },
   {
     name: 'prune ignores keepDead',
     noticedBy: retention,
+    rule: 'prunes the oldest dead jobs beyond keepDead, and no others',
     walk: false,
     fault: (sound) => ({ prune: ({ keepDead, ...policy }) => sound.prune({ ...policy, keepDead: Math.min(keepDead ?? 0, 0) }) }),
   },
   {
     name: 'deleteJob only cancels a waiting job',
     noticedBy: deleteJob,
+    rule: 'deletes a job in any state except active',
     fault: (sound) => ({
       deleteJob: async (id, options) =>
         (await sound.get(id))?.state === 'ready' ? Boolean(await sound.cancel(id)) : sound.deleteJob(id, options),
@@ -40,12 +45,15 @@ export const managementMutations: readonly Mutation[] = [
   {
     name: 'deleteJob ignores the expected states',
     noticedBy: deleteJob,
+    rule: 'leaves a job that is not in one of the given states',
+    failsWith: 'not_finished',
     walk: false,
     fault: (sound) => ({ deleteJob: (id) => sound.deleteJob(id) }),
   },
   {
     name: 'an update that keeps the priority moves the job to the end of the queue',
     noticedBy: updateJob,
+    rule: 'replaces the payload, and changes neither the position nor any other field',
     fault: (sound) => ({
       async updateJob(id, update) {
         const { priority } = await sound.updateJob(id, update);
@@ -57,6 +65,7 @@ export const managementMutations: readonly Mutation[] = [
   {
     name: 'a metadata filter checks only its first entry',
     noticedBy: filters,
+    rule: 'match whole metadata entries, all of them, and nothing in the payload',
     walk: false,
     fault: (sound) => ({
       list: (query = {}) => sound.list({ ...query, meta: query.meta && Object.fromEntries(Object.entries(query.meta).slice(0, 1)) }),
@@ -65,23 +74,27 @@ export const managementMutations: readonly Mutation[] = [
   {
     name: 'a timed pause shortens a longer one',
     noticedBy: timedPause,
+    rule: 'is extended by a longer pause, and shortens neither a longer nor an unlimited one',
     walk: false,
     fault: (sound) => ({ pause: (queue, options) => sound.resume(queue).then(() => sound.pause(queue, options)) }),
   },
   {
     name: 'a job keeps its owner after its delivery',
     noticedBy: owners,
+    rule: 'is reported for as long as the job is active',
     fault: shows(({ starts, owner }) => (starts > 0 ? { owner: owner ?? 'web-1.4711' } : {})),
   },
   {
     name: 'a shared record never expires',
     noticedBy: records,
+    rule: 'report their age, and expire unless they are written again',
     walk: false,
     fault: (sound) => ({ changeRecord: (change) => sound.changeRecord({ ...change, ttlMs: change.ttlMs && 3_600_000 }) }),
   },
   {
     name: 'equal broadcasts are merged, as NOTIFY merges them within a transaction',
     noticedBy: broadcasts,
+    rule: 'reach every listener of the channel once and in order',
     walk: false,
     fault(sound) {
       let previous: string | undefined;

@@ -34,6 +34,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a late change of a schedule overwrites an earlier one',
     noticedBy: schedules,
+    rule: 'are created, replaced and deleted only if the expected value is stored',
     walk: false,
     fault: (sound) => ({
       async changeSchedule(change) {
@@ -45,6 +46,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a queue without waiting jobs is not counted',
     noticedBy: queueStates,
+    rule: 'are counted until the last job of the queue is deleted',
     walk: false,
     fault: (sound) => ({
       queueStates: () => sound.queueStates().then((all) => ({ ...all, queues: all.queues.filter(({ counts }) => counts.ready > 0) })),
@@ -53,11 +55,13 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a promoted job still waits for its original time',
     noticedBy: promote,
+    rule: 'moves a delayed job to the end of the ready queue',
     fault: (sound) => ({ promote: async (id) => ({ ...(await sound.get(id))!, state: 'ready' }) }),
   },
   {
     name: 'a redrive keeps the counters',
     noticedBy: redrive,
+    rule: 'makes a dead job ready with its counters at 0',
     fault: afterRedrive((job, dead) => ({
       starts: job.starts + dead.starts,
       attempts: job.attempts + dead.attempts,
@@ -68,11 +72,13 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a redrive forgets the last error',
     noticedBy: redrive,
+    rule: 'makes a dead job ready with its counters at 0',
     fault: afterRedrive((job, dead) => (job.error?.at === dead.error?.at ? { error: null } : {})),
   },
   {
     name: 'cancelling an active job finishes it at once',
     noticedBy: cancel,
+    rule: 'keeps an active job active, and reports the cancellation to its worker through extend',
     fault: shows(({ state, cancelRequested, startedAt }) =>
       state === 'active' && cancelRequested ? { state: 'cancelled', finishedAt: startedAt } : {},
     ),
@@ -80,6 +86,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a finished job can be cancelled',
     noticedBy: cancel,
+    rule: 'rejects a finished or unknown job',
     fault: (sound) => ({
       cancel: (id) =>
         sound.cancel(id).catch(async (error: unknown) => {
@@ -92,6 +99,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'an unfinished job can be deleted',
     noticedBy: forget,
+    rule: 'rejects an unfinished or unknown job',
     fault: (sound) => ({
       async forget(id) {
         if ((await sound.get(id))?.state === 'ready') await sound.cancel(id);
@@ -102,6 +110,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'a paused queue still delivers jobs',
     noticedBy: pause,
+    rule: 'delivers no jobs of a paused queue',
     fault: (sound) => ({
       async claim(request) {
         const isPaused = (await sound.queues()).some(({ queue, paused }) => queue === request.queue && paused);
@@ -116,16 +125,19 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'active jobs are not counted by queue',
     noticedBy: pause,
+    rule: 'counts ready and active jobs by queue, and reports paused queues',
     fault: (sound) => ({ queues: async () => (await sound.queues()).map((counts) => ({ ...counts, active: 0 })) }),
   },
   {
     name: 'prune deletes dead jobs together with the others',
     noticedBy: prune,
+    rule: 'deletes done and cancelled jobs that are older than the limit',
     fault: (sound) => ({ prune: (policy) => sound.prune({ ...policy, keepDeadMs: policy.keepDeadMs || policy.keepFinishedMs }) }),
   },
   {
     name: 'prune ignores its limit',
     noticedBy: prune,
+    rule: 'deletes at most 1,000 jobs per call, and returns their number',
     walk: false,
     fault: (sound) => ({
       async prune(policy) {
@@ -138,6 +150,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'prune keeps one job too few',
     noticedBy: prune,
+    rule: 'deletes the oldest done and cancelled jobs beyond the limit',
     fault: (sound) => ({
       prune: (policy) => sound.prune({ ...policy, keepFinished: policy.keepFinished > 1 ? policy.keepFinished - 1 : policy.keepFinished }),
     }),
@@ -148,6 +161,7 @@ export const readingMutations: readonly Mutation[] = [
   {
     name: 'a full page of a list lacks its last job',
     noticedBy: list,
+    rule: 'returns every job once, in pages of at most limit, which defaults to 100',
     fault: (sound) => ({
       list: async (query) => {
         const page = await sound.list(query);
@@ -158,22 +172,26 @@ export const readingMutations: readonly Mutation[] = [
   {
     name: 'a list ignores its state filter',
     noticedBy: list,
+    rule: 'selects by state, queue and type, and by all of them together',
     fault: (sound) => ({ list: ({ state: _, ...query } = {}) => sound.list(query) }),
   },
   {
     name: 'a newest-first list starts with the oldest job',
     noticedBy: list,
+    rule: 'lists the newest jobs first on request, with pages and filters',
     walk: false,
     fault: (sound) => ({ list: ({ order: _, ...query } = {}) => sound.list(query) }),
   },
   {
     name: 'the counts omit cancelled jobs',
     noticedBy: list,
+    rule: 'counts a job under its current state throughout its life',
     fault: (sound) => ({ counts: async () => ({ ...(await sound.counts()), cancelled: 0 }) }),
   },
   {
     name: 'a returned record changes when its job changes',
     noticedBy: list,
+    rule: 'returns snapshots that do not change when the job changes',
     walk: false,
     fault(sound) {
       const given = new Map<string, JobRecord>();

@@ -57,19 +57,37 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'the queue is last in, first out',
     noticedBy: claim,
+    rule: 'is first in, first out within a priority, across calls and batches',
     fault: reordered((ready) => [...ready].reverse()),
   },
-  { name: 'the lowest priority goes first', noticedBy: claim, fault: keeps(({ priority = 5 }) => ({ priority: 9 - priority })) },
-  { name: 'priorities are ignored', noticedBy: claim, fault: keeps(() => ({ priority: 5 })) },
-  { name: 'a job that becomes ready again keeps its old position', noticedBy: claim, fault: reordered(byId) },
+  {
+    name: 'the lowest priority goes first',
+    noticedBy: claim,
+    rule: 'is strict about priorities: 9 first, 5 by default, 0 last (R10)',
+    fault: keeps(({ priority = 5 }) => ({ priority: 9 - priority })),
+  },
+  {
+    name: 'priorities are ignored',
+    noticedBy: claim,
+    rule: 'is strict about priorities: 9 first, 5 by default, 0 last (R10)',
+    fault: keeps(() => ({ priority: 5 })),
+  },
+  {
+    name: 'a job that becomes ready again keeps its old position',
+    noticedBy: claim,
+    rule: 'puts a job that becomes ready again at the end of its priority',
+    fault: reordered(byId),
+  },
   {
     name: 'a claim returns one job more than its limit',
     noticedBy: claim,
+    rule: 'returns at most the requested number of jobs',
     fault: (sound) => ({ claim: (request) => sound.claim({ ...request, limit: request.limit + 1 }) }),
   },
   {
     name: 'a claim leaves the first of its jobs ready',
     noticedBy: claim,
+    rule: 'returns at most the requested number of jobs',
     fault: (sound) => ({
       async claim(request) {
         const jobs = await sound.claim(request);
@@ -81,6 +99,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'a claim that finds nothing takes from the default queue',
     noticedBy: claim,
+    rule: 'takes jobs only from its own queue',
     fault: (sound) => ({
       async claim(request) {
         const jobs = await sound.claim(request);
@@ -91,6 +110,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'a claim makes all due jobs ready, without a limit',
     noticedBy: delayed,
+    rule: 'makes at most 100 jobs ready per claim',
     walk: false,
     fault: (sound) => ({
       async claim(request) {
@@ -105,6 +125,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'due jobs become ready in the order of their ids',
     noticedBy: delayed,
+    rule: 'delivers jobs that are due at the same time in the order of their arrival',
     fault: reordered((ready) => {
       const wereDelayed = ready.filter(({ starts, runAt, createdAt }) => starts === 0 && runAt > createdAt);
       const sorted = byId(wereDelayed);
@@ -114,6 +135,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'a delay expires a millisecond early',
     noticedBy: delayed,
+    rule: 'delivers it at the exact millisecond',
     fault: (sound, clock, boot) => ({
       ...shows((job) => (job.starts === 0 && job.runAt > job.createdAt ? { runAt: job.runAt + 1 } : {}))(sound, clock, boot),
       enqueue: (jobs) => sound.enqueue(jobs.map((job) => (job.delayMs ? { ...job, delayMs: job.delayMs - 1 } : job))),
@@ -122,6 +144,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'delays are measured by the wall clock',
     noticedBy: clocks,
+    rule: 'does not shorten delays when the wall clock jumps forward',
     fault: (sound, clock) => ({
       enqueue: (jobs) =>
         sound.enqueue(jobs.map(({ delayMs, ...job }) => (delayMs ? { ...job, runAt: clock.wallMs() + delayMs } : { ...job, delayMs }))),
@@ -130,6 +153,7 @@ export const orderMutations: readonly Mutation[] = [
   {
     name: 'the age of finished jobs is measured by the wall clock',
     noticedBy: clocks,
+    rule: 'measures the age of finished jobs by the monotonic clock (R16)',
     fault: (sound, clock) => ({
       async prune({ keepFinishedMs }) {
         const { jobs } = await sound.list({ state: 'done' });
@@ -145,7 +169,7 @@ function typedClaims(name: string, answer: (sound: Calls, request: ClaimRequest 
   const fault: Fault = (sound) => ({
     claim: (request) => (request.types === undefined ? sound.claim(request) : answer(sound, { ...request, types: request.types })),
   });
-  return { name, noticedBy: types, fault };
+  return { name, noticedBy: types, rule: 'delivers jobs of the requested types in the usual order', fault };
 }
 
 export const typesMutations: readonly Mutation[] = [
@@ -159,10 +183,15 @@ export const typesMutations: readonly Mutation[] = [
   typedClaims('a claim for some types gets only the first of them', (sound, request) =>
     sound.claim({ ...request, types: request.types.slice(0, 1) }),
   ),
-  { ...typedClaims('a claim for some types does not wait', (sound, { waitMs: _, ...request }) => sound.claim(request)), walk: false },
+  {
+    ...typedClaims('a claim for some types does not wait', (sound, { waitMs: _, ...request }) => sound.claim(request)),
+    rule: 'wakes a waiting claim only for a job of its types',
+    walk: false,
+  },
   {
     name: 'a backlog omits a job',
     noticedBy: backlog,
+    rule: 'counts ready jobs by queue and type',
     fault: (sound) => ({ backlog: async () => (await sound.backlog()).map((part) => ({ ...part, ready: part.ready - 1 })) }),
   },
 ];

@@ -15,6 +15,8 @@ export const waitingMutations: readonly Mutation[] = [
   {
     name: 'a waiting claim is not woken',
     noticedBy: longPoll,
+    rule: 'is woken by an enqueue',
+    failsWith: 'hang',
     walk: false,
     fault: (sound) => ({
       async claim(request) {
@@ -23,16 +25,25 @@ export const waitingMutations: readonly Mutation[] = [
       },
     }),
   },
-  { name: 'a waiting claim ignores its abort signal', noticedBy: longPoll, walk: false, fault: claims(() => ({ signal: undefined })) },
+  {
+    name: 'a waiting claim ignores its abort signal',
+    noticedBy: longPoll,
+    rule: 'returns no jobs immediately if it is aborted during or before the call',
+    failsWith: 'hang',
+    walk: false,
+    fault: claims(() => ({ signal: undefined })),
+  },
   {
     name: 'a claim waits only half of its waitMs',
     noticedBy: longPoll,
+    rule: 'returns no jobs after waitMs, and not before',
     walk: false,
     fault: claims(({ waitMs = 0 }) => ({ waitMs: waitMs / 2 })),
   },
   {
     name: 'any event ends a waiting claim',
     noticedBy: longPoll,
+    rule: 'is not woken by activity in another queue',
     walk: false,
     fault(sound) {
       const happened = new EventTarget();
@@ -51,10 +62,18 @@ export const waitingMutations: readonly Mutation[] = [
       };
     },
   },
-  { name: 'a claim gets more jobs than its rate allows', noticedBy: rate, walk: false, fault: claims(() => ({ rate: undefined })) },
+  {
+    name: 'a claim gets more jobs than its rate allows',
+    noticedBy: rate,
+    rule: 'delivers no more jobs than the rate allows',
+    walk: false,
+    fault: claims(() => ({ rate: undefined })),
+  },
   {
     name: 'a requested cancellation is not reported',
     noticedBy: events,
+    rule: 'notifies every subscriber of the lease whose job was cancelled',
+    failsWith: 'hang',
     walk: false,
     fault: (sound) => ({
       subscribe: (listener) => sound.subscribe((event) => (event.type === 'cancel_requested' ? undefined : listener(event))),
@@ -63,6 +82,7 @@ export const waitingMutations: readonly Mutation[] = [
   {
     name: 'a delivery starts with the progress of the previous one',
     noticedBy: extend,
+    rule: 'clears the progress but not the log for a new delivery',
     walk: false,
     fault(sound, clock, boot) {
       const last = new Map<string, JobProgress>();
@@ -75,6 +95,7 @@ export const waitingMutations: readonly Mutation[] = [
   {
     name: 'the log of a job keeps only the lines of the last call',
     noticedBy: extend,
+    rule: 'replaces the progress and appends to the log',
     walk: false,
     fault(sound, clock, boot) {
       const lines = new Map<string, number>();
