@@ -4,7 +4,7 @@ const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(handler/(handler(-outcome)?|durable-context)|job/(job|progress|step-format|(json|result)-text)|worker-pool/(failure-text|fresh-context|handler-context|context-port|delivery-signals|progress-buffer|durable/(children|durable-methods|errors|step-log)))[.]ts$`;
+const LIGHT = `${QUEUE}/(handler/(handler(-outcome)?|durable-context)|job/(job|progress|step-format|(json|result)-text)|worker-pool/(failure-text|handler-context|context-port|delivery-signals|progress-buffer|durable/(children|durable-methods|errors|step-(log|failures))))[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';
@@ -87,7 +87,7 @@ module.exports = {
     rule(
       'contract-and-job-table-do-no-io',
       'The contract and JobTable do no I/O and read no clock, so they import no Node modules.',
-      { path: `${STORAGE}/(contract|job-table)/`, pathNot: SPEC },
+      { path: `${STORAGE}/(contract|job-table)/`, pathNot: [SPEC, 'clean-context[.]ts$'] },
       { dependencyTypes: ['core'] },
     ),
     rule(

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers';
-import { LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
 import { KnownInterest } from './interest.js';
 import { EVENT_CHANNEL, FINAL_STATES, type Hint, type ParentHint } from './live-event.js';
 
@@ -78,7 +78,7 @@ export class LivePublisher {
   #add(hint: Hint | ParentHint): boolean {
     if (this.#unsent.length >= MAX_UNSENT) return false;
     this.#unsent.push(hint);
-    if (!this.#isSending) void this.#send();
+    if (!this.#isSending) void inCleanContext(() => this.#send());
     return true;
   }
 

@@ -1,5 +1,5 @@
 import { clearInterval, setInterval } from 'node:timers';
-import { InvalidArgumentError, OrchdError, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, InvalidArgumentError, OrchdError, type StorageAdapter } from '@orchd/storage';
 import type { Job } from '../job/job.js';
 import { inWords, type Log } from '../maintenance/log.js';
 import { checkQueueName } from '../worker-pool/served-queues.js';
@@ -43,7 +43,7 @@ export class LiveWatches {
     if (this.#isClosed) throw shuttingDown();
     const guarded: LiveListener = async (event) => {
       try {
-        if (this.#stops.has(stop)) await listener(event);
+        if (this.#stops.has(stop)) await inCleanContext(() => listener(event));
       } catch (error) {
         this.log.error(`a watch listener failed for job ${event.id}: ${inWords(error)}`);
       }
@@ -57,7 +57,7 @@ export class LiveWatches {
     };
     this.#stops.add(stop);
     try {
-      await (this.#session ??= this.#startSession()).listening;
+      await (this.#session ??= inCleanContext(() => this.#startSession())).listening;
       if (this.#isClosed) throw shuttingDown();
       if ('queue' in target) this.#queues.set(target.queue, (this.#queues.get(target.queue) ?? new Set<LiveListener>()).add(guarded));
       isAnnounced = true;

@@ -1,4 +1,4 @@
-import type { Clock } from '@orchd/storage';
+import { inCleanContext, type Clock } from '@orchd/storage';
 import { inWords, type Log } from './log.js';
 
 export interface PeriodicSettings {
@@ -89,7 +89,8 @@ export abstract class PeriodicService {
       this.#run(signal, 0);
     };
     try {
-      const work = this.tick(signal, lateMs);
+      // A request can hasten a tick, and a manual clock fires its timers in the context of the test.
+      const work = inCleanContext(() => this.tick(signal, lateMs));
       if (work !== undefined) this.#tick = work.then(done, (error: unknown) => this.#warnOnce(error)).then(again);
       else {
         done();

@@ -1,4 +1,5 @@
-import { createStorage, InvalidArgumentError, unusedSettingWarnings, type StorageAdapter, type StorageSettings } from '@orchd/storage';
+import { createStorage, inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage';
+import type { StorageAdapter, StorageSettings } from '@orchd/storage';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { defaultLog, type Log } from '../maintenance/log.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
@@ -26,7 +27,12 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
  * Rejects with `invalid_argument` for an invalid or unknown option, with `storage_locked` if another process uses the data directory, and
  * with `storage_unavailable` if the database cannot be reached.
  */
-export async function createQueue(options: CreateQueueOptions = {}): Promise<Queue> {
+export function createQueue(options: CreateQueueOptions = {}): Promise<Queue> {
+  // A serverless function or a development server opens its queue during the first request.
+  return inCleanContext(() => openQueue(options));
+}
+
+async function openQueue(options: CreateQueueOptions): Promise<Queue> {
   if (typeof options !== 'object' || options === null) throw new InvalidArgumentError('options', 'must be an object');
   const { handlers, workers, log = defaultLog('queue'), ...others } = options;
   const parts = splitOptions({ ...others, log, workers: workers === 0 ? undefined : workers });

@@ -1,4 +1,4 @@
-import { LIMITS, type Clock, type JobProgress, type JobRecord } from '@orchd/storage';
+import { inCleanContext, LIMITS, type Clock, type JobProgress, type JobRecord } from '@orchd/storage';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import { DeliverySignals, type DeliverySignal } from './delivery-signals.js';
@@ -152,7 +152,8 @@ export class Delivery implements ContextPort {
   }
 
   send(signal: DeliverySignal): void {
-    if (this.signals.fire(signal)) this.onSignal?.(signal);
+    // The handler's listeners must not see the context of the request that cancels the job or closes the queue.
+    if (inCleanContext(() => this.signals.fire(signal))) this.onSignal?.(signal);
   }
 
   get hasDeadline(): boolean {

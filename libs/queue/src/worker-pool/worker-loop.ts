@@ -1,4 +1,4 @@
-import { LIMITS, type JobProgress, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { runAtMostOnce } from './at-most-once.js';
@@ -135,7 +135,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     lane.prefetched.finished(finished.ranMs(this.settings.clock.monoMs()) ?? Infinity);
     for (let next; lane.busy < lane.workers && (next = lane.prefetched.take());) {
       const delivery = this.#assign(next.job, next.claimedAtMs + this.settings.leaseMs, false);
-      if (delivery) void this.#run(delivery);
+      if (delivery) void inCleanContext(() => this.#run(delivery));
     }
   }
 
@@ -207,7 +207,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   configure(queue: string): void {
     let lane = this.#lanes.get(queue);
     if (!lane) {
-      const pacer = new ClaimPacer(this.storage, this.settings, queue, this, (plan) => void this.#claim(queue, pacer, plan));
+      // Whatever frees a worker can cause a claim, including the handler of another job.
+      const claim = (plan: ClaimPlan): void => void inCleanContext(() => this.#claim(queue, pacer, plan));
+      const pacer: ClaimPacer = new ClaimPacer(this.storage, this.settings, queue, this, claim);
       const release = (job: JobRecord, isCancelled: boolean): void => this.settler.release(job, 0, isCancelled);
       const prefetched = this.settings.prefetch > 0 ? new PrefetchBuffer(this.settings, release) : null;
       this.#lanes.set(queue, (lane = { workers: 0, busy: 0, pacer, prefetched }));

@@ -1,6 +1,7 @@
 import { clearInterval, setInterval } from 'node:timers';
 import { isDeepStrictEqual } from 'node:util';
 import {
+  inCleanContext,
   leasesExpire,
   InvalidArgumentError,
   LIMITS,
@@ -191,7 +192,10 @@ export class WorkerPool {
    * `invalid_argument` if a handler has schedules and this process has no `QueueService`, or if the storage does not support `maxActive`.
    */
   start(): void {
-    if (this.#state !== 'new') return;
+    if (this.#state === 'new') inCleanContext(() => this.#start());
+  }
+
+  #start(): void {
     for (const [queue, { maxActive }] of this.#settings.queues) {
       if (maxActive !== undefined) requireCapability(this.storage.capabilities, 'groups', `queues.${queue}.maxActive`);
     }

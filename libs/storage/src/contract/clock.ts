@@ -1,3 +1,5 @@
+import { inCleanContext } from './clean-context.js';
+
 /** An injectable source of time: a wall clock for timestamps, a monotonic clock for durations, and timers. */
 export interface Clock {
   /** Returns whole epoch milliseconds. The value can jump in either direction. */
@@ -11,11 +13,12 @@ export interface Clock {
 /** The longest timer. Node would fire a longer one after 1 ms, so callers must check the time when a timer fires and set another. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
+/** The real time. Its timers do not inherit the async context of the code that sets them. */
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monoMs: () => performance.now(),
   setTimer(ms, callback) {
-    const timer = setTimeout(callback, Math.min(Math.max(0, Math.ceil(ms)), MAX_TIMER_MS));
+    const timer = inCleanContext(() => setTimeout(callback, Math.min(Math.max(0, Math.ceil(ms)), MAX_TIMER_MS)));
     timer.unref();
     return () => clearTimeout(timer);
   },

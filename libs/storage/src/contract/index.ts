@@ -3,6 +3,7 @@ export { DEFAULT_BACKOFF, backoffDelayMs } from './backoff.js';
 export { sumBacklogs, type Backlog } from './backlog.js';
 export { BroadcastListeners } from './broadcast-listeners.js';
 export { checkJobSupported, leasesExpire, requireCapability } from './capabilities.js';
+export { inCleanContext } from './clean-context.js';
 export { MAX_TIMER_MS, systemClock, type Clock } from './clock.js';
 export * from './composition.js';
 export { InvalidArgumentError, OrchdError, hasCode, type ErrorCode } from './errors.js';

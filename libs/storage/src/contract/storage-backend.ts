@@ -1,6 +1,7 @@
 import { sumBacklogs, type Backlog } from './backlog.js';
 import { BroadcastListeners } from './broadcast-listeners.js';
 import { unsupported } from './capabilities.js';
+import { inCleanContext } from './clean-context.js';
 import { MAX_TIMER_MS, systemClock } from './clock.js';
 import type { SavedPage, SavedQuery } from './composition.js';
 import { hasCode, OrchdError } from './errors.js';
@@ -47,7 +48,7 @@ export abstract class StorageBackend {
    */
   open(): Promise<void> {
     if (this.#closing) return this.#closing.then(() => this.open());
-    this.#opening ??= this.#open();
+    this.#opening ??= inCleanContext(() => this.#open());
     return this.#opening;
   }
 
@@ -244,11 +245,16 @@ export abstract class StorageBackend {
     }
   }
 
-  /** Runs `action` if the storage is open. Whatever it throws becomes a rejection, so that callers handle all failures in one way. */
-  protected call<T>(action: () => Promise<T>): Promise<T> {
+  /**
+   * Runs `action` if the storage is open. Whatever it throws becomes a rejection, so that callers handle all failures in one way. It runs in
+   * a clean async context, because the batches, timers and connections that it starts also serve other callers.
+   *
+   * @param transaction keeps the caller's context, which the application's database client may need
+   */
+  protected call<T>(action: () => Promise<T>, transaction?: Transaction): Promise<T> {
     if (this.#state !== 'open') return Promise.reject(notOpen(this.#state));
     try {
-      return action();
+      return transaction === undefined ? inCleanContext(action) : action();
     } catch (error) {
       return Promise.reject(error instanceof Error ? error : new Error('an adapter threw a value that is not an Error', { cause: error }));
     }

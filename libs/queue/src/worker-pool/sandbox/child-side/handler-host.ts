@@ -1,7 +1,7 @@
+import { AsyncResource } from 'node:async_hooks';
 import type { Handler } from '../../../handler/handler.js';
 import { parsePayload } from '../../../job/job.js';
 import { failureText, stackOf } from '../../failure-text.js';
-import { inFreshContext } from '../../fresh-context.js';
 import { resultText } from '../../../job/result-text.js';
 import { HandlerContext } from '../../handler-context.js';
 import { SandboxPort } from './sandbox-port.js';
@@ -71,11 +71,13 @@ export class HandlerHost {
     try {
       const view = { ...job, payload: parsePayload(payload) };
       this.parent.enter();
+      // In its own context, a handler cannot leave a store for the next job with `enterWith`.
+      const value = await new AsyncResource('orchd.job').runInAsyncScope(() => this.#handle(view, ctx));
       // The result is serialized here, so that it does not block the main thread.
-      const { text, losses } = resultText(await inFreshContext(() => this.#handle(view, ctx)), limits.text);
+      const { text, losses } = resultText(value, limits.text);
       reply = { kind: 'returned', result: text, losses };
     } catch (thrown) {
-      reply = { kind: 'threw', ...serializeThrown(thrown, limits.errorMessage) };
+      reply = { kind: 'threw', ...serializeThrown(port.unwind ? await port.unwind(thrown) : thrown, limits.errorMessage) };
     }
     this.#current = null;
     port.finish();
