@@ -240,13 +240,14 @@ export class QueueService {
 
   /**
    * Changes a job that is delayed, ready, dead or cancelled, and resolves with it. Only a waiting job accepts `runAt`. Rejects with
-   * `not_found`, `not_finished` if the job is running, `already_finished`, or `conflict` if its payload was removed.
+   * `not_found`, `not_finished` if the job is running, `already_finished`, or `conflict` if its payload was removed. A new payload passes
+   * through the enqueue middleware.
    */
   async update<P = unknown>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
-    const text = payload === undefined ? undefined : payloadText(payload);
-    return toJob(
-      await this.storage.updateJob(id, { ...others, payload: text, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) }),
-    );
+    const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
+    if (payload === undefined) return toJob(await this.storage.updateJob(id, change));
+    const write = (final: unknown) => this.storage.updateJob(id, { ...change, payload: payloadText(final) });
+    return toJob(await this.#middleware.update(this.storage, id, payload, write));
   }
 
   /**

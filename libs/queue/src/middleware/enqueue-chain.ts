@@ -1,4 +1,4 @@
-import { InvalidArgumentError, type EnqueueOutcome } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { JobRequest } from '../job/job-request.js';
 import { layersOf, runChain, type Layer } from './chain.js';
 import type { EnqueueContext } from './middleware.js';
@@ -24,6 +24,20 @@ export class EnqueueChain {
 
   run(requests: Requests, ctx: EnqueueContext, store: (requests: Requests) => Promise<EnqueueOutcome[]>): Promise<EnqueueOutcome[]> {
     return runChain(this.#layers, requests, ctx, store);
+  }
+
+  /** Passes a job's new payload through the middleware, and resolves with what `write` returns for the middleware's version of it. */
+  async update(storage: StorageAdapter, id: string, payload: unknown, write: (payload: unknown) => Promise<JobRecord>): Promise<JobRecord> {
+    if (this.isEmpty) return write(payload);
+    let job = await storage.get(id);
+    if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
+    const { type, queue, priority, meta } = job;
+    const ctx = { transaction: undefined, parent: undefined, update: id, capabilities: storage.capabilities };
+    await this.run([{ type, queue, priority, payload, meta: meta && { ...meta } }], ctx, async ([request]) => {
+      job = await write(request!.payload);
+      return [{ id, type, queue, state: job.state, created: false }];
+    });
+    return job;
   }
 
   #checked(layer: EnqueueLayer, field: string): EnqueueLayer {

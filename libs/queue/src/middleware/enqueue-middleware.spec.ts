@@ -31,6 +31,30 @@ afterEach(async () => {
 });
 
 describe('enqueue middleware', () => {
+  it('sees a new payload of an update, and changes nothing else', async () => {
+    const calls: unknown[] = [];
+    await startWith(async (requests, { update }, next) => {
+      if (requests[0]!.payload === 'forbidden') throw new Error('not allowed');
+      const sealed = requests.map((request) => ({
+        ...request,
+        payload: [request.payload],
+        priority: 9,
+        meta: { by: update ?? 'enqueue' },
+      }));
+      calls.push([update, requests[0]!.meta, (await next(sealed))[0]!.created]);
+    });
+    await queue.enqueue({ type: 'job', id: 'a', payload: 'old', delayMs: 60_000 });
+    await queue.update('a', { priority: 1 });
+    expect(await queue.update('a', { payload: 'new' })).toMatchObject({ payload: ['new'], priority: 1, meta: { by: 'enqueue' } });
+    await expect(queue.update('a', { payload: 'forbidden', priority: 2 })).rejects.toThrow('not allowed');
+    await expect(queue.update('b', { payload: 'new' })).rejects.toMatchObject({ code: 'not_found' });
+    expect(await queue.get('a')).toMatchObject({ payload: ['new'], priority: 1 });
+    expect(calls).toEqual([
+      [undefined, undefined, true],
+      ['a', { by: 'enqueue' }, false],
+    ]);
+  });
+
   it('sees single jobs, batches, nested children, the children of a handler and schedules', async () => {
     const calls: string[] = [];
     const testing = (

@@ -33,6 +33,11 @@ export interface EnqueueContext {
   readonly transaction: Transaction | undefined;
   /** The id of the job whose `ctx.children` makes this call, if any. */
   readonly parent: string | undefined;
+  /**
+   * The id of the job, if this call is an `update` of its payload. The only request then has the job's `type`, `queue`, `priority` and `meta`
+   * with the new payload, and only changes to the payload take effect.
+   */
+  readonly update?: string;
   /** What the storage supports. A third-party storage may lack `meta`, for example. */
   readonly capabilities: StorageCapabilities;
 }
@@ -46,7 +51,7 @@ export interface EnqueueContext {
 export type NextEnqueue = (requests?: readonly JobRequest[]) => Promise<readonly EnqueueOutcome[]>;
 
 /**
- * Wraps every call that enqueues jobs. `requests` lists all jobs of the call, each followed by its nested children. The function must
+ * Wraps every call that enqueues jobs or updates a payload. `requests` lists all jobs of the call, each followed by its nested children. The function must
  * either call `next` or throw, which rejects the whole call. Its return value is ignored.
  */
 export type EnqueueMiddlewareFunction = (requests: readonly EnqueueRequest[], ctx: EnqueueContext, next: NextEnqueue) => unknown;
