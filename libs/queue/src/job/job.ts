@@ -84,6 +84,12 @@ export function toBriefJob(record: JobRecord): Job {
   return jobWith(record, null, null);
 }
 
+/** Counts a request and its nested children. The request may be invalid, but it must contain no cycle. */
+export function countJobs(request: { readonly children?: unknown } | null): number {
+  const children = request?.children;
+  return Array.isArray(children) ? (children as object[]).reduce((sum: number, child) => sum + countJobs(child), 1) : 1;
+}
+
 /** Parses a payload for its handler. Unlike readers, handlers must not get a string in place of the value they expect. */
 export function parsePayload(payload: string): unknown {
   try {

@@ -43,6 +43,28 @@ describe('tracing', () => {
     for (const api of [trace, context, propagation]) api.disable();
   });
 
+  it('gives no job of a batch the trace or the baggage of another, and links to their contexts', async () => {
+    await start(undefined);
+    const first = { traceparent: TRACEPARENT, baggage: 'user=ada' };
+    const second = { traceparent: `00-${'b'.repeat(32)}-${'b'.repeat(16)}-01` };
+    const outcomes = await queue.enqueueMany([first, second, undefined].map((meta) => ({ type: 'mail', meta })));
+    const [send] = await spans('send default');
+    const { traceId, spanId } = send!.spanContext();
+    const metas = await Promise.all(outcomes.map(async ({ id }) => (await queue.get(id))!.meta));
+    expect(metas).toEqual([first, second, { traceparent: `00-${traceId}-${spanId}-01` }]);
+    expect([send!.parentSpanContext, send!.links.map((link) => link.context.traceId)]).toEqual([
+      undefined,
+      [FOREIGN.traceId, 'b'.repeat(32)],
+    ]);
+  });
+
+  it('keeps nested children in the trace of their request, and creates no span for an update', async () => {
+    await start(undefined);
+    await queue.enqueue({ type: 'mail', meta: { traceparent: TRACEPARENT }, children: [{ type: 'mail', id: 'child' }] });
+    expect((await queue.update('child', { payload: 1 })).meta!.traceparent).toContain(FOREIGN.traceId);
+    expect(await spans('send default')).toHaveLength(1);
+  });
+
   it('makes each attempt a trace of its own, linked to the producer span', async () => {
     await start({
       mail: (_job, ctx) => {

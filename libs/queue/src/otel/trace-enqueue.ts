@@ -1,31 +1,38 @@
-import { context, propagation, ROOT_CONTEXT, SpanKind, trace, type Context } from '@opentelemetry/api';
-import type { JobMeta } from '@orchd/storage';
+import { context, propagation, ROOT_CONTEXT, SpanKind, trace, type Context, type SpanContext } from '@opentelemetry/api';
+import { countJobs } from '../job/job.js';
 import { withTraceContext } from '../job/trace-context.js';
 import type { EnqueueMiddlewareFunction, EnqueueRequest } from '../middleware/middleware.js';
 import { messagingAttributes, recordFailure, tracerOf, type TracingOptions } from './spans.js';
 
 /**
  * Returns enqueue middleware that creates one producer span per call and stores its context in the `meta` of each job. A job whose `meta`
- * is full is enqueued without the context.
+ * is full is enqueued without the context. A job that brings the context of another trace keeps it, and the span links to it.
  */
 export function traceEnqueue(options: TracingOptions = {}): EnqueueMiddlewareFunction {
   const tracer = tracerOf('traceEnqueue', options);
-  return async (requests, { capabilities }, next) => {
+  return async (requests, { capabilities, update }, next) => {
+    if (update !== undefined) return next();
     const queue = common(requests, 'queue');
     const attributes = messagingAttributes('send', queue, common(requests, 'type'));
     if (requests.length > 1) attributes['messaging.batch.message_count'] = requests.length;
-    const parent = parentContext(requests[0]?.meta);
-    const span = tracer.startSpan(queue === undefined ? 'send' : `send ${queue}`, { kind: SpanKind.PRODUCER, attributes }, parent);
+    const parent = parentContext(requests);
+    const brought = requests.map(({ meta }) => (meta ? trace.getSpanContext(propagation.extract(ROOT_CONTEXT, meta)) : undefined));
+    const links = linksTo(brought, trace.getSpanContext(parent));
+    const span = tracer.startSpan(queue === undefined ? 'send' : `send ${queue}`, { kind: SpanKind.PRODUCER, attributes, links }, parent);
     const active = trace.setSpan(parent, span);
     const carrier: Record<string, string> = {};
     if (capabilities.meta) propagation.inject(active, carrier);
     const { traceId } = span.spanContext();
     // A request that carries the context of another trace, such as one from an outbox table, keeps it.
-    const withContext = (request: EnqueueRequest): EnqueueRequest =>
-      (traceIdIn(request.meta) ?? traceId) === traceId ? { ...request, meta: withTraceContext(request.meta, carrier) } : request;
+    const withContext = (request: EnqueueRequest, i: number): EnqueueRequest => {
+      if ((brought[i]?.traceId ?? traceId) !== traceId) return request;
+      const baggage = request.meta?.baggage;
+      return { ...request, meta: withTraceContext(request.meta, baggage === undefined ? carrier : { ...carrier, baggage }) };
+    };
     try {
       const outcomes = await context.with(active, next, undefined, requests.map(withContext));
       if (outcomes.length === 1) span.setAttribute('messaging.message.id', outcomes[0]!.id);
+      return outcomes;
     } catch (error) {
       recordFailure(span, error);
       throw error;
@@ -35,14 +42,23 @@ export function traceEnqueue(options: TracingOptions = {}): EnqueueMiddlewareFun
   };
 }
 
-/** Without an active span, the context that the HTTP API has copied from the request's headers is the parent. */
-function parentContext(meta: JobMeta | undefined): Context {
+/** Without an active span, a context that all requests share is the parent. The HTTP API copies it there from the request's headers. */
+function parentContext(requests: readonly EnqueueRequest[]): Context {
   const active = context.active();
-  return meta && trace.getSpan(active) === undefined ? propagation.extract(active, meta) : active;
+  const meta = requests[0]?.meta;
+  if (!meta || trace.getSpan(active) !== undefined) return active;
+  const fields = propagation.fields();
+  // The nested children of the first request follow it in the list, and belong to its trace unless they have their own.
+  const family = countJobs(requests[0]!);
+  const isShared = requests.every((request, i) =>
+    fields.every((name) => request.meta?.[name] === meta[name] || (i < family && request.meta?.[name] === undefined)),
+  );
+  return isShared ? propagation.extract(active, meta) : active;
 }
 
-function traceIdIn(meta: JobMeta | undefined): string | undefined {
-  return meta ? trace.getSpanContext(propagation.extract(ROOT_CONTEXT, meta))?.traceId : undefined;
+function linksTo(contexts: readonly (SpanContext | undefined)[], parent: SpanContext | undefined): { context: SpanContext }[] {
+  const bySpan = new Map(contexts.map((each) => [each?.spanId, each]));
+  return [...bySpan.values()].flatMap((each) => (each && each.spanId !== parent?.spanId ? [{ context: each }] : []));
 }
 
 /** Returns the value of a field if all requests have the same one. */

@@ -1,7 +1,7 @@
 // The handler's side of children: cutting requests into batches, and reading outcomes. Neither holds more than one page in memory.
 import type { ChildOutcome, ChildOutcomes } from '../../handler/durable-context.js';
 import type { JobRequest } from '../../job/job-request.js';
-import { parseStored } from '../../job/job.js';
+import { countJobs, parseStored } from '../../job/job.js';
 import type { SavedEntry, SavedList } from '../../job/saved-values.js';
 import type { ContextPort } from '../context-port.js';
 import { fatal, invalidArgument, strictJson } from './errors.js';
@@ -31,12 +31,6 @@ export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGe
     batch.characters += json.length;
   }
   if (batch.jobs > 0) yield batch.requests;
-}
-
-/** The request has not been validated yet, but it is known to contain no cycle. */
-function countJobs(request: JobRequest | null): number {
-  const children: unknown = request?.children;
-  return Array.isArray(children) ? (children as JobRequest[]).reduce((sum, child) => sum + countJobs(child), 1) : 1;
 }
 
 /** @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with */
