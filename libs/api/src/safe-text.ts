@@ -71,13 +71,18 @@ export function maskJob<T extends { readonly type: string; readonly payload?: un
 }
 
 /** Describes a value that a handler saved, in one line and with its credentials masked. */
-export function stepSummary({ kind, value }: { readonly kind: string; readonly value: unknown }, maxLength: number): string {
+export function stepSummary(
+  step: { readonly kind: string; readonly value: unknown; readonly error?: string | null },
+  maxLength: number,
+): string {
+  const { kind, value, error } = step;
   const { until, count } = Object(value) as { until?: number; count?: number };
   // The `until` of children is left out, because it is 100 years ahead if they have no timeout.
   if (kind === 'children') return `added ${count} ${count === 1 ? 'child' : 'children'}`;
   if (kind === 'sleep') return `sleep until ${new Date(until ?? 0).toJSON()}`;
-  const json = JSON.stringify(mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskText(text))));
-  return json.length > maxLength ? `${json.slice(0, maxLength - 1).toWellFormed()}…` : json;
+  const masked = error == null ? mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskText(text))) : maskText(error);
+  const summary = `${error == null ? '' : 'failed: '}${JSON.stringify(masked)}`;
+  return summary.length > maxLength ? `${summary.slice(0, maxLength - 1).toWellFormed()}…` : summary;
 }
 
 /** A form body starts with a parameter, which `maskText` does not expect. */

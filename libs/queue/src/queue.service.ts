@@ -30,7 +30,7 @@ import type { JobRequestOf, ResultOf } from './job/job-types.js';
 import { JobWatch } from './job/job-watch.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { RemovedJobs } from './job/removed-jobs.js';
-import { toSavedEntry, type SavedList, type SavedListQuery } from './job/saved-values.js';
+import { listSaved, type SavedList, type SavedListQuery } from './job/saved-values.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog } from './maintenance/log.js';
@@ -178,9 +178,8 @@ export class QueueService {
   }
 
   /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
-  async saved(id: string, query: SavedListQuery): Promise<SavedList> {
-    const { values, nextCursor } = await this.storage.saved(id, query);
-    return { values: values.map(toSavedEntry), nextCursor };
+  saved(id: string, query: SavedListQuery): Promise<SavedList> {
+    return listSaved(this.storage, id, query);
   }
 
   /**

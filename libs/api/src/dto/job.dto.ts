@@ -112,7 +112,7 @@ export interface SavedValueDto {
   readonly state: JobState | null;
   /** The saved value, or the result of a done child. A `sleep` has `until` in epoch ms, and `children` also has `count`. */
   readonly value: unknown;
-  /** The error message of a dead child. */
+  /** The error message of a dead child, or of a failed step that the handler has caught. */
   readonly error: string | null;
   /** Present if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
   readonly omitted?: boolean;

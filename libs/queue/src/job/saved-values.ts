@@ -1,6 +1,6 @@
 import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
 import { parseStored } from './job.js';
-import { readStep, type StepKind } from './step-format.js';
+import { readStep, type SavedFailure, type StepKind } from './step-format.js';
 
 /** Selects a page of `QueueService.saved`. */
 export interface SavedListQuery {
@@ -25,7 +25,7 @@ export interface SavedEntry {
    * `{ count, until }`, where `until` is its timeout. It is null if there is no value.
    */
   readonly value: unknown;
-  /** The error message of a dead child, and null otherwise. */
+  /** The error message of a dead child, or of a failed step that the handler has caught. It is null otherwise. */
   readonly error: string | null;
   /** True if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
   readonly omitted?: true;
@@ -39,22 +39,38 @@ export interface SavedList {
   readonly nextCursor: string | null;
 }
 
+/** Resolves with a page for `QueueService.saved`. */
+export async function listSaved(storage: StorageAdapter, id: string, query: SavedListQuery): Promise<SavedList> {
+  const { values, nextCursor } = await storage.saved(id, query);
+  return { values: values.flatMap((value) => (value.state === null ? stepEntries(value) : toSavedEntry(value))), nextCursor };
+}
+
+/** A forgotten failure has no entry. */
+function stepEntries({ name: key, text }: SavedValue): SavedEntry[] {
+  const { name, kind, json } = readStep(key, text ?? '');
+  const value = json === '' ? null : parseStored(json);
+  if (kind !== 'failure') return [{ name, kind, state: null, value, error: null }];
+  return value === null ? [] : [{ name, kind: 'step', state: null, value: null, error: (value as SavedFailure).error.message }];
+}
+
+/** Converts an open child, or the outcome of a finished one. */
 export function toSavedEntry({ name, state, text, omitted }: SavedValue): SavedEntry {
-  if (state === null) {
-    const step = readStep(name, text ?? '');
-    return { name: step.name, kind: step.kind, state, value: step.json === '' ? null : parseStored(step.json), error: null };
-  }
   const value = state === 'done' && text !== null ? parseStored(text) : null;
   return { name, kind: 'child', state, value, error: state === 'dead' ? text : null, ...(omitted && { omitted }) };
 }
 
-/** Yields the names of a job's steps or the ids of its children, one page at a time. */
-export async function* savedNames(storage: StorageAdapter, id: string, query: SavedQuery): AsyncGenerator<string[]> {
+/** Yields a job's steps or children, one page at a time. */
+export async function* savedValues(storage: StorageAdapter, id: string, query: SavedQuery): AsyncGenerator<readonly SavedValue[]> {
   for (let cursor: string | null = query.cursor ?? ''; cursor !== null;) {
     const page = await storage.saved(id, { ...query, cursor });
-    yield page.values.map(({ name }) => name);
+    yield page.values;
     cursor = page.nextCursor;
   }
+}
+
+/** Yields the names of a job's steps or the ids of its children, one page at a time. */
+export async function* savedNames(storage: StorageAdapter, id: string, query: SavedQuery): AsyncGenerator<string[]> {
+  for await (const values of savedValues(storage, id, query)) yield values.map(({ name }) => name);
 }
 
 /** Reads on after an empty page, because a page can be shorter than its limit. */

@@ -6,8 +6,18 @@ import { stringify } from './json-text.js';
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
 export type StepKind = 'step' | 'sleep' | 'children' | 'cursor';
 
+/** Version 0.3.0 takes a `failure` for a step that no handler asks for. */
+export type StoredKind = StepKind | 'failure';
+
+/** The value of a `failure`. A failure that was forgotten has no value. */
+export interface SavedFailure {
+  readonly error: { readonly name: string; readonly message: string; readonly code?: string | number };
+  /** How many calls of the step have failed. A handler can call a failed step again. */
+  readonly calls: number;
+}
+
 export interface Step {
-  readonly kind: StepKind;
+  readonly kind: StoredKind;
   readonly name: string;
   /** JSON, or an empty string for `undefined`. */
   readonly json: string;
@@ -15,10 +25,10 @@ export interface Step {
 
 /** A storage accepts names of up to 255 printable ASCII characters, which must also hold the kind. */
 const PLAIN_NAME = /^[ -~]{1,240}$/;
-const KEY = /^(step|sleep|children|cursor)([:#])(.*)$/;
+const KEY = /^(step|sleep|children|cursor|failure)([:#])(.*)$/;
 
 /** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */
-export function stepKey(kind: StepKind, name: string): string {
+export function stepKey(kind: StoredKind, name: string): string {
   return PLAIN_NAME.test(name) ? `${kind}:${name}` : `${kind}#${hash('sha256', stringify(name), 'base64url')}`;
 }
 
@@ -31,5 +41,5 @@ export function stepText(name: string, json: string): string {
 export function readStep(key: string, text: string): Step {
   const [, kind = 'step', separator, name = key] = KEY.exec(key) ?? [];
   const end = separator === '#' ? text.indexOf('\n') : -1;
-  return { kind: kind as StepKind, name: end < 0 ? name : String(parseStored(text.slice(0, end))), json: text.slice(end + 1) };
+  return { kind: kind as StoredKind, name: end < 0 ? name : String(parseStored(text.slice(0, end))), json: text.slice(end + 1) };
 }

@@ -9,6 +9,8 @@ import type { DurableCalls } from './durable/call-types.js';
 export interface ContextCalls extends DurableCalls {
   complete: { argument: Completion; result: void };
   send: { argument: { json: string }; result: void };
+  /** Logs a warning about the job. */
+  warn: { argument: { message: string }; result: void };
 }
 
 export type ContextCall = <Name extends keyof ContextCalls>(
@@ -19,6 +21,8 @@ export type ContextCall = <Name extends keyof ContextCalls>(
 /** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
 export interface ContextPort {
   readonly signals: DeliverySignals;
+  /** Set once the handler uses steps. Await it if the handler throws, and settle the job with the error that it resolves with. Never rejects. */
+  unwind: ((thrown: unknown) => Promise<unknown>) | null;
   heartbeat(): void;
   reportProgress(percent: number, note?: string): void;
   log(line: string): void;

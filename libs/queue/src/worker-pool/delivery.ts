@@ -41,6 +41,7 @@ export interface DeliveryHost {
  */
 export class Delivery implements ContextPort {
   readonly signals = new DeliverySignals();
+  unwind: ContextPort['unwind'] = null;
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
   silentMs: (() => number) | null = null;
   /** Set for a handler in a sandbox, to forward signals to it. */
@@ -54,6 +55,13 @@ export class Delivery implements ContextPort {
   isCompleted = false;
   /** How many of the job's releases were sleeps or waits for children. It is known once the handler has read its steps. */
   earlierWaits = 0;
+  /** The name and value that the handler saved last, or null if it has saved nothing. */
+  lastSaved: { readonly key: string; readonly text: string } | null = null;
+  /**
+   * When the last claim or extension that the storage granted was sent. Unlike `leaseUntilMs`, this cannot be wrong if the process was
+   * frozen while the reply to its claim was on the way.
+   */
+  confirmedAtMs = -Infinity;
   progressSentAtMs = -Infinity;
   #state: DeliveryState = 'waiting';
   #startedAtMs: number | null = null;
@@ -107,6 +115,12 @@ export class Delivery implements ContextPort {
     this.#state = 'abandoned';
     this.#cancelTimer?.();
     this.send(reason);
+  }
+
+  /** Records an extension of the lease that the storage has granted. */
+  renewed(sentAtMs: number, leaseMs: number): void {
+    this.confirmedAtMs = sentAtMs;
+    this.leaseUntilMs = sentAtMs + leaseMs;
   }
 
   /** The time since the handler started, or null if it has not started. */

@@ -1,3 +1,5 @@
+import type { SavedFailure } from '../job/step-format.js';
+
 /** Error names that add nothing to the message or the error code. */
 const PLAIN_NAMES = ['', 'Error', 'DiscardJob'];
 /** How many nested causes are appended to a message. */
@@ -7,6 +9,8 @@ const MAX_FRAMES = 6;
 const MAX_STACK = 4000;
 /** The part of `MAX_STACK` that the message may use. */
 const MAX_HEAD = 1000;
+/** The longest name, message or code of a saved error. */
+const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
 const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
 /** Captured before a handler can replace it. */
@@ -19,6 +23,23 @@ const stringify = JSON.stringify.bind(JSON);
 export function failureText(thrown: unknown, maxLength: number): string {
   const text = attempt(() => describe(thrown)) ?? 'threw a value that cannot be read';
   return text.slice(0, maxLength).toWellFormed();
+}
+
+/** Returns the parts of a thrown value that are saved with a failed step. Never throws. */
+export function errorFields(thrown: unknown): SavedFailure['error'] {
+  const [name, message, code] = ['name', 'message', 'code'].map((part) => (isObject(thrown) ? field(thrown, part) : undefined));
+  const cut = (value: unknown): string | undefined => (typeof value === 'string' ? value.slice(0, MAX_FIELD) : undefined);
+  return {
+    name: cut(name) ?? 'Error',
+    message: cut(message) ?? failureText(thrown, MAX_FIELD),
+    code: typeof code === 'number' ? code : cut(code),
+  };
+}
+
+/** Returns a thrown value, followed by the errors that caused it. Never throws. */
+export function causesOf(thrown: unknown, causes = MAX_CAUSES): unknown[] {
+  const cause = causes > 0 ? causeOf(thrown) : undefined;
+  return cause === undefined ? [thrown] : [thrown, ...causesOf(cause, causes - 1)];
 }
 
 /** Returns the stack, or null if there is none. A long message is truncated so that the frames survive. Never throws. */
@@ -56,9 +77,13 @@ function partsOfStack(thrown: unknown): { head: string; frames: string } | null 
 
 function describe(thrown: unknown, causes = MAX_CAUSES): string {
   const text = describeOne(thrown);
-  const cause = isObject(thrown) && causes > 0 ? (field(thrown, 'cause') ?? firstOf(field(thrown, 'errors'))) : undefined;
+  const cause = causes > 0 ? causeOf(thrown) : undefined;
   const reason = typeof cause === 'string' || isObject(cause) ? attempt(() => describe(cause, causes - 1)) : undefined;
   return reason === undefined || text.includes(reason) ? text : `${text}: ${reason}`;
+}
+
+function causeOf(thrown: unknown): unknown {
+  return isObject(thrown) ? (field(thrown, 'cause') ?? firstOf(field(thrown, 'errors'))) : undefined;
 }
 
 function describeOne(thrown: unknown): string {

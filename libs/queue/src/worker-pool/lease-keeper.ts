@@ -71,7 +71,7 @@ export class LeaseKeeper extends PeriodicService {
 
   #apply(delivery: Delivery, outcome: ExtendOutcome, sentAtMs: number): void {
     if (!delivery.isActive) return;
-    if (outcome !== 'lost') delivery.leaseUntilMs = sentAtMs + this.settings.leaseMs;
+    if (outcome !== 'lost') delivery.renewed(sentAtMs, this.settings.leaseMs);
     // A handler may keep working after it has committed `ctx.complete`. It needs no lease for that.
     else if (delivery.isCompleted) delivery.leaseUntilMs = Infinity;
     else this.loop.abandon(delivery, 'lease_lost');

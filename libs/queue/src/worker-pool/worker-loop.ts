@@ -59,7 +59,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     private readonly onChange: () => void,
   ) {
     this.#live = LivePublisher.of(storage);
-    this.calls = contextCalls(settler, this.#live, new DurableCallHandler(storage, settings, children, this));
+    this.calls = contextCalls(settler, this.#live, settings.log, new DurableCallHandler(storage, settings, children, this));
     for (const queue of settings.queues.keys()) this.configure(queue);
   }
 
@@ -71,6 +71,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const types = plan.types.length <= LIMITS.claimTypes ? plan.types : undefined;
     const { holds } = this.settler;
     const { version } = holds;
+    const sentAtMs = clock.monoMs();
     let jobs: JobRecord[];
     try {
       jobs = await this.storage.claim({ queue, limit, owner, leaseMs, rate, maxActive, types, waitMs, signal });
@@ -83,7 +84,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     for (const job of jobs) {
       if (!isHeld && this.#prefetch(job, claimedAtMs)) continue;
       const delivery = this.#assign(job, claimedAtMs + leaseMs, isHeld);
-      if (delivery) void this.#run(delivery);
+      if (!delivery) continue;
+      delivery.confirmedAtMs = sentAtMs;
+      void this.#run(delivery);
     }
     pacer.answered(plan, jobs.length);
     this.onChange();
@@ -95,7 +98,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     try {
       outcome = { kind: 'returned', value: await this.#start(delivery) };
     } catch (thrown) {
-      outcome = { kind: 'threw', error: inspectable(thrown) };
+      outcome = { kind: 'threw', error: inspectable(delivery.unwind ? await delivery.unwind(thrown) : thrown) };
     }
     const wasSuspended = delivery.state === 'suspended';
     delivery.finish();

@@ -1,5 +1,5 @@
 import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability } from '@orchd/storage';
-import type { JobRecord, Lease, SavedPage, StorageAdapter } from '@orchd/storage';
+import type { Lease, SavedPage, StorageAdapter } from '@orchd/storage';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { stringify } from '../../job/json-text.js';
 import { firstSaved } from '../../job/saved-values.js';
@@ -11,8 +11,6 @@ import type { Wait } from '../settler.js';
 import type { ChildBatch, DurableCalls, WaitRequest } from './call-types.js';
 import type { ChildStore } from './child-store.js';
 
-const NO_STEPS: SavedPage = { values: [], nextCursor: null };
-
 /** The ways in which a call can finish its delivery. `WorkerLoop` implements them. */
 interface Loop extends Pick<DeliveryHost, 'abandon'> {
   cancel(lease: Lease): void;
@@ -23,11 +21,13 @@ interface Loop extends Pick<DeliveryHost, 'abandon'> {
 export class DurableCallHandler {
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
+    confirmLease: (delivery) => this.#confirmLease(delivery),
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
       return { text: first?.name === key ? first.text : null };
     },
     saveStep: async (delivery, { key, text, transaction }) => {
+      delivery.lastSaved = { key, text };
       if (transaction === undefined) return this.#save(delivery, key, text);
       // An error may have aborted the transaction, so this call is not repeated.
       assertActive(delivery);
@@ -48,11 +48,30 @@ export class DurableCallHandler {
 
   async #listSteps(delivery: Delivery, cursor: string): Promise<SavedPage> {
     requireCapability(this.storage.capabilities, 'steps', 'step');
-    assertActive(delivery);
-    if (isFirstDelivery(delivery.job)) return NO_STEPS;
+    // Even a job with one start may have steps, because a retry resets its counters.
     const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
+    // The page is empty if another worker has finished and removed the job in the meantime.
+    await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => ['sleep', 'children'].includes(readStep(name, '').kind)).length;
     return page;
+  }
+
+  /** Asks the storage only if the lease could have expired, for example because the process was frozen. */
+  async #confirmLease(delivery: Delivery): Promise<void> {
+    const { clock, leaseMs } = this.settings;
+    assertActive(delivery);
+    if (clock.monoMs() >= delivery.confirmedAtMs + leaseMs) await this.#retrying(delivery, () => this.#renewLease(delivery));
+  }
+
+  /** Throws the reason of the handler's signal if the lease is lost or the job was cancelled. */
+  async #renewLease(delivery: Delivery): Promise<void> {
+    const { clock, leaseMs } = this.settings;
+    const sentAtMs = clock.monoMs();
+    const [lease] = await this.storage.extend([{ lease: delivery.job }], leaseMs);
+    if (lease !== 'lost') delivery.renewed(sentAtMs, leaseMs);
+    else if (!delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
+    if (lease === 'cancel_requested') this.loop.cancel(delivery.job);
+    delivery.signals.signal.throwIfAborted();
   }
 
   async #save(delivery: Delivery, key: string, text: string): Promise<void> {
@@ -66,15 +85,11 @@ export class DurableCallHandler {
   }
 
   async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<void> {
-    const { job, signals } = delivery;
     requireCapability(this.storage.capabilities, 'children', 'children');
     await this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
-      const [lease] = await this.storage.extend([{ lease: job }], this.settings.leaseMs);
-      if (lease === 'cancel_requested') this.loop.cancel(job);
-      else if (lease === 'lost' && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
-      signals.signal.throwIfAborted();
-      await this.children.add(job, batch, !isFirstDelivery(job));
+      await this.#renewLease(delivery);
+      await this.children.add(delivery.job, batch, true);
     });
   }
 
@@ -120,9 +135,4 @@ export class DurableCallHandler {
 
 export function assertActive({ isActive, job }: Delivery): void {
   if (!isActive) throw new OrchdError('lease_lost', `this delivery of job ${job.id} has finished`);
-}
-
-/** Retrying a dead job resets `starts` but keeps the error. */
-function isFirstDelivery({ starts, error }: JobRecord): boolean {
-  return starts === 1 && error === null;
 }

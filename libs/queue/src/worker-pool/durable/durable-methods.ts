@@ -26,7 +26,7 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   }
 
   readonly step = <T>(name: string, run: (step: StepContext) => T | PromiseLike<T>): Promise<T> =>
-    this.#log.named('step', name, async (saved) => valueOf(saved ?? (await this.#runStep(name, run))) as T);
+    handled(this.#log.step(name, () => this.#runStep(name, run)).then(valueOf) as Promise<T>);
 
   readonly save = (cursor: unknown, options?: TransactionOption): Promise<void> => {
     const previous = this.#lastSave;

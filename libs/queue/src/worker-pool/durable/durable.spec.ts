@@ -40,7 +40,7 @@ describe('a durable handler', () => {
   }
 
   describe('with steps', () => {
-    it('runs each step once across attempts and a retry, with one write each and no read at first', async () => {
+    it('runs each step once across attempts and a retry, with one write each and one read per delivery', async () => {
       const [save, saved] = [jest.spyOn(f.storage, 'save'), jest.spyOn(f.storage, 'saved')];
       const names = ['plain', 'größe 📦', '\ud800', 'x'.repeat(255)];
       const values = [undefined, null, new Date(0), '\u0000\n'];
@@ -51,7 +51,7 @@ describe('a durable handler', () => {
         if (seen.length === 1) throw new Error(`reads: ${saved.mock.calls.length}`);
         if (seen.length === 2) throw new DiscardJob('stop');
       });
-      expect((await f.inState(id, 'dead')).earlierErrors).toMatchObject([{ message: 'reads: 0' }]);
+      expect((await f.inState(id, 'dead')).earlierErrors).toMatchObject([{ message: 'reads: 1' }]);
       await f.queue.retry(id);
       await f.inState(id, 'done');
       expect(seen).toEqual(Array(3).fill([undefined, null, '1970-01-01T00:00:00.000Z', '\u0000\n']));
@@ -124,6 +124,49 @@ describe('a durable handler', () => {
       expect([await resultOf(id), outcomes]).toEqual([1, ['done']]);
       expect(reasons[0]).toMatchObject({ reason: 'lease_lost' });
     });
+
+    it('keeps its steps, its cursor and its sleep when it is cancelled and retried', async () => {
+      const charge = jest.fn();
+      const cursors: unknown[] = [];
+      const id = await run(async (ctx) => {
+        cursors.push(await ctx.cursor());
+        await ctx.step('charge', charge);
+        await ctx.save(7);
+        await ctx.sleep('nap', HOUR);
+      });
+      const { runAt } = await afterWait(id, 1);
+      await f.queue.cancel(id);
+      f.clock.advance(1000);
+      await f.queue.retry(id);
+      expect(await afterWait(id, 1)).toMatchObject({ state: 'delayed', runAt });
+      expect([charge.mock.calls.length, cursors]).toEqual([1, [undefined, 7]]);
+    });
+
+    it.each(['before', 'after'])(
+      'runs no step of a job that another worker took while it was frozen %s reading the steps',
+      async (when) => {
+        f.storage.share();
+        const charge = jest.fn();
+        const freeze = async (): Promise<void> => {
+          const stale = await f.record('main');
+          f.clock.stall(HOUR);
+          await f.storage.ack(stale, null);
+          await f.storage.forget('main');
+        };
+        let error: unknown;
+        await run(
+          async (ctx) => {
+            if (when === 'after') await ctx.cursor();
+            await freeze();
+            error = await (when === 'before' ? ctx.cursor() : ctx.step('charge', charge)).catch((thrown: unknown) => thrown);
+            error ??= 'none';
+          },
+          { id: 'main' },
+        );
+        await until(() => error !== undefined, 'the handler');
+        expect([error, charge.mock.calls]).toMatchObject([{ reason: 'lease_lost' }, []]);
+      },
+    );
 
     it('saves the running step of a cancelled job, and starts no other', async () => {
       const second = jest.fn();

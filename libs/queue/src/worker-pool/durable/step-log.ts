@@ -2,10 +2,12 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
 import type { SavedPage, Transaction } from '@orchd/storage';
 import { JobSuspended } from '../../handler/durable-context.js';
-import { readStep, stepKey, stepText, type StepKind } from '../../job/step-format.js';
+import { parseStored } from '../../job/job.js';
+import { readStep, stepKey, stepText, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
 import type { ContextPort } from '../context-port.js';
 import type { WaitRequest } from './call-types.js';
 import { fatal, invalidArgument, strictJson } from './errors.js';
+import { StepFailures } from './step-failures.js';
 
 const MAX_NAMES = 1000;
 const MAX_NAME_LENGTH = 255;
@@ -24,10 +26,33 @@ export class StepLog {
   /** The keys that count toward the limit, whether they are saved yet or not. */
   readonly #keys = new Set<string>();
   readonly #running = new Set<Promise<unknown>>();
-  /** Pending while the pool decides about a wait. Once the job is waiting, it stays rejected with `JobSuspended`. */
+  /** Pending while the pool decides about a wait. Once the job is waiting or the handler has thrown, it stays rejected. */
   #gate: Promise<void> | null = null;
 
-  constructor(private readonly port: ContextPort) {}
+  readonly #failures = new StepFailures({
+    write: (name, failure) => this.save('failure', name, failure),
+    warn: (message) => this.port.call('warn', { message }),
+  });
+
+  constructor(private readonly port: ContextPort) {
+    port.unwind = async (thrown) => {
+      // Branches of the handler that are still running must not start a step or a wait.
+      this.#gate ??= handled(Promise.reject(new Error('the handler has already thrown')));
+      // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
+      return port.signals.signal.aborted ? thrown : this.#failures.unwind(thrown).catch(() => thrown);
+    };
+  }
+
+  /** Resolves with the JSON of a step's value. `work` is called only if the step has neither a saved value nor a saved failure. */
+  step(name: string, work: () => Promise<string>): Promise<string> {
+    return this.named('step', name, async (saved) => {
+      if (saved !== undefined) return saved;
+      await this.port.call('confirmLease', {});
+      const failure = await this.get('failure', name);
+      this.port.signals.signal.throwIfAborted();
+      return this.#failures.run(name, failure ? (parseStored(failure) as SavedFailure) : undefined, work);
+    });
+  }
 
   /** Runs work that a wait must not interrupt. If the handler no longer awaits it, its failure is not an unhandled rejection. */
   track<T>(work: () => Promise<T>): Promise<T> {
@@ -60,6 +85,7 @@ export class StepLog {
       try {
         const saved = await this.#reserve(kind, name);
         this.port.signals.signal.throwIfAborted();
+        await this.#failures.saveBefore(name);
         return await work(saved);
       } catch (error) {
         this.#usedNames.delete(name);
@@ -69,7 +95,7 @@ export class StepLog {
   }
 
   /** The JSON that this delivery last saved or read under the name. */
-  async get(kind: StepKind, name: string): Promise<string | undefined> {
+  async get(kind: StoredKind, name: string): Promise<string | undefined> {
     return (await this.#load()).get(stepKey(kind, name));
   }
 
@@ -81,7 +107,7 @@ export class StepLog {
   }
 
   /** Resolves with the value's JSON when it is durable, or when it is part of the transaction. */
-  async save(kind: StepKind, name: string, value: unknown, transaction?: Transaction): Promise<string> {
+  async save(kind: StoredKind, name: string, value: unknown, transaction?: Transaction): Promise<string> {
     // Another attempt would repeat the step's side effects, only to fail in the same way.
     const unsavable = (field: string, problem: string): Error => fatal(invalidArgument(field, `${problem} (in ${kind} '${name}')`));
     const field = kind === 'cursor' ? 'cursor' : 'value';
@@ -109,12 +135,15 @@ export class StepLog {
   }
 
   async #ask(request: WaitRequest): Promise<void> {
-    const isWaiting = await this.port.call('wait', request).catch((error: unknown) => {
-      this.#gate = null;
-      throw error;
-    });
+    let isWaiting = false;
+    try {
+      // A step that ran next to this wait may have failed since the wait was called.
+      await this.#failures.saveBefore(request.name);
+      isWaiting = await this.port.call('wait', request);
+    } finally {
+      if (!isWaiting) this.#gate = null;
+    }
     if (isWaiting) throw new JobSuspended(request.name);
-    this.#gate = null;
   }
 
   async #reserve(kind: StepKind, name: string): Promise<string | undefined> {
@@ -141,7 +170,7 @@ export class StepLog {
       for (const { name: key, text } of page.values) {
         const { kind, json } = readStep(key, text ?? '');
         saved.set(key, json);
-        if (kind !== 'cursor') this.#keys.add(key);
+        if (kind !== 'cursor' && kind !== 'failure') this.#keys.add(key);
       }
       cursor = page.nextCursor;
     }

@@ -43,6 +43,25 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
+  it('keeps a caught failure, and forgets one that fails the attempt', async () => {
+    const trace = f.file('trace');
+    f.handler(
+      'main',
+      `import { appendFileSync } from 'node:fs';
+       const pay = (ctx, name) => ctx.step(name, () => {
+         appendFileSync(${JSON.stringify(trace)}, name + ' ');
+         if (ctx.attempt === 1 && name !== 'log') throw Object.assign(new Error('declined'), { code: 402 });
+       });
+       export async function handle(job, ctx) {
+         const code = await pay(ctx, 'card').catch((error) => error.code);
+         await pay(ctx, 'invoice').finally(() => pay(ctx, 'log'));
+         return code;
+       }`,
+    );
+    const job = await f.done(await f.enqueue('main', { backoff: { baseMs: 0 } }));
+    expect([job.result, job.releases, readFileSync(trace, 'utf8')]).toEqual(['402', 0, 'card invoice log invoice ']);
+  });
+
   it('fails on an oversized step, a cancelled child and a transaction', async () => {
     f.handler(
       'main',

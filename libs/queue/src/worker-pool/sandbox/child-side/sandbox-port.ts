@@ -15,6 +15,7 @@ let lastCallId = 0;
 /** Connects the context of one job in a thread or process to the pool. It sends nothing after the handler has returned. */
 export class SandboxPort implements ContextPort {
   readonly signals = new DeliverySignals();
+  unwind: ContextPort['unwind'] = null;
   readonly #reports: ProgressBuffer;
   readonly #openCalls = new Map<number, (answer: CallAnswer) => void>();
   #isFinished = false;
