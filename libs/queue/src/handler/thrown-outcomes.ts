@@ -36,7 +36,8 @@ export class SnoozeJob extends Error {
 
 /**
  * Throw this from a handler when an external service reports that its rate limit is exceeded. The job's whole queue is paused in every
- * process for the given time, and the job then runs again without using an attempt.
+ * process for the given time, and the job then runs again without using an attempt. From its fifth refusal in a row, the job waits
+ * longer than the pause, so that other jobs can run.
  */
 export class RateLimited extends Error {
   override readonly name = 'RateLimited';

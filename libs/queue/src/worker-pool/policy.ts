@@ -39,6 +39,8 @@ export const POLICY = {
   },
   /** A job that snoozes for less than `belowMs`, and has already been released `afterReleases` times, runs at most once per `cycleMs`. */
   snoozeLoop: { belowMs: 10, afterReleases: 25, cycleMs: 100 },
+  /** From this many refusals in a row, a job waits longer than its queue's pause. The extra wait doubles each time, up to `capMs`. */
+  rateLimit: { afterRefusals: 5, capMs: 3_600_000 },
   /** The minimum interval between two progress updates of a job in the storage. */
   progressMs: 1000,
   monitor: {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { OrchdError } from '@orchd/storage';
-import { RateLimited } from '../handler/thrown-outcomes.js';
+import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { PoolFixture, turns, until } from './pool.fixture.js';
 import { SandboxFixture } from './sandbox/sandbox.fixture.js';
 
@@ -65,6 +65,49 @@ describe('RateLimited', () => {
     deliver!();
     await until(async () => (await f.storage.counts()).ready === 2, 'the release');
     await expectHeldFor(5000);
+  });
+});
+
+describe('a job that is rate limited again and again', () => {
+  let f: PoolFixture;
+  beforeEach(async () => (f = await PoolFixture.create({ workers: 1 })));
+  afterEach(() => f.close());
+
+  /** Resolves with how long the job waits after each of its first deliveries, which is 0 if only the pause holds it. */
+  async function delays(deliveries: number, handler: Parameters<PoolFixture['registry']['register']>[1]): Promise<number[]> {
+    f.registry.register('sync', handler);
+    const id = await f.enqueue('sync', { priority: 9 });
+    f.pool.start();
+    const waits: number[] = [];
+    for (let releases = 1; releases <= deliveries; releases++) {
+      f.clock.advance(waits.at(-1) || 1000);
+      await until(async () => (await f.record(id)).releases === releases, `release ${releases}`);
+      const { state, runAt } = await f.record(id);
+      waits.push(state === 'delayed' ? runAt - f.clock.wallMs() : 0);
+    }
+    return waits;
+  }
+
+  it('waits longer than the pause from its fifth refusal, so that other jobs run', async () => {
+    f.handle('other');
+    const other = await f.enqueue('other', { delayMs: 1500 });
+    expect(await delays(5, () => Promise.reject(new RateLimited(1000)))).toEqual([0, 0, 0, 0, 2000]);
+    f.clock.advance(1000);
+    expect((await f.entry(1)).job.id).toBe(other);
+  });
+
+  it('doubles the extra wait up to an hour, even if it saves the same cursor each time', async () => {
+    const waits = await delays(18, (_job, ctx) => ctx.save(1).then(() => Promise.reject(new RateLimited(1000))));
+    expect([...waits.slice(4, 7), ...waits.slice(-2)]).toEqual([2000, 3000, 5000, 3_601_000, 3_601_000]);
+  });
+
+  it('is not delayed while it makes progress', async () => {
+    expect(await delays(7, (job, ctx) => ctx.save(job.starts).then(() => Promise.reject(new RateLimited(1000))))).toEqual(Array(7).fill(0));
+  });
+
+  it('counts anew after another outcome', async () => {
+    const waits = await delays(9, ({ starts }) => Promise.reject(starts === 4 ? new SnoozeJob(500) : new RateLimited(1000)));
+    expect(waits).toEqual([0, 0, 0, 500, 0, 0, 0, 0, 2000]);
   });
 });
 

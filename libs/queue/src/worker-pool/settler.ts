@@ -24,6 +24,7 @@ import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import type { PoolCounters } from './pool-snapshot.js';
 import type { QueueHolds } from './queue-holds.js';
+import { Refusals } from './refusals.js';
 import { isLastAttempt, Reporter } from './reporter.js';
 import { HandlerCrashed, HandlerUnavailable } from './runner.js';
 
@@ -40,6 +41,7 @@ const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interr
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
   readonly #reporter: Reporter;
+  readonly #refusals = new Refusals();
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -94,6 +96,7 @@ export class Settler {
   wait(delivery: Delivery, { key, text, release }: Wait): void {
     const { job, cancelRequested: cancelled } = delivery;
     this.#saveProgress(delivery);
+    this.#refusals.clear(job.id);
     let isSaved = false;
     const send = async (): Promise<void> => {
       // Unlike the release, the save cannot be repeated once the job is waiting.
@@ -113,6 +116,7 @@ export class Settler {
 
   #ack(delivery: Delivery, value: unknown): void {
     const { job, cancelRequested: cancelled } = delivery;
+    this.#refusals.clear(job.id);
     const { text, losses } = value instanceof ResultText ? value : resultText(value, LIMITS.text);
     const onStored = (): void => this.#reporter.done(job);
     const onInvalid = (problem: string): void => {
@@ -186,6 +190,7 @@ export class Settler {
 
   #snooze(delivery: Delivery, requestedMs: number): void {
     const inMs = this.#throttled(delivery, requestedMs);
+    this.#refusals.clear(delivery.job.id);
     if (inMs > requestedMs) this.#reporter.snoozeLoop(delivery.job, requestedMs);
     this.#saveProgress(delivery);
     this.release(delivery.job, inMs, delivery.cancelRequested);
@@ -197,8 +202,10 @@ export class Settler {
     const forMs = Math.max(1, this.#throttled(delivery, requestedMs));
     this.#saveProgress(delivery);
     const paused = this.holds.add(job.queue, forMs);
-    // In a paused queue the job needs no delay of its own, so it runs as soon as an operator resumes the queue.
-    this.#send({ job, cancelled, send: async () => this.storage.release(job, { inMs: (await paused) ? 0 : forMs }) });
+    const extraMs = this.#refusals.add(delivery, forMs);
+    const delayMs = Math.min(forMs + extraMs, LIMITS.durationMs);
+    // In a paused queue the job normally needs no delay of its own, so it runs as soon as an operator resumes the queue.
+    this.#send({ job, cancelled, send: async () => this.storage.release(job, { inMs: (await paused) && extraMs === 0 ? 0 : delayMs }) });
     this.#reporter.rateLimited(job, forMs);
     this.#reporter.delivered(delivery, 'snoozed');
   }
