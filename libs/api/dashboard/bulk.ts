@@ -45,8 +45,7 @@ export async function actOnMatches(verb: Verb, filter: Query, { limit, perSecond
     done += step.count;
     onProgress(done);
     if (step.error !== undefined) throw new ApiError(500, 'outcome_unknown', step.error);
-    // A step that reaches its limit returns no cursor. Jobs are visited in the order of their IDs, so the last ID is the position.
-    cursor = step.count === size ? step.ids?.at(-1) : step.next_cursor;
+    cursor = step.cursor_at_limit ?? step.next_cursor;
     if (perSecond !== Infinity && cursor !== null && done < limit) await pause((1000 * step.count) / perSecond);
   }
 }

@@ -63,6 +63,6 @@ export class BulkController {
   }
 }
 
-function toStepDto({ count, skipped, asOf, nextCursor }: BulkReport): BulkStepDto {
-  return { count, skipped, as_of: asOf, next_cursor: nextCursor };
+function toStepDto({ count, skipped, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
+  return { count, skipped, as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
 }

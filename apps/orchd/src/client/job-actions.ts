@@ -36,7 +36,7 @@ export interface JobAction {
   /** What `--all` selects without `--state`, if that differs from the service's default. */
   readonly defaultState?: string;
   /** Why `--all` may leave matching jobs unchanged, other than that they have changed in the meantime. */
-  readonly skipReason?: string;
+  readonly skipReason: string;
   readonly apply: (service: ServiceClient, jobPath: string, flags: ActionFlags) => Promise<JobDto>;
 }
 

@@ -37,13 +37,14 @@ const RETRY: JobAction = {
 const RUN: JobAction = {
   verb: 'Run',
   pastTense: 'Started',
-  skipReason: 'that must wait for a slot or for children',
+  skipReason: 'waiting for a slot, for children or in a sleep',
   apply: (service, job, { stopWaiting }) => service.post(`${job}/run`, stopWaiting ? {} : { keep_waiting: 'true' }),
 };
 const DELETE: JobAction = {
   verb: 'Delete',
   pastTense: 'Deleted',
   defaultState: 'dead',
+  skipReason: 'not due yet, or part of a parent that stays',
   apply: (service, job) =>
     service.post<JobDto>(`${job}/forget`).catch((error: unknown) => {
       if (error instanceof ServiceRejection && error.code === 'not_finished') return service.post<JobDto>(`${job}/delete`);
@@ -53,6 +54,7 @@ const DELETE: JobAction = {
 const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
+  skipReason: 'already stopping, not due yet, or part of a parent that stays',
   // An older service would ignore `children` on the original route.
   apply: (service, job, { children }) => (children ? service.post(`${job}/cancel`, { children: 'true' }) : service.delete(job)),
 };
@@ -84,7 +86,7 @@ export function addJobCommands(program: Command): void {
   );
   addAction(jobs, RUN, 'run scheduled jobs, and jobs that are waiting for a retry, now').option(
     '--stop-waiting',
-    'also run parents whose children have not finished',
+    'also run parents whose children have not finished and, with --all, sleeping jobs',
   );
   addAction(jobs, CANCEL, 'cancel waiting jobs, and ask running handlers to stop').option(
     '--children',

@@ -8,6 +8,8 @@ export interface BulkStepDto {
   readonly as_of: number;
   /** The `cursor` for the next step, or null if the action is complete. It can be an empty string. */
   readonly next_cursor: string | null;
+  /** Present if `limit` has stopped the action. Pass it as `cursor` to change further jobs. */
+  readonly cursor_at_limit?: string;
   /** The jobs that this step changed. It is absent in a dry run. */
   readonly ids?: readonly string[];
   /** Present if the storage failed after the step had changed jobs. `count` is then a lower bound, and `next_cursor` continues the action. */

@@ -148,7 +148,10 @@ export class BulkQueryDto extends JobFilterQueryDto {
   @Matches(STATE_LIST)
   readonly state?: string;
 
-  /** Selects only jobs that finished at least this long ago, in ms. For an unfinished job, the time since its creation counts. */
+  /**
+   * Selects only jobs that finished at least this long ago, in ms. For an unfinished job, the time since its creation counts. `cancel` and
+   * `delete` then skip jobs that are not due yet, unless `state` lists `delayed`, and the open children of a parent that they leave.
+   */
   @IsInt()
   @Min(0)
   @Max(LIMITS.durationMs)
@@ -178,7 +181,7 @@ export class BulkQueryDto extends JobFilterQueryDto {
   @IsIn(['true', 'false'])
   readonly children?: 'true' | 'false';
 
-  /** For `run`: also runs jobs that are waiting for their children. */
+  /** For `run`: also runs jobs that are sleeping or are waiting for their children. */
   @IsIn(['true', 'false'])
   readonly stop_waiting?: 'true' | 'false';
 

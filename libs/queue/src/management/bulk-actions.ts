@@ -1,4 +1,7 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { parseStored } from '../job/job.js';
+import { savedValues } from '../job/saved-values.js';
+import { readStep } from '../job/step-format.js';
 import type { BulkAction, BulkOptions } from './bulk-types.js';
 
 /** What bulk actions need from `QueueService`. */
@@ -14,21 +17,42 @@ export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiti
   readonly states: readonly JobState[];
 }
 
+/** What an action knows while it works on one page. */
+export interface PageContext extends ActionContext {
+  /** The storage's time at the start of this call. */
+  readonly now: number;
+  readonly asOf: number;
+  /** Whether the filter has `olderThanMs`. */
+  readonly selectsByAge: boolean;
+  /** Whether the filter lists `delayed` in its own `states`. */
+  readonly listsDelayed: boolean;
+  /** Whether the job matches the filter and is not skipped. */
+  selects(job: JobRecord): Promise<boolean>;
+  /** Resolves with null if the job is not a child, or if its parent has been deleted. */
+  parentOf(job: JobRecord): Promise<JobRecord | null>;
+}
+
 export interface ActionRules {
   /** The states that the action accepts, in the order in which a job passes through them. */
   readonly states: readonly JobState[];
   readonly defaultStates?: readonly JobState[];
-  /** Whether the action is known not to apply to a job that matches the filter. */
-  readonly skips?: (job: JobRecord, context: ActionContext) => boolean;
+  /** Whether the action leaves a job alone although it matches the filter. */
+  readonly skips: (job: JobRecord, context: PageContext) => boolean | Promise<boolean>;
+  /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
+  readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Resolves with false if the job was not changed. */
   readonly apply: (id: string, context: ActionContext) => Promise<unknown>;
 }
+
+const UNFINISHED: readonly JobState[] = ['delayed', 'ready', 'active'];
 
 export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   retry: {
     states: ['dead', 'cancelled'],
     defaultStates: ['dead'],
-    skips: (job) => job.emptied === true,
+    // A child is also reached through its parent, and may have been retried and have died again by its second visit.
+    skips: (job, { asOf }) => job.emptied === true || (job.parent !== undefined && job.finishedAt! > asOf),
+    first: failedChildren,
     apply: async (id, { host }) => {
       host.assertAccepting();
       return host.storage.redrive(id);
@@ -36,18 +60,66 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   },
   run: {
     states: ['delayed'],
-    skips: ({ waitsFor }, { stopWaiting }) => waitsFor === 'group' || (waitsFor === 'children' && !stopWaiting),
+    skips: (job, context) => job.waitsFor === 'group' || (!context.stopWaiting && (job.waitsFor === 'children' || isAsleep(job, context))),
     apply: (id, { host }) => host.storage.promote(id),
   },
   cancel: {
-    states: ['delayed', 'ready', 'active'],
+    states: UNFINISHED,
+    skips: (job, context) => job.cancelRequested || isStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested),
+    first: parents,
     apply: (id, { host, children = false }) => host.cancel(id, children),
   },
   delete: {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
+    skips: (job, context) => isStillNeeded(job, context, () => true),
+    first: parents,
     apply: (id, { host, states }) => host.storage.deleteJob(id, { states }),
   },
 };
+
+function isOpen({ state }: JobRecord): boolean {
+  return UNFINISHED.includes(state);
+}
+
+/** A parent would be woken by the loss of its last open child, and would run. */
+async function* parents(jobs: readonly JobRecord[], context: PageContext): AsyncGenerator<(JobRecord | null)[]> {
+  yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.parentOf(job)));
+}
+
+/** A parent that is retried before its children would not wait for them. */
+async function* failedChildren(jobs: readonly JobRecord[], { host: { storage } }: PageContext): AsyncGenerator<(JobRecord | null)[]> {
+  if (!storage.capabilities.children) return;
+  // A list does not show which jobs are parents. Only a job that has waited before, or was cancelled while it waited, can wait again.
+  const waited = jobs.filter(({ releases, runAt, finishedAt }) => releases > 0 || runAt > (finishedAt ?? Infinity));
+  for (const parent of await Promise.all(waited.map(({ id }) => storage.get(id)))) {
+    if (!parent?.children) continue;
+    for await (const outcomes of savedValues(storage, parent.id, { of: 'outcomes' })) {
+      yield Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => storage.get(name)));
+    }
+  }
+}
+
+/**
+ * An old job can still be waiting on purpose: for its time, or as part of a parent's work.
+ *
+ * @param remains whether a parent in this state has not been cancelled or deleted by an earlier page
+ */
+async function isStillNeeded(job: JobRecord, context: PageContext, remains: (parent: JobRecord) => boolean): Promise<boolean> {
+  if (!context.selectsByAge || !isOpen(job)) return false;
+  if (!context.listsDelayed && job.state === 'delayed' && job.waitsFor !== 'group' && job.runAt > context.now) return true;
+  const parent = await context.parentOf(job);
+  return parent !== null && remains(parent) && !(await context.selects(parent));
+}
+
+/** To the storage, a job in `ctx.sleep` is like any delayed job. Only its saved steps show the difference. */
+async function isAsleep({ id, releases }: JobRecord, { host: { storage }, now }: PageContext): Promise<boolean> {
+  if (releases === 0 || !storage.capabilities.steps) return false;
+  for await (const sleeps of savedValues(storage, id, { of: 'steps', prefix: 'sleep' })) {
+    const states = sleeps.map(({ name, text }) => Object(parseStored(readStep(name, text ?? '').json)) as { until?: number });
+    if (states.some(({ until = 0 }) => until > now)) return true;
+  }
+  return false;
+}
 
 /** With these errors, a job has changed since it was listed. */
 const CHANGED_MEANWHILE: readonly ErrorCode[] = ['not_found', 'not_dead', 'not_finished', 'already_finished', 'conflict'];

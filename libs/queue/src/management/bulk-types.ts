@@ -11,7 +11,10 @@ export interface BulkFilter extends JobFilter {
    * `retry` defaults to `dead`, and also accepts `cancelled`.
    */
   readonly states?: readonly JobState[];
-  /** The job finished at least this many milliseconds ago. For an unfinished job, the time since its creation counts. */
+  /**
+   * The job finished at least this many milliseconds ago. For an unfinished job, the time since its creation counts. `cancel` and `delete`
+   * then skip jobs that are not due yet, unless `states` lists `delayed`, and the open children of a parent that they leave.
+   */
   readonly olderThanMs?: number;
 }
 
@@ -21,7 +24,7 @@ export interface BulkOptions {
   readonly dryRun?: boolean;
   /** Allows an empty filter, which is rejected otherwise. */
   readonly all?: boolean;
-  /** Changes at most this many jobs, starting with the lowest ids. */
+  /** Changes at most this many jobs, starting with the lowest ids and the relatives that must go before them. */
   readonly limit?: number;
   /** Ignores jobs that were created after this time on the storage's clock. Pass the `asOf` of a dry run. Defaults to the start of the call. */
   readonly asOf?: number;
@@ -31,7 +34,7 @@ export interface BulkOptions {
   readonly signal?: AbortSignal;
   /** For `cancel`: also cancels the open descendants of each job. They are not counted. */
   readonly children?: boolean;
-  /** For `run`: also runs jobs that are waiting for their children. They are skipped by default. */
+  /** For `run`: also runs jobs that are in `ctx.sleep` or are waiting for their children. They are skipped by default. */
   readonly stopWaiting?: boolean;
   /** Called after each page. If it is present, the jobs are counted first to obtain `total`. */
   readonly onProgress?: (progress: BulkReport & { readonly total: number }) => void;
@@ -49,6 +52,8 @@ export interface BulkReport {
   readonly asOf: number;
   /** Null if the action is complete. Otherwise pass it as `cursor`, together with `asOf`, to continue. */
   readonly nextCursor: string | null;
+  /** Present if `limit` has stopped the action. Pass it as `cursor`, together with `asOf`, to change further jobs. */
+  readonly cursorAtLimit?: string;
 }
 
 /** A bulk action failed after it had changed jobs, or may have. Its code is `outcome_unknown`, and its `cause` is the storage's error. */

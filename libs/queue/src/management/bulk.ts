@@ -2,20 +2,15 @@ import { setImmediate } from 'node:timers/promises';
 import { InvalidArgumentError, OrchdError, refuseUnknownOptions, requireCapability } from '@orchd/storage';
 import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage';
 import { integerOption } from '../integer-option.js';
-import { ACTIONS, applyToPage, type ActionContext, type ActionRules, type BulkHost } from './bulk-actions.js';
+import { ACTIONS, applyToPage, type BulkHost } from './bulk-actions.js';
+import { BulkPage, type BulkPlan } from './bulk-page.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport } from './bulk-types.js';
-import { checkChoices, splitFilter, type SplitFilter } from './job-filter.js';
+import { checkChoices, splitFilter } from './job-filter.js';
 
 /** Other calls wait behind a page, so this trades the speed of an action against the latency of enqueueing. */
 const PAGE_SIZE = 500;
 /** How long the storage may scan for one page. It bounds the time between progress reports. */
 const PAGE_PATIENCE_MS = 250;
-
-interface Plan extends SplitFilter {
-  readonly rules: ActionRules;
-  readonly context: ActionContext;
-  readonly asOf: number;
-}
 
 /** Implements `QueueService.bulk`. */
 export async function runBulk(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<BulkReport> {
@@ -74,14 +69,15 @@ function checkFilter(filter: BulkFilter, all = false): void {
   if (!all && Object.keys(filter).length === 0) throw new InvalidArgumentError('filter', 'is empty. Set all to true to select every job');
 }
 
-async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<Plan> {
+async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<BulkPlan> {
   const rules = ACTIONS[action];
   const { states = rules.defaultStates ?? rules.states, olderThanMs, ...others } = filter;
   checkChoices('states', states, rules.states);
   if (action === 'retry' && states.includes('cancelled')) requireCapability(host.storage.capabilities, 'edits', 'states');
   if (olderThanMs !== undefined) integerOption('olderThanMs', olderThanMs, 0);
   const { query, tests } = splitFilter(others);
-  const asOf = Math.min(await host.storage.wallTime(), options.asOf ?? Infinity);
+  const now = await host.storage.wallTime();
+  const asOf = Math.min(now, options.asOf ?? Infinity);
   const isOldEnough = (job: JobRecord): boolean => olderThanMs === undefined || (job.finishedAt ?? job.createdAt) <= asOf - olderThanMs;
   return {
     rules,
@@ -90,35 +86,36 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
       states: rules.states.filter((state) => states.includes(state)),
       children: options.children,
       stopWaiting: options.stopWaiting,
+      now,
+      asOf,
+      selectsByAge: olderThanMs !== undefined,
+      listsDelayed: filter.states?.includes('delayed') ?? false,
     },
-    asOf,
     query: { ...query, createdBefore: Math.min(query.createdBefore ?? Infinity, asOf + 1), brief: true, patienceMs: PAGE_PATIENCE_MS },
     tests: [...tests, isOldEnough],
   };
 }
 
 /** Visits the jobs in the order of their ids, so a job that returns to a selected state is not changed twice. */
-async function walk(plan: Plan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
-  const { rules, context, asOf, query, tests } = plan;
+async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
+  const { context, query } = plan;
   const { dryRun, limit = Infinity, cursor = '', signal, onPage } = options;
-  const report = { count: 0, skipped: 0, asOf, nextCursor: cursor as string | null };
+  const report = { count: 0, skipped: 0, asOf: context.asOf, nextCursor: cursor as string | null };
   // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
   const failed = (error: unknown, isUncertain = false): unknown =>
     isUncertain || (report.count > 0 && !dryRun) ? new BulkActionError(report, error) : error;
   while (report.nextCursor !== null && !signal?.aborted) {
-    const page = await listStates(context.host.storage, context.states, query, report.nextCursor).catch((error: unknown) => {
+    const after = report.nextCursor;
+    const { jobs, nextCursor } = await listStates(context.host.storage, context.states, query, after).catch((error: unknown) => {
       throw failed(error);
     });
-    const matching = page.jobs.filter((job) => tests.every((test) => test(job)));
-    const applicable = matching.filter((job) => !rules.skips?.(job, context));
-    const selected = applicable.slice(0, limit - report.count);
-    const { ids, failure } = dryRun ? { ids: selected.map(({ id }) => id) } : await applyToPage(rules, selected, context);
-    report.count += ids.length;
-    onPage?.(ids);
-    if (failure) throw failed(failure.error, failure.isUncertain);
-    report.skipped += matching.length - applicable.length + selected.length - ids.length;
-    if (report.count === limit) report.nextCursor = null;
-    else report.nextCursor = selected.length < applicable.length ? selected.at(-1)!.id : page.nextCursor;
+    const page = new BulkPage(plan, limit - report.count);
+    await page.run(jobs, dryRun);
+    report.count += page.ids.length;
+    onPage?.(page.ids);
+    if (page.failure) throw failed(page.failure.error, page.failure.isUncertain);
+    report.skipped += page.skipped;
+    Object.assign(report, report.count === limit ? { nextCursor: null, cursorAtLimit: page.lastId ?? after } : { nextCursor });
     onProgress?.({ ...report });
     await setImmediate();
   }

@@ -1,4 +1,5 @@
-import { InvalidArgumentError, refuseUnknownOptions, type JobMeta, type JobRecord, type ListQuery, type WaitReason } from '@orchd/storage';
+import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orchd/storage';
+import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage';
 import { timestampMs, type Instant } from '../job/instant.js';
 import { searchedKey } from '../job/job-keys.js';
 
@@ -90,6 +91,12 @@ export function splitFilter(filter: JobFilter): SplitFilter {
     createdBefore: createdBefore === undefined ? undefined : timestampMs('createdBefore', createdBefore),
   };
   return { query, tests };
+}
+
+/** Applies a whole filter to a job that did not come from a list. */
+export function matchesFilter(job: JobRecord, { query, tests }: SplitFilter): boolean {
+  const hasFields = (['state', 'queue', 'type'] as const).every((name) => (query[name] ?? job[name]) === job[name]);
+  return hasFields && matchesFilters(job, query) && tests.every((test) => test(job));
 }
 
 /** Throws `invalid_argument` unless the value is a non-empty array of allowed strings. */

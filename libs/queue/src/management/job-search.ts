@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
-import { DEDUPE_KEY_MAX, ID_PATTERN, InvalidArgumentError, LIMITS, matchesFilters } from '@orchd/storage';
+import { DEDUPE_KEY_MAX, ID_PATTERN, InvalidArgumentError, LIMITS } from '@orchd/storage';
 import type { JobPage, JobRecord, ListQuery, StorageAdapter } from '@orchd/storage';
 import { integerOption } from '../integer-option.js';
 import { searchedKey } from '../job/job-keys.js';
 import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';
-import { splitFilter, type JobFilter, type JobTest } from './job-filter.js';
+import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 
 /** A filter, and the page of its matches to return. `order` defaults to `newest` if the storage supports that. */
 export interface JobSearch extends JobFilter, Pick<ListQuery, 'state' | 'order' | 'limit' | 'cursor' | 'brief' | 'patienceMs'> {}
@@ -77,7 +77,5 @@ async function lookUp(storage: StorageAdapter, filter: JobFilter, query: ListQue
     unique && type !== undefined && uniqueKey !== undefined ? storage.getByKey(type, searchedKey('uniqueKey', uniqueKey)) : null,
   ]);
   const byId = new Map(found.filter((job) => job != null).map((job) => [job.id, job]));
-  const hasFields = (job: JobRecord): boolean =>
-    (['state', 'queue', 'type'] as const).every((name) => (query[name] ?? job[name]) === job[name]);
-  return [...byId.values()].filter((job) => hasFields(job) && matchesFilters(job, query) && tests.every((test) => test(job)));
+  return [...byId.values()].filter((job) => matchesFilter(job, { query, tests }));
 }

@@ -92,6 +92,79 @@ describe('a bulk action', () => {
     expect(await queue.bulk('run', {}, { all: true, stopWaiting: true })).toMatchObject({ count: 1, skipped: 0 });
   });
 
+  it('runs a sleeping job only on request, but runs one that has slept before', async () => {
+    const [asleep] = await add(2);
+    for (const job of await claim(2)) {
+      await storage.save(job, 'sleep:trial', JSON.stringify({ until: clock.wallMs() + (job.id === asleep ? 5000 : 0) }));
+      await storage.release(job, { inMs: 5000 });
+    }
+    expect(await queue.bulk('run', {}, { all: true })).toMatchObject({ count: 1, skipped: 1 });
+    expect(await queue.get(asleep!)).toMatchObject({ state: 'delayed' });
+    expect(await queue.bulk('run', {}, { all: true, stopWaiting: true })).toMatchObject({ count: 1, skipped: 0 });
+  });
+
+  describe.each(['cancel', 'delete'] as const)('%s', (action) => {
+    const parts = (count: number): JobRequest[] => Array.from({ length: count }, () => ({ type: 'part', delayMs: 60_000 }));
+
+    /** Records the parents that are ready after each call that changes a job. */
+    function wokenParents(): string[] {
+      const woken: string[] = [];
+      for (const method of ['cancel', 'deleteJob'] as const) {
+        const original = storage[method].bind(storage) as (...args: unknown[]) => Promise<never>;
+        jest.spyOn(storage, method).mockImplementation(async (...args: unknown[]) => {
+          const outcome = original(...args);
+          woken.push(...(await storage.list({ state: 'ready', type: 'mail' })).jobs.map(({ id }) => id));
+          return outcome;
+        });
+      }
+      return woken;
+    }
+
+    it.each([2, 600])('wakes no parent or grandparent whose id comes after those of its %i children', async (size) => {
+      await add(1, () => ({ id: 'z', children: [{ type: 'mail', id: 'y', children: parts(size) }] }));
+      const woken = wokenParents();
+      expect(await queue.bulk(action, {}, { all: true, dryRun: true })).toMatchObject({ count: size + 2 });
+      expect(await queue.bulk(action, {}, { all: true })).toMatchObject({ count: size + 2, skipped: 0 });
+      expect(woken).toEqual([]);
+    });
+
+    it('spends a limit on the parent first, and can be continued from there', async () => {
+      await add(1, () => ({ id: 'z', children: parts(3) }));
+      const woken = wokenParents();
+      const pages: (readonly string[])[] = [];
+      const options = { all: true, limit: 1, onPage: (ids: readonly string[]) => pages.push(ids) };
+      const { asOf, cursorAtLimit } = await queue.bulk(action, {}, options);
+      expect(await queue.bulk(action, {}, { all: true, asOf, cursor: cursorAtLimit })).toMatchObject({ count: 3 });
+      expect([pages, woken]).toEqual([[['z']], []]);
+    });
+
+    it('leaves a parent that the filter does not select', async () => {
+      await add(1, () => ({ id: 'z', children: parts(2) }));
+      expect(await queue.bulk(action, { type: 'part' })).toMatchObject({ count: 2 });
+      expect(await queue.get('z')).toMatchObject({ state: 'ready' });
+    });
+
+    it('selects by age neither jobs that are not due nor the children of a parent that stays', async () => {
+      await add(1, () => ({ id: 'stuck' }));
+      await add(1, () => ({ id: 'reminder', delayMs: 60_000 }));
+      await add(1, () => ({ id: 'parent', children: [{ type: 'part', children: [{ type: 'part' }] }, { type: 'part' }] }));
+      clock.advance(1000);
+      expect(await queue.bulk(action, { olderThanMs: 500 }, { dryRun: true })).toMatchObject({ count: 1, skipped: 5 });
+      expect(await queue.bulk(action, { olderThanMs: 500 })).toMatchObject({ count: 1, skipped: 5 });
+      const unfinished = { olderThanMs: 500, states: ['delayed', 'ready'] } as const;
+      expect(await queue.bulk(action, { ...unfinished, type: 'part' })).toMatchObject({ count: 0, skipped: 3 });
+      expect(await queue.bulk(action, unfinished)).toMatchObject({ count: 5, skipped: 0 });
+    });
+  });
+
+  it('retries children before their parent, whose id comes first', async () => {
+    await add(1, () => ({ id: '0', children: Array.from({ length: 600 }, () => ({ type: 'part' })) }));
+    await queue.cancel('0', { children: true });
+    const redrive = jest.spyOn(storage, 'redrive');
+    expect(await queue.bulk('retry', { states: ['cancelled'] })).toMatchObject({ count: 601, skipped: 0 });
+    expect(redrive.mock.calls.findIndex(([id]) => id === '0')).toBe(600);
+  });
+
   it('reports what it did before a failure, and can be continued', async () => {
     const ids = await add(1200);
     const deleteJob = storage.deleteJob.bind(storage);
