@@ -158,6 +158,25 @@ describePostgres('while another user holds an old snapshot', () => {
     expect(await claimIds()).toEqual(['ready', 'newer', 'grouped', 'delayed']);
   });
 
+  it.each(['a transaction', 'SQL', 'no transaction'])('lets an edit from %s replace that of a long transaction', async (source) => {
+    const edit = (payload: string): NewJob => ({ ...JOB, type: 'index', payload, unique: { key: 'doc', replace: { maxDelayMs: 0 } } });
+    const editInSql = (payload: string): string =>
+      `SELECT ${schema}.enqueue('index', '${payload}', queue => 'q', unique_key => 'doc', replace_within => '0s')`;
+    await churn(1);
+    await application.query('BEGIN');
+    await (source === 'SQL' ? application.query(editInSql('1')) : adapter.enqueue([edit('1')], { transaction: application }));
+    await churn(3);
+    await pass(1100);
+    await churn(3);
+    await application.query('COMMIT; BEGIN');
+    if (source === 'SQL') await application.query(editInSql('2'));
+    else await adapter.enqueue([edit('2')], source === 'a transaction' ? { transaction: application } : {});
+    await application.query('COMMIT');
+    // The clock has not moved, so this claim uses the marks from before the commits.
+    await adapter.claim({ ...CLAIM, types: ['m'] });
+    expect(await claim()).toMatchObject([{ payload: '2' }]);
+  });
+
   it('finds a job for a waiting claim without a notification', async () => {
     await churn(3);
     let ids: string[] | undefined;

@@ -40,6 +40,8 @@ const OLD_SNAPSHOT_MS = 1000;
 const REFRESH_MS = 100;
 /** A refresh reads every active job, so it happens less often if there are thousands of them. */
 const REFRESH_MS_PER_ACTIVE_JOB = 0.1;
+/** How long an open transaction holds the marks of jobs back. Jobs that it commits later are found by moving the marks back. */
+const PATIENCE_MS = 1000;
 /** A function may read the clock in an earlier statement than the one that locks the job table. */
 const CLOCK_MARGIN_MS = 100;
 /** Full scans find the rows that follow no rule, such as imported or manually edited ones. They get rarer as they get more expensive. */
@@ -52,7 +54,9 @@ const FULL_SCAN = { minIntervalMs: 60_000, shareOfSnapshotAge: 0.1 };
  * A mark never passes a live row or the write horizon. Every row that enters an index has a new turn, epoch or due time, so it lies after both.
  */
 export class ScanMarks {
-  readonly #horizon = new WriteHorizon();
+  readonly #horizon = new WriteHorizon(PATIENCE_MS);
+  /** A hint must never be overtaken, or an older request for a unique key would replace a newer one (R25). */
+  readonly #hintHorizon = new WriteHorizon(Infinity);
   #marks = NO_MARKS;
   readonly #queues = new Map<string, QueueMarks>();
   /** Increases when the marks are moved back, which invalidates the heads that running claims will report. */
@@ -105,7 +109,9 @@ export class ScanMarks {
 
   async #move(): Promise<void> {
     const nowMs = this.clock.monoMs();
-    const appearedAfter = this.#horizon.advance((await this.run<WritersRow>(WRITERS))[0]!);
+    const sample = (await this.run<WritersRow>(WRITERS))[0]!;
+    const appearedAfter = this.#horizon.advance(sample);
+    this.#hintHorizon.advance({ ...sample, writers: sample.hint_writers });
     if (appearedAfter !== null) this.#rewind(appearedAfter);
     if (nowMs - this.#fullScanMs >= Math.max(FULL_SCAN.minIntervalMs, this.snapshotAgeMs() * FULL_SCAN.shareOfSnapshotAge)) {
       this.#fullScanMs = nowMs;
@@ -117,7 +123,7 @@ export class ScanMarks {
     const heads = (await this.run<HeadsRow>(HEADS, [delayed, hint, finished, dead, active]))[0]!;
     const { point } = this.#horizon;
     const epochs = heads.epochs === null ? [0] : [...(JSON.parse(heads.epochs) as number[]), point.tick];
-    this.#marks = marksBefore(point, heads, epochs);
+    this.#marks = marksBefore(point, { ...heads, hint: Math.min(heads.hint ?? Infinity, this.#hintHorizon.point.tick) }, epochs);
     this.#refreshedMs = this.clock.monoMs();
   }
 

@@ -8,6 +8,8 @@ export interface Point {
 export interface WritersRow extends Point {
   readonly server: string;
   readonly writers: readonly string[];
+  /** The transactions that have written hints. */
+  readonly hint_writers: readonly string[];
 }
 
 interface Writer {
@@ -17,8 +19,6 @@ interface Writer {
 }
 
 const START: Point = { tick: 0, at: 0 };
-/** A transaction that stays open for longer stops holding the horizon back. */
-const PATIENCE_MS = 1000;
 
 /** Tracks the point before which no transaction can still commit a job, from consecutive lists of the transactions that are writing. */
 export class WriteHorizon {
@@ -29,8 +29,11 @@ export class WriteHorizon {
   #writers = new Map<string, Writer>();
   #overdue = new Map<string, Writer>();
 
+  /** @param patienceMs A transaction that stays open for longer is overdue, and stops holding the horizon back. */
+  constructor(private readonly patienceMs: number) {}
+
   /** Returns a point if rows may have appeared behind the horizon. They all lie after that point. */
-  advance({ tick, at, server, writers }: WritersRow): Point | null {
+  advance({ tick, at, server, writers }: Omit<WritersRow, 'hint_writers'>): Point | null {
     // After a failover, jobs that had already been claimed may be ready again.
     const hasJumped = server !== this.#server || at < this.#sampled.at;
     const known = new Map(hasJumped ? [] : [...this.#writers, ...this.#overdue]);
@@ -42,7 +45,7 @@ export class WriteHorizon {
     this.#overdue = new Map();
     for (const id of writers) {
       const writer = known.get(id) ?? { after: id.startsWith('prepared') ? beforeAll : previous, seenAt: at };
-      (at - writer.seenAt > PATIENCE_MS ? this.#overdue : this.#writers).set(id, writer);
+      (at - writer.seenAt > this.patienceMs ? this.#overdue : this.#writers).set(id, writer);
     }
     this.#server = server;
     this.#sampled = { tick, at };

@@ -6,6 +6,8 @@ export const DEAD = `state = 'dead'`;
 /** Waiting claims poll much more often than this, so they do not miss a job that is due later. */
 const LOOK_AHEAD_MS = 60_000;
 
+const writersOf = (relations: string): string => `ARRAY(SELECT DISTINCT writer FROM locks WHERE relation IN (${relations}))`;
+
 /**
  * Reads the sequence and the clock, and then lists the transactions that may still commit an earlier value of either. A statement locks the
  * job table before it runs, and `nextval` locks the sequence. Both locks are released only after the commit has become visible. A prepared
@@ -15,12 +17,14 @@ export const WRITERS: Statement = {
   name: 'orchd_writers',
   lane: 'worker',
   text: `
-WITH point AS MATERIALIZED (SELECT last_value AS tick, ${NOW} AS at FROM orchd.tick)
-SELECT point.*, pg_postmaster_start_time()::text AS server, ARRAY(
-  SELECT DISTINCT CASE WHEN pid IS NULL THEN 'prepared ' ELSE '' END || virtualtransaction FROM pg_locks
-  WHERE relation IN ('orchd.job'::regclass, 'orchd.tick'::regclass) AND mode = 'RowExclusiveLock'
-    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-) AS writers FROM point`,
+WITH point AS MATERIALIZED (SELECT last_value AS tick, ${NOW} AS at FROM orchd.tick),
+locks AS MATERIALIZED (
+  SELECT relation, CASE WHEN pid IS NULL THEN 'prepared ' ELSE '' END || virtualtransaction AS writer FROM pg_locks
+  WHERE mode = 'RowExclusiveLock' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+)
+SELECT point.*, pg_postmaster_start_time()::text AS server, ${writersOf(`'orchd.job'::regclass, 'orchd.tick'::regclass`)} AS writers,
+  ${writersOf(`to_regclass('orchd.hint')`)} AS hint_writers
+FROM point`,
 };
 
 /** Selects `columns` of the active jobs. Each has one of the epochs in the array `marks`, or an epoch that is greater than the last one. */
