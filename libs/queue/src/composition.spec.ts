@@ -1,5 +1,6 @@
 import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf } from './job/job-types.js';
+import { QueueService } from './queue.service.js';
 import { PoolFixture } from './worker-pool/pool.fixture.js';
 
 declare module './job/job-types.js' {
@@ -34,6 +35,16 @@ describe('enqueueing composed jobs', () => {
     expect(outcomes.filter(({ created }) => created)).toHaveLength(keys.length);
     for (const [i, key] of keys.entries()) expect((await f.queue.getByKey('job', key))?.id).toBe(outcomes[i]!.id);
     expect(await f.queue.getByKey('job', 'free')).toBeNull();
+  });
+
+  it('warns once that debounced jobs with their own group can overlap', async () => {
+    const debounce = { key: 'doc', ms: 100 };
+    const warnings: string[] = [];
+    const queue = new QueueService(f.storage, f.registry, { log: { debug() {}, warn: (text) => warnings.push(text), error() {} } });
+    await queue.enqueue({ type: 'job', debounce });
+    expect(warnings).toEqual([]);
+    for (const key of ['north', 'south']) await queue.enqueue({ type: 'job', debounce, group: { key, limit: 3 } });
+    expect(warnings).toEqual([expect.stringContaining("debounced 'job' jobs have their own group")]);
   });
 
   it('debounces to the last payload, in a group that no user key can join', async () => {

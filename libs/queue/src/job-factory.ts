@@ -51,6 +51,12 @@ export class JobFactory {
     if (request.backoff && options.backoff?.delayMs !== undefined) {
       this.ignored.warn(`the backoff of a '${job.type}' job has no effect, because its handler sets backoff.delayMs`);
     }
+    if (request.debounce !== undefined && request.group !== undefined) {
+      this.ignored.warn(
+        `debounced '${job.type}' jobs have their own group, so two jobs with one key can overlap, unless that group has a limit of 1 and ` +
+          'the handler does not wait for children',
+      );
+    }
     if (this.registry.remoteTypes.has(job.type)) return job;
     if (this.#isStrict && options === NO_OPTIONS) {
       throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`);

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { InvalidArgumentError, LIMITS } from '@orchd/storage';
+import { DEBOUNCE_GROUP_PREFIX, InvalidArgumentError, LIMITS } from '@orchd/storage';
 
 /** Every key that orchd derives starts with this. A user's key that does so is hashed too, so the two kinds never collide. */
 const RESERVED = 'orchd:';
@@ -17,8 +17,8 @@ export function searchedKey(field: string, key: string): string {
 
 /** The key of the group that keeps the runs of a debounced job from overlapping. A type cannot contain a slash. */
 export function debounceGroupKey(type: string, key: string): string {
-  const readable = `${RESERVED}debounce:${type}/${key}`;
-  return isStorable(readable) ? readable : `${RESERVED}debounce:${digest(readable)}`;
+  const readable = `${DEBOUNCE_GROUP_PREFIX}${type}/${key}`;
+  return isStorable(readable) ? readable : `${DEBOUNCE_GROUP_PREFIX}${digest(readable)}`;
 }
 
 function isStorable(key: string): boolean {

@@ -81,7 +81,10 @@ export interface JobRecord extends Lease {
   readonly removeOnDone?: true;
   /** Present if the job is removed when it is dead. */
   readonly removeOnDead?: true;
-  /** Present if the job was removed, but its record was kept to prevent a duplicate. Its payload, result, progress and log are gone (R27). */
+  /**
+   * Present if the job was removed, but its record was kept to prevent a duplicate. Its payload, progress and log are gone. So is its result,
+   * unless the job is a child and the result exceeds 64 KiB (R27).
+   */
   readonly emptied?: true;
   /** The `owner` of the claim that holds the job. An active job has it if the adapter has the `owners` capability. */
   readonly owner?: string;

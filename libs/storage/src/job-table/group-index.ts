@@ -1,3 +1,4 @@
+import { DEBOUNCE_GROUP_PREFIX } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import { HIGHEST_PRIORITY, JobList } from './job-list.js';
 
@@ -100,11 +101,15 @@ export class GroupIndex {
   }
 }
 
-/** Checks whether a grouped job holds a slot. With a limit of 1, it keeps the slot through backoffs and snoozes (R19). */
+/**
+ * Checks whether a grouped job holds a slot. With a limit of 1, it keeps the slot through backoffs and snoozes, and in a debounce group also
+ * while it waits for children (R19).
+ */
 export function holdsSlot(entry: JobEntry): boolean {
-  const { state } = entry;
+  const { state, waitsFor } = entry;
   if (state === 'ready' || state === 'active') return true;
-  return state === 'delayed' && entry.waitsFor === undefined && limitOf(entry) === 1 && entry.hasStarted;
+  if (state !== 'delayed' || limitOf(entry) !== 1 || !entry.hasStarted) return false;
+  return waitsFor === undefined || (waitsFor === 'children' && entry.keys!.group!.key.startsWith(DEBOUNCE_GROUP_PREFIX));
 }
 
 /** Stops at the first job that cannot take a slot, even if later jobs have higher limits. */

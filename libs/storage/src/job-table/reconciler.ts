@@ -28,10 +28,11 @@ export class Reconciler {
     );
   }
 
-  /** Moves a job to the end of its group's wait queue, or makes it ready if it has no group. */
+  /** Moves a job to the end of its group's wait queue, or makes it ready if it has no group or has kept its slot while waiting. */
   wake(entry: JobEntry, now: Now): void {
     const { states } = this.jobs;
-    const [turn, position] = entry.keys?.group === undefined ? [states.lastTurn + 1, 0] : [0, states.groups.nextPosition()];
+    const isReady = entry.keys?.group === undefined || (entry.waitsFor === 'children' && holdsSlot(entry));
+    const [turn, position] = isReady ? [states.lastTurn + 1, 0] : [0, states.groups.nextPosition()];
     this.#events.push(this.jobs.decided(entry, { kind: 'wake', id: entry.id, epoch: entry.epoch, at: now.wall, turn, position }));
   }
 

@@ -1,4 +1,4 @@
-import { EMPTIED_PAYLOAD, LIMITS, type JobState, type RecordedError } from '../contract/index.js';
+import { EMPTIED_PAYLOAD, fitsSavedValue, LIMITS, type JobState, type RecordedError } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import type { CancelEvent, ClaimEvent, Now, ProgressEvent, SettleEvent } from './job-event.js';
 
@@ -53,11 +53,13 @@ export function applyRedrive(entry: JobEntry): void {
   detail.cancelRequested = false;
 }
 
+/** A result that is too large for a child's outcome stays, because the parent reads it from the child (R27). */
 export function applyEmptying(entry: JobEntry): void {
   const detail = entry.ensureDetail();
   entry.payload = EMPTIED_PAYLOAD;
   entry.keys!.emptied = true;
-  detail.result = detail.progress = null;
+  if (entry.keys!.parentLink === undefined || fitsSavedValue(detail.result ?? '')) detail.result = null;
+  detail.progress = null;
   detail.log = [];
 }
 

@@ -1,5 +1,5 @@
 import assert from './assert.js';
-import type { JobRecord } from '../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, type JobGroup, type JobRecord } from '../contract/index.js';
 
 /** Asserts the invariants of a single job: R2, R3 and the meaning of the six states. */
 export function assertSound(job: JobRecord): void {
@@ -28,8 +28,12 @@ export function assertSound(job: JobRecord): void {
 }
 
 /** Returns true if the job occupies a slot in its group (R19). */
-export function holdsSlot({ state, waitsFor, startedAt }: Pick<JobRecord, 'state' | 'waitsFor' | 'startedAt'>, limit: number): boolean {
-  if (state === 'delayed') return limit === 1 && waitsFor === undefined && startedAt !== null;
+export function holdsSlot(
+  { state, waitsFor, startedAt }: Pick<JobRecord, 'state' | 'waitsFor' | 'startedAt'>,
+  { key, limit }: JobGroup,
+): boolean {
+  const keepsSlot = waitsFor === undefined || (waitsFor === 'children' && key.startsWith(DEBOUNCE_GROUP_PREFIX));
+  if (state === 'delayed') return limit === 1 && keepsSlot && startedAt !== null;
   return state === 'ready' || state === 'active';
 }
 
@@ -44,7 +48,7 @@ export function assertComposed(jobs: readonly JobRecord[]): void {
     else groups.set(name, [job]);
   }
   for (const [name, members] of groups) {
-    const holders = members.filter((job) => holdsSlot(job, job.group!.limit));
+    const holders = members.filter((job) => holdsSlot(job, job.group!));
     const parked = members.filter(({ waitsFor }) => waitsFor === 'group');
     const fits = (job: JobRecord): boolean => job.group!.limit >= holders.length;
     assert.ok(holders.length === 0 || holders.some(fits), `group ${name} stays within its limit; ${holders.length} jobs hold a slot`);

@@ -13,7 +13,7 @@ export function nextToAdmit(jobs: readonly ModelJob[]): ModelJob | undefined {
   const heads: ModelJob[] = [];
   for (const job of parked) if (!heads.some((head) => inSameGroup(head, job))) heads.push(job);
   return heads.find((head) => {
-    const holders = jobs.filter((job) => inSameGroup(head, job) && holdsSlot(job, job.request.group!.limit));
+    const holders = jobs.filter((job) => inSameGroup(head, job) && holdsSlot(job, job.request.group!));
     return holders.length < head.request.group!.limit;
   });
 }

@@ -50,7 +50,7 @@ export class ModelTransitions {
   /** R17: the job joins the end of the ready queue or, if it needs a slot, the end of its group's wait queue. */
   protected makeDue(job: ModelJob, readyBy: ModelJob['readyBy'] = 'call'): void {
     const { group } = job.request;
-    const needsSlot = group !== undefined && !holdsSlot(job, group.limit);
+    const needsSlot = group !== undefined && !holdsSlot(job, group);
     this.#queueUp(job, readyBy);
     if (!needsSlot) return;
     job.state = 'delayed';

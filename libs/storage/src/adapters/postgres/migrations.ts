@@ -6,7 +6,7 @@ import { sqlState } from './server-errors.js';
 import { durabilityOf, onServer, setupError, sharesSessions } from './server-facts.js';
 import { ADDITIONS, LIST_OBJECTS, type Addition } from './sql/additions.js';
 import { copyPrivileges, type SchemaObject } from './sql/privileges.js';
-import { CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
+import { CREATE_TABLES, DATA_VERSION, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
 import { inSchema } from './sql/statement.js';
 
 export interface PreparedServer {
@@ -77,7 +77,7 @@ export function prepareSchema(database: CheckedOptions): Promise<PreparedServer>
 /** Creates or upgrades the schema. The role `grantTo` is allowed to use the tables, but not to alter them. */
 export async function migrateSchema(database: Database, grantTo?: string): Promise<SchemaMigration> {
   const { before, added } = await onServer(database, (client) => create(client, database.schema, grantTo));
-  if (before === 1) await upgradeSchema(database);
+  if (before && before < SCHEMA_VERSION) await upgradeSchema(database);
   return { before, after: Math.max(before ?? 0, SCHEMA_VERSION), ...(before && added.length > 0 && { added }) };
 }
 
@@ -167,6 +167,6 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
     if (!VERSION_1_RELATIONS.every((name) => relations.has(name))) throw setupError(notOurs);
     await client.query(inSchema('INSERT INTO orchd.format VALUES (1) ON CONFLICT DO NOTHING', schema));
   }
-  if ((version ?? 1) <= SCHEMA_VERSION) return (await readFormat(client, schema)).schema_version;
-  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${SCHEMA_VERSION}`);
+  if ((version ?? 1) <= DATA_VERSION) return (await readFormat(client, schema)).schema_version;
+  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${DATA_VERSION}`);
 }

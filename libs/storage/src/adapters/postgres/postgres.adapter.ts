@@ -67,6 +67,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#schema = new SchemaState(this.#options, this.#warn);
     this.#watch = new ServerWatch(this.#clock, this.#warn, (probe) => {
       this.#schema.observe(probe);
+      void this.#schema.retryRaise(this.#connections.run);
       // This covers hints whose writer has died, and those that no claim has found.
       if (probe.hint_age !== null) void this.#reconciler.reconcile();
     });
@@ -161,7 +162,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
     const field = jobs.map(version2Field).find((name) => name !== undefined);
-    const prepare = (): Promise<void> => this.#prepareFor(field);
+    const prepare = (): Promise<void> => this.#prepareFor(field, transaction);
     if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
     if (field !== undefined) await prepare();
     try {
@@ -184,8 +185,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   /** `field` is an option of the call that needs version 2 of the schema, if the call has one. */
-  async #prepareFor(field: string | undefined): Promise<void> {
-    if (field !== undefined) await this.#schema.prepareFor(field, this.#connections.run);
+  async #prepareFor(field: string | undefined, transaction?: Transaction): Promise<void> {
+    if (field !== undefined) await this.#schema.prepareFor(field, this.#connections.run, transaction !== undefined);
   }
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
@@ -214,7 +215,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doAckAndRemove(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
-    await this.#schema.prepareForRemoval(this.#connections.run);
+    await this.#schema.prepareForRemoval(this.#connections.run, transaction !== undefined);
     return this.#ack(lease, result, transaction, true);
   }
 
@@ -283,7 +284,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction): Promise<void> {
     const step = stepRow(lease, name, text);
-    const prepare = (): Promise<void> => this.#prepareFor('name');
+    const prepare = (): Promise<void> => this.#prepareFor('name', transaction);
     const saving =
       transaction === undefined
         ? prepare().then(() => this.#calls.saved.save(step))

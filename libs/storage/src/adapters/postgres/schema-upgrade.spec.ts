@@ -86,9 +86,9 @@ describePostgres('the versions of the schema', () => {
   }
 
   const format = () => server.do(`SELECT * FROM ${schema}.format`);
-  const upgraded = () => until(`SELECT FROM ${schema}.format WHERE to_jsonb(format) ? 'schema_version'`);
+  const upgraded = () => until(`SELECT FROM ${schema}.format WHERE to_jsonb(format) ->> 'schema_version' = '3'`);
 
-  it.each([1, 2])('reads everything that was stored in version %d, whose tables then equal new ones', async (version) => {
+  it.each([1, 2, 3])('reads everything that was stored in version %d, whose tables then equal new ones', async (version) => {
     await restore(version);
     const adapter = await open();
     await upgraded();
@@ -97,14 +97,17 @@ describePostgres('the versions of the schema', () => {
     // Version 1 stored the owner of an active job, but did not return it.
     const jobs = listed.map((job) => (version === 1 && job.owner === 'web-1' ? { ...job, owner: undefined } : job));
     expect({ jobs, saved: saved.flat(), schedules: await adapter.schedules(), queues: await adapter.queues() }).toEqual(
-      JSON.parse(golden(`schema-${version}.json`)),
+      // Version 3 has the same rows as version 2.
+      JSON.parse(golden(`schema-${Math.min(version, 2)}.json`)),
     );
     expect(await definitions()).toEqual(current);
   });
 
   it('continues the groups and parents that were stored in version 2', async () => {
     await restore(2);
-    const adapter = await open(server.url('app'));
+    const warnings: string[] = [];
+    const adapter = await open(server.url('app'), warnings);
+    expect(warnings).toContainEqual(expect.stringMatching(/has version 3, .* orchd postgres migrate/));
     for (const id of ['holder', 'child']) await adapter.cancel(id);
     expect([await adapter.get('parked'), await adapter.get('parent')]).toMatchObject([{ state: 'ready' }, { state: 'ready' }]);
   });
@@ -123,7 +126,7 @@ describePostgres('the versions of the schema', () => {
     ['an extended schedule', (adapter) => adapter.changeSchedule({ name: 'user:1', expected: null, next: { text: 'text', dueAt: 1 } })],
   ])('stays readable for version 1 until the first use of %s', async (_, use) => {
     await restore(1);
-    expect(await migrateSchema({ url: server.url(), schema })).toEqual({ before: 1, after: 2, added: expect.arrayContaining(['record']) });
+    expect(await migrateSchema({ url: server.url(), schema })).toEqual({ before: 1, after: 3, added: expect.arrayContaining(['record']) });
     const adapter = await open(server.url('app'));
     await adapter.enqueue([JOB]);
     await adapter.claim({ queue: 'new', limit: 1, owner: 'spec', leaseMs: 60_000, maxActive: 1 });
@@ -131,9 +134,31 @@ describePostgres('the versions of the schema', () => {
     await adapter.redrive('cancelled');
     await adapter.updateJob('cancelled', { payload: 'new', priority: 1, runAt: Number.MAX_SAFE_INTEGER });
     await adapter.deleteJob('cancelled');
-    expect(await format()).toEqual([{ version: 1, schema_version: 2 }]);
+    expect(await format()).toEqual([{ version: 1, schema_version: 3 }]);
     await use(adapter);
-    expect(await format()).toEqual([{ version: 2, schema_version: 2 }]);
+    expect(await format()).toEqual([{ version: 2, schema_version: 3 }]);
+  });
+
+  it.each(['COMMIT', 'ROLLBACK'])('does not wait for a first use from SQL, and raises the version after its %s', async (end) => {
+    schema = `case_${++cases}`;
+    const adapter = await open();
+    await adapter.enqueue([JOB, JOB]);
+    const [stepping, acked] = await adapter.claim({ queue: 'new', limit: 2, owner: 'spec', leaseMs: 600_000 });
+    const transaction = await begin(`SELECT ${schema}.enqueue('noop', group_key => 'acme')`);
+    await adapter.enqueue([IN_GROUP], { transaction });
+    await adapter.save(stepping!, 'step', '', { transaction });
+    await adapter.ack(acked!, null, { transaction, remove: true });
+    await adapter.enqueue([IN_GROUP]);
+    expect(await format()).toMatchObject([{ version: 1 }]);
+    await transaction.query(end);
+    while ((await server.do(`SELECT FROM ${schema}.format WHERE version = 2`)).length === 0) await adapter.checkHealth();
+  });
+
+  it('upgrades version 2 while a transaction is using the job table', async () => {
+    await restore(2);
+    await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
+    expect(await migrateSchema({ url: server.url(), schema })).toMatchObject({ before: 2, after: 3 });
+    expect(await definitions()).toEqual(current);
   });
 
   it('works on version 1 for a role that may not upgrade it', async () => {

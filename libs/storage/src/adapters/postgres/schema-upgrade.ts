@@ -7,7 +7,7 @@ import { isWorthRetrying, LOCK_NOT_AVAILABLE, sqlState } from './server-errors.j
 import { onServer, sharesSessions } from './server-facts.js';
 import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2 } from './sql/composition-schema.js';
 import { RECONCILE_FUNCTIONS } from './sql/reconcile-functions.js';
-import { COPY_PRIVILEGES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
+import { COPY_PRIVILEGES, READ_FORMAT, SCHEMA_VERSION, UPGRADE_TO_3, type FormatRow } from './sql/schema.js';
 import { inSchema } from './sql/statement.js';
 
 /** While `ALTER TABLE` waits for its lock, all other statements on the table queue up behind it. */
@@ -19,7 +19,7 @@ const DISPLACE_AUTOVACUUM = `SET LOCAL lock_timeout = '5s'; LOCK TABLE orchd.job
 const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
 
 /**
- * Upgrades a schema from version 1 while other processes keep using it. Each step checks whether it is still needed, so any process can finish
+ * Upgrades a schema while other processes keep using it. Each step checks whether it is still needed, so any process can finish
  * an upgrade that was interrupted. It resolves when the schema is up to date, even if another process did the work.
  */
 export function upgradeSchema(database: Database, signal?: AbortSignal): Promise<void> {
@@ -30,7 +30,7 @@ export function upgradeSchema(database: Database, signal?: AbortSignal): Promise
       // An index build cannot run in a transaction, and behind a pooler a session setting would leak to other clients.
       if (!(await sharesSessions(client, database, facts))) await client.query('SET statement_timeout = 0; SET lock_timeout = 0');
       const upgrade = new Upgrade(client, database);
-      while (!(await upgrade.isDone())) {
+      while ((await upgrade.version()) < SCHEMA_VERSION) {
         if (!(await upgrade.attempt())) await setTimeout(RETRY_MS, undefined, { signal });
       }
     } finally {
@@ -45,9 +45,9 @@ class Upgrade {
     private readonly database: Database,
   ) {}
 
-  async isDone(): Promise<boolean> {
+  async version(): Promise<number> {
     const [format] = await this.#query<FormatRow>(READ_FORMAT);
-    return format!.schema_version >= SCHEMA_VERSION;
+    return format!.schema_version;
   }
 
   /** Resolves with false if another process is upgrading the schema, or if a lock was not available in time. */
@@ -59,7 +59,9 @@ class Upgrade {
       await guard.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0');
       const lock = `SELECT WHERE pg_try_advisory_xact_lock(hashtextextended('orchd.upgrade', 0))`;
       if ((await guard.query(inSchema(lock, this.database.schema))).rows.length === 0) return false;
-      if (!(await this.isDone())) await this.#runSteps();
+      const version = await this.version();
+      if (version < 2) await this.#upgradeTo2();
+      if (version < 3) await this.#query(`${LIMIT_STALL}; ${UPGRADE_TO_3}`);
       return true;
     } catch (error) {
       if (sqlState(error) !== LOCK_NOT_AVAILABLE && !isWorthRetrying(error)) throw error;
@@ -70,7 +72,7 @@ class Upgrade {
     }
   }
 
-  async #runSteps(): Promise<void> {
+  async #upgradeTo2(): Promise<void> {
     // Several statements in one message run as one transaction, and no lock is held during a round trip.
     if ((await this.#query(`SELECT WHERE to_regclass('orchd.hint') IS NULL`)).length > 0)
       await this.#query([DISPLACE_AUTOVACUUM, LIMIT_STALL, COMPOSITION_OBJECTS, RECONCILE_FUNCTIONS, COPY_PRIVILEGES].join(';\n'));

@@ -7,7 +7,7 @@ import type { ScanMarks } from './scan-marks.js';
 import { messageOf } from './server-errors.js';
 import { SnapshotAge, type SnapshotRow } from './snapshot-age.js';
 import { PROBE, SWEEP } from './sql/probe.js';
-import { SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
+import { DATA_VERSION, type FormatRow } from './sql/schema.js';
 
 const PROBE_MS = 1000;
 /** The poll interval of a process that receives no notifications. */
@@ -147,7 +147,7 @@ export class ServerWatch {
       const row = (await probing)[0]!;
       this.#observe(row);
       // On an old schema, the probes must continue, because the statements have to change as soon as someone upgrades it.
-      if (row.hint_age !== null || row.schema_version < SCHEMA_VERSION) this.#schedule();
+      if (row.hint_age !== null || row.schema_version < DATA_VERSION) this.#schedule();
       return row.to_poll;
     } catch (error) {
       this.failed(error);

@@ -1,4 +1,4 @@
-import type { Lease, NewJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, type Lease, type NewJob } from '../../contract/index.js';
 import assert from '../assert.js';
 import { pending, rejects, rejectsField, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
@@ -16,6 +16,31 @@ export function addFamily(bench: Workbench, ids: readonly string[], child: Parti
 
 function addChild(bench: Workbench, lease: Lease, id: string, fields: Partial<NewJob> = {}) {
   return bench.adapter.enqueue([bench.newJob({ id, parent: lease.id, ...fields })], { lease });
+}
+
+/** Makes the job `parent` of a debounce group wait for `child`, while the job `newer` waits for the group's slot. */
+async function waitInDebounceGroup(bench: Workbench, inMs = HOUR_MS): Promise<void> {
+  const group = { key: `${DEBOUNCE_GROUP_PREFIX}kit/doc`, limit: 1 };
+  await bench.add({ id: 'parent', group });
+  const parent = await bench.take();
+  await addChild(bench, parent, 'child', { queue: 'children' });
+  await bench.add({ id: 'newer', group });
+  await bench.adapter.release(parent, { forChildren: true, inMs });
+  // This read also makes the release durable (R14).
+  await bench.assertStates({ newer: 'group' });
+}
+
+/** Asserts that `parent` runs first and `newer` after it, and deletes all three jobs. */
+async function assertParentResumesFirst(bench: Workbench): Promise<void> {
+  for (const id of ['parent', 'newer']) {
+    const jobs = await bench.claim({ limit: 10 });
+    assert.deepEqual(
+      jobs.map((job) => [job.id, job.waitsFor]),
+      [[id, undefined]],
+    );
+    await bench.adapter.ack(jobs[0]!);
+  }
+  for (const id of ['parent', 'newer', 'child']) await bench.adapter.deleteJob(id);
 }
 
 export const children: KitChapter = {
@@ -192,6 +217,52 @@ export const children: KitChapter = {
         await bench.assertStates({ parent: 'group', other: 'ready' });
         await bench.adapter.ack(await bench.take());
         await bench.assertStates({ parent: 'ready' });
+      },
+    },
+    {
+      title: 'leave the slot of a debounce group with their waiting parent, across a crash too (R19)',
+      only: ['children', 'groups'],
+      async run(bench) {
+        await waitInDebounceGroup(bench);
+        if (bench.capabilities.persistent) await bench.crash();
+        await bench.assertStates({ parent: 'children', newer: 'group' });
+        await bench.adapter.ack(await bench.take('children'));
+        if (bench.capabilities.persistent) await bench.crash();
+        await assertParentResumesFirst(bench);
+      },
+    },
+    {
+      title: 'leave that slot with their parent if its wait times out, is promoted or is updated (R19)',
+      only: ['children', 'groups', 'promotes', 'edits'],
+      async run(bench) {
+        await waitInDebounceGroup(bench, bench.ms(50));
+        await bench.advance(2 * bench.ms(50));
+        await assertParentResumesFirst(bench);
+
+        await waitInDebounceGroup(bench);
+        await bench.adapter.promote('parent');
+        await assertParentResumesFirst(bench);
+
+        await waitInDebounceGroup(bench);
+        await bench.adapter.updateJob('parent', { priority: 0, runAt: (await bench.get('parent')).runAt + HOUR_MS });
+        await bench.assertStates({ parent: 'children', newer: 'group' });
+        await bench.adapter.updateJob('parent', { runAt: 0 });
+        await assertParentResumesFirst(bench);
+      },
+    },
+    {
+      title: 'do not keep that slot for a parent that is cancelled or deleted (R19)',
+      only: ['children', 'groups', 'edits'],
+      async run(bench) {
+        await waitInDebounceGroup(bench);
+        await bench.adapter.cancel('parent');
+        await bench.adapter.redrive('parent');
+        await bench.assertStates({ parent: 'group', newer: 'ready' });
+        for (const id of ['parent', 'newer', 'child']) await bench.adapter.deleteJob(id);
+
+        await waitInDebounceGroup(bench);
+        await bench.adapter.deleteJob('parent');
+        await bench.assertStates({ newer: 'ready' });
       },
     },
     {

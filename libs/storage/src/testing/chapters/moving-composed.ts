@@ -1,4 +1,4 @@
-import type { MovedJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, type MovedJob } from '../../contract/index.js';
 import assert from '../assert.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
@@ -32,6 +32,21 @@ export const movingComposed: KitChapter = {
           assert.deepEqual(claimed, [await bench.get(id)]);
           await bench.adapter.ack(claimed[0]!);
         }
+      },
+    },
+    {
+      title: 'keep the slot of a debounce group while they wait for children',
+      only: ['importer', 'groups', 'children'],
+      async run(bench) {
+        const plain = await movedJob(bench, { id: 'child', queue: 'children' });
+        const base: MovedJob = { ...plain, queue: 'default', state: 'delayed', group: { key: `${DEBOUNCE_GROUP_PREFIX}doc`, limit: 1 } };
+        const waiting = { epoch: 1, starts: 1, releases: 1, startedAt: base.createdAt, runAt: base.runAt + 2 * HOUR_MS };
+        await importEach(bench, [
+          { ...plain, parent: 'parent', parentCreatedAt: base.createdAt },
+          { ...base, ...waiting, id: 'parent', waitsFor: 'children' },
+          { ...base, id: 'newer', waitsFor: 'group' },
+        ]);
+        await bench.assertStates({ parent: 'children', newer: 'group' });
       },
     },
     {

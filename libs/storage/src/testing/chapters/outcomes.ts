@@ -137,5 +137,30 @@ export const outcomes: KitChapter = {
         await bench.assertStates({ parent: 'ready', d: 'ready' });
       },
     },
+    {
+      title: 'can still be read from an emptied child if its result is too large to be copied (R27)',
+      only: ['children', 'retention'],
+      async run(bench) {
+        const large = `${LARGEST}x`;
+        await bench.adapter.enqueue([
+          bench.newJob({ id: 'parent', queue: 'parents', forChildren: true }),
+          ...['a', 'b'].map((id) => bench.newJob({ id, parent: 'parent', removeOnDone: true })),
+          bench.newJob({ id: 'c', parent: 'parent' }),
+          bench.newJob({ id: 'unrelated', dedupeKey: 'key', removeOnDone: true }),
+        ]);
+        const [a, b, c, unrelated] = await bench.claim({ limit: 4 });
+        await bench.adapter.ack(a!, LARGEST);
+        await bench.adapter.ack(b!, large);
+        await bench.adapter.ack(c!, large, { remove: true });
+        await bench.adapter.ack(unrelated!, large);
+        if (bench.capabilities.persistent) await bench.crash();
+        const omitted = ['b', 'c'].map((id): SavedValue => ({ ...child(id, 'done'), omitted: true }));
+        await assertChildren(bench, [child('a', 'done', LARGEST), ...omitted], [], { done: 3 });
+        for (const [id, result] of Object.entries({ a: null, b: large, c: large, unrelated: null })) {
+          const job = await bench.get(id);
+          assert.ok(job.emptied === true && job.result === result, `${id} is emptied, and has ${result === null ? 'no' : 'its'} result`);
+        }
+      },
+    },
   ],
 };

@@ -10,6 +10,7 @@ import type { Step, Walk } from './walk.js';
 const UNIQUE_KEYS = ['one', 'two \u{1f511}'] as const;
 const GROUPS = [
   { key: 'ordered', limits: [1] },
+  { key: 'orchd:debounce:walk', limits: [1] },
   { key: 'mixed', limits: [1, 2, 2, 2, 3] },
 ] as const;
 

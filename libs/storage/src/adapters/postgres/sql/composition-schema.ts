@@ -1,9 +1,9 @@
-import { EMPTIED_PAYLOAD } from '../../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, EMPTIED_PAYLOAD } from '../../../contract/index.js';
 import { NOW } from './clock.js';
 
 /*
  * Version 2 of the schema adds groups, unique keys, children, steps, removal and timed pauses. Everything in this file is stored in users'
- * databases, so it must not change after its release. ADR 0029 explains the mechanism.
+ * databases, so a change needs a new version of the schema. ADR 0029 explains the mechanism.
  */
 
 /** The `run_at` of a job that must not become due by itself. It is in the year 9999. */
@@ -21,6 +21,12 @@ export function groupStatus(job: string): string {
     WHEN ${job}.waits_for = 'group' THEN 'wait'
     WHEN ${job}.grp_limit = 1 AND ${job}.waits_for IS NULL AND ${job}.started_at IS NOT NULL THEN 'slot'
     ELSE 'none' END)`;
+}
+
+/** Whether a job waits for children and keeps the slot of its debounce group (R19). {@link groupStatus} is indexed, and reports `none`. */
+export function waitsInSlot(job: string): string {
+  const isDebounced = `${job}.grp_limit = 1 AND starts_with(${job}.grp, '${DEBOUNCE_GROUP_PREFIX}')`;
+  return `(${job}.waits_for = 'children' AND ${job}.started_at IS NOT NULL AND ${isDebounced})`;
 }
 
 /** Whether `job` holds its unique key (R24). A redrive resets `starts`, so the job does not take the key back before the trigger removes it. */
@@ -77,8 +83,8 @@ ALTER TABLE orchd.job
 ALTER TABLE orchd.paused ADD until bigint; -- Null if the queue is paused until it is resumed.`;
 
 /** The triggers let all statements, including those of older processes, change composed jobs without knowing about them. */
-const TRIGGERS = `
-CREATE FUNCTION orchd.on_state_change() RETURNS trigger LANGUAGE plpgsql AS $$
+export const ON_STATE_CHANGE = `
+CREATE OR REPLACE FUNCTION orchd.on_state_change() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   too_large boolean;
 BEGIN
@@ -88,7 +94,7 @@ BEGIN
       NULL; -- The job keeps its slot, or has just been admitted.
     ELSIF NEW.waits_for IN ('group', 'key') THEN -- An operator promoted the job, but it cannot skip this wait.
       UPDATE orchd.job SET state = 'delayed', turn = OLD.turn, real_run_at = least(real_run_at, ${NOW}) WHERE id = NEW.id;
-    ELSIF NEW.grp IS NOT NULL AND (OLD.finished_at IS NOT NULL OR ${groupStatus('OLD')} <> 'slot') THEN
+    ELSIF NEW.grp IS NOT NULL AND (OLD.finished_at IS NOT NULL OR (${groupStatus('OLD')} <> 'slot' AND ${waitsInSlot('OLD')} IS NOT TRUE)) THEN
       UPDATE orchd.job SET state = 'delayed', waits_for = 'group', real_run_at = least(run_at, ${NOW}), run_at = ${NEVER},
         unique_key = CASE WHEN OLD.state <> 'dead' THEN unique_key END, turn = turn -- Fires this trigger again, which writes the hint.
       WHERE id = NEW.id;
@@ -115,14 +121,16 @@ BEGIN
   IF (NEW.state = 'done' AND coalesce(NEW.emptied, NEW.remove_on_done)) OR (NEW.state = 'dead' AND coalesce(NEW.emptied, NEW.remove_on_dead)) THEN
     IF NEW.parent IS NULL AND NEW.dedupe_key IS NULL THEN
       DELETE FROM orchd.job WHERE id = NEW.id;
-    ELSE -- The record prevents a duplicate (R27).
-      UPDATE orchd.job SET emptied = true, payload = '${EMPTIED_PAYLOAD}', result = NULL, progress = NULL, log = '{}' WHERE id = NEW.id;
+    ELSE -- The record prevents a duplicate, and keeps a result that is too large for the outcome (R27).
+      UPDATE orchd.job SET emptied = true, payload = '${EMPTIED_PAYLOAD}', result = CASE WHEN too_large THEN result END, progress = NULL, log = '{}'
+      WHERE id = NEW.id;
       DELETE FROM orchd.saved WHERE job_id = NEW.id AND job_created_at = NEW.created_at;
     END IF;
   END IF;
   RETURN NULL;
-END $$;
+END $$;`;
 
+const TRIGGERS = `
 -- A BEFORE trigger would lock every row, even if its condition is false. No other transaction sees the state that this one corrects.
 -- Every change of state sets the turn, except for a claim, which therefore does not pay for evaluating the condition.
 CREATE TRIGGER on_state_change AFTER UPDATE OF turn ON orchd.job FOR EACH ROW
@@ -141,7 +149,7 @@ END $$;
 CREATE TRIGGER on_delete AFTER DELETE ON orchd.job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION orchd.on_delete();`;
 
 /** The part of the upgrade that locks the job table. Its duration does not depend on the number of jobs. */
-export const COMPOSITION_OBJECTS = [TABLES, COLUMNS, TRIGGERS].join('\n');
+export const COMPOSITION_OBJECTS = [TABLES, COLUMNS, ON_STATE_CHANGE, TRIGGERS].join('\n');
 
 /** Jobs that use none of the features only have entries in `job_leased`, which replaces `job_active` and can be scanned from a mark. */
 export const COMPOSITION_INDEXES = [
@@ -155,5 +163,5 @@ export const COMPOSITION_INDEXES = [
   { name: 'job_leased', kind: 'INDEX', definition: `(epoch, queue) WHERE state = 'active'` },
 ] as const;
 
-/** The last step of the upgrade. As a default, the value also survives a schema-only dump and a truncated table. */
+/** The last step of the upgrade to version 2. As a default, the value also survives a schema-only dump and a truncated table. */
 export const MARK_VERSION_2 = 'DROP INDEX IF EXISTS orchd.job_active; ALTER TABLE orchd.format ADD schema_version int NOT NULL DEFAULT 2';

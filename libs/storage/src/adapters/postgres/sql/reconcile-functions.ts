@@ -1,9 +1,10 @@
+import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/index.js';
 import { NOW } from './clock.js';
-import { groupStatus, HOLDS_KEY } from './composition-schema.js';
+import { groupStatus, HOLDS_KEY, waitsInSlot } from './composition-schema.js';
 
 /*
- * The functions of schema version 2 that process hints. Only they grant slots, wake parents and merge unique jobs. Like the rest of the
- * schema, they must not change after their release.
+ * The functions that process hints. Only they grant slots, wake parents and merge unique jobs. A change to them
+ * needs a new version of the schema.
  *
  * They skip a row that is locked and put its hint back, because an application's transaction must not be able to block them.
  */
@@ -15,7 +16,7 @@ const ROWS_PER_ROUND = 5000;
 const TAKE_HINTS = `
 -- Deletes the oldest hints and merges duplicates. The caller must examine the jobs in later statements, which see everything that was
 -- committed together with these hints.
-CREATE FUNCTION orchd.take_hints(of_groups boolean, mark bigint, OUT hints orchd.hint[], OUT has_more boolean) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION orchd.take_hints(of_groups boolean, mark bigint, OUT hints orchd.hint[], OUT has_more boolean) LANGUAGE plpgsql AS $$
 BEGIN
   WITH taken AS (
     DELETE FROM orchd.hint
@@ -33,7 +34,7 @@ END $$;`;
 
 const RESOLVE_KEY = `
 -- Gives a job from an application's transaction its unique key, or merges the job into the key's holder (R24, R25).
-CREATE FUNCTION orchd.resolve_key(request_id text, OUT is_done boolean, OUT changed_queue text) LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
+CREATE OR REPLACE FUNCTION orchd.resolve_key(request_id text, OUT is_done boolean, OUT changed_queue text) LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
 DECLARE
   request orchd.job;
   key_holder record;
@@ -70,7 +71,7 @@ END $$;`;
 
 const CHECK_JOB = `
 -- Wakes a job that has no open children left (R22). If the job has been deleted, this deletes some of its saved values instead.
-CREATE FUNCTION orchd.check_job(of_id text, of_created_at bigint, OUT is_done boolean, OUT changed_queue text, OUT deleted int)
+CREATE OR REPLACE FUNCTION orchd.check_job(of_id text, of_created_at bigint, OUT is_done boolean, OUT changed_queue text, OUT deleted int)
 LANGUAGE plpgsql AS $$
 DECLARE
   found_job record;
@@ -101,12 +102,12 @@ BEGIN
   END IF;
 END $$;`;
 
-const inGroup = (status: 'slot' | 'wait'): string =>
+const inGroup = (status: 'slot' | 'wait' | 'none'): string =>
   `queue = of_queue AND grp = of_key AND finished_at IS NULL AND ${groupStatus('job')} = '${status}'`;
 
 const NEXT_IN_GROUP = `
 -- Locks and returns the jobs at the head of a group's wait queue that can take a slot (R17).
-CREATE FUNCTION orchd.next_in_group(of_queue text, of_key text, OUT is_done boolean, OUT ids text[]) LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION orchd.next_in_group(of_queue text, of_key text, OUT is_done boolean, OUT ids text[]) LANGUAGE plpgsql AS $$
 DECLARE
   waiting NO SCROLL CURSOR FOR SELECT id, turn, grp_limit FROM orchd.job WHERE ${inGroup('wait')} ORDER BY priority DESC, turn;
   head record;
@@ -119,7 +120,10 @@ BEGIN
     FETCH waiting INTO head;
     EXIT WHEN NOT FOUND;
     IF taken IS NULL THEN
-      SELECT count(*) INTO taken FROM orchd.job WHERE ${inGroup('slot')};
+      -- One statement counts both kinds of holders, so that it cannot miss a job that changes from one kind to the other.
+      SELECT count(*) + CASE WHEN starts_with(of_key, '${DEBOUNCE_GROUP_PREFIX}')
+        THEN (SELECT count(*) FROM orchd.job WHERE ${inGroup('none')} AND ${waitsInSlot('job')}) ELSE 0 END
+      INTO taken FROM orchd.job WHERE ${inGroup('slot')};
     END IF;
     EXIT WHEN taken + cardinality(ids) >= head.grp_limit;
     PERFORM FROM orchd.job WHERE id = head.id AND turn = head.turn FOR NO KEY UPDATE SKIP LOCKED; -- A cancellation changes the turn.
@@ -133,7 +137,7 @@ END $$;`;
 const RECONCILE = `
 -- Processes one round of the hints from the id mark on, and returns the queues that have new jobs. It must run in a READ COMMITTED
 -- transaction of its own.
-CREATE FUNCTION orchd.reconcile(mark bigint DEFAULT 0, OUT has_more boolean, OUT queues text[])
+CREATE OR REPLACE FUNCTION orchd.reconcile(mark bigint DEFAULT 0, OUT has_more boolean, OUT queues text[])
 LANGUAGE plpgsql SET enable_sort = off AS $$
 DECLARE
   taken record;

@@ -1,9 +1,12 @@
-import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2 } from './composition-schema.js';
+import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2, ON_STATE_CHANGE } from './composition-schema.js';
 import { copyPrivileges } from './privileges.js';
 import { RECONCILE_FUNCTIONS } from './reconcile-functions.js';
 import type { Statement } from './statement.js';
 
-export const SCHEMA_VERSION = 2;
+export const SCHEMA_VERSION = 3;
+
+/** The version of the data, and the oldest schema that can hold it. Version 3 of the schema only replaces functions (ADR 0046). */
+export const DATA_VERSION = 2;
 
 export interface FormatRow {
   /** The version that a process must support to use the stored data. It is raised when a feature of that version is first used. */
@@ -22,10 +25,28 @@ SELECT coalesce((SELECT version FROM orchd.format), 1) AS version, coalesce(
 
 export const FORMAT: Statement = { lane: 'read', text: READ_FORMAT };
 
+/**
+ * Raises the version of the data, and returns whether it has been raised. It skips the row if `orchd.enqueue` has locked it, because that
+ * transaction may be waiting for the caller.
+ */
 export const RAISE_FORMAT: Statement = {
   lane: 'write',
-  text: `UPDATE orchd.format SET version = ${SCHEMA_VERSION} WHERE version < ${SCHEMA_VERSION}`,
+  text: `
+WITH raised AS (
+  UPDATE orchd.format SET version = ${DATA_VERSION}
+  WHERE version IN (SELECT version FROM orchd.format WHERE version < ${DATA_VERSION} FOR UPDATE SKIP LOCKED) RETURNING version
+)
+SELECT EXISTS (SELECT FROM raised) OR NOT EXISTS (SELECT FROM orchd.format WHERE version < ${DATA_VERSION}) AS is_raised`,
 };
+
+/** The row is missing if the table has been truncated. */
+const MARK_VERSION_3 = `
+ALTER TABLE orchd.format ALTER schema_version SET DEFAULT 3;
+INSERT INTO orchd.format SELECT 1 WHERE NOT EXISTS (SELECT FROM orchd.format);
+UPDATE orchd.format SET schema_version = DEFAULT`;
+
+/** Upgrades version 2 without locking the job table. The functions keep their owner and their privileges. */
+export const UPGRADE_TO_3 = [ON_STATE_CHANGE, RECONCILE_FUNCTIONS, MARK_VERSION_3].join('\n');
 
 /** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
 const VERSION_1 = `
@@ -112,13 +133,14 @@ EXCEPTION
 END $$;
 `;
 
-/** Creates the current version in an empty schema. schema-upgrade.ts reaches the same result from version 1. */
+/** Creates the current version in an empty schema. schema-upgrade.ts reaches the same result from older versions. */
 export const CREATE_TABLES = [
   VERSION_1,
   COMPOSITION_OBJECTS,
   RECONCILE_FUNCTIONS,
   ...COMPOSITION_INDEXES.map(({ name, kind, definition }) => `CREATE ${kind} ${name} ON orchd.job ${definition}`),
   MARK_VERSION_2,
+  MARK_VERSION_3,
 ].join(';\n');
 
 const FUNCTIONS = ['on_state_change', 'on_delete', 'take_hints', 'resolve_key', 'check_job', 'next_in_group', 'reconcile'];

@@ -1,3 +1,4 @@
+import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/index.js';
 import { lazyModule } from './lazy-module.js';
 
 /** The first millisecond of the year 10000. */
@@ -29,6 +30,7 @@ export const GROUPS = lazyModule(
     'park',
     'unpark',
     'has_free_slot',
+    'keeps_slot',
     'take_slot',
     'release_slot',
     'fill_slots',
@@ -91,6 +93,12 @@ local function has_free_slot(job)
   group.holders = group.holders or redis.call('SCARD', group.slots)
   if group.holders >= tonumber(job.limit) then return false, true end
   return not group.is_changed and redis.call('EXISTS', group.wait_queue) == 0, false
+end
+
+-- Returns whether a job that has started keeps its slot while it is delayed (R19).
+local function keeps_slot(job, for_children)
+  if job.limit ~= '1' then return false end
+  return not for_children or string.sub(read_text(job, 'group') or '', 1, ${DEBOUNCE_GROUP_PREFIX.length}) == '${DEBOUNCE_GROUP_PREFIX}'
 end
 
 local function take_slot(job, fields)

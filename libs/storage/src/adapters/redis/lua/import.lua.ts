@@ -53,8 +53,10 @@ local function add_to_indexes(job, fields)
   end
   if job.is == 'delayed' or job.due ~= job.at then put(fields, 'due', int(due)) end
 
-  local is_retrying = job.is == 'delayed' and not job.waits and job.run
-  if job.limit and (job.is == 'ready' or is_retrying and job.limit == '1') then groups().take_slot(job, fields) end
+  local is_resuming = job.is == 'delayed' and job.waits ~= 'group' and job.run
+  if job.limit and (job.is == 'ready' or is_resuming and groups().keeps_slot(job, job.waits == 'children')) then
+    groups().take_slot(job, fields)
+  end
   -- The parent may be imported later, so the child is opened whether or not the parent exists.
   if job.parent_at and not is_finished(job.is) then children().open_child(job) end
   if job.waits == 'children' then children().check_children_of(job.id) end

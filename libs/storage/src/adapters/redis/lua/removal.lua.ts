@@ -1,4 +1,4 @@
-import { EMPTIED_PAYLOAD } from '../../../contract/index.js';
+import { EMPTIED_PAYLOAD, LIMITS } from '../../../contract/index.js';
 import { FORMAT_VERSION } from '../format.js';
 import { SAVED_KEYS, UNIQUE_KEYS } from './composition.lua.js';
 import { CHANGE_IDS, IDS } from './ids.lua.js';
@@ -44,7 +44,11 @@ const DELETIONS = lazyModule(
   `${IDS}${CHANGE_IDS}${SAVED_KEYS}${UNIQUE_KEYS}${DELETE_JOB}
 local function empty_job(job)
   raise_format()
-  for _, name in ipairs({ 'p', 'r', 'n' }) do clear_text(job, name) end
+  clear_text(job, 'p')
+  clear_text(job, 'n')
+  -- A result that is too large for a child's outcome stays, because the parent reads it from the child.
+  local keeps_result = job.parent_at and job.r and redis.call('STRLEN', text_key('r', job.id)) > ${LIMITS.savedBytes}
+  if not keeps_result then clear_text(job, 'r') end
   redis.call('HDEL', job.key, 'percent', 'log')
   redis.call('UNLINK', LOG .. job.id, saved_keys(owner_of(job)))
   write_job(job.key, { 'p1', '${EMPTIED_PAYLOAD}', 'emptied', '1' })

@@ -31,13 +31,12 @@ local function make_due(job, fields)
   put(fields, 'entry', push_ready(job.options, job.id))
 end
 
--- In a group with a limit of 1, a delayed job keeps its slot, so that the group stays in order (R19).
 local function run_again(job, fields, delay_ms, for_children)
   if delay_ms <= 0 then return make_due(job, fields) end
   add_delayed(job.id, now + delay_ms)
   put(fields, 'is', 'delayed')
   put(fields, 'due', int(now + delay_ms))
-  if job.limit and (for_children or job.limit ~= '1') then groups().release_slot(job, fields) end
+  if job.limit and not groups().keeps_slot(job, for_children) then groups().release_slot(job, fields) end
   if for_children then
     raise_format()
     put(fields, 'waits', 'children')
