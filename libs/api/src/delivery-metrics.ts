@@ -32,7 +32,7 @@ export class DeliveryMetrics {
   });
 
   constructor(handlers: HandlerRegistry, @Optional() @Inject(WorkerPool) pool: WorkerPool | null, remote: RemoteWorkers) {
-    handlers.events.on('dead', ({ queue, type }) => this.#died.inc({ queue, type }));
+    handlers.events.deathCounters.push(({ queue, type }) => this.#died.inc({ queue, type }));
     const record = ({ type, queue, outcome, waitedMs, ranMs }: DeliveryReport): void => {
       if (waitedMs !== null) this.#waited.observe({ queue }, waitedMs / MS_PER_S);
       this.#ran.observe({ type, outcome }, ranMs / MS_PER_S);

@@ -7,9 +7,9 @@ import { defaultLog, inWords, jobLog, type Log } from '../maintenance/log.js';
 /**
  * - `started`: the handler or its middleware has started.
  * - `done`: the job has succeeded.
- * - `failed`: an attempt has failed. `retry` or `dead` follows immediately.
+ * - `failed`: an attempt has failed, or the job has exceeded `maxRequeues`. `retry` or `dead` follows immediately.
  * - `retry`: the job will be attempted again.
- * - `dead`: the job will not be attempted again.
+ * - `dead`: the job will not be attempted again. If its process crashed, one process that has workers and a listener emits this.
  * - `requeued`: the job's worker hung or died, and the job runs again. After a crash, the process that claims the job next emits this.
  * - `cancelled`: this process has cancelled a waiting job, or has stopped a running job that was cancelled.
  * - `progress`: the handler has reported progress. It is emitted at most once a second, and once more at the end.
@@ -42,6 +42,10 @@ export class JobEvents {
   #running = 0;
   /** @internal Called when the last running listener has finished, because a shutdown waits for that. */
   onIdle: (() => void) | null = null;
+  /** @internal Called when a listener has been added, because a death may be waiting for one. */
+  onListener: ((event: JobEventName) => void) | null = null;
+  /** @internal Called for each death that this process counts. Unlike listeners, these do not keep a death from other processes. */
+  readonly deathCounters: ((job: JobRecord) => void)[] = [];
 
   /** @param log receives the errors that listeners throw */
   constructor(log: Log = defaultLog('JobEvents')) {
@@ -62,6 +66,14 @@ export class JobEvents {
   on(event: JobEventName, listener: JobListener, options: { readonly type?: string | undefined } = {}): void {
     if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
     this.#subscriptions.push({ event, listener, type: options.type });
+    this.onListener?.(event);
+  }
+
+  /** @internal Whether any of the events has a listener for jobs of this type. Without a type, every listener counts. */
+  hasListeners(events: readonly JobEventName[], jobType?: string): boolean {
+    return this.#subscriptions.some(
+      ({ event, type }) => events.includes(event) && (jobType === undefined || (type ?? jobType) === jobType),
+    );
   }
 
   /** @internal The job types that listeners have been restricted to, and that need a handler in this process. */
@@ -81,7 +93,7 @@ export class JobEvents {
     change: Partial<Job> = {},
     thrown?: unknown,
   ): void {
-    if (!this.#subscriptions.some(({ event }) => events.includes(event))) return;
+    if (!this.hasListeners(events)) return;
     const matching = events.flatMap((event) => this.#matching(event, record));
     if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown));
   }

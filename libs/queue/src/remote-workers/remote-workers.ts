@@ -7,6 +7,7 @@ import type { Orders } from '../fleet/orders.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { toJob, type Job } from '../job/job.js';
 import { LivePublisher } from '../live/live-publisher.js';
+import { DeathWatch } from '../maintenance/death-watch.js';
 import { defaultLog } from '../maintenance/log.js';
 import type { PeriodicService } from '../maintenance/periodic-service.js';
 import { Pruner } from '../maintenance/pruner.js';
@@ -213,7 +214,7 @@ export class RemoteWorkers {
     const { capabilities } = storage;
     const { remoteTypes } = this.registry;
     const settings = this.#settings;
-    const tasks: PeriodicService[] = [];
+    const tasks: PeriodicService[] = [new DeathWatch(settings, storage, this.registry)];
     if (capabilities.maintained) return tasks;
     const reaped = (jobs: number): void => {
       this.#counters.requeued += jobs;

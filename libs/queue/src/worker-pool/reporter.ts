@@ -80,7 +80,7 @@ export class Reporter {
       if (this.#mayWarn('retry', job)) log.warn(withStack(message, thrown));
       else log.debug(message);
     }
-    if (isDead) this.#died(job);
+    if (isDead) countDeath(this.settings, job);
     const change = { state: isDead ? 'dead' : 'delayed', attempts, error: { ...error, at: clock.wallMs() } } as const;
     events.emit(['failed', isDead ? 'dead' : 'retry'], this.storage, job, change, thrown);
     this.#live.state(job, change.state);
@@ -96,10 +96,10 @@ export class Reporter {
     this.counters.requeued++;
     // The requeue that exceeds `maxRequeues` makes the job dead (R6).
     const isDead = job.requeues >= job.maxRequeues;
-    if (isDead) this.#died(job);
+    if (isDead) countDeath(this.settings, job);
     this.#live.state(job, isDead ? 'dead' : 'ready');
     const error = { code: 'hung', message, at: this.settings.clock.wallMs() } as const;
-    this.settings.events.emit([isDead ? 'dead' : 'requeued'], this.storage, job, isDead ? { state: 'dead', error } : { error });
+    this.settings.events.emit(isDead ? ['failed', 'dead'] : ['requeued'], this.storage, job, isDead ? { state: 'dead', error } : { error });
   }
 
   snoozeLoop(job: JobRecord, requestedMs: number): void {
@@ -117,10 +117,6 @@ export class Reporter {
     }
   }
 
-  #died(job: JobRecord): void {
-    for (const listener of this.settings.onDied) listener(job);
-  }
-
   #mayWarn(topic: string, { type }: JobRecord): boolean {
     const key = `${topic} ${type}`;
     const nowMs = this.settings.clock.monoMs();
@@ -128,6 +124,17 @@ export class Reporter {
     this.#warnedAtMs.set(key, nowMs);
     return true;
   }
+}
+
+/** Publishes the death of a job whose process crashed, except for the job events, which another process may have to emit. */
+export function reportCrashDeath(storage: StorageAdapter, settings: PoolSettings, job: JobRecord): void {
+  jobLog(settings.log, job).warn(`${label(job)} is dead: ${job.error?.code}: ${job.error?.message}`);
+  countDeath(settings, job);
+  LivePublisher.of(storage).state(job, 'dead');
+}
+
+function countDeath({ onDied, events }: PoolSettings, job: JobRecord): void {
+  for (const count of [...onDied, ...events.deathCounters]) count(job);
 }
 
 export function isLastAttempt({ attempts, maxAttempts }: JobRecord): boolean {

@@ -6,6 +6,7 @@ export { checkJobSupported, leasesExpire, requireCapability } from './capabiliti
 export { inCleanContext } from './clean-context.js';
 export { MAX_TIMER_MS, systemClock, type Clock } from './clock.js';
 export * from './composition.js';
+export { DEATH_NOTICES } from './death-notices.js';
 export { InvalidArgumentError, OrchdError, hasCode, type ErrorCode } from './errors.js';
 export { endCursorText, readEndCursor, type EndCursor } from './end-cursor.js';
 export { newJobId } from './job-id.js';

@@ -4,6 +4,7 @@ import { unsupported } from './capabilities.js';
 import { inCleanContext } from './clean-context.js';
 import { MAX_TIMER_MS, systemClock } from './clock.js';
 import type { SavedPage, SavedQuery } from './composition.js';
+import { DEATH_NOTICES, deathNotice } from './death-notices.js';
 import { hasCode, OrchdError } from './errors.js';
 import { jobIsRunning, type JobUpdate } from './job-management.js';
 import { JOB_STATES, LIMITS, type JobError, type JobRecord, type JobState, type Lease } from './job-record.js';
@@ -243,6 +244,16 @@ export abstract class StorageBackend {
         });
       }
     }
+  }
+
+  /**
+   * For the `deathNotices` capability, call this with the jobs that have died because their lease expired or their process exited, as they
+   * were before any removal (R34). It never rejects, because the jobs are dead whether or not their notices can be stored.
+   */
+  protected async postDeathNotices(jobs: readonly JobRecord[]): Promise<void> {
+    if (jobs.length === 0) return;
+    await Promise.allSettled(jobs.map((job) => this.doChangeRecord(deathNotice(job))));
+    await this.doBroadcast(DEATH_NOTICES.kind, '').catch(() => undefined);
   }
 
   /**

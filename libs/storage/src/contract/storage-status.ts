@@ -68,6 +68,8 @@ export interface StorageCapabilities {
   readonly records?: boolean;
   /** A broadcast reaches the listeners of all processes (R33). */
   readonly broadcasts?: boolean;
+  /** A job that dies because its lease expired or its process exited leaves a notice in the shared records (R34). */
+  readonly deathNotices?: boolean;
 }
 
 export type StorageState = 'closed' | 'opening' | 'open' | 'full' | 'failed' | 'closing';

@@ -6,6 +6,7 @@ import type {
   JobCounts,
   JobError,
   JobProgress,
+  JobRecord,
   JobState,
   JobUpdate,
   Lease,
@@ -41,6 +42,8 @@ export class JobTable {
   readonly #editor = new JobEditor(this.jobs, this.reconciler);
   readonly #states = this.jobs.states;
   readonly #random: () => number;
+  /** Called when a job dies because its lease has expired, before the job is removed (R34). */
+  onLostJobDied: (job: JobRecord) => void = () => undefined;
 
   /** @param options.random Returns a uniform value in [0, 1), for the jitter of requeues. */
   constructor(options: { random: () => number }) {
@@ -330,7 +333,10 @@ export class JobTable {
     const requeues = entry.detail!.requeues + 1;
     const delayMs = requeues < 3 ? 0 : backoffDelayMs(entry.options.backoff, requeues, this.#random);
     const to = requeues > entry.options.maxRequeues ? 'dead' : waiting(delayMs);
-    return this.#settle(entry, 'requeue', to, now, { digest, delayMs, error: { code: reason, message, ...(place !== null && { place }) } });
+    const error = { code: reason, message, ...(place !== null && { place }) };
+    const event = this.#settle(entry, 'requeue', to, now, { digest, delayMs, error });
+    if (event.to === 'dead' && reason === 'lease_expired') this.onLostJobDied(entry.toRecord());
+    return event;
   }
 
   #settle(entry: JobEntry, verb: SettleVerb, wanted: JobState, now: Now, rest: SettleArguments): SettleEvent {

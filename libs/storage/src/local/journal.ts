@@ -20,6 +20,7 @@ export const LOCAL_CAPABILITIES = {
   edits: true,
   filters: true,
   timedPauses: true,
+  deathNotices: true,
   owners: true,
   manySchedules: true,
   records: true,

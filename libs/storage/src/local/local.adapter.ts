@@ -132,6 +132,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
       onFailure: (error) => this.emit({ type: 'failed', error }),
     });
     this.#records = new LocalRecords(this.#journal, this.#clock);
+    table.onLostJobDied = (job) => void this.postDeathNotices([job]);
     this.continueClock(table.jobs.latestMono);
     for (const event of table.endReplay(this.now())) this.#journal.append(event);
     if (table.counts().active > 0) for (const entry of table.jobs.all()) if (entry.state === 'active') this.#leases.start(entry);

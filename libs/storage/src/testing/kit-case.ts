@@ -25,6 +25,7 @@ export type KitCondition =
   | 'owners'
   | 'manySchedules'
   | 'records'
+  | 'deathNotices'
   | 'importer';
 
 /** One rule and its test. It is plain data, so that any runner can run it, and so can the kit's own tests. */

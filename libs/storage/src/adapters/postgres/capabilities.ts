@@ -21,6 +21,7 @@ export const CAPABILITIES: Omit<StorageCapabilities, 'durability' | 'records'> =
   edits: true,
   filters: true,
   timedPauses: true,
+  deathNotices: true,
   owners: true,
   manySchedules: true,
   broadcasts: true,

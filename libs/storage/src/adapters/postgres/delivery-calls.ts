@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
 import { LIMITS, OrchdError, type ExtendOutcome, type ExtendRequest, type JobError, type Lease } from '../../contract/index.js';
-import type { NackDisposition } from '../../contract/index.js';
+import type { JobRecord, NackDisposition } from '../../contract/index.js';
 import { REQUEUE_MESSAGES } from '../../contract/requeue-messages.js';
 import { CommandBatcher } from './command-batcher.js';
-import { encodeProgress } from './job-fields.js';
+import { encodeProgress, type JobRow } from './job-fields.js';
 import type { LockWaits } from './lock-waits.js';
 import type { Run } from './postgres-connections.js';
 import type { Reconcile } from './reconciler.js';
+import { decodeJob } from './row-codec.js';
 import type { Marks } from './scan-marks.js';
 import { messageOf } from './server-errors.js';
 import { ACK, ACK_AND_DELETE, EXTEND, HELD, REAP, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './sql/settle.js';
@@ -41,11 +42,11 @@ interface EndedRow {
   readonly is_composed: boolean;
 }
 
-interface ReapedRow {
-  readonly id: string | null;
+/** If no lease has expired, the only row has a null id. */
+type ReapedRow = JobRow & {
   readonly is_composed: boolean | null;
   readonly until_expiry: number | null;
-}
+};
 
 interface LeaseRow extends Lease {
   readonly cancel_requested: boolean;
@@ -112,13 +113,13 @@ export class DeliveryCalls {
     throw new OrchdError('outcome_unknown', `only some of the leases were renewed: ${messageOf(cause)}`, { cause });
   }
 
-  /** Resolves with the ids of the jobs whose leases had expired. */
-  async reap(limit: number, marks: Marks): Promise<string[]> {
+  /** Resolves with the jobs whose leases had expired. */
+  async reap(limit: number, marks: Marks): Promise<JobRecord[]> {
     this.nextLeaseExpiryMs = 0;
     const rows = await this.#run<ReapedRow>(REAP, [limit, REQUEUE_MESSAGES.lease_expired, marks.active]);
     this.nextLeaseExpiryMs = Math.max(0, rows[0]!.until_expiry ?? Infinity);
     if (rows.some(({ is_composed }) => is_composed)) await this.#reconcile();
-    return rows.flatMap(({ id }) => id ?? []);
+    return rows.filter(({ id }) => id !== null).map(decodeJob);
   }
 
   #extendOne(request: ExtendRequest, leaseMs: number): Promise<ExtendOutcome> {

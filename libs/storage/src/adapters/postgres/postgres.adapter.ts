@@ -269,9 +269,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doReap(limit: number): Promise<number> {
-    const ids = await this.#calls.deliveries.reap(limit, await this.#calls.marks.refresh());
-    for (const id of ids) this.emit({ type: 'ended', id });
-    return ids.length;
+    const jobs = await this.#calls.deliveries.reap(limit, await this.#calls.marks.refresh());
+    for (const { id } of jobs) this.emit({ type: 'ended', id });
+    await this.postDeathNotices(jobs.filter(({ state }) => state === 'dead'));
+    return jobs.length;
   }
 
   protected override doGet(id: string): Promise<JobRecord | null> {

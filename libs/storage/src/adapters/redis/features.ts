@@ -17,6 +17,7 @@ export const FEATURES = {
   edits: true,
   filters: true,
   timedPauses: true,
+  deathNotices: true,
   owners: true,
   manySchedules: true,
   records: true,

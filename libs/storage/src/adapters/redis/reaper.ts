@@ -1,4 +1,4 @@
-import type { Clock } from '../../contract/index.js';
+import type { Clock, JobRecord } from '../../contract/index.js';
 import type { HeldLeases } from './held-leases.js';
 import type { ReapResult, ScriptCalls } from './script-calls.js';
 
@@ -19,6 +19,7 @@ export interface ReaperParts {
   readonly clock: Clock;
   readonly random: () => number;
   readonly onClockJump: (byMs: number) => void;
+  readonly onDied: (jobs: readonly JobRecord[]) => Promise<void>;
 }
 
 /**
@@ -49,7 +50,8 @@ export class Reaper {
     let total = 0;
     for (let rest = limit; rest > 0;) {
       const step = Math.min(rest, STEP);
-      const { reaped, expiredLeases } = await this.#step(step, this.#parts.held.leaseMs);
+      const { reaped, expiredLeases, died } = await this.#step(step, this.#parts.held.leaseMs);
+      await this.#parts.onDied(died);
       total += reaped;
       rest -= reaped;
       if (expiredLeases < step) break;

@@ -139,6 +139,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       held,
       clock,
       random,
+      onDied: (jobs) => this.postDeathNotices(jobs),
       onClockJump: (byMs) => {
         warn('the Redis clock jumped', { by_ms: byMs });
         if (byMs < 0) this.#repair.shortenDelays().catch(() => undefined);

@@ -1,4 +1,4 @@
-import { LIMITS, type ImportOutcome, type MovedJob, type PrunePolicy } from '../../contract/index.js';
+import { LIMITS, type ImportOutcome, type JobRecord, type MovedJob, type PrunePolicy } from '../../contract/index.js';
 import { decodeClaimReply, encodeClaims, type ClaimStep, type ClaimStepReply, type RawClaimReply } from './claim-calls.js';
 import type { DeliveryOp } from './delivery-ops.js';
 import { encodeCalls, encodePlain, type EnqueueCall, type EnqueueReply } from './enqueue-calls.js';
@@ -11,6 +11,7 @@ import { pause } from './lua/pause.lua.js';
 import { prune } from './lua/prune.lua.js';
 import { reap } from './lua/reap.lua.js';
 import { handshake, probe } from './lua/session.lua.js';
+import { decodeRecord, type JobReply } from './record-codec.js';
 import type { ScriptRunner } from './script.js';
 
 export interface NamespaceStatus {
@@ -32,9 +33,18 @@ export interface ReapResult {
   readonly jumpMs: number;
   /** When the earliest lease expires, or Infinity if there is none. */
   readonly nextExpiryAt: number;
+  readonly died: readonly JobRecord[];
 }
 
-type ReapReply = readonly [reaped: number, expiredLeases: number, at: string, jumps: string, jumpMs: string, nextExpiryAt: string];
+type ReapReply = readonly [
+  reaped: number,
+  expiredLeases: number,
+  at: string,
+  jumps: string,
+  jumpMs: string,
+  nextExpiryAt: string,
+  died: JobReply[],
+];
 
 /** The number of jobs that one script call deletes. */
 const PRUNE_STEP = 250;
@@ -91,8 +101,16 @@ export class ScriptCalls {
   /** @param expectedClock the first three arguments of the reap script */
   async reap(expectedClock: readonly string[], leaseMs: number, randoms: readonly number[]): Promise<ReapResult> {
     const args = [...expectedClock, String(leaseMs), String(randoms.length), ...randoms.map(String)];
-    const [reaped, expiredLeases, at, jumps, jumpMs, expiry] = (await this.#runner.run(reap, args)) as ReapReply;
-    return { reaped, expiredLeases, redisMs: Number(at), jumps, jumpMs: Number(jumpMs), nextExpiryAt: Number(expiry || Infinity) };
+    const [reaped, expiredLeases, at, jumps, jumpMs, expiry, died] = (await this.#runner.run(reap, args)) as ReapReply;
+    return {
+      reaped,
+      expiredLeases,
+      redisMs: Number(at),
+      jumps,
+      jumpMs: Number(jumpMs),
+      nextExpiryAt: Number(expiry || Infinity),
+      died: died.map(decodeRecord),
+    };
   }
 
   /** Resolves with false if too many queues are already paused. A number is the duration of a timed pause. */

@@ -1,9 +1,35 @@
+import { DEATH_NOTICES, LIMITS, type JobRecord } from '../../contract/index.js';
 import assert from '../assert.js';
 import { rejects } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
+import type { Workbench } from '../workbench.js';
 
 const SHORT_MS = 200;
 const LONG_MS = 600_000;
+
+/** Claims five jobs, lets `loseLeases` take them from their worker, and asserts that those that die leave a notice each. */
+async function assertDeathNotices(bench: Workbench, loseLeases: () => Promise<unknown>): Promise<void> {
+  const poison = { maxRequeues: 0, payload: '"é"' };
+  await bench.add({ ...poison, id: 'kept' });
+  await bench.add({ ...poison, id: 'large', payload: 'x'.repeat(LIMITS.recordBytes) });
+  await bench.add({ ...poison, id: 'removed', removeOnDead: true });
+  await bench.add({ ...poison, id: 'cancelled' });
+  await bench.add({ id: 'requeued' });
+  await bench.claim({ limit: 5, leaseMs: bench.ms(SHORT_MS) });
+  await bench.adapter.cancel('cancelled');
+  await loseLeases();
+  await bench.advance(2 * bench.ms(SHORT_MS));
+  await bench.adapter.reap(100);
+  const notices = await bench.adapter.listRecords(DEATH_NOTICES.kind, { prefix: DEATH_NOTICES.newPrefix });
+  assert.deepEqual(
+    notices.map(({ text }) => JSON.parse(text) as JobRecord).map(({ id, state, payload, error }) => [id, state, payload, error?.code]),
+    [
+      ['kept', 'dead', '"é"', 'lease_expired'],
+      ['large', 'dead', 'null', 'lease_expired'],
+      ['removed', 'dead', '"é"', 'lease_expired'],
+    ],
+  );
+}
 
 export const reap: KitChapter = {
   title: 'expiring leases (R8)',
@@ -91,6 +117,16 @@ export const reap: KitChapter = {
         assert.equal(await bench.adapter.reap(100), 2);
         assert.deepEqual([(await bench.get(poison)).state, (await bench.get(unwanted)).state], ['dead', 'cancelled']);
       },
+    },
+    {
+      title: 'leaves a notice for each job that dies, even if the job is removed (R34)',
+      only: ['deathNotices', 'retention', 'shared'],
+      run: (bench) => assertDeathNotices(bench, () => Promise.resolve()),
+    },
+    {
+      title: 'leaves a notice for each job that dies with its process (R34)',
+      only: ['deathNotices', 'retention', 'persistent'],
+      run: (bench) => assertDeathNotices(bench, () => bench.crash()),
     },
   ],
 };

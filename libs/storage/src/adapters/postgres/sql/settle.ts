@@ -1,4 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
+import { JOB_COLUMNS } from '../row-codec.js';
 import { NOW } from './clock.js';
 import { isComposed } from './composition-schema.js';
 import { activeJobs } from './scan-marks.js';
@@ -67,7 +68,7 @@ JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND
  * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, for_children,
  * remove and place, which is the order in which the calls are applied.
  */
-function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = '', from = 'ended'): string {
+function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = '', from = 'ended', columns = 'job.id, job.state, job.queue'): string {
   return `
 WITH calls AS MATERIALIZED (${calls}),
 held AS MATERIALIZED (
@@ -112,7 +113,7 @@ ended AS (
     error_place = CASE WHEN code IS NULL THEN error_place ELSE failed_in END,
     error_at = CASE WHEN code IS NULL THEN error_at ELSE now END
   FROM decided WHERE ${matches('job.id', 'decided.id')}
-  RETURNING job.id, job.state, job.queue, ${IS_COMPOSED}
+  RETURNING ${columns}, ${IS_COMPOSED}
 ),
 ${notifyWaiting(`ended WHERE state IN ('ready', 'delayed')`)}
 SELECT *, ${NOTIFIED} FROM ${from}`;
@@ -156,7 +157,7 @@ const NEXT_EXPIRY = `(SELECT min(lease_until) - ${NOW} AS until_expiry FROM ${ac
 
 /**
  * Requeues up to $1 jobs whose lease has expired, from the marks $3. Several processes can run it at once. It always returns a row with the
- * time until the earliest lease expires.
+ * time until the earliest lease expires. The jobs are returned as they were before the trigger removed any of them.
  */
 export const REAP: Statement = {
   name: 'orchd_reap',
@@ -169,6 +170,7 @@ export const REAP: Statement = {
   FROM ${activeJobs('id, epoch, holder, lease_until', '$3', `AND lease_until < (SELECT ${NOW}) LIMIT $1 FOR UPDATE SKIP LOCKED`)} LIMIT $1`,
     '',
     `${NEXT_EXPIRY} LEFT JOIN ended ON true`,
+    JOB_COLUMNS,
   ),
 };
 

@@ -16,7 +16,7 @@ const JUMP_MS = 2000;
  * - Reads: `fmt`, `lease` and the job hashes.
  * - Writes: `fmt`, `lease`, the job hashes, the streams, `delayed`, the sets of finished jobs, and the jobs' groups and parents.
  * - Reply: the number of requeued jobs, the number of expired leases, the time, the number of jumps so far, the size of this jump,
- *   and the earliest expiry of a lease (empty if there is none).
+ *   the earliest expiry of a lease (empty if there is none), and the jobs that have died.
  */
 export const reap = script(
   'reap',
@@ -51,7 +51,7 @@ if jump_ms ~= 0 then
     jumps = int(jumps + 1)
     redis.call('HSET', FORMAT, 'jumps', jumps)
   end
-  return { 0, 0, NOW, jumps, int(jump_ms), NOW }
+  return { 0, 0, NOW, jumps, int(jump_ms), NOW, {} }
 end
 
 -- See encodeOwner in format.ts.
@@ -61,7 +61,7 @@ local function location_of_owner(job)
   return string.sub(owner, 1, piece_end(owner, 1))
 end
 
-local reaped = 0
+local reaped, died = 0, {}
 local expired = redis.call('ZRANGEBYSCORE', LEASES, '-inf', '(' .. NOW, 'LIMIT', 0, #randoms)
 for index, id in ipairs(expired) do
   local job = read_job(id)
@@ -70,12 +70,13 @@ for index, id in ipairs(expired) do
     failures().requeue(job, fields, 'lease_expired', randoms[index], '', location_of_owner(job))
     write_job(job.key, fields)
     reaped = reaped + 1
+    if redis.call('HGET', job.key, 'is') == 'dead' then died[#died + 1] = job_reply(id) end
   else
     ended_leases[#ended_leases + 1] = id
   end
 end
 apply_removals()
 reconcile()
-return { reaped, #expired, NOW, jumps, '0', redis.call('ZRANGE', LEASES, 0, 0, 'WITHSCORES')[2] or '' }
+return { reaped, #expired, NOW, jumps, '0', redis.call('ZRANGE', LEASES, 0, 0, 'WITHSCORES')[2] or '', died }
 `,
 );

@@ -1,0 +1,91 @@
+import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import type { HandlerRegistry } from '../handler/handler.registry.js';
+import type { PoolSettings } from '../worker-pool/pool-options.js';
+import { reportCrashDeath } from '../worker-pool/reporter.js';
+import { PeriodicService } from './periodic-service.js';
+
+const { kind, newPrefix, ttlMs } = DEATH_NOTICES;
+/** The start of the name of a notice that has been counted, and is waiting for a process with a listener. */
+const COUNTED_PREFIX = 'counted ';
+const EVENTS = ['failed', 'dead'] as const;
+const PAGE_SIZE = 100;
+
+/** A broadcast follows every notice, so the poll only covers lost messages. */
+const POLL_MS = { withBroadcasts: 60_000, without: 5000 } as const;
+/** A process that does not run the job's type leaves the notice to those that do for this long. */
+const YIELD_MS = 2000;
+
+/**
+ * Announces the jobs that died while no process was running them (R34). The first process that reads a notice counts the death, and one
+ * process with a listener emits the events. A process acts only on a notice that it has deleted itself, so nothing happens twice (ADR 0047).
+ */
+export class DeathWatch extends PeriodicService {
+  protected readonly name = 'death notices';
+  protected override readonly ticksAtStart = true;
+  #stopListening: (() => void) | null = null;
+  #intervalMs: number = POLL_MS.without;
+
+  constructor(
+    private readonly settings: PoolSettings,
+    private readonly storage: StorageAdapter,
+    private readonly registry: HandlerRegistry,
+  ) {
+    super(settings);
+    settings.events.onListener = (event) => {
+      if (event === 'failed' || event === 'dead') this.hasten();
+    };
+  }
+
+  override start(): void {
+    if (this.storage.capabilities.deathNotices) super.start();
+  }
+
+  override async stop(): Promise<void> {
+    await super.stop();
+    this.#stopListening?.();
+    this.#stopListening = null;
+  }
+
+  protected intervalMs(): number {
+    return this.#intervalMs;
+  }
+
+  protected async tick(signal: AbortSignal): Promise<void> {
+    const { storage } = this;
+    this.#intervalMs = POLL_MS.without;
+    // Listening first ensures that no notice falls between the read and the first message.
+    this.#stopListening ??= await storage.onBroadcast(kind, () => this.hasten()).catch(() => null);
+    const prefix = this.settings.events.hasListeners(EVENTS) ? '' : newPrefix;
+    const isNotified = this.#stopListening !== null && !storage.health().missesBroadcasts;
+    let intervalMs: number = isNotified ? POLL_MS.withBroadcasts : POLL_MS.without;
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const notices: SharedRecord[] = await storage.listRecords(kind, { prefix, after, limit: PAGE_SIZE });
+      for (const notice of notices) {
+        if (signal.aborted) return;
+        intervalMs = Math.min(intervalMs, await this.#read(notice));
+      }
+      after = notices[PAGE_SIZE - 1]?.name;
+    }
+    this.#intervalMs = intervalMs;
+  }
+
+  /** Resolves with the time after which the notice must be read again. */
+  async #read({ name, text, ageMs }: SharedRecord): Promise<number> {
+    const { storage, settings, registry } = this;
+    const job = JSON.parse(text) as JobRecord;
+    const isNew = name.startsWith(newPrefix);
+    const hasListeners = settings.events.hasListeners(EVENTS, job.type);
+    const runsType = registry.get(job.type) !== undefined || registry.remoteTypes.has(job.type);
+    const emits = hasListeners && (runsType || (!isNew && ageMs >= YIELD_MS));
+    if (!isNew && !emits) return hasListeners ? YIELD_MS - ageMs : Infinity;
+    if (!(await storage.changeRecord({ kind, name, text: null, expected: text }))) return Infinity;
+    if (isNew) reportCrashDeath(storage, settings, job);
+    if (emits) {
+      settings.events.emit(EVENTS, storage, job, { state: 'dead', error: job.error });
+      return Infinity;
+    }
+    await storage.changeRecord({ kind, name: COUNTED_PREFIX + name.slice(newPrefix.length), text, ttlMs, durable: true });
+    await storage.broadcast(kind, '');
+    return hasListeners ? YIELD_MS : Infinity;
+  }
+}
