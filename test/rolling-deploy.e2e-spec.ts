@@ -12,11 +12,11 @@ import type { Need } from './harness/describe-with.js';
 import { describeWith, seeded } from './harness/index.js';
 import { REDIS } from './harness/redis.js';
 
-/** Version 0.1.0, whose sources are taken from the history of this repository. */
-const RELEASE = '8cce19e';
+/** Versions 0.1.0 and 0.3.0, whose sources are taken from the history of this repository. */
+const [FIRST_RELEASE, LAST_RELEASE] = ['8cce19e', 'e3eb9f7'];
 const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
+  name: `the history up to ${FIRST_RELEASE}`,
+  met: spawnSync('git', ['cat-file', '-e', `${FIRST_RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
   optional: true, // A shallow clone may not contain the commit.
 };
 
@@ -24,7 +24,11 @@ const JOBS = 400;
 
 type AdapterClass = new (options: { url: string; prefix: string }) => StorageAdapter;
 
-describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or one WAL', () => {
+for (const commit of [FIRST_RELEASE, LAST_RELEASE]) {
+  describeWith([REDIS, HISTORY], `${commit} and this version, sharing one Redis or one WAL,`, () => describeRelease(commit));
+}
+
+function describeRelease(commit: string): void {
   let folder: string;
   let server: RedisServer;
   let Released: AdapterClass;
@@ -36,7 +40,7 @@ describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or
     const root = join(import.meta.dirname, '..');
     folder = mkdtempSync(join(tmpdir(), 'orchd-release-'));
     const sources = ['libs/storage/src'];
-    const archive = execFileSync('git', ['archive', RELEASE, ...sources], { cwd: root, maxBuffer: 2 ** 26 });
+    const archive = execFileSync('git', ['archive', commit, ...sources], { cwd: root, maxBuffer: 2 ** 26 });
     mkdirSync(join(folder, 'src'));
     execFileSync('tar', ['-x', '-C', join(folder, 'src')], { input: archive });
     symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
@@ -122,7 +126,7 @@ describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or
     expect(await successor.schedules()).toHaveLength(1);
   });
 
-  it('allow a WAL to be rolled back to the old version, until a schedule is stored in it', async () => {
+  it('allow a WAL to be rolled back to the old version, until it has a schedule that the old version cannot read', async () => {
     const released = (await import(join(folder, 'src/libs/storage/src/adapters/wal/index.ts'))) as {
       WalStorageAdapter: typeof WalStorageAdapter;
     };
@@ -140,7 +144,8 @@ describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or
     await successor.open();
     await successor.changeSchedule({ name: 'nightly', expected: null, next: { text: 'text', dueAt: 1 } });
     await successor.close();
-    await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
+    if (commit === LAST_RELEASE) expect(await release.open().then(() => release.schedules())).toHaveLength(1);
+    else await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
   });
 
   it('finish every job and never reuse an epoch, while workers of both versions start and stop', () =>
@@ -187,4 +192,4 @@ describeWith([REDIS, HISTORY], 'an old and a new version that share one Redis or
         await eventually(async () => expect(await adapter.counts()).toMatchObject({ ready: 0, active: 0, delayed: 0, done: JOBS }));
       }
     }));
-});
+}
