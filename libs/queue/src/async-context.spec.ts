@@ -38,7 +38,10 @@ describe("a request's async context", () => {
   });
 
   it('does not reach the runs of stored or declared schedules', async () => {
-    await open({ handlers: { stored() {} }, enqueueMiddleware: [([request], _ctx, next) => next().then(() => note(request!.type))] });
+    await open({
+      handlers: { stored: () => undefined },
+      enqueueMiddleware: [([request], _ctx, next) => next().then(() => note(request!.type))],
+    });
     await tenant.run('north', async () => {
       queue.registry.register('declared', () => undefined, { schedules: { tick: { everyMs: 3_600_000 } } });
       await queue.schedules.put('digest', { type: 'stored', everyMs: 1000 });

@@ -80,7 +80,7 @@ describe('a job that is rate limited again and again', () => {
     f.pool.start();
     const waits: number[] = [];
     for (let releases = 1; releases <= deliveries; releases++) {
-      f.clock.advance(waits.at(-1) || 1000);
+      f.clock.advance(Math.max(waits.at(-1) ?? 0, 1000));
       await until(async () => (await f.record(id)).releases === releases, `release ${releases}`);
       const { state, runAt } = await f.record(id);
       waits.push(state === 'delayed' ? runAt - f.clock.wallMs() : 0);

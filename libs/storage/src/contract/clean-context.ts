@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 /** How Node names the properties in which a resource keeps the `AsyncLocalStorage` stores that it has inherited, before and since Node 24. */
 const STORE_PROPERTIES = ['kResourceStore', 'context_frame'];
 
-/** Only `newResource` runs in this context, so nobody can leave a store there. */
+/** Only `newResource` runs in this context, so no store is ever added to it. */
 const outside = new AsyncResource('orchd');
 // This module may have been loaded during a request, and Node has no function that leaves all stores at once.
 for (const key of Object.getOwnPropertySymbols(outside)) {
