@@ -6,7 +6,7 @@ import type { Connection } from '../../remote/connection.js';
 import { ForwardingAdapter } from '../../remote/forwarding-adapter.js';
 import type { CallName } from '../../remote/protocol.js';
 import { DEFAULT_WAIT_MS, StorageClient } from '../../remote/storage-client.js';
-import { dial, RejectedError, type Target } from './dial.js';
+import { dial, NoRouteError, RejectedError, type Target } from './dial.js';
 import { streamUrl } from './stream-url.js';
 
 export interface RemoteStorageOptions {
@@ -26,8 +26,8 @@ const MAX_PAUSE_MS = 250;
 
 /**
  * Uses an orchd service as the storage. It has the capabilities of the service's storage, except for transactions, and they are known once it
- * is open. `open` waits for the service, but rejects with `storage_unavailable` if the token or the certificate is rejected. A call that the token's scopes do
- * not allow rejects with `forbidden`.
+ * is open. `open` waits for the service, but rejects with `storage_unavailable` if the token or the certificate is rejected, or if
+ * the URL responds with 404 for `outageWaitMs`. A call that the token's scopes do not allow rejects with `forbidden`.
  */
 export class RemoteStorageAdapter extends ForwardingAdapter {
   capabilities = capabilitiesOf({ kind: 'wal', durability: 'unknown', persistent: true, ...LOCAL_CAPABILITIES });
@@ -35,6 +35,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
   readonly #options: RemoteStorageOptions;
   #client: StorageClient | null = null;
   #waitReason: string | null = null;
+  #stopOpening: AbortController | undefined;
 
   /** Throws `invalid_argument` for an invalid URL or token. */
   constructor(options: RemoteStorageOptions) {
@@ -53,10 +54,15 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
     return this.lifecycle === 'open' ? this.#client!.health() : this.healthWhileNotOpen(this.#waitReason);
   }
 
+  override close(): Promise<void> {
+    this.#stopOpening?.abort();
+    return super.close();
+  }
+
   protected override async doOpen(): Promise<void> {
     const { outageWaitMs = DEFAULT_WAIT_MS, warn } = this.#options;
     const details = { url: this.#target.url.href };
-    this.#client = new StorageClient(await this.#firstConnection(), {
+    this.#client = new StorageClient(await this.#firstConnection(outageWaitMs), {
       id: randomUUID(),
       connect: (signal) => this.#connect(signal),
       capabilities: () => this.capabilities,
@@ -76,13 +82,18 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
     return this.#client!.call(name, args);
   }
 
-  async #firstConnection(): Promise<Connection> {
+  async #firstConnection(noRouteWaitMs: number): Promise<Connection> {
     this.#waitReason = null;
+    this.#stopOpening = new AbortController();
+    let noRouteSinceMs: number | undefined;
     for (;;) {
       try {
-        return await this.#connect(new AbortController().signal);
+        return await this.#connect(this.#stopOpening.signal);
       } catch (error) {
-        if (error instanceof RejectedError || this.isClosing) throw error;
+        const nowMs = performance.now();
+        noRouteSinceMs = error instanceof NoRouteError ? (noRouteSinceMs ?? nowMs) : undefined;
+        const isFinal = noRouteSinceMs === undefined ? error instanceof RejectedError : nowMs - noRouteSinceMs >= noRouteWaitMs;
+        if (isFinal || this.isClosing) throw error;
         if (this.#waitReason === null) this.#options.warn?.(`${(error as Error).message}; waiting for the service`, {});
         this.#waitReason = (error as Error).message;
       }
