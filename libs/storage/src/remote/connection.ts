@@ -14,12 +14,14 @@ export class Connection {
   hasSaidBye = false;
   #silentMs = 0;
   #bytesRead = 0;
+  #clockOffsetMs: number | undefined;
 
   private constructor(
     readonly channel: Channel,
     readonly hello: Hello,
   ) {
     this.health = hello.health;
+    this.#setClock(hello.at);
   }
 
   /** Waits for the server's `hello`. Rejects with `storage_unavailable` if the socket closes first or the server is incompatible. */
@@ -48,6 +50,11 @@ export class Connection {
     return this.#silentMs;
   }
 
+  /** The storage's time, if the server reports it. It is never ahead, because the last report was already old when it arrived. */
+  get serverTimeMs(): number | undefined {
+    return this.#clockOffsetMs === undefined ? undefined : Math.floor(performance.now() + this.#clockOffsetMs) - 1;
+  }
+
   /** Why the connection has closed. */
   get closeReason(): OrchdError {
     return closedError(this.channel);
@@ -64,12 +71,18 @@ export class Connection {
     this.channel.socket.destroy(reason === undefined ? undefined : new Error(reason));
   }
 
+  #setClock(at: number | undefined): void {
+    if (at !== undefined) this.#clockOffsetMs = at - performance.now();
+  }
+
   #receive(messages: readonly Message[]): void {
     this.#silentMs = 0;
     for (const message of messages) {
       const notice = message[0] === 0 ? (message[1] as Notice | null) : null;
-      if (notice?.type === 'health') this.health = notice.health;
-      else if (notice?.type !== 'bye') this.onMessage(message);
+      if (notice?.type === 'health') {
+        this.health = notice.health;
+        this.#setClock(notice.at);
+      } else if (notice?.type !== 'bye') this.onMessage(message);
       else {
         this.hasSaidBye = true;
         this.destroy(notice.problem ?? 'the server is shutting down');

@@ -1,8 +1,12 @@
 import { OrchdError } from '../contract/index.js';
-import type { Channel, Message } from './channel.js';
+import type { Message } from './channel.js';
+import type { Connection } from './connection.js';
 import type { OutgoingCall } from './outgoing-call.js';
-import { CALLS, fromWireError, type WireError } from './protocol.js';
+import { CALLS, fromWireError, restoreOmitted, type CallName, type WireError } from './protocol.js';
 import { unknownOutcome } from './repeated-enqueue.js';
+
+/** Executes a call without a connection. */
+export type Executor = (name: CallName, args: readonly unknown[]) => Promise<unknown>;
 
 interface Pending {
   readonly call: OutgoingCall;
@@ -13,6 +17,8 @@ interface Pending {
   /** The call was sent on an earlier connection, which broke without `bye`. */
   isInDoubt: boolean;
   isAborted: boolean;
+  /** The server's time when an enqueue was first sent to a server that may have executed it. */
+  sentAt: number | undefined;
   /** The total duration of the outages that the call has been part of. */
   waitedMs: number;
 }
@@ -23,7 +29,7 @@ const MAX_PENDING = 100_000;
 /** The calls of a client that have no response yet. They outlive connections, and are sent again in their original order. */
 export class PendingCalls {
   readonly #calls = new Map<number, Pending>();
-  #channel: Channel | null = null;
+  #connection: Connection | null = null;
   #lastNumber = 0;
   #claims = 0;
   /** It is null while there is a connection. */
@@ -59,7 +65,7 @@ export class PendingCalls {
       }
       const waitedMs = this.#outage?.ageMs ?? 0;
       if (this.#outage !== null && waitedMs >= this.limitMs(call)) throw unavailable(this.#outage.reason);
-      const pending = { call, resolve, reject, isSent: false, isInDoubt: false, isAborted: false, waitedMs };
+      const pending = { call, resolve, reject, isSent: false, isInDoubt: false, isAborted: false, sentAt: undefined, waitedMs };
       this.#calls.set(++this.#lastNumber, pending);
       if (call.name === 'claim') this.#claims++;
       this.#send(this.#lastNumber, pending);
@@ -72,7 +78,7 @@ export class PendingCalls {
     const pending = this.#calls.get(number);
     if (pending === undefined) return;
     pending.isAborted = true;
-    if (pending.isSent) this.#channel!.send(`[0,"abort",${number}]`);
+    if (pending.isSent) this.#connection!.channel.send(`[0,"abort",${number}]`);
     else if (!pending.isInDoubt) this.#remove(number).resolve([]);
   }
 
@@ -83,15 +89,15 @@ export class PendingCalls {
     else reject(fromWireError(error as WireError));
   }
 
-  attach(channel: Channel): void {
-    this.#channel = channel;
+  attach(connection: Connection): void {
+    this.#connection = connection;
     this.#outage = null;
     for (const [number, pending] of this.#calls) this.#send(number, pending);
   }
 
   /** Call this when the connection has closed. It rejects the calls that may have been executed and cannot be repeated. */
   detach(hasSaidBye: boolean, reason: Error): void {
-    this.#channel = null;
+    this.#connection = null;
     for (const [number, pending] of this.#calls) {
       pending.isInDoubt ||= pending.isSent && !hasSaidBye;
       pending.isSent = false;
@@ -109,15 +115,25 @@ export class PendingCalls {
     }
   }
 
+  /** Starts the waiting calls in their order without a connection. Claims and subscriptions keep waiting, because they need a session. */
+  handOver(execute: Executor): void {
+    for (const [number, pending] of this.#calls) {
+      const { name } = pending.call;
+      if (name === 'claim' || name === 'onBroadcast') continue;
+      const args = restoreOmitted(JSON.parse(argumentsOf(pending)) as unknown[]);
+      this.#remove(number).resolve(execute(name, args));
+    }
+  }
+
   failAll(reason: Error): void {
     for (const number of this.#calls.keys()) this.#fail(number, reason);
   }
 
   #send(number: number, pending: Pending): void {
-    if (this.#channel === null) return;
-    const { name, args, newIds } = pending.call;
-    const repeated = pending.isInDoubt && newIds !== undefined ? `,${JSON.stringify(newIds)}` : '';
-    this.#channel.send(`[${number},"${name}",[${args}${repeated}]]`);
+    if (this.#connection === null) return;
+    const { name } = pending.call;
+    if (name === 'enqueue' && !pending.isInDoubt) pending.sentAt = this.#connection.serverTimeMs;
+    this.#connection.channel.send(`[${number},"${name}",${argumentsOf(pending)}]`);
     pending.isSent = true;
     if (pending.isAborted) this.abort(number);
   }
@@ -135,6 +151,10 @@ export class PendingCalls {
     this.onChange();
     return pending;
   }
+}
+
+function argumentsOf({ call: { args, newIds }, isInDoubt, sentAt }: Pending): string {
+  return isInDoubt && newIds !== undefined ? `[${args},${JSON.stringify(newIds)},${sentAt ?? null}]` : `[${args}]`;
 }
 
 function unavailable(reason: Error): OrchdError {

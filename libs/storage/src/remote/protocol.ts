@@ -69,11 +69,20 @@ export function invoke(storage: StorageAdapter, name: CallName, args: readonly u
   return methods[name](...args);
 }
 
-/** The first message of a server. */
+/** JSON turns an omitted argument into null. */
+export function restoreOmitted(args: readonly unknown[]): unknown[] {
+  return args.map((value) => value ?? undefined);
+}
+
+/** The first message of a server. Version 0.3 sends neither `session` nor `at`. */
 export interface Hello {
   readonly type: 'hello';
   readonly protocol: string;
   readonly pid: number;
+  /** Identifies this connection, so that the client can have it closed after it has reconnected. */
+  readonly session?: string;
+  /** The storage's time, if the storage keeps a history of deletions. */
+  readonly at?: number | undefined;
   readonly capabilities: StorageCapabilities;
   readonly health: StorageHealth;
 }
@@ -81,7 +90,7 @@ export interface Hello {
 /** What a server sends with the number 0, because it answers no call. */
 export type Notice =
   | Hello
-  | { readonly type: 'health'; readonly health: StorageHealth }
+  | { readonly type: 'health'; readonly health: StorageHealth; readonly at?: number | undefined }
   | { readonly type: 'cancel_requested'; readonly lease: Lease }
   | { readonly type: 'broadcast'; readonly channel: string; readonly text: string }
   /** The calls that have no response yet were not executed. If there is a `problem`, the client broke the protocol. */

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { setImmediate, setTimeout } from 'node:timers/promises';
+import { MemoryStorageAdapter } from '../adapters/memory/index.js';
 import { RemoteStorageAdapter } from '../adapters/remote/index.js';
 import { WalFixture } from '../adapters/wal/wal.fixture.js';
-import type { NewJob } from '../contract/index.js';
+import type { EnqueueOutcome, NewJob } from '../contract/index.js';
 import { SeededRandom } from '../testing/seeded-random.js';
 import { Channel } from './channel.js';
 import { MAX_LINE_BYTES, STREAM_PROTOCOL, type CallName } from './protocol.js';
@@ -103,15 +104,116 @@ describe('when the response to a call is lost', () => {
     await expect(client.pause('q')).rejects.toMatchObject({ code: 'outcome_unknown' });
   });
 
-  it('postpones pruning, which could delete a job whose enqueue is being repeated', async () => {
-    await client.enqueue([JOB, JOB]);
-    for (const job of await client.claim({ ...CLAIM, limit: 2 })) await client.ack(job);
-    killAfter('counts');
-    await client.counts();
-    const policy = { keepFinished: 1, keepFinishedMs: 0, keepDeadMs: 0 };
-    expect(await wal.adapter.prune(policy)).toBe(0);
-    wal.clock.advance(20_000);
-    expect(await wal.adapter.prune(policy)).toBe(1);
+  describe('and the job of an enqueue is gone', () => {
+    const finish = async (remove: boolean): Promise<void> => wal.adapter.ack((await wal.adapter.claim(CLAIM))[0]!, null, { remove });
+    const REMOVALS: Record<string, (id: string) => Promise<unknown>> = {
+      'removed itself': () => finish(true),
+      'was deleted': (id) => wal.adapter.deleteJob(id),
+      'was pruned': async () => {
+        await finish(false);
+        wal.clock.advance(2);
+        await wal.adapter.prune({ keepFinished: 1, keepFinishedMs: 1, keepDeadMs: 0 });
+      },
+    };
+
+    /** Executes the next enqueue and `meanwhile`, and then breaks the connection. */
+    function loseResponse(meanwhile: (id: string) => Promise<unknown>, isRestart: boolean): void {
+      served.intercept = async (_name, _args, run) => {
+        served.intercept = (_name, _args, runNext) => runNext();
+        const [{ id }] = (await run()) as [EnqueueOutcome];
+        await meanwhile(id);
+        await wal.adapter.pause('other'); // This waits for the disk, which pruning does not.
+        if (!isRestart) return served.cut();
+        served.kill();
+        await (restarted = wal.crash().then((storage) => served.serve(storage)));
+      };
+    }
+
+    describe.each([false, true])('with a restart: %s', (isRestart) => {
+      it.each(Object.keys(REMOVALS))('succeeds without recreating a job that %s', async (how) => {
+        loseResponse(REMOVALS[how]!, isRestart);
+        expect(await client.enqueue([JOB])).toMatchObject([{ created: true, queue: 'q' }]);
+        expect((await client.list()).jobs).toEqual([]);
+      });
+
+      it('reports an unknown outcome for a given id', async () => {
+        loseResponse(() => finish(true), isRestart);
+        await expect(client.enqueue([{ ...JOB, id: 'given' }])).rejects.toMatchObject({ code: 'outcome_unknown' });
+        expect((await client.list()).jobs).toEqual([]);
+      });
+    });
+
+    /** Passes several segments of jobs through the log, and waits until the compactor has removed them. */
+    async function compact(): Promise<void> {
+      for (let i = 0; i < 20; i++) {
+        await wal.adapter.enqueue([{ ...JOB, payload: 'x'.repeat(20_000) }]);
+        await finish(true);
+      }
+      await until(() => wal.adapter.health().figures.segments! <= 2);
+    }
+
+    it('reports an unknown outcome if compaction has erased the deletion', async () => {
+      loseResponse(async () => {
+        wal.clock.advance(600_000);
+        await finish(true);
+        await compact();
+      }, true);
+      await expect(client.enqueue([JOB])).rejects.toMatchObject({ code: 'outcome_unknown' });
+      expect((await client.list()).jobs).toEqual([]);
+    });
+
+    it('stores a job that never arrived, although the log was compacted earlier', async () => {
+      await compact();
+      await wal.adapter.enqueue([JOB]);
+      await finish(true);
+      wal.clock.advance(1000);
+      await client.close();
+      await client.open();
+      served.intercept = async () => {
+        served.intercept = (_name, _args, run) => run();
+        served.kill();
+        await (restarted = wal.crash().then((storage) => served.serve(storage)));
+      };
+      expect(await client.enqueue([JOB])).toMatchObject([{ created: true }]);
+      expect(await client.counts()).toMatchObject({ ready: 1 });
+    });
+
+    it('reports an unknown outcome on a storage that keeps no history of deletions', async () => {
+      const memory = new MemoryStorageAdapter();
+      await memory.open();
+      await served.stop();
+      await served.serve(memory);
+      loseResponse((id) => memory.deleteJob(id), false);
+      await expect(client.enqueue([JOB])).rejects.toMatchObject({ code: 'outcome_unknown' });
+      expect((await client.list()).jobs).toEqual([]);
+      await memory.close();
+    });
+  });
+
+  it('ignores a call that arrives on the lost connection after newer calls', async () => {
+    const edit = (payload: string): NewJob[] => [{ ...JOB, payload, delayMs: 1000, unique: { key: 'k', replace: { maxDelayMs: 9000 } } }];
+    const links: { near: Socket; far: Socket }[] = [];
+    const proxy = createServer((near) => {
+      const far = connect(served.port, '127.0.0.1').on('error', () => undefined);
+      links.push({ near, far });
+      near.pipe(far).pipe(near);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    const editor = new RemoteStorageAdapter({ url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` });
+    await editor.open();
+    const { near, far } = links[0]!;
+    near.unpipe(far);
+    far.unpipe(near).resume();
+    const older = editor.enqueue(edit('older'));
+    const [delayed] = (await once(near.resume(), 'data')) as [Buffer];
+    near.destroy();
+    await expect(older).rejects.toMatchObject({ code: 'outcome_unknown' });
+    await editor.enqueue(edit('newer'));
+    far.end(delayed);
+    await until(() => far.closed);
+    expect(await client.getByKey('t', 'k')).toMatchObject({ payload: 'newer' });
+    await editor.close();
+    proxy.close();
   });
 });
 

@@ -1,36 +1,77 @@
 import { OrchdError } from '../contract/index.js';
-import type { EnqueueOptions, EnqueueOutcome, JobRecord, NewJob, StorageAdapter } from '../contract/index.js';
+import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
+import { invoke, type CallName } from './protocol.js';
 
-/**
- * Enqueues a batch that may already be stored, because the response to an earlier attempt was lost.
- *
- * @param newIds The ids that the client generated for this batch. If a job has one of them, the whole batch was stored (R12).
- */
-export async function enqueueAgain(
-  storage: StorageAdapter,
-  jobs: readonly NewJob[],
-  options: EnqueueOptions | undefined,
-  newIds: readonly string[],
-): Promise<EnqueueOutcome[]> {
-  const isNew = new Set(newIds);
-  try {
-    const outcomes = await storage.enqueue(jobs, options);
-    return outcomes.map((outcome, i) => (outcome.id === jobs[i]!.id && isNew.has(outcome.id) ? { ...outcome, created: true } : outcome));
-  } catch (error) {
-    // A full disk or a lost lease rejects this attempt, but says nothing about the earlier one.
-    if (!(error instanceof OrchdError) || error.code === 'invalid_argument') throw error;
-    const stored = await findStored(storage, jobs).catch(() => null);
-    const wasStored = stored?.some((job) => job !== null && isNew.has(job.id));
-    if (stored !== null && !wasStored && (isNew.size > 0 || stored.includes(null))) throw error;
-    if (!wasStored || stored!.includes(null)) throw unknownOutcome(newIds, error);
-    return (stored as JobRecord[]).map(({ id, state, queue, type }) => ({ id, state, queue, type, created: true }));
-  }
+/** Distinguishes a job that was never stored from one that was stored and then deleted. */
+export interface DeletionHistory {
+  /** Returns the time on the clock that sets the `createdAt` of jobs. */
+  nowMs(): number;
+  has(id: string): boolean;
+  /** Returns true if `has` knows every deleted job that was created at or after this time. */
+  coversJobsSince(atMs: number): boolean;
 }
 
-/** Reads twice, because a job that is still being written is not visible, and the first read waits for that write. */
-async function findStored(storage: StorageAdapter, jobs: readonly NewJob[]): Promise<(JobRecord | null)[]> {
+export type ServableStorage = StorageAdapter & { readonly deletions?: DeletionHistory | undefined };
+
+type RepeatedEnqueue = readonly [jobs: readonly NewJob[], options: EnqueueOptions | undefined, newIds: readonly string[], sentAt?: number];
+
+/** Executes a call whose arguments have the form in which the stream carries them. It starts before this function returns. */
+export function execute(storage: ServableStorage, name: CallName, args: readonly unknown[]): Promise<unknown> {
+  const isRepeat = name === 'enqueue' && args[2] !== undefined;
+  return isRepeat ? enqueueAgain(storage, ...(args as RepeatedEnqueue)) : invoke(storage, name, args);
+}
+
+/**
+ * Answers an enqueue that may already have been executed, because its response was lost. The batch is written only if none of its jobs can
+ * have been stored and deleted since, because such a job would run twice.
+ *
+ * @param newIds The ids that the client generated for this batch. If a job has one of them, the whole batch was stored (R12).
+ * @param sentAt The server's time before the first attempt. Clients of version 0.3 do not send it.
+ */
+async function enqueueAgain(
+  storage: ServableStorage,
+  ...[jobs, options, newIds, sentAt = -Infinity]: RepeatedEnqueue
+): Promise<EnqueueOutcome[]> {
+  const { deletions } = storage;
+  const isNew = new Set(newIds);
+  let rejection: OrchdError | undefined;
+  if (deletions?.coversJobsSince(sentAt) && !jobs.some(({ id }) => deletions.has(id!))) {
+    try {
+      const outcomes = await storage.enqueue(jobs, options);
+      return outcomes.map((outcome, i) => (outcome.id === jobs[i]!.id && isNew.has(outcome.id) ? { ...outcome, created: true } : outcome));
+    } catch (error) {
+      // A full disk or a lost lease rejects this attempt, but says nothing about the earlier one.
+      if (!(error instanceof OrchdError) || error.code === 'invalid_argument') throw error;
+      rejection = error;
+    }
+  }
+  const stored = await findStored(storage, jobs).catch((error: unknown) => {
+    throw unknownOutcome(newIds, rejection ?? error);
+  });
+  const wasStored = stored.some((outcome) => outcome !== null && isNew.has(outcome.id));
+  if (wasStored && stored.every((outcome) => outcome !== null)) return stored;
+  if (rejection !== undefined && !wasStored && (isNew.size > 0 || stored.includes(null))) throw rejection;
+  throw unknownOutcome(newIds, rejection ?? 'the response was lost, and the jobs may have been deleted since');
+}
+
+/** Returns the outcome of each job that is stored or is known to have been deleted, and null for the others. */
+async function findStored(storage: ServableStorage, jobs: readonly NewJob[]): Promise<(EnqueueOutcome | null)[]> {
+  // A job that is still being written is not visible, and this read waits for that write.
   await storage.get(jobs[0]!.id!);
-  return Promise.all(jobs.map(({ id }) => storage.get(id!)));
+  return Promise.all(
+    jobs.map(async (job) => {
+      const { id = '', queue, type } = job;
+      const stored = await storage.get(id);
+      if (stored === null ? !storage.deletions?.has(id) : stored.type !== type) return null;
+      return {
+        id,
+        queue,
+        type,
+        state: stored?.state ?? (job.delayMs || job.runAt || job.forChildren ? 'delayed' : 'ready'),
+        created: true,
+      };
+    }),
+  );
 }
 
 /** Creates the error for an enqueue that may or may not have been stored. It lists the ids with which the caller can find out. */

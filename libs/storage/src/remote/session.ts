@@ -1,20 +1,20 @@
 import type { Socket } from 'node:net';
 import { clearTimeout, setTimeout } from 'node:timers';
 import { InvalidArgumentError, OrchdError } from '../contract/index.js';
-import type { ClaimRequest, EnqueueOptions, NewJob, StorageAdapter } from '../contract/index.js';
+import type { ClaimRequest } from '../contract/index.js';
 import { Channel, type Message } from './channel.js';
-import { CALLS, invoke, MAX_LINE_BYTES, toWireError, type CallName, type Notice } from './protocol.js';
+import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
 import type { RepeatableClaims } from './repeatable-claims.js';
-import { enqueueAgain } from './repeated-enqueue.js';
+import { execute, type ServableStorage } from './repeated-enqueue.js';
 
 /** Wraps every call of a session, for example to check permissions. It may change `args` before it calls `run`. */
 export type CallInterceptor = (name: CallName, args: unknown[], run: () => Promise<unknown>) => Promise<unknown>;
 
 export interface SessionHost {
-  readonly storage: StorageAdapter;
+  readonly storage: ServableStorage;
   readonly claims: RepeatableClaims;
-  /** Called when a client has reconnected and is about to repeat its calls. */
-  onResume(): void;
+  /** Called with the id of a session that a client has lost, before that client repeats its calls. */
+  onResume(lostSession: unknown): void;
 }
 
 /** While this many calls are running, the session reads no more. Claims do not count, because they can wait for long. */
@@ -75,6 +75,12 @@ export class Session {
     return (this.#closing ??= this.#close(problem));
   }
 
+  /** Disconnects immediately. No further call starts, even if it has already been received. */
+  destroy(): void {
+    this.#stopServing();
+    this.socket.destroy();
+  }
+
   async #close(problem: string | undefined): Promise<void> {
     this.#stopServing();
     const isIdle = await new Promise<boolean>((resolve) => {
@@ -115,7 +121,7 @@ export class Session {
   #control(name: unknown, argument: unknown): void {
     if (name === 'abort') this.#claims.get(argument as number)?.abort();
     else if (name === 'unsubscribe') this.#unsubscribe(argument);
-    else if (name === 'resume') this.host.onResume();
+    else if (name === 'resume') this.host.onResume(argument);
   }
 
   async #answer(number: number, name: unknown, args: unknown): Promise<void> {
@@ -145,17 +151,14 @@ export class Session {
       );
     }
     if (!Array.isArray(sent) || sent.length > 8) throw new InvalidArgumentError('arguments', 'must be an array of at most 8 values');
-    // JSON turns an omitted argument into null.
-    const args = sent.map((value: unknown) => value ?? undefined);
+    const args = restoreOmitted(sent);
     return this.intercept(name as CallName, args, () => this.#run(name as CallName, args, stop));
   }
 
   #run(name: CallName, args: readonly unknown[], stop: AbortController | null): Promise<unknown> {
-    const { storage } = this.host;
     if (name === 'claim') return this.#claim(args[0] as ClaimRequest, stop);
     if (name === 'onBroadcast') return this.#subscribe(args[0] as string);
-    if (name !== 'enqueue' || args[2] === undefined) return invoke(storage, name, args);
-    return enqueueAgain(storage, args[0] as NewJob[], args[1] as EnqueueOptions | undefined, args[2] as string[]);
+    return execute(this.host.storage, name, args);
   }
 
   #claim(request: ClaimRequest, stop: AbortController | null): Promise<unknown> {

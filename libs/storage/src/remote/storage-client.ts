@@ -13,7 +13,7 @@ import type {
 import type { Message } from './channel.js';
 import type { Connection } from './connection.js';
 import { outgoingCall, type OutgoingCall } from './outgoing-call.js';
-import { PendingCalls } from './pending-calls.js';
+import { PendingCalls, type Executor } from './pending-calls.js';
 import { CALLS, type CallName, type Notice } from './protocol.js';
 
 export interface StorageClientOptions {
@@ -38,6 +38,7 @@ const TICK_MS = 250;
 /** A server sends something every two seconds, so after this long it is blocked or unreachable. */
 const SILENT_MS = 10_000;
 const CLOSE_MS = 5000;
+const MAX_LOST_SESSIONS = 16;
 /** Only these calls resolve with null. In the response to any other call, null stands for undefined. */
 const NULLABLE: ReadonlySet<CallName> = new Set(['get', 'getByKey']);
 
@@ -54,6 +55,8 @@ export class StorageClient {
   readonly #ticker = setInterval(() => this.#tick(), TICK_MS).unref();
   #connection: Connection | null = null;
   #lostBecause = new Error('not connected');
+  /** A server may not have noticed that these connections broke, and calls may still be on their way through them. */
+  #lostSessions: (string | undefined)[] = [];
   #reconnecting: Promise<void> | null = null;
   #onIdle: (() => void) | null = null;
 
@@ -78,6 +81,11 @@ export class StorageClient {
     const value = await this.#send(name, args);
     if (CALLS[name].ends) this.options.emit({ type: 'ended', id: typeof args[0] === 'string' ? args[0] : (args[0] as Lease).id });
     return value === null && !NULLABLE.has(name) ? undefined : value;
+  }
+
+  /** Call this while there is no connection, when this process has become the server. */
+  handOver(execute: Executor): void {
+    this.#calls.handOver(execute);
   }
 
   /** Waits for the responses to the calls that were sent. Calls that are waiting for a server are rejected. */
@@ -148,7 +156,7 @@ export class StorageClient {
   #attach(connection: Connection): void {
     this.#connection = connection;
     connection.onMessage = (message) => this.#receive(message);
-    this.#calls.attach(connection.channel);
+    this.#calls.attach(connection);
     void connection.channel.closed.then(() => {
       this.#connection = null;
       this.#lostBecause = connection.closeReason;
@@ -156,18 +164,19 @@ export class StorageClient {
       this.#onIdle?.();
       if (this.#closed.signal.aborted) return;
       this.options.onConnection?.(this.#lostBecause);
-      this.#reconnecting = this.#reconnect(!connection.hasSaidBye);
+      if (!connection.hasSaidBye) this.#lostSessions = [connection.hello.session, ...this.#lostSessions].slice(0, MAX_LOST_SESSIONS);
+      this.#reconnecting = this.#reconnect();
     });
   }
 
-  async #reconnect(mayRepeatCalls: boolean): Promise<void> {
+  async #reconnect(): Promise<void> {
     const { signal } = this.#closed;
     for (let pauseMs = FIRST_PAUSE_MS; !signal.aborted; pauseMs = Math.min(2 * pauseMs, this.options.maxPauseMs)) {
       try {
         await sleep(pauseMs, undefined, { signal, ref: false });
         const connection = await this.options.connect(signal);
         if (signal.aborted) return connection.destroy();
-        if (mayRepeatCalls) connection.channel.send('[0,"resume"]');
+        for (const session of this.#lostSessions) connection.channel.send(JSON.stringify([0, 'resume', session]));
         this.#attach(connection);
         for (const channel of this.#listeners.channels()) this.#send('onBroadcast', [channel]).catch(() => undefined);
         return this.options.onConnection?.(null);

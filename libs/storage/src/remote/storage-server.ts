@@ -1,22 +1,22 @@
+import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { clearInterval, setInterval } from 'node:timers';
-import type { StorageAdapter } from '../contract/index.js';
-import { HEALTH_EVERY_MS, STREAM_PROTOCOL, type Notice } from './protocol.js';
+import { HEALTH_EVERY_MS, STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 import { RepeatableClaims } from './repeatable-claims.js';
+import type { ServableStorage } from './repeated-enqueue.js';
 import { Session, type CallInterceptor, type SessionHost } from './session.js';
-
-/** A repeated enqueue is recognized by its jobs, so none may be pruned while clients are still reconnecting. */
-const RETRY_WINDOW_MS = 20_000;
 
 /** Serves an open storage to other processes. The caller accepts and authenticates the connections. */
 export class StorageServer {
   readonly #host: SessionHost;
-  readonly #sessions = new Set<Session>();
+  readonly #sessions = new Map<unknown, Session>();
   #stopNotices: (() => void) | null = null;
   #isClosed = false;
 
-  constructor(private readonly storage: StorageAdapter & { postponePruning?(ms: number): void }) {
-    this.#host = { storage, claims: new RepeatableClaims(storage), onResume: () => storage.postponePruning?.(RETRY_WINDOW_MS) };
+  constructor(private readonly storage: ServableStorage) {
+    // A call that arrives late on a lost connection would run after the client's newer calls, and after its own repeat.
+    const onResume = (lostSession: unknown): void => this.#sessions.get(lostSession)?.destroy();
+    this.#host = { storage, claims: new RepeatableClaims(storage), onResume };
   }
 
   /** Responds to an HTTP request with `Upgrade: orchd/1`, and then serves its connection. The arguments are those of the `upgrade` event. */
@@ -34,10 +34,11 @@ export class StorageServer {
       return;
     }
     this.#stopNotices ??= this.#startNotices();
-    this.#sessions.add(session);
-    void session.closed.then(() => this.#sessions.delete(session));
+    const id = randomUUID();
+    this.#sessions.set(id, session);
+    void session.closed.then(() => this.#sessions.delete(id));
     const { capabilities } = this.storage;
-    session.notify({ type: 'hello', protocol: STREAM_PROTOCOL, pid: process.pid, capabilities, health: this.storage.health() });
+    session.notify({ type: 'hello', protocol: STREAM_PROTOCOL, pid: process.pid, session: id, capabilities, ...this.#status() });
   }
 
   /**
@@ -48,13 +49,13 @@ export class StorageServer {
   async close(whenAnswered?: () => Promise<void>): Promise<void> {
     this.#isClosed = true;
     this.#stopNotices?.();
-    const sessions = [...this.#sessions];
+    const sessions = [...this.#sessions.values()];
     await Promise.all(sessions.map((session) => session.close()));
     await Promise.all([whenAnswered?.(), ...sessions.map(({ closed }) => closed)]);
   }
 
   #startNotices(): () => void {
-    const timer = setInterval(() => this.#notifyAll({ type: 'health', health: this.storage.health() }), HEALTH_EVERY_MS).unref();
+    const timer = setInterval(() => this.#notifyAll({ type: 'health', ...this.#status() }), HEALTH_EVERY_MS).unref();
     const unsubscribe = this.storage.subscribe((event) => {
       if (event.type === 'cancel_requested') this.#notifyAll(event);
     });
@@ -64,7 +65,11 @@ export class StorageServer {
     };
   }
 
+  #status(): Pick<Hello, 'health' | 'at'> {
+    return { health: this.storage.health(), at: this.storage.deletions?.nowMs() };
+  }
+
   #notifyAll(notice: Notice): void {
-    for (const session of this.#sessions) session.notify(notice);
+    for (const session of this.#sessions.values()) session.notify(notice);
   }
 }

@@ -14,6 +14,7 @@ import { nodeFileSystem } from './log/node-file-system.js';
 import { WriteAheadLog, type LogState } from './log/write-ahead-log.js';
 import { encodeJob, recordBytes } from './job-codec.js';
 import { encodeEvent, RecordDecoder } from './record-codec.js';
+import { RecentDeletions } from './recent-deletions.js';
 import { RecordsFile } from './records-file.js';
 
 export type FsyncMode = 'always' | 'interval' | 'never';
@@ -75,6 +76,8 @@ const REASONS = {
 export class FolderJournal implements Journal {
   readonly capabilities: StorageCapabilities;
   readonly records: RecordsFile;
+  /** Each `open` replaces it. */
+  deletions: RecentDeletions | undefined;
   readonly #options: WalStorageOptions;
   #log: WriteAheadLog | null = null;
   #compactor: Compactor | null = null;
@@ -104,7 +107,9 @@ export class FolderJournal implements Journal {
   async open(table: JobTable, owner: JournalOwner): Promise<void> {
     this.#failure = null;
     this.#isFull = false;
-    const log = await this.#replayInto(table, owner);
+    const deletions = new RecentDeletions(this.#options.clock ?? systemClock);
+    const log = await this.#replayInto(table, deletions, owner);
+    if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
     await this.records.load(this.#options.warn ?? (() => undefined));
     table.jobs.raiseEpochFloor(log.epochFloor);
     const compactor = new Compactor(table, log);
@@ -112,7 +117,12 @@ export class FolderJournal implements Journal {
     for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.values())]) {
       for (const entry of entries) compactor.add(entry, entry.segment, entry.recordBytes);
     }
-    jobs.onForget = jobs.schedules.onDelete = jobs.families.onDelete = (entry: JobEntry | StandaloneEntry) => compactor.remove(entry);
+    jobs.schedules.onDelete = jobs.families.onDelete = (entry: StandaloneEntry) => compactor.remove(entry);
+    jobs.onForget = (entry) => {
+      compactor.remove(entry);
+      deletions.add(entry);
+    };
+    this.deletions = deletions;
     this.#table = table;
     this.#log = log;
     this.#compactor = compactor;
@@ -203,7 +213,7 @@ export class FolderJournal implements Journal {
     return this.#log!;
   }
 
-  async #replayInto(table: JobTable, owner: JournalOwner): Promise<WriteAheadLog> {
+  async #replayInto(table: JobTable, deletions: RecentDeletions, owner: JournalOwner): Promise<WriteAheadLog> {
     const { dir, fsync = 'always', segmentBytes = DEFAULT_SEGMENT_BYTES, maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#options;
     const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = systemClock, newSalt } = this.#options;
     const decoder = new RecordDecoder();
@@ -233,7 +243,11 @@ export class FolderJournal implements Journal {
         },
         {
           records: (lines, segment) => {
-            for (const line of lines) applyLine(table, decoder.decode(line), segment, line);
+            for (const line of lines) {
+              const event = decoder.decode(line);
+              deletions.replay(event, table);
+              applyLine(table, event, segment, line);
+            }
           },
           progress: (done, total) => {
             // It is safe to give up here, because nothing has been written yet.

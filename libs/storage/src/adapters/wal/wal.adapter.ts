@@ -1,4 +1,5 @@
 import { LocalStorageAdapter } from '../../local/index.js';
+import type { DeletionHistory } from '../../remote/repeated-enqueue.js';
 import { FolderJournal, type WalStorageOptions } from './journal.js';
 
 /**
@@ -11,7 +12,16 @@ import { FolderJournal, type WalStorageOptions } from './journal.js';
  * - `storage_unavailable` if the directory is not writable or the disk is failing
  */
 export class WalStorageAdapter extends LocalStorageAdapter {
+  readonly #journal: FolderJournal;
+
   constructor(options: WalStorageOptions) {
-    super(new FolderJournal(options), options);
+    const journal = new FolderJournal(options);
+    super(journal, options);
+    this.#journal = journal;
+  }
+
+  /** @internal Lets a server recognize a repeated enqueue whose jobs have been deleted. */
+  get deletions(): DeletionHistory | undefined {
+    return this.#journal.deletions;
   }
 }

@@ -6,6 +6,7 @@ import { hasCode, OrchdError, type Durability, type StorageCapabilities, type St
 import { Connection } from '../../../remote/connection.js';
 import { ForwardingAdapter } from '../../../remote/forwarding-adapter.js';
 import { invoke, type CallName } from '../../../remote/protocol.js';
+import { execute, type DeletionHistory } from '../../../remote/repeated-enqueue.js';
 import { DEFAULT_WAIT_MS, FIRST_PAUSE_MS, StorageClient } from '../../../remote/storage-client.js';
 import type { WalStorageOptions } from '../journal.js';
 import { nodeFileSystem } from '../log/node-file-system.js';
@@ -49,6 +50,11 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     this.#wal = new WalStorageAdapter({ ...options, lockWaitMs: 0, watchesProcesses: () => this.#sockets !== null });
     this.capabilities = { ...this.#wal.capabilities, shared: true, leasesExpire: false, broadcasts: true };
     this.#wal.subscribe((event) => (event.type === 'failed' ? this.#fail(event.error) : this.emit(event)));
+  }
+
+  /** Only the owner knows which jobs were deleted. */
+  get deletions(): DeletionHistory | undefined {
+    return this.#isDirect ? this.#wal.deletions : undefined;
   }
 
   health(): StorageHealth {
@@ -152,7 +158,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   }
 
   /**
-   * Connects to the owner, or else becomes the owner. The owner connects to itself, so that its pending calls are repeated like those of any
+   * Connects to the owner, or else becomes the owner. The owner connects to itself, so that its pending claims and subscriptions are repeated like those of any
    * client. Resolves with null if there are no sockets. Rejects with `storage_locked` if the process must try again.
    */
   async #join(signal: () => AbortSignal): Promise<Connection | null> {
@@ -187,6 +193,8 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     if (this.#leaving !== null) throw new OrchdError('not_open', 'the storage is closing');
     this.#owner = sockets && new DirectoryOwner(this.#wal, sockets);
     this.#isDirect = true;
+    // Later calls go straight to the WAL, and would overtake the waiting ones if those went through the socket.
+    this.#client?.handOver((name, args) => execute(this.#wal, name, args));
     await this.#owner?.start();
   }
 

@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { StorageAdapter } from '../../../contract/index.js';
 import { WalStorageAdapter } from '../index.js';
 import type { FileSystem } from '../log/file-system.js';
@@ -50,6 +50,21 @@ it('lets processes that start together share the jobs, and leaves no socket behi
   for (const adapter of all) expect(await adapter.counts()).toMatchObject({ ready: 3 });
   await Promise.all(all.map((adapter) => adapter.close()));
   expect(sockets()).toEqual([]);
+});
+
+it('keeps the order of the calls of a process that takes over', async () => {
+  const [owner, client] = [await open(), await open()];
+  await owner.close();
+  const calls: Promise<unknown>[] = [];
+  let isAnswered = false;
+  while (!isAnswered) {
+    calls.push(client.enqueue([{ ...JOB, payload: String(calls.length) }]).then(() => (isAnswered = true)));
+    await setImmediate();
+  }
+  await Promise.all(calls);
+  const order: number[] = [];
+  while (order.length < calls.length) order.push(...(await client.claim({ ...CLAIM, limit: 1000 })).map(({ payload }) => Number(payload)));
+  expect(order).toEqual(calls.map((_, i) => i));
 });
 
 it('keeps the leases, waiting claims, listeners and calls of the clients when the owner stops', async () => {
