@@ -112,7 +112,6 @@ it('applies scopes, redaction and the audit trail to the stream', async () => {
   ];
   await Promise.all(forbidden.map((call) => expect(call).rejects.toMatchObject({ code: 'forbidden' })));
 
-  await worker!.pause('q', { forMs: 1 });
   await admin!.updateJob('a', { payload });
   const { body } = await service.call<AuditDto>('GET', '/audit', { headers: ADMIN });
   expect(body.entries[0]).toMatchObject({ who: 'admin', action: 'updateJob', input: { calls: [['a', { payload: '[omitted]' }]] } });

@@ -77,6 +77,28 @@ it('logs a change that cannot be stored, and does not fail the call', async () =
   expect(lines).toEqual([expect.stringContaining('POST /queues/mail/pause'), expect.stringContaining('the disk is full')]);
 });
 
+it('adds the steps of a bulk action to one entry, but not those with another filter', async () => {
+  await addDeadJobs(6);
+  const step = async (query: string) =>
+    (await api.call<{ next_cursor: string }>('POST', `/jobs/retry?limit=1&${query}`, as('operate'))).body.next_cursor;
+  let cursor = await step('queue=mail');
+  await api.call('POST', '/queues/other/pause', as('operate'));
+  for (let i = 0; i < 3; i++) cursor = await step(`queue=mail&cursor=${cursor}`);
+  await step(`type=t&cursor=${cursor}`);
+  expect(await trail()).toMatchObject([
+    { input: { type: 't' }, count: 1 },
+    { action: 'pauseQueue' },
+    { input: { queue: 'mail' }, count: 4, last_at: expect.any(Number) },
+  ]);
+  expect(lines).toHaveLength(6);
+});
+
+it('skips records that are not entries', async () => {
+  await api.call('POST', '/queues/mail/pause', as('operate'));
+  for (const [i, text] of ['not JSON', 'null', '{}'].entries()) await storage.changeRecord({ kind: 'audit', name: `0${i}`, text });
+  expect(await trail('?limit=1')).toMatchObject([{ action: 'pauseQueue' }]);
+});
+
 it('keeps a bounded number of entries of a bounded size, on one log line each', async () => {
   const record = (count: number, input = {}) => api.app.get(AuditTrail).record({ who: 'a\nb', action: 'x', call: 'POST /x', input, count });
   for (let count = 1; count <= 1100; count++) await record(count);

@@ -23,7 +23,7 @@ afterEach(async () => {
 const post = (path: string) => api.call<BulkStepDto>('POST', path, as('operate'));
 const get = async <Body>(path: string) => (await api.call<Body>('GET', path, as('read'))).body;
 
-it('counts and acts in steps, and records each step with its filter and count', async () => {
+it('counts and acts in steps, and records them as one entry with its filter and count', async () => {
   const path = '/bulk/cancel?meta=tenant:acme';
   const plan = await get<BulkStepDto>(path);
   expect(plan).toEqual({ count: 600, skipped: 0, as_of: expect.any(Number), next_cursor: null });
@@ -32,7 +32,7 @@ it('counts and acts in steps, and records each step with its filter and count', 
   expect([first.ids!.length, last.count, last.next_cursor]).toEqual([500, 100, null]);
   expect(await get('/queues/default/counts?states=ready,cancelled')).toEqual({ ready: 100, cancelled: 600 });
   const entry = { who: 'operate', call: 'POST /bulk/cancel', input: { meta: 'tenant:acme' } };
-  expect((await get<AuditDto>('/audit')).entries).toMatchObject([100, 500].map((count) => ({ ...entry, count })));
+  expect((await get<AuditDto>('/audit')).entries).toMatchObject([{ ...entry, count: 600 }]);
 });
 
 it.each(['delete', 'delete?limit=5', 'delete?queue=', 'delete?tenant=acme', 'delete?meta=acme', 'delete?state=active', 'erase?type=mail'])(

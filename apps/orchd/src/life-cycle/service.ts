@@ -138,10 +138,13 @@ export class Service {
     }
   }
 
+  #stream(app: NestFastifyApplication): StorageStream | null {
+    return this.settings.role === 'worker' ? null : app.get(StorageStream);
+  }
+
   async #listen(app: NestFastifyApplication): Promise<void> {
     const { host, port } = this.settings;
-    const stream = this.settings.role === 'worker' ? null : app.get(StorageStream);
-    serveStorageStream(app.getHttpAdapter().getInstance(), this.#phase, stream);
+    serveStorageStream(app.getHttpAdapter().getInstance(), this.#phase, this.#stream(app));
     await app.init();
     if (this.#code !== null) return;
     const undo = this.settings.storage === 'wal' ? prepareDataDir(this.settings.dataDir) : () => undefined;
@@ -172,6 +175,7 @@ export class Service {
       if (this.#code !== null) return;
     }
     if (this.#code !== null) return;
+    this.#stream(app)?.start();
     this.#pool()?.start();
     app.get(RemoteWorkers).start();
     this.#phase.advanceTo('running');

@@ -16,8 +16,12 @@ export class AuditQueryDto {
 export interface AuditEntryDto {
   /** When the change was made, in epoch ms. */
   readonly at: number;
+  /** When the last step was made, in epoch ms, if the entry covers several steps of a bulk action. */
+  readonly last_at?: number;
   /** The name of the token or user. */
   readonly who: string;
+  /** The token of the remote client that reported the change through its own API. The service has verified this name, but not `who`. */
+  readonly via?: string;
   /** The `operationId` of the route, such as `deleteJob`. */
   readonly action: string;
   /** The method and the path, such as `POST /jobs/a/delete`. */

@@ -1,18 +1,31 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { RemoteWorkers } from '@orchd/queue';
 import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage';
-import type { CallInterceptor, CallName, ClaimRequest, JobPage, JobRecord, ScheduleRecord } from '@orchd/storage';
+import type {
+  CallInterceptor,
+  CallName,
+  ClaimRequest,
+  JobPage,
+  JobRecord,
+  PauseOptions,
+  RecordChange,
+  ScheduleRecord,
+} from '@orchd/storage';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { authenticate } from '../access.js';
 import { API_OPTIONS, tokensOf, type OrchdApiOptions } from '../api-options.js';
-import { AuditTrail } from '../audit-trail.js';
+import { AUDIT_KIND, AuditTrail } from '../audit-trail.js';
 import { scopeProblem, setCaller, type Caller } from '../caller.js';
 import type { HttpRequest } from '../http-message.js';
 import { HttpProblem } from '../http-problem.js';
 import { Redaction } from '../redaction.js';
+import { HeldJobs } from './held-jobs.js';
 import { StreamAudit } from './stream-audit.js';
 import { scopesOfCall } from './stream-scopes.js';
+
+/** A handler that asks for a longer pause runs again after this long, and can then ask again. */
+const MAX_WORKER_PAUSE_MS = 3_600_000;
 
 /**
  * @internal Serves the storage to clients that use `storage: 'remote'`, with the same scopes, redaction and audit trail as the routes. The
@@ -21,6 +34,9 @@ import { scopesOfCall } from './stream-scopes.js';
 @Injectable()
 export class StorageStream {
   readonly #server: StorageServer;
+  /** By the name of the token. */
+  readonly #held = new Map<string, HeldJobs>();
+  #startedAt = -Infinity;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -30,6 +46,11 @@ export class StorageStream {
     @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
   ) {
     this.#server = new StorageServer(storage);
+  }
+
+  /** Call this when the storage has opened, before any job is claimed. */
+  start(): void {
+    this.#startedAt = Date.now();
   }
 
   /** Takes the arguments of an HTTP server's `upgrade` event. Throws an `HttpProblem` if the request has no valid token. */
@@ -48,6 +69,9 @@ export class StorageStream {
 
   #interceptor(request: HttpRequest, caller: Caller): CallInterceptor {
     const audit = new StreamAudit(this.trail, caller.name);
+    const held = this.#held.get(caller.name) ?? new HeldJobs(this.storage, this.#startedAt);
+    this.#held.set(caller.name, held);
+    const connection = Symbol();
     const isMasked = this.redaction.appliesTo(request);
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);
@@ -55,9 +79,26 @@ export class StorageStream {
         throw new OrchdError('forbidden', `${name}: ${scopeProblem(caller, scopes[0])!.message}`);
       }
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
+      if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {
+        return this.trail.recordFor(caller.name, args[0] as RecordChange);
+      }
+      if (name === 'pause' && scopes.includes('work')) {
+        const [queue, { forMs }] = args as [string, Required<PauseOptions>];
+        if (!caller.scopes.includes('operate')) return this.#pauseAsWorker(held, queue, forMs);
+        // A rate limit is not an operator's change, even if the worker's token has that scope.
+        if (forMs <= MAX_WORKER_PAUSE_MS && held.isWorking(connection, queue)) return run();
+      }
       if (scopes[0] === 'operate') return audit.run(name, args, run);
-      return isMasked ? run().then((result) => this.#masked(request, name, result)) : run();
+      const result = held.track(connection, name, args, run);
+      return isMasked ? result.then((value) => this.#masked(request, name, value)) : result;
     };
+  }
+
+  async #pauseAsWorker(held: HeldJobs, queue: string, forMs: number): Promise<void> {
+    if (!(await held.holdsJobOf(queue))) {
+      throw new OrchdError('forbidden', "pause: the scope 'work' can pause a queue only while its token holds a job of that queue");
+    }
+    await this.storage.pause(queue, { forMs: forMs > MAX_WORKER_PAUSE_MS ? MAX_WORKER_PAUSE_MS : forMs });
   }
 
   /** The service cannot tell when a process on another machine has died, so its leases must expire by time. */

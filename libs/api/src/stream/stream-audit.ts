@@ -1,4 +1,4 @@
-import { hasCode, type CallName, type RecordChange, type ScheduleChange } from '@orchd/storage';
+import { hasCode, type CallName, type ScheduleChange } from '@orchd/storage';
 import { setImmediate } from 'node:timers/promises';
 import type { AuditTrail } from '../audit-trail.js';
 
@@ -7,9 +7,11 @@ interface Batch {
   readonly recorded: Promise<void>;
 }
 
-/** Records the operator calls of one connection. Equal actions that finish together share an entry, because a bulk action is many calls. */
+/** Records the operator calls of one connection. Equal actions that finish together are recorded together, because a bulk action is many calls. */
 export class StreamAudit {
   readonly #batches = new Map<string, Batch>();
+  /** A batch collects calls until the previous one has been recorded. */
+  #lastRecorded: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly trail: AuditTrail,
@@ -20,7 +22,7 @@ export class StreamAudit {
   async run(name: CallName, args: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
     try {
       const result = await run();
-      if (result !== false && result !== 0 && !isAuditEntry(name, args)) await this.#record(name, args);
+      if (result !== false && result !== 0) await this.#record(name, args);
       return result;
     } catch (error) {
       if (hasCode(error, 'outcome_unknown')) await this.#record(name, args, error.code);
@@ -33,7 +35,7 @@ export class StreamAudit {
     let batch = this.#batches.get(key);
     if (batch === undefined) {
       const calls: unknown[] = [];
-      const recorded = setImmediate().then(() => {
+      const recorded = Promise.all([this.#lastRecorded, setImmediate()]).then(() => {
         this.#batches.delete(key);
         const count = error === undefined ? calls.length : null;
         return this.trail.record({
@@ -45,18 +47,12 @@ export class StreamAudit {
           ...(error && { error }),
         });
       });
+      this.#lastRecorded = recorded;
       this.#batches.set(key, (batch = { calls, recorded }));
     }
     batch.calls.push(describe(name, args));
     return batch.recorded;
   }
-}
-
-/** A client that has an API of its own writes its own entries. */
-function isAuditEntry(name: CallName, [change]: readonly unknown[]): boolean {
-  if (name !== 'changeRecord') return false;
-  const { kind, text } = change as RecordChange;
-  return kind === 'audit' && text !== null;
 }
 
 /** The text of a schedule contains a payload, so it is left out. */

@@ -6,6 +6,10 @@ type Allowed = readonly [Scope, ...Scope[]];
 
 /** Workers write these kinds of shared records about themselves. The others, such as queue settings, require `operate`. */
 const WORKER_RECORDS: readonly unknown[] = ['process', 'figures'];
+/** Workers also read what operators have ordered. */
+const FLEET_RECORDS: readonly unknown[] = [...WORKER_RECORDS, 'process-orders', 'queue-settings'];
+/** Workers take these records to announce dead jobs. They contain payloads, which a reader may not be allowed to see. */
+const DEATH_RECORDS = 'death';
 
 const WORK: Allowed = ['work'];
 const READ: Allowed = ['read'];
@@ -38,13 +42,13 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   queueStates: READ,
   schedules: READ,
   wallTime: SCOPES,
-  listRecords: ([kind]) => (kind === 'audit' ? READ : READ_OR_WORK),
+  listRecords: ([kind]) => (kind === DEATH_RECORDS ? ['work', 'operate'] : FLEET_RECORDS.includes(kind) ? READ_OR_WORK : READ),
   changeRecord: ([change]) => (isWorkerRecord(change as RecordChange | undefined) ? ['work', 'operate'] : OPERATE),
   onBroadcast: READ_OR_WORK,
   broadcast: ([channel]) => CHANNEL_SCOPES.get(channel) ?? ['enqueue', 'work', 'operate'],
   reap: OPERATE,
   prune: OPERATE,
-  // A handler that throws `RateLimited` pauses its queue for a limited time.
+  // A handler that throws `RateLimited` pauses its queue for a limited time. `StorageStream` checks that it has a job there.
   pause: ([, options]) => ((options as PauseOptions | undefined)?.forMs === undefined ? OPERATE : ['operate', 'work']),
   resume: OPERATE,
   cancel: OPERATE,
@@ -68,5 +72,7 @@ function areChildren(jobs: readonly NewJob[], options: EnqueueOptions | undefine
 }
 
 function isWorkerRecord(change: RecordChange | undefined): boolean {
-  return WORKER_RECORDS.includes(change?.kind) && !change!.durable;
+  if (change?.kind === DEATH_RECORDS) return true;
+  // A record that never expires would stay until an operator finds it.
+  return WORKER_RECORDS.includes(change?.kind) && !change!.durable && (change!.text === null || change!.ttlMs !== undefined);
 }

@@ -1,0 +1,134 @@
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { createStorage, StorageAdapter } from '@orchd/storage';
+import type { Server } from 'node:http';
+import type { Socket } from 'node:net';
+import { startApi, TOKENS, type TestApi } from '../api.fixture.js';
+import { AuditTrail } from '../audit-trail.js';
+import { StorageStream } from './storage-stream.js';
+
+const JOB = { queue: 'q', type: 't', payload: '1' };
+const CLAIM = { queue: 'q', limit: 1, owner: 'me', leaseMs: 600_000 };
+const FORBIDDEN = { code: 'forbidden' };
+const HOUR_MS = 3_600_000;
+
+let api: TestApi;
+let storage: StorageAdapter;
+let clients: StorageAdapter[];
+
+beforeEach(async () => {
+  const both = { name: 'both', scopes: ['work', 'operate'], token: 'the-secret-for-both' } as const;
+  api = await startApi({ tokens: [...TOKENS, both] });
+  storage = api.app.get(StorageAdapter);
+  clients = [];
+  const stream = api.app.get(StorageStream);
+  (api.app.getHttpServer() as Server).on('upgrade', (request, socket: Socket, head) => stream.accept(request, socket, head));
+});
+afterEach(async () => {
+  await Promise.all(clients.map((client) => client.close()));
+  await api.app.get(StorageStream).close();
+  await api.app.close();
+});
+
+async function connectAs(name: string): Promise<StorageAdapter> {
+  const client = await createStorage({ storage: 'remote', remoteUrl: api.url, remoteToken: `the-secret-for-${name}` });
+  clients.push(client);
+  await client.open();
+  return client;
+}
+
+const trail = () => api.app.get(AuditTrail).recent(1000);
+
+describe('a token with only the scope work', () => {
+  it('pauses a queue only while it holds one of its jobs', async () => {
+    const [worker, other] = [await connectAs('work'), await connectAs('both')];
+    await storage.enqueue([JOB, JOB, JOB]);
+    await other.claim(CLAIM);
+    await expect(worker.pause('q', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+
+    const [expired] = await worker.claim(CLAIM);
+    await expect(worker.pause('another', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+    await storage.requeue(expired!, 'lease_expired');
+    await expect(worker.pause('q', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+
+    const [job] = await worker.claim(CLAIM);
+    await Promise.all([worker.pause('q', { forMs: HOUR_MS }), worker.release(job!)]);
+    await expect(worker.pause('q', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+    expect(await storage.queues()).toMatchObject([{ queue: 'q', paused: true }]);
+    expect(await trail()).toEqual([]);
+  });
+
+  it('pauses for at most an hour, also on a later connection', async () => {
+    await storage.enqueue([JOB]);
+    await (await connectAs('work')).claim(CLAIM);
+    await (await connectAs('work')).pause('q', { forMs: 1000 * HOUR_MS });
+    const [queue] = await storage.queues();
+    expect((queue!.pausedUntil! - Date.now()) / HOUR_MS).toBeCloseTo(1, 1);
+  });
+
+  it('pauses the queue of a job that it claimed before a restart, or through another process', async () => {
+    await storage.enqueue([JOB, { ...JOB, queue: 'later' }]);
+    const [before] = await storage.claim(CLAIM);
+    while (Date.now() <= before!.startedAt!) await storage.counts();
+    api.app.get(StorageStream).start();
+    const worker = await connectAs('work');
+    await worker.pause('q', { forMs: 1 });
+
+    const [elsewhere] = await storage.claim({ ...CLAIM, queue: 'later' });
+    await expect(worker.pause('later', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+    await worker.extend([{ lease: elsewhere! }], CLAIM.leaseMs);
+    await worker.pause('later', { forMs: 1 });
+  });
+
+  it('has access only to the records that a worker pool needs', async () => {
+    const [worker, reader] = [await connectAs('work'), await connectAs('read')];
+    await expect(worker.listRecords('of-an-application')).rejects.toMatchObject(FORBIDDEN);
+    await expect(worker.changeRecord({ kind: 'process', name: 'permanent', text: '{}' })).rejects.toMatchObject(FORBIDDEN);
+    await worker.changeRecord({ kind: 'death', name: 'a', text: '{}', durable: true });
+    expect(await worker.listRecords('death')).toHaveLength(1);
+    await expect(reader.listRecords('death')).rejects.toMatchObject(FORBIDDEN);
+  });
+});
+
+describe('the audit trail', () => {
+  it("has an operator's timed pauses, but not the rate limits of a worker with the same token", async () => {
+    const [worker, operator] = [await connectAs('both'), await connectAs('both')];
+    await storage.enqueue([JOB]);
+    await worker.claim(CLAIM);
+    await worker.pause('q', { forMs: 1 });
+    await operator.pause('q', { forMs: 2 });
+    await worker.pause('q', { forMs: 2 * HOUR_MS });
+    expect((await trail()).map(({ input }) => input.calls)).toEqual([[['q', { forMs: 2 * HOUR_MS }]], [['q', { forMs: 2 }]]]);
+  });
+
+  it('cannot be changed by a client, and marks the entries that a client reports', async () => {
+    const operator = await connectAs('operate');
+    await operator.pause('q');
+    const [record] = await storage.listRecords('audit');
+    const write = (name: string, text: string | null) => operator.changeRecord({ kind: 'audit', name, text });
+    const forged = JSON.stringify({ ...JSON.parse(record!.text), who: 'bob', via: 'eve', at: 1 });
+    await expect(write(record!.name, forged)).rejects.toMatchObject(FORBIDDEN);
+    await expect(write('0', 'not JSON')).rejects.toMatchObject({ code: 'invalid_argument', field: 'text' });
+    expect(await write(record!.name, null)).toBe(false);
+    expect(await write('0', forged)).toBe(true);
+    const [reported, original] = await trail();
+    expect(original).toEqual(JSON.parse(record!.text));
+    expect(reported).toMatchObject({ who: 'bob', via: 'operate' });
+    expect(reported!.at).toBeGreaterThanOrEqual(original!.at);
+  });
+
+  it('has one entry for the calls of a bulk action', async () => {
+    const operator = await connectAs('operate');
+    const ids = (await storage.enqueue(Array.from({ length: 60 }, () => JOB))).map(({ id }) => id);
+    for (const id of ids.slice(0, 30)) await operator.cancel(id);
+    await Promise.all(ids.slice(30).map((id) => operator.cancel(id)));
+    expect(await trail()).toMatchObject([{ action: 'cancel', count: 60, input: { calls: ids.slice(0, 20) } }]);
+  });
+
+  it('has one entry for the steps that the API of a client reports', async () => {
+    const ofClient = new AuditTrail(await connectAs('operate'));
+    for (const input of [{}, { cursor: 'a' }, { cursor: 'b' }]) {
+      await ofClient.record({ who: 'ada', action: 'retryJobs', call: 'POST /jobs/retry', input, count: 100 });
+    }
+    expect(await trail()).toMatchObject([{ who: 'ada', via: 'operate', count: 300 }]);
+  });
+});
