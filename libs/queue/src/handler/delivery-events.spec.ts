@@ -24,6 +24,18 @@ describe('the events started, requeued and cancelled', () => {
     expect(seen).toEqual(events);
   }
 
+  it('emits failed and dead for a job that has hung too often', async () => {
+    for (const event of ['failed', 'dead'] as const) f.registry.events.on(event, (job) => seen.push(`${event} ${job.error?.code}`));
+    await f.enqueue('job', { maxRequeues: 0 });
+    f.pool.start();
+    await f.entry(1);
+    await until(() => {
+      f.clock.advance(100);
+      return seen.length > 1;
+    }, 'the death');
+    await expectEvents('started', 'failed hung', 'dead hung');
+  });
+
   it("reports a hung job, and logs it with the job's fields", async () => {
     const id = await f.enqueue('job');
     f.pool.start();

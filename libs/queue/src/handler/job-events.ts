@@ -1,5 +1,5 @@
 import { isNativeError } from 'node:util/types';
-import { InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { RemovedJobs } from '../job/removed-jobs.js';
 import { defaultLog, inWords, jobLog, type Log } from '../maintenance/log.js';
@@ -140,7 +140,7 @@ export class JobEvents {
     // Listeners run concurrently, so that a slow one does not delay the others.
     const calls = matching.map(async ({ event, listener }) => {
       try {
-        await listener({ ...current(), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : []));
+        await inCleanContext(() => listener({ ...current(), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : [])));
       } catch (failure) {
         jobLog(this.#log, record).error(`a listener of '${event}' failed for job ${record.id} (${record.type}): ${inWords(failure)}`);
       }

@@ -1,4 +1,4 @@
-import { hasCode, inCleanContext, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { JobEvents } from '../handler/job-events.js';
 import type { JobWatch } from './job-watch.js';
 import { savedNames } from './saved-values.js';
@@ -9,7 +9,7 @@ const STOP_TIMEOUT_MS = 3000;
 /** Cancels one job. If the job is running, its worker emits the event once the handler has stopped. */
 export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string): Promise<JobRecord> {
   const job = await storage.cancel(id);
-  if (job.state === 'cancelled') inCleanContext(() => events.emit(['cancelled'], null, job));
+  if (job.state === 'cancelled') events.emit(['cancelled'], null, job);
   return job;
 }
 

@@ -60,7 +60,7 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => {
       checkTransaction(this.capabilities, transaction);
       return this.doEnqueue(checkEnqueue(this.capabilities, jobs, lease), transaction);
-    });
+    }, transaction);
   }
 
   /**
@@ -99,7 +99,7 @@ export abstract class StorageAdapter extends StorageCoordination {
       if (!checkRemove(this.capabilities, remove)) return this.doAck(lease, result, transaction);
       const acked = this.doAckAndRemove(lease, result, transaction);
       return transaction === undefined ? unlessRemoved(acked, () => this.doGet(lease.id)) : acked;
-    });
+    }, transaction);
   }
 
   /**
@@ -157,7 +157,7 @@ export abstract class StorageAdapter extends StorageCoordination {
       checkLease(lease);
       checkSave(name, text);
       return this.doSave(lease, name, text, transaction);
-    });
+    }, transaction);
   }
 
   /** Returns a page of a job's steps, of its children's outcomes or of its open children. The page is empty if the job does not exist. */
@@ -260,8 +260,9 @@ export abstract class StorageAdapter extends StorageCoordination {
   }
 
   /**
-   * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. Resolves with the job when
-   * that is durable. Rejects with `not_found` or `not_dead`, and with `conflict` if the job was emptied (R27).
+   * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. A parent that has not
+   * started goes back to waiting for its open children (R28). Resolves with the job when that is durable. Rejects with `not_found` or
+   * `not_dead`, and with `conflict` if the job was emptied (R27).
    */
   redrive(id: string): Promise<JobRecord> {
     return this.call(() => {

@@ -21,6 +21,14 @@ export class JobEditor {
     if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead`);
     if (entry.keys?.emptied) throw jobIsEmptied(id);
     const event: RedriveEvent = { kind: 'redrive', id, epoch, at: now.wall, turn: this.jobs.states.lastTurn + 1 };
+    const { runAt } = entry;
+    // A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
+    if (!entry.hasStarted && runAt > now.wall && this.jobs.families.find(entry)?.hasOpenChildren) {
+      return this.jobs.rewrite(entry, () => {
+        this.jobs.revive(entry, event);
+        this.#delay(entry, runAt, now, true);
+      });
+    }
     const stored = state === 'dead' ? this.jobs.decided(entry, event) : this.jobs.rewrite(entry, () => this.jobs.revive(entry, event));
     if (entry.keys?.group !== undefined) this.reconciler.wake(entry, now);
     return stored;
@@ -57,9 +65,9 @@ export class JobEditor {
     states.add(entry);
   }
 
-  #delay(entry: JobEntry, runAt: number, now: Now): void {
+  #delay(entry: JobEntry, runAt: number, now: Now, forChildren = entry.waitsFor === 'children'): void {
     this.jobs.states.remove(entry);
-    entry.setTimer(runAt, runAt - now.wall, true, entry.waitsFor === 'children');
+    entry.setTimer(runAt, runAt - now.wall, true, forChildren);
     entry.state = 'delayed';
     entry.runAt = runAt;
     this.jobs.states.add(entry);

@@ -1,7 +1,7 @@
 import assert from './assert.js';
 import { LIMITS, type ClaimRequest, type ErrorCode, type JobError, type JobRecord, type JobState } from '../contract/index.js';
 import type { EnqueueOutcome, JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, RequeueReason } from '../contract/index.js';
-import { inSameGroup } from './model-composition.js';
+import { inSameGroup, openChildren } from './model-composition.js';
 import { matchRequests } from './model-enqueue.js';
 import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
 import { assertOldest, prunable } from './model-prune.js';
@@ -160,8 +160,12 @@ export class Model extends ModelTransitions {
     return DONE;
   }
 
-  /** R28. */
-  redrive(id: string, acceptsCancelled = false): Answer<void> {
+  /**
+   * R28.
+   *
+   * @param futureRunAt The job's `runAt` if the storage reports one in the future. The model does not always know it.
+   */
+  redrive(id: string, acceptsCancelled = false, futureRunAt?: number): Answer<void> {
     const job = this.find(id);
     if (job === undefined) return { rejected: 'not_found' };
     if (job.state !== 'dead' && !(acceptsCancelled && job.state === 'cancelled')) return { rejected: 'not_dead' };
@@ -170,7 +174,12 @@ export class Model extends ModelTransitions {
     job.starts = job.attempts = job.requeues = job.releases = 0;
     job.finishedAt = job.finished = job.lastSettle = null;
     job.unique = undefined;
-    this.makeDue(job);
+    if (futureRunAt !== undefined && job.startedAt === null && openChildren(this.jobs, job).length > 0) {
+      this.delayUntil(job, futureRunAt);
+      job.waitsFor = 'children';
+    } else {
+      this.makeDue(job);
+    }
     this.reconcile();
     return DONE;
   }

@@ -18,17 +18,14 @@ export class ChildStore {
 
   constructor(private readonly storage: StorageAdapter) {}
 
-  /** @param mayExist whether an earlier delivery may have enqueued this batch */
-  async add(parent: JobRecord, { name, start, requests }: ChildBatch, mayExist: boolean): Promise<void> {
+  async add(parent: JobRecord, { name, start, requests }: ChildBatch): Promise<void> {
     if (this.enqueue === null) throw new InvalidArgumentError('children', 'require a QueueService in this process. Import QueueModule');
     const prefix = idPrefix(parent, name);
     const entries = requests.map((json, i) => childEntry(parent, prefix, start + i, parsePayload(json) as JobRequest));
     // The id of a finished child is free again once the child is pruned, so only its outcome shows that it has run.
     const finished = new Set<string>();
-    if (mayExist) {
-      const query = { of: 'outcomes', prefix, cursor: start === 0 ? '' : childId(prefix, start - 1) } as const;
-      for await (const ids of savedNames(this.storage, parent.id, query)) for (const id of ids) finished.add(id);
-    }
+    const query = { of: 'outcomes', prefix, cursor: start === 0 ? '' : childId(prefix, start - 1) } as const;
+    for await (const ids of savedNames(this.storage, parent.id, query)) for (const id of ids) finished.add(id);
     const missing = entries.filter(({ request }) => !finished.has(request.id!));
     if (missing.length > 0) await this.enqueue(missing, parent);
   }

@@ -89,7 +89,7 @@ export class DurableCallHandler {
     await this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
       await this.#renewLease(delivery);
-      await this.children.add(delivery.job, batch, true);
+      await this.children.add(delivery.job, batch);
     });
   }
 

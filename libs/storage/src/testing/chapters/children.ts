@@ -266,6 +266,36 @@ export const children: KitChapter = {
       },
     },
     {
+      title: 'keep a parent waiting again that is cancelled and redriven before it has started (R28)',
+      only: ['children', 'edits', 'groups'],
+      async run(bench) {
+        const group = { key: 'acme', limit: 1 };
+        await addFamily(bench, ['a'], {}, { delayMs: HOUR_MS, group });
+        const { runAt } = await bench.adapter.cancel('parent');
+        const parent = await bench.adapter.redrive('parent');
+        assert.deepEqual([parent.state, parent.waitsFor, parent.runAt], ['delayed', 'children', runAt]);
+        if (bench.capabilities.persistent) await bench.crash();
+        await bench.add({ id: 'other', queue: 'parents', group });
+        await bench.assertStates({ parent: 'children', other: 'ready' });
+        await bench.adapter.cancel('other');
+        await bench.adapter.ack(await bench.take());
+        await bench.assertStates({ parent: 'ready' });
+      },
+    },
+    {
+      title: 'do not delay a redriven parent whose wait has been stopped, or that has started (R28)',
+      only: ['children', 'edits', 'promotes'],
+      async run(bench) {
+        await addFamily(bench, ['a']);
+        await bench.adapter.promote('parent');
+        await bench.adapter.cancel('parent');
+        assert.equal((await bench.adapter.redrive('parent')).state, 'ready');
+        await bench.adapter.release(await bench.take('parents'), { forChildren: true });
+        await bench.adapter.cancel('parent');
+        assert.equal((await bench.adapter.redrive('parent')).state, 'ready');
+      },
+    },
+    {
       title: 'still hold and wake their parent after a crash',
       only: ['children', 'persistent'],
       async run(bench) {

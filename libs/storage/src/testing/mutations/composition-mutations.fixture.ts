@@ -4,6 +4,7 @@ import { groups } from '../chapters/groups.js';
 import { maxActive } from '../chapters/max-active.js';
 import { movingComposed } from '../chapters/moving-composed.js';
 import { outcomes } from '../chapters/outcomes.js';
+import { reap } from '../chapters/reap.js';
 import { steps } from '../chapters/steps.js';
 import { unique } from '../chapters/unique.js';
 import { keeps, shows, type Calls, type Fault, type Mutation } from './fault.fixture.js';
@@ -146,6 +147,34 @@ export const compositionMutations: readonly Mutation[] = [
     noticedBy: steps,
     rule: 'are listed by name, in pages, and can be selected by prefix',
     fault: (sound) => ({ saved: async (id, query) => ({ ...(await sound.saved(id, query)), nextCursor: null }) }),
+  },
+  {
+    name: 'a debounced job releases its slot while it waits for children',
+    noticedBy: children,
+    rule: 'leave the slot of a debounce group with their waiting parent',
+    walk: false,
+    fault: keeps(({ group }) => (group ? { group: { ...group, key: group.key.replace('orchd:', '') } } : {})),
+  },
+  {
+    name: 'a redriven parent runs although its children are open',
+    noticedBy: children,
+    rule: 'keep a parent waiting again that is cancelled and redriven',
+    walk: false,
+    fault: (sound) => ({ redrive: (id) => sound.redrive(id).then(() => sound.promote(id)) }),
+  },
+  {
+    name: 'an emptied child loses a large result',
+    noticedBy: outcomes,
+    rule: 'can still be read from an emptied child',
+    walk: false,
+    fault: shows(({ emptied }) => (emptied ? { result: null } : {})),
+  },
+  {
+    name: 'a job dies without a notice',
+    noticedBy: reap,
+    rule: 'leaves a notice for each job that dies with its process',
+    walk: false,
+    fault: () => ({ listRecords: () => Promise.resolve([]) }),
   },
   {
     name: 'an import loses saved values',

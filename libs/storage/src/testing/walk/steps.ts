@@ -75,8 +75,11 @@ const promote: Step = async (walk) => {
 const redrive: Step = async (walk) => {
   const dead = walk.model.jobs.filter(({ state }) => state === 'dead');
   const id = dead.length > 0 && walk.random.chance(0.8) ? walk.random.pick(dead).id : anyJob(walk);
-  const expected = walk.model.redrive(id, walk.bench.capabilities.edits);
-  await walk.same(walk.bench.adapter.redrive(id).then(seen(walk)), expected);
+  const { adapter, capabilities } = walk.bench;
+  const stored = walk.model.find(id)?.state === 'cancelled' ? await adapter.get(id) : null;
+  const futureRunAt = stored !== null && stored.runAt > (await adapter.wallTime()) ? stored.runAt : undefined;
+  const expected = walk.model.redrive(id, capabilities.edits, futureRunAt);
+  await walk.same(adapter.redrive(id).then(seen(walk)), expected);
   if ('value' in expected) walk.markDurable();
   return `${id} -> ${'value' in expected ? 'ready' : expected.rejected}`;
 };

@@ -59,15 +59,25 @@ job AS (UPDATE orchd.job SET state = 'ready', turn = held.turn FROM held WHERE $
 ${notifyWaiting('job')}`,
 });
 
+/** The time until which a redriven parent waits for its children again, or null. The handler of a started job repeats its own wait (R28). */
+const WAITS_UNTIL = `CASE WHEN job.started_at IS NULL AND coalesce(job.real_run_at, job.run_at) > now AND (
+    SELECT true FROM orchd.job AS child
+    WHERE child.parent = job.id AND child.parent_created_at = job.created_at AND child.finished_at IS NULL ORDER BY child.id DESC LIMIT 1
+  ) THEN coalesce(job.real_run_at, job.run_at) END`;
+
 /** A cancelled job still has the columns of its last wait, and would take its unique key back if it never started. */
 export const REDRIVE = changeJobs('redrive', {
   where: IS_NOT_EMPTIED,
   change: `
+plan AS MATERIALIZED (
+  SELECT held.id, held.turn, now, ${sinceVersion2(WAITS_UNTIL, 'NULL::bigint')} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
+),
 job AS (
-  UPDATE orchd.job SET state = 'ready', turn = held.turn, run_at = now, finished_at = NULL, finished_since = NULL, settle = NULL,
-    ${sinceVersion2('waits_for = NULL, real_run_at = NULL, unique_key = NULL,')}
+  UPDATE orchd.job SET state = CASE WHEN waits_until IS NULL THEN 'ready' ELSE 'delayed' END, run_at = coalesce(waits_until, now),
+    turn = plan.turn, finished_at = NULL, finished_since = NULL, settle = NULL,
+    ${sinceVersion2(`waits_for = CASE WHEN waits_until IS NOT NULL THEN 'children' END, real_run_at = NULL, unique_key = NULL,`)}
     cancel_requested = false, starts = 0, attempts = 0, requeues = 0, releases = 0
-  FROM held WHERE ${IS_HELD} RETURNING job.*
+  FROM plan WHERE ${matches('job.id', 'plan.id')} RETURNING job.*
 ),
 ${notifyWaiting('job')}`,
 });

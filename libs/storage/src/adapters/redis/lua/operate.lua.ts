@@ -112,6 +112,7 @@ function actions.promote(job, fields)
   if is_finished(job.is) then return job.is end
   if job.is == 'delayed' and job.waits ~= 'group' then
     remove_delayed(job.id)
+    if job.waits == 'children' then put(fields, 'due', NOW) end
     make_due(job, fields)
     commit(job, fields)
   end
@@ -130,8 +131,14 @@ function actions.redrive(job, fields)
     redis.call('HDEL', job.key, 'unique_until')
   end
   if job.parent_at and children().parent_of(job).exists then children().open_child(job) end
-  put(fields, 'due', NOW)
-  make_due(job, fields)
+  -- A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
+  local rest_ms = tonumber(job.due or now) - now
+  if not job.run and rest_ms > 0 and redis.call('EXISTS', composed_key('open', owner_of(job))) == 1 then
+    run_again(job, fields, rest_ms, true)
+  else
+    put(fields, 'due', NOW)
+    make_due(job, fields)
+  end
   commit(job, fields)
   return reply_with(job)
 end
