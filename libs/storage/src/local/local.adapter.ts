@@ -54,7 +54,6 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   #leases!: StoredLeases;
   /** Null until the journal is open. */
   #monoOffset: number | null = null;
-  #prunesFromMs = -Infinity;
 
   constructor(journal: Journal, options: LocalStorageOptions) {
     super(journal, options.clock ?? systemClock, options.random ?? Math.random);
@@ -80,11 +79,6 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   /** @internal Returns the leases that other processes hold. */
   storedLeases(): StoredLease[] {
     return this.#leases.all();
-  }
-
-  /** @internal Makes `prune` delete nothing for this long. */
-  postponePruning(ms: number): void {
-    this.#prunesFromMs = this.#clock.monoMs() + ms;
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
@@ -273,7 +267,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
-    return this.#clock.monoMs() < this.#prunesFromMs ? Promise.resolve(0) : this.#operator.prune(policy);
+    return this.#operator.prune(policy);
   }
 
   protected override doPause(queue: string, paused: boolean): Promise<void> {

@@ -4,7 +4,6 @@ import { groups } from '../chapters/groups.js';
 import { maxActive } from '../chapters/max-active.js';
 import { movingComposed } from '../chapters/moving-composed.js';
 import { outcomes } from '../chapters/outcomes.js';
-import { reap } from '../chapters/reap.js';
 import { steps } from '../chapters/steps.js';
 import { unique } from '../chapters/unique.js';
 import { keeps, shows, type Calls, type Fault, type Mutation } from './fault.fixture.js';
@@ -168,13 +167,6 @@ export const compositionMutations: readonly Mutation[] = [
     rule: 'can still be read from an emptied child',
     walk: false,
     fault: shows(({ emptied }) => (emptied ? { result: null } : {})),
-  },
-  {
-    name: 'a job dies without a notice',
-    noticedBy: reap,
-    rule: 'leaves a notice for each job that dies with its process',
-    walk: false,
-    fault: () => ({ listRecords: () => Promise.resolve([]) }),
   },
   {
     name: 'an import loses saved values',

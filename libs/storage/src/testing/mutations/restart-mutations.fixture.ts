@@ -2,6 +2,7 @@ import { newJobId } from '../../contract/job-id.js';
 import type { JobRecord, NewJob } from '../../contract/index.js';
 import { clocks } from '../chapters/clocks.js';
 import { durability } from '../chapters/durability.js';
+import { reap } from '../chapters/reap.js';
 import { restart } from '../chapters/restart.js';
 import { noDedupeKeys } from './enqueue-mutations.fixture.js';
 import { afterRestart, countsEpochs, shows, type Fault, type Mutation } from './fault.fixture.js';
@@ -117,5 +118,12 @@ export const restartMutations: readonly Mutation[] = [
         return sound.get(id);
       },
     }),
+  },
+  {
+    name: 'a job dies without a notice',
+    noticedBy: reap,
+    rule: 'leaves a notice for each job that dies with its process',
+    walk: false,
+    fault: () => ({ listRecords: () => Promise.resolve([]) }),
   },
 ];
