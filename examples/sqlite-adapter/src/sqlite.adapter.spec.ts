@@ -41,4 +41,4 @@ function create(): StorageFixture {
   };
 }
 
-describeStorageAdapter('SqliteStorageAdapter', { create });
+describeStorageAdapter('SqliteStorageAdapter', { create, sample: new SqliteStorageAdapter({ path: 'never-opened.db' }) });

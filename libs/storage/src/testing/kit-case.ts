@@ -1,4 +1,5 @@
 import { isJobImporter, type StorageAdapter } from '../contract/index.js';
+import assert from './assert.js';
 import type { StorageFixture, StorageFixtureFactory } from './storage-fixture.js';
 import { Workbench } from './workbench.js';
 
@@ -44,16 +45,18 @@ export interface KitChapter {
   readonly cases: readonly KitCase[];
 }
 
-/** Returns the title with the case's conditions, because the case passes without running on other adapters. */
+/** Returns the title with the case's conditions, which explain why it is skipped for other adapters. */
 export function caseTitle({ title, only }: KitCase): string {
   return only === undefined ? title : `${title} [${only.join(', ')} adapters]`;
 }
 
 /** Runs one case on its own storage, and disposes of the storage. Resolves with false if the case does not apply to the adapter. */
-export async function runCase(kitCase: KitCase, { create }: StorageFixtureFactory): Promise<boolean> {
+export async function runCase(kitCase: KitCase, { create, sample }: StorageFixtureFactory): Promise<boolean> {
   const fixture = await create();
   const applies = appliesTo(kitCase.only, fixture.adapter);
   try {
+    if (sample)
+      assert.deepEqual(abilities(sample), abilities(fixture.adapter), 'the sample has the capabilities of the adapter under test');
     if (applies) await runOn(kitCase, fixture);
   } catch (failure) {
     await fixture.dispose().catch(() => undefined); // Report the first failure, not this one.
@@ -70,7 +73,13 @@ async function runOn(kitCase: KitCase, fixture: StorageFixture): Promise<void> {
   await bench.checkInvariants();
 }
 
-function appliesTo(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {
+/** Lists what decides whether a case applies. A sample that lacked any of it would skip cases without anyone noticing. */
+function abilities(adapter: StorageAdapter): string[] {
+  const flags = Object.entries({ ...adapter.capabilities, importer: isJobImporter(adapter) });
+  return flags.flatMap(([name, value]) => (value === true ? [name] : [])).sort();
+}
+
+export function appliesTo(conditions: readonly KitCondition[] = [], adapter: StorageAdapter): boolean {
   const { capabilities } = adapter;
   return conditions.every((condition) => {
     if (condition === 'importer') return isJobImporter(adapter);

@@ -37,4 +37,14 @@ export interface StorageFixtureFactory {
   create(): Promise<StorageFixture> | StorageFixture;
   /** Runs each random walk with at most this many seeds, because the walks take most of the kit's time. By default all seeds run. */
   readonly seeds?: number;
+  /**
+   * An adapter with the same capabilities as those that `create` returns. The kit never opens it. Jest needs it to report the cases that do
+   * not apply as skipped rather than passed, because Jest cannot skip a test that has started. Vitest, Mocha and node:test can.
+   */
+  readonly sample?: StorageAdapter;
+  /**
+   * Runs the cases of each chapter side by side in Jest and Vitest, up to the runner's `maxConcurrency`. The default is false. A fixture's
+   * `crash` must then leave the other fixtures alone.
+   */
+  readonly concurrent?: boolean;
 }

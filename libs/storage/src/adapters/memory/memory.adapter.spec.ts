@@ -3,6 +3,7 @@ import { describeStorageAdapter, ManualClock } from '../../testing/index.js';
 import { MemoryStorageAdapter } from './memory.adapter.js';
 
 describeStorageAdapter('MemoryStorageAdapter', {
+  sample: new MemoryStorageAdapter(),
   create() {
     const clock = new ManualClock();
     const adapter = new MemoryStorageAdapter({ clock });

@@ -1,14 +1,17 @@
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, readdirSync, realpathSync } from 'node:fs';
+import { chownSync, existsSync, readdirSync, realpathSync, statfsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { freemem, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import pg from 'pg';
 
 /** Debian installs the programs outside the PATH, in one directory per version. Set ORCHD_TEST_POSTGRES to use another directory. */
 const DEBIAN = '/usr/lib/postgresql';
+const IN_MEMORY = '/dev/shm';
+const SPARE_BYTES = 4 * 2 ** 30;
 const READY = /database system is ready to accept (read-only )?connections/;
 
 const folder = findPrograms();
@@ -57,7 +60,7 @@ export class PostgresServer {
   static async start(...settings: string[]): Promise<PostgresServer> {
     const dir = await ownFolder();
     const args = ['-D', join(dir, 'data'), '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'];
-    execFileSync(join(folder!, 'initdb'), args, { ...postgresUser(), cwd: dir, stdio: 'pipe' });
+    await promisify(execFile)(join(folder!, 'initdb'), args, { ...postgresUser(), cwd: dir });
     const server = new PostgresServer(await freePort(), dir, settings);
     await server.begin();
     return server;
@@ -125,8 +128,15 @@ export class PostgresServer {
   }
 }
 
+/** Each schema is dozens of files, which are much cheaper to create in memory. A container's /dev/shm is often too small for that. */
+function parentFolder(): string {
+  if (!existsSync(IN_MEMORY)) return tmpdir();
+  const { bavail, bsize } = statfsSync(IN_MEMORY);
+  return Math.min(bavail * bsize, freemem()) >= SPARE_BYTES ? IN_MEMORY : tmpdir();
+}
+
 async function ownFolder(): Promise<string> {
-  const dir = await mkdtemp(join(tmpdir(), 'orchd-postgres-'));
+  const dir = await mkdtemp(join(parentFolder(), 'orchd-postgres-'));
   const { uid, gid } = postgresUser();
   if (uid !== undefined) chownSync(dir, uid, gid!);
   return dir;

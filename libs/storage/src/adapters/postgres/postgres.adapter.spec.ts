@@ -4,20 +4,22 @@ import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
 
 describePostgres('PostgreSQL', () => {
-  let server: PostgresServer;
+  const servers: PostgresServer[] = [];
+  const idle: PostgresServer[] = [];
   let cases = 0;
 
-  beforeAll(async () => {
+  afterAll(() => Promise.all(servers.map((server) => server.stop())));
+
+  async function addServer(): Promise<PostgresServer> {
     // Only the server crashes here, not the machine, so its writes survive without fsync.
-    server = await PostgresServer.start('fsync=off');
-  });
+    const server = await PostgresServer.start('fsync=off');
+    servers.push(server);
+    return server;
+  }
 
-  afterAll(async () => {
-    await server.stop();
-  });
-
-  /** Each case gets its own schema. */
+  /** Each case gets its own schema. It also has a server to itself while it runs, because it may crash the server. */
   async function create(): Promise<StorageFixture> {
+    const server = idle.pop() ?? (await addServer());
     const schema = `kit_${++cases}`;
     const adapters: StorageAdapter[] = [];
     const connect = (): StorageAdapter => {
@@ -32,6 +34,7 @@ describePostgres('PostgreSQL', () => {
     };
     return {
       adapter: connect(),
+      timeScale: 2, // The cases share one event loop.
       advance: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
       async reopen() {
         await adapters.at(-1)!.close();
@@ -45,9 +48,14 @@ describePostgres('PostgreSQL', () => {
       second: opened,
       async dispose() {
         await Promise.all(adapters.map((adapter) => adapter.close()));
+        idle.push(server);
       },
     };
   }
 
-  describeStorageAdapter('PostgresStorageAdapter', { create });
+  describeStorageAdapter('PostgresStorageAdapter', {
+    create,
+    sample: new PostgresStorageAdapter({ url: 'postgres://127.0.0.1:1/never-opened' }),
+    concurrent: true,
+  });
 });

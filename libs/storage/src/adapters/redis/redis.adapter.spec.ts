@@ -1,6 +1,7 @@
 import { describeStorageAdapter, type StorageFixture } from '../../testing/index.js';
 import { add, Namespace, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
+import { RedisStorageAdapter } from './redis.adapter.js';
 
 describeRedis('Redis', () => {
   const redis = useRedis();
@@ -12,6 +13,7 @@ describeRedis('Redis', () => {
     const second = async (): Promise<StorageFixture['adapter']> => (last = await space.opened()).adapter;
     return {
       adapter: last.adapter,
+      timeScale: 2, // The cases share one event loop.
       advance: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
       async reopen() {
         await last.adapter.close();
@@ -26,7 +28,7 @@ describeRedis('Redis', () => {
     };
   }
 
-  describeStorageAdapter('RedisStorageAdapter', { create });
+  describeStorageAdapter('RedisStorageAdapter', { create, sample: new RedisStorageAdapter(), concurrent: true });
 
   it('keeps the message of a requeue as the error of its job', async () => {
     const { adapter } = await redis.space.opened();

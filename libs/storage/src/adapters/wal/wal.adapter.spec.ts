@@ -3,7 +3,7 @@ import { describeStorageAdapter } from '../../testing/index.js';
 import { settled } from './log/log.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 
-describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture() });
+describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture(), sample: new WalFixture().adapter });
 
 it('aborts its replay when it is closed, and loses nothing', async () => {
   const fixture = new WalFixture({ segmentBytes: 4096 });
