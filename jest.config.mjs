@@ -18,7 +18,7 @@ const swc = {
 
 const common = {
   rootDir: import.meta.dirname,
-  testEnvironment: '<rootDir>/scripts/jest/leak-check-environment.mjs',
+  testEnvironment: '<rootDir>/scripts/jest/environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
   modulePathIgnorePatterns: ['/dist/', '<rootDir>/reports/'],
@@ -39,6 +39,7 @@ const common = {
 export default {
   // The timeout only catches tests that hang. Correct code must stay well below it, even on a slow, shared machine.
   testTimeout: 300_000,
+  maxConcurrency: 4,
   testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],
   coverageProvider: 'v8',

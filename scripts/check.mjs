@@ -3,7 +3,6 @@
 import { ensure } from './ensure.mjs';
 import { jest } from './run-jest.mjs';
 import { report, step } from './run.mjs';
-import { QUICK_UNIT } from './test-suites.mjs';
 
 const CONCURRENCY = 2;
 
@@ -11,7 +10,7 @@ const script = (name) => () => step(name, 'npm', ['run', '--silent', name], { qu
 
 const isStatic = process.argv.includes('--static');
 const waiting = [
-  ...(isStatic ? [] : [() => jest('unit', QUICK_UNIT, { quiet: true })]),
+  ...(isStatic ? [] : [() => jest('unit', { quiet: true })]),
   script('lint'),
   script('types'),
   script('docs:api:check'),

@@ -2,16 +2,17 @@
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { root, step } from './run.mjs';
+import { SUITES } from './test-suites.mjs';
 
 const SLOWEST_FILES = 15;
 
 const resultFile = (name) => join(root, 'reports', `${name}.json`);
 
-export function jest(name, args, options) {
+export function jest(name, options) {
   mkdirSync(join(root, 'reports'), { recursive: true });
   // If Jest crashes, the results of an earlier run must not be counted.
   rmSync(resultFile(name), { force: true });
-  return step(name, 'npm', ['run', '--silent', 'jest', '--', ...args, '--json', `--outputFile=${resultFile(name)}`], options);
+  return step(name, 'npm', ['run', '--silent', 'jest', '--', ...SUITES[name], '--json', `--outputFile=${resultFile(name)}`], options);
 }
 
 /** Returns Jest's results for a suite, or null if the suite did not finish. */

@@ -11,7 +11,7 @@ const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 };
 let stoppedBy = null;
 
 /** A step that runs longer is considered hung. It is killed together with its children, and fails. */
-const HANG_LIMIT_MS = 60 * 60_000;
+const HANG_LIMIT_MS = 80 * 60_000;
 
 /**
  * Resolves with `{ name, ok, seconds, output }` when the step has finished, and never rejects. After a signal, this process exits instead.

@@ -1,7 +1,7 @@
-// Decides which test files run in which suite. Every file belongs to exactly one suite, apart from those that run again on Redis.
+// Decides which test files `npm test` runs. `npm run test:all` runs every file.
 // To keep `npm test` at five to ten minutes on two cores, adjust the two lists below. Each run prints its slowest files.
 
-/** The end-to-end files that `npm test` runs. All others are in the long suite. */
+/** The end-to-end files that `npm test` runs, as patterns for their names. */
 const QUICK_E2E = [
   'api-token',
   'command-line',
@@ -12,6 +12,7 @@ const QUICK_E2E = [
   'http-jobs',
   'launcher',
   'loadgen',
+  '[^/]*manual-clock[^/]*',
   'postgres',
   'queues',
   'schedules',
@@ -20,7 +21,7 @@ const QUICK_E2E = [
   'two-services',
 ];
 
-/** The unit specs that `npm test` leaves to the long suite. They crash servers, wait for real timeouts or repeat the conformance kit. */
+/** The unit specs that `npm test` leaves out. They crash servers, wait for real timeouts or repeat the conformance kit. */
 const LONG_UNIT = [
   'kit-goes-red',
   'kit-stays-green',
@@ -51,13 +52,12 @@ const LONG_UNIT = [
 
 const LONG = `/(${LONG_UNIT.join('|')})[.]spec[.]ts$|(?<!/(${QUICK_E2E.join('|')}))[.]e2e-spec[.]ts$`;
 
-/** Jest's arguments for each suite. Most tests wait for servers and processes, so three workers fit on two cores. */
-export const SUITES = {
-  quick: ['--selectProjects', 'unit', 'e2e', `--testPathIgnorePatterns=${LONG}`, '--maxWorkers=3'],
-  long: ['--selectProjects', 'unit', 'e2e', `--testPathPatterns=${LONG}`, '--maxWorkers=3'],
-  'e2e-redis': ['--selectProjects', 'e2e-redis', '--maxWorkers=3'],
-  install: ['--selectProjects', 'install', '--maxWorkers=2'],
-};
+/** Jest never frees the modules of a finished file, so a worker is replaced once it has grown. */
+const RECYCLE = '--workerIdleMemoryLimit=1GB';
 
-/** The unit specs of the quick suite, for `npm run check`. */
-export const QUICK_UNIT = ['--selectProjects', 'unit', `--testPathIgnorePatterns=${LONG}`, '--maxWorkers=3'];
+/** Jest's arguments for each suite. Most tests wait for servers and processes, so there are more workers than the two cores of CI. */
+export const SUITES = {
+  unit: ['--selectProjects', 'unit', `--testPathIgnorePatterns=${LONG}`, '--maxWorkers=3', RECYCLE],
+  quick: ['--selectProjects', 'unit', 'e2e', `--testPathIgnorePatterns=${LONG}`, '--maxWorkers=3', RECYCLE],
+  all: ['--maxWorkers=4', RECYCLE],
+};
