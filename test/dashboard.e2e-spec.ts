@@ -56,7 +56,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
   });
 
   it('finds a job by a part of its error, shows it, and retries and deletes it', async () => {
-    const service = await orchd.start();
+    const service = await orchd.shared();
     const jobs = new JobClient(service);
     const id = await jobs.accepted({ ...DYING, id: 'hello-\u0077orld' });
     await jobs.reached(id, 'dead');
@@ -153,7 +153,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
   });
 
   it('creates a schedule, shows errors next to their fields, and detects a concurrent edit', async () => {
-    const service = await orchd.start();
+    const service = await orchd.shared();
     const { page } = await open(`${service.url}/dashboard#/schedules`);
     const wrong = (name: string) => page.locator(`[name=${name}][aria-invalid=true]`).waitFor();
     await page.click('text=New schedule…');
@@ -200,14 +200,14 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
   });
 
   it('warns that a paused queue without jobs may be misspelled', async () => {
-    const service = await orchd.start();
+    const service = await orchd.shared();
     await service.post('/queues/defualt/pause');
     const { page } = await open(`${service.url}/dashboard`);
     expect(await page.locator('tr', { hasText: 'defualt' }).innerText()).toContain('Check its name');
   });
 
   it('shows user text literally, with bidi controls escaped', async () => {
-    const service = await orchd.start();
+    const service = await orchd.shared();
     const evil = '</script><img src=x onerror=alert(1)>\u202egnp.exe';
     const id = await new JobClient(service).accepted({ ...DYING, payload: { work_ms: 1 }, dedupe_key: evil });
     const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
@@ -341,7 +341,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
 });
 
 it('the dashboard serves only its own files', async () => {
-  const service = await orchd.start();
+  const service = await orchd.shared();
   for (const file of ['index.html', '..%2Fmain.js', '..%2f..%2fpackage.json', 'nothing.js', '.tsbuildinfo'])
     expect(await service.call('GET', `/dashboard/${file}`)).toMatchObject({ status: 404, body: { code: 'not_found' } });
 });

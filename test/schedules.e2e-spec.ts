@@ -25,7 +25,7 @@ it('a stored schedule enqueues a job every second, even across kill -9', async (
 });
 
 it('repeating a request changes nothing, and a concurrent edit is rejected', async () => {
-  const service = await orchd.start({ flags: ['--role', 'api'] });
+  const service = await orchd.shared('--role', 'api');
   const { version } = (await put(service, TICK)).body;
   expect(await put(service, TICK)).toMatchObject({ status: 200, body: { version } });
   expect((await put(service, { ...TICK, every_ms: 2000, if_version: version })).status).toBe(200);
@@ -36,7 +36,7 @@ it('repeating a request changes nothing, and a concurrent edit is rejected', asy
 });
 
 it('an invalid field is reported, and nothing is stored', async () => {
-  const service = await orchd.start();
+  const service = await orchd.shared();
   const cron = { ...TICK, every_ms: undefined, cron: '@daily' };
   const wrong = {
     cron: { ...cron, cron: 'at noon' },
@@ -55,7 +55,7 @@ it('an invalid field is reported, and nothing is stored', async () => {
 });
 
 it('an ambiguous timing is rejected with the right spelling, in previews and in new schedules', async () => {
-  const service = await orchd.start();
+  const service = await orchd.shared();
   const cases = [
     [{ cron: '0 0 12 ? * 2' }, { cron: expect.stringContaining("'0 0 12 * * MON'") }],
     [{ cron: '@daily', time_zone: 'EST' }, { time_zone: expect.stringContaining('America/New_York') }],
@@ -97,6 +97,6 @@ it('the list comes in pages, and names can contain dots and colons', async () =>
 });
 
 it('a process without workers warns about a type that it has no handler for', async () => {
-  const service = await orchd.start({ flags: ['--role', 'api'] });
+  const service = await orchd.shared('--role', 'api');
   expect((await put(service, { ...TICK, type: 'reprot' })).body.warnings).toEqual([expect.stringContaining("no handler for 'reprot'")]);
 });

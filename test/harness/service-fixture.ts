@@ -24,26 +24,24 @@ export interface ServiceOptions extends Partial<Launch> {
 export class ServiceFixture {
   readonly #services: ServiceProcess[] = [];
   readonly #folders: string[] = [];
+  readonly #shared = new Map<string, ServiceProcess>();
+  readonly #sharedFolders: string[] = [];
   /** This is null unless the suite runs on Redis. */
   readonly #redis: RedisFixture | null;
 
   constructor(lifetime: 'test' | 'file' = 'test') {
     this.#redis = SUITE_STORAGE === 'redis' ? new RedisFixture() : null;
-    (lifetime === 'test' ? afterEach : afterAll)(() => this.#cleanUp());
+    (lifetime === 'test' ? afterEach : afterAll)(() => cleanUp(this.#services, this.#folders));
+    afterAll(() => cleanUp([...this.#shared.values()], this.#sharedFolders));
   }
 
   folder(): string {
-    const folder = mkdtempSync(join(tmpdir(), 'orchd-e2e-'));
-    this.#folders.push(folder);
-    return folder;
+    return newFolder(this.#folders);
   }
 
   /** Starts the service without waiting for it. */
-  launch({ flags = [], storage = SUITE_STORAGE, dataDir, port = 0, ...rest }: ServiceOptions = {}): ServiceProcess {
-    const place = this.#storageFlags(storage, dataDir);
-    const service = new ServiceProcess({ ...rest, flags: ['--port', String(port), '--storage', storage, ...place, ...flags] });
-    this.#services.push(service);
-    return service;
+  launch(options: ServiceOptions = {}): ServiceProcess {
+    return this.launchBare(this.#launchFor(options));
   }
 
   /** Starts the service with exactly these flags. */
@@ -58,18 +56,36 @@ export class ServiceFixture {
     return this.launch(options).ready();
   }
 
+  /** Resolves with the one service that the file's tests share for these flags. Use it unless a test stops it or needs an empty storage. */
+  shared(...flags: string[]): Promise<ServiceProcess> {
+    const key = flags.join(' ');
+    const service = this.#shared.get(key) ?? new ServiceProcess(this.#launchFor({ flags, dataDir: newFolder(this.#sharedFolders) }));
+    this.#shared.set(key, service);
+    return service.ready();
+  }
+
+  #launchFor({ flags = [], storage = SUITE_STORAGE, dataDir, port = 0, ...rest }: ServiceOptions): Launch {
+    return { ...rest, flags: ['--port', String(port), '--storage', storage, ...this.#storageFlags(storage, dataDir), ...flags] };
+  }
+
   #storageFlags(storage: string, dataDir: string | undefined): string[] {
     if (storage === 'memory' && dataDir === undefined) return [];
     const folder = dataDir ?? this.folder();
     if (storage !== 'redis' || this.#redis === null) return ['--data-dir', folder];
     return [...this.#redis.flagsFor(folder), '--lease-ms', REDIS_LEASE_MS];
   }
+}
 
-  async #cleanUp(): Promise<void> {
-    await Promise.all(this.#services.splice(0).map((service) => service.kill()));
-    for (const folder of this.#folders.splice(0)) {
-      chmodSync(folder, 0o700);
-      rmSync(folder, { recursive: true, force: true });
-    }
+function newFolder(folders: string[]): string {
+  const folder = mkdtempSync(join(tmpdir(), 'orchd-e2e-'));
+  folders.push(folder);
+  return folder;
+}
+
+async function cleanUp(services: ServiceProcess[], folders: string[]): Promise<void> {
+  await Promise.all(services.splice(0).map((service) => service.kill()));
+  for (const folder of folders.splice(0)) {
+    chmodSync(folder, 0o700);
+    rmSync(folder, { recursive: true, force: true });
   }
 }
