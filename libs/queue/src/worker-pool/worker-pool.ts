@@ -15,6 +15,7 @@ import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import { FleetMember } from '../fleet/fleet-member.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { integerOption } from '../integer-option.js';
+import { DeathWatch } from '../maintenance/death-watch.js';
 import { Pruner } from '../maintenance/pruner.js';
 import type { PeriodicService } from '../maintenance/periodic-service.js';
 import { Reaper } from '../maintenance/reaper.js';
@@ -93,7 +94,7 @@ export class WorkerPool {
     this.#monitor = new Monitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type));
-    this.#maintenance = [this.#unserved];
+    this.#maintenance = [this.#unserved, new DeathWatch(settings, storage, registry)];
   }
 
   /** True once {@link drain} has been called. A drained pool cannot be started again. */
