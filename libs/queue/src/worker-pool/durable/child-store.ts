@@ -22,11 +22,14 @@ export class ChildStore {
     if (this.enqueue === null) throw new InvalidArgumentError('children', 'require a QueueService in this process. Import QueueModule');
     const prefix = idPrefix(parent, name);
     const entries = requests.map((json, i) => childEntry(parent, prefix, start + i, parsePayload(json) as JobRequest));
-    // The id of a finished child is free again once the child is pruned, so only its outcome shows that it has run.
-    const finished = new Set<string>();
-    const query = { of: 'outcomes', prefix, cursor: start === 0 ? '' : childId(prefix, start - 1) } as const;
-    for await (const ids of savedNames(this.storage, parent.id, query)) for (const id of ids) finished.add(id);
-    const missing = entries.filter(({ request }) => !finished.has(request.id!));
+    // The id of a child is free again once the child is deleted, so a repeated request would not be recognized. In this order, a child that
+    // finishes between the two reads appears in both instead of in neither.
+    const existing = new Set<string>();
+    const cursor = start === 0 ? '' : childId(prefix, start - 1);
+    for (const kind of ['open', 'outcomes'] as const) {
+      for await (const ids of savedNames(this.storage, parent.id, { of: kind, prefix, cursor })) for (const id of ids) existing.add(id);
+    }
+    const missing = entries.filter(({ request }) => !existing.has(request.id!));
     if (missing.length > 0) await this.enqueue(missing, parent);
   }
 

@@ -328,6 +328,19 @@ describe('a durable handler', () => {
       expect([await resultOf(id), ran.length, new Set(ran).size]).toEqual([2500, 2500, 2500]);
     });
 
+    it('does not enqueue an open child again, because it could finish and be deleted before that', async () => {
+      const enqueue = f.storage.enqueue.bind(f.storage);
+      const spy = jest.spyOn(f.storage, 'enqueue').mockImplementation(async (jobs, options) => {
+        const outcomes = await enqueue(jobs, options);
+        if (options?.lease) throw new OrchdError('outcome_unknown', 'no reply');
+        return outcomes;
+      });
+      const id = await run((ctx) => ctx.children('a', numbers(1, 'held')));
+      await until(() => f.logged.some((line) => line.includes('no reply')), 'the warning');
+      f.clock.advance(1000);
+      expect([await afterWait(id, 1), spy.mock.calls.length]).toMatchObject([CHILDREN_WAIT, 2]);
+    });
+
     it('reads a large result from the child, and reports it once the child is deleted', async () => {
       const id = await run(async (ctx) => {
         const children = await ctx.children('a', [{ type: 'echo', payload: 'x'.repeat(70_000) }]);

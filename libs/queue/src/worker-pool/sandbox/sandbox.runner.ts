@@ -129,8 +129,8 @@ export class SandboxRunner {
     if (outcome.kind === 'died') {
       if (wasAbandoned) return TERMINATED;
       // Code left running by an earlier job crashed the sandbox, so this job is not to blame. The first job is always charged, or a module
-      // that crashes every new sandbox would be restarted forever.
-      if (!outcome.hasEntered && sandbox.jobs > 1) throw new SnoozeJob(0);
+      // that crashes every new sandbox would be restarted forever. So is an `atMostOnce` job, because a crash can lose the report of its start.
+      if (!outcome.hasEntered && sandbox.jobs > 1 && !delivery.handler.options.atMostOnce) throw new SnoozeJob(0);
       throw new HandlerCrashed(outcome.how);
     }
     if (wasAbandoned) this.#pool.kill(sandbox);

@@ -129,13 +129,17 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
       expect(fixture.pool.snapshot().workers).toMatchObject({ healthy: 16, busy: 0, zombies: 0, replaced: 2 });
     });
 
-    it('because of leftover code from an earlier job has its unstarted job run elsewhere, with no attempt charged', async () => {
+    it.each([
+      ['has its unstarted job run elsewhere, with no attempt charged', false],
+      ['does not repeat an atMostOnce job, which may have started', true],
+    ])('because of leftover code from an earlier job %s', async (_, atMostOnce) => {
       const [left, next] = [fixture.file('left'), fixture.file('next')];
       fixture.handler(
         'leftover',
         `import { existsSync, writeFileSync } from 'node:fs';
          const late = () => { writeFileSync(${JSON.stringify(left)}, ''); while (!existsSync(${JSON.stringify(next)})); throw new Error('too late') };
          export const handle = (job) => { if (job.payload === 'first') setImmediate(late); return 'fine' }`,
+        { atMostOnce },
       );
       await fixture.done(await fixture.enqueue('leftover', { payload: 'first' }));
       await fixture.until(
@@ -148,7 +152,8 @@ describe.each(['thread', 'process'] as const)('A handler in a %s', (runIn) => {
         () => 'the next job to be sent there',
       );
       fixture.touch('next');
-      expect(await fixture.done(id)).toMatchObject({ attempts: 0, releases: 1, starts: 2 });
+      if (atMostOnce) expect(await fixture.dead(id)).toMatchObject({ starts: 1, error: { code: 'crashed' } });
+      else expect(await fixture.done(id)).toMatchObject({ attempts: 0, releases: 1, starts: 2 });
     });
 
     it('repeatedly leaves its job dead in the end, while other jobs keep running', async () => {
