@@ -77,7 +77,8 @@ function row({ at, who, what, details, count: changed, error }: Change): Templat
 export function toChanges(entries: readonly AuditEntryDto[]): Change[] {
   const changes = new Map<string | number, Change>();
   for (const [index, entry] of entries.entries()) {
-    const { at, who, call, input, error } = entry;
+    const { at, via, call, input, error } = entry;
+    const who = via === undefined ? entry.who : `${entry.who} via ${via}`;
     const details = detailsOf(entry);
     const key = input.as_of === undefined ? index : JSON.stringify([who, call, input.as_of, details]);
     const change = changes.get(key) ?? { at, who, what: wordsOf(call), details, count: 0, error };

@@ -2,7 +2,7 @@ import type { BulkStepDto, JobDto } from '@orchd/api';
 import { call, ApiError, type Query } from './api.js';
 import type { Verb } from './states.js';
 
-/** Each step is one entry in the audit trail, and one update of the progress message. */
+/** Each step is one update of the progress message. */
 const STEP_MS = 1000;
 /** These errors mean that someone else has already dealt with the job. */
 const ALREADY_HANDLED = new Set(['not_found', 'not_dead', 'not_finished', 'already_finished']);

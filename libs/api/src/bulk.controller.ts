@@ -9,7 +9,7 @@ import { toJobFilter } from './job-search.js';
 import { Operation } from './operation.js';
 import { readQuery } from './validation/read-input.js';
 
-/** A step is short enough for any proxy and for a progress bar, and long enough that an action adds few entries to the audit trail. */
+/** A step is short enough for any proxy and for a progress bar. */
 const STEP_MS = 2000;
 
 /** Runs bulk actions in steps. The server keeps no state between them, so each step can go to another process. */

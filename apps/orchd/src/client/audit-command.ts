@@ -10,9 +10,10 @@ export function addAuditCommand(program: Command): void {
 
 async function showAudit({ service, flags, answer }: ClientContext<{ limit?: string }>): Promise<void> {
   const { entries } = await service.get<AuditDto>('/audit', { limit: flags.limit });
-  const rows = entries.map(({ at, who, call, input, count, error }) => {
+  const rows = entries.map(({ at, who, via, call, input, count, error }) => {
     const details = Object.keys(input).length === 0 ? '' : JSON.stringify(input);
-    return [new Date(at).toISOString().replace(/[.]\d+/, ''), plain(who), plain(call), count ?? plain(error ?? ''), plain(details)];
+    const caller = via === undefined ? who : `${who} via ${via}`;
+    return [new Date(at).toISOString().replace(/[.]\d+/, ''), plain(caller), plain(call), count ?? plain(error ?? ''), plain(details)];
   });
   answer(entries, () =>
     entries.length === 0 ? 'No changes have been recorded.\n' : table(['TIME', 'WHO', 'CALL', 'COUNT', 'INPUT'], rows),

@@ -1,5 +1,6 @@
 import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
+import { parseStored } from '../job/job.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { reportCrashDeath } from '../worker-pool/reporter.js';
 import { PeriodicService } from './periodic-service.js';
@@ -72,7 +73,9 @@ export class DeathWatch extends PeriodicService {
   /** Resolves with the time after which the notice must be read again. */
   async #read({ name, text, ageMs }: SharedRecord): Promise<number> {
     const { storage, settings, registry } = this;
-    const job = JSON.parse(text) as JobRecord;
+    const job = parseStored(text) as JobRecord | null;
+    // Any client can write a record, and a bad one must not block the notices behind it until it expires.
+    if (typeof job?.type !== 'string') return Infinity;
     const isNew = name.startsWith(newPrefix);
     const hasListeners = settings.events.hasListeners(EVENTS, job.type);
     const runsType = registry.get(job.type) !== undefined || registry.remoteTypes.has(job.type);
