@@ -42,6 +42,7 @@ export class AppModule {
           remoteUrl: settings.remoteUrl,
           remoteToken: settings.remoteToken,
           remoteCa: settings.remoteCa,
+          outageWaitMs: settings.outageWaitMs,
           ...hooks,
           autoOpen: false,
           warnUnused: false, // Every setting is passed here, including defaults that the operator never set.

@@ -12,6 +12,7 @@ import { listQueues } from './queue-list.js';
 import { SlotWaits } from './slot-waits.js';
 
 const MS_PER_S = 1000;
+const OUTAGE_CHECK_MS = 500;
 /** With a queue per tenant, a scrape could block the process. Paused queues are reported first, then those with the most waiting jobs. */
 const MAX_QUEUES = 1000;
 
@@ -115,16 +116,16 @@ export class MetricsController {
   @Operation({ id: 'getMetrics', scope: 'read', lenient: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
-    // Metrics matter most while the storage is down, so its errors must not fail the scrape.
     const [counts, queues, unserved, dead, overdue, processes] = await Promise.all([
-      this.storage.counts().catch(() => null),
-      listQueues(this.storage)
-        .then((listed) => this.slotWaits.addTo(listed))
-        .catch(() => []),
-      this.queue.unserved(),
-      this.dead.errors().catch(() => null),
-      this.queue.schedules.overdue().catch(() => []),
-      this.queue.fleet.processes().catch(() => null),
+      this.#read(this.storage.counts(), null),
+      this.#read(
+        listQueues(this.storage).then((listed) => this.slotWaits.addTo(listed)),
+        [],
+      ),
+      this.#read(this.queue.unserved(), []),
+      this.#read(this.dead.errors(), null),
+      this.#read(this.queue.schedules.overdue(), []),
+      this.#read(this.queue.fleet.processes(), null),
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
@@ -145,6 +146,21 @@ export class MetricsController {
     for (const { state } of processes ?? []) gauges.processes.inc({ state });
     for (const update of this.#figures) update(stats, this.storage.health());
     return this.#registry.metrics();
+  }
+
+  /** Metrics matter most while the storage is down, so a scrape neither fails with it nor waits for it. */
+  #read<T, F extends null | never[]>(reading: Promise<T>, fallback: F): Promise<T | F> {
+    return new Promise((resolve) => {
+      const timer = setInterval(() => {
+        const { state, writable } = this.storage.health();
+        if (state === 'open' && !writable) finish(fallback);
+      }, OUTAGE_CHECK_MS);
+      const finish = (value: T | F): void => {
+        clearInterval(timer);
+        resolve(value);
+      };
+      reading.then(finish, () => finish(fallback));
+    });
   }
 
   #setQueue({

@@ -1,6 +1,10 @@
 import { StorageAdapter } from './contract/index.js';
 import { createStorage } from './storage.factory.js';
 
+it.each([-1, 1.5, NaN])('rejects %d as outageWaitMs', async (outageWaitMs) => {
+  await expect(createStorage({ storage: 'redis', outageWaitMs })).rejects.toMatchObject({ field: 'ORCHD_OUTAGE_WAIT_MS' });
+});
+
 it('adds the defaults of newer methods to an adapter that extends an older copy of the contract', async () => {
   const ready = { queue: 'mail', type: 'send', state: 'ready', runAt: 7 };
   class OlderAdapter {

@@ -15,7 +15,7 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
   const { adapter, lockWaitMs, force, warn, onReplay, ...place } = settings;
   if (adapter !== undefined) return upgradeAdapter(adapter);
   const resolved = resolveStorageSettings(place);
-  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix } = resolved;
+  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, outageWaitMs } = resolved;
   switch (storage) {
     case 'memory': {
       const { MemoryStorageAdapter } = await import('./adapters/memory/index.js');
@@ -25,7 +25,7 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
       const options = { dir: dataDir, fsync, segmentBytes: walSegmentBytes, force, warn, onReplay };
       if (resolved.shareDataDir) {
         const { SharedDirectoryAdapter } = await import('./adapters/wal/sharing/shared-directory.adapter.js');
-        return new SharedDirectoryAdapter({ ...options, lockWaitMs: resolveLockWait(lockWaitMs, Infinity) });
+        return new SharedDirectoryAdapter({ ...options, outageWaitMs, lockWaitMs: resolveLockWait(lockWaitMs, Infinity) });
       }
       const { WalStorageAdapter } = await import('./adapters/wal/index.js');
       return new WalStorageAdapter({ ...options, lockWaitMs: resolveLockWait(lockWaitMs, 0) });
@@ -35,11 +35,17 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
       const { remoteUrl: url, remoteToken: token, remoteCa } = resolved;
       const ca = remoteCa === '' ? undefined : () => pemOf('ORCHD_REMOTE_CA', remoteCa);
       ca?.();
-      return new RemoteStorageAdapter({ url, token, ca, warn });
+      return new RemoteStorageAdapter({ url, token, ca, outageWaitMs, warn });
     }
     case 'redis': {
       const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(explainMissing('ioredis', storage));
-      return new RedisStorageAdapter({ url: redisUrl, prefix: redisPrefix, ioredis: accessOptions(redisUrl, resolved), warn });
+      return new RedisStorageAdapter({
+        url: redisUrl,
+        prefix: redisPrefix,
+        ioredis: accessOptions(redisUrl, resolved),
+        outageWaitMs,
+        warn,
+      });
     }
     case 'postgres': {
       const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));
@@ -49,6 +55,7 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
         password: resolved.postgresPassword,
         durability: resolved.postgresDurability,
         connections: resolved.postgresConnections - 1, // The listening connection is not part of the pool.
+        outageWaitMs,
         warn,
       });
     }

@@ -1,6 +1,7 @@
 import { POSTGRES_DURABILITIES, type PostgresDurability } from './postgres-durability.js';
 import { InvalidArgumentError, refuseUnknownOptions, type StorageAdapter } from './contract/index.js';
 import { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
+import { DEFAULT_OUTAGE_WAIT_MS, MAX_OUTAGE_WAIT_MS } from './shared/outage-wait.js';
 
 /** The built-in storages. */
 export const STORAGE_KINDS = ['wal', 'redis', 'postgres', 'remote', 'memory'] as const;
@@ -69,6 +70,11 @@ export interface StorageSettings extends RedisAccess {
   /** Certificate authorities to trust for an `https` URL instead of Node's, as PEM or the path of a file. Variable: `ORCHD_REMOTE_CA`. */
   readonly remoteCa?: string;
   /**
+   * While the server of a `redis`, `postgres` or `remote` storage or of a shared directory is unreachable, calls wait for it until the outage is
+   * this old. With 0, they fail at once. Variable: `ORCHD_OUTAGE_WAIT_MS`, which also accepts `30s`. Default: 15,000.
+   */
+  readonly outageWaitMs?: number;
+  /**
    * How long to wait for another process to release the storage. With 0, opening fails at once with `storage_locked`. With `Infinity`, it
    * waits indefinitely. Variable: `ORCHD_LOCK_WAIT`, which also accepts `forever`. Default: 0 for `createStorage`, and `Infinity` for the
    * module or with `shareDataDir`.
@@ -132,6 +138,7 @@ export const STORAGE_SETTINGS: { readonly [K in keyof ResolvedStorageSettings]: 
   remoteUrl: { storage: 'remote', variable: 'ORCHD_REMOTE_URL', default: 'http://127.0.0.1:8080', parse: bareText },
   remoteToken: { storage: 'remote', variable: 'ORCHD_REMOTE_TOKEN', read: readSecret, default: '', parse: bareText },
   remoteCa: { storage: 'remote', variable: 'ORCHD_REMOTE_CA', read: environmentFile, default: '', parse: bareText },
+  outageWaitMs: { storage: null, variable: 'ORCHD_OUTAGE_WAIT_MS', default: DEFAULT_OUTAGE_WAIT_MS, parse: outageWait },
   postgresPassword: { storage: 'postgres', variable: null, default: '', parse: (value) => value },
 };
 
@@ -190,6 +197,13 @@ function segmentBytes(value: string | number, variable: string): number {
   const bytes = typeof value === 'number' ? value : sizeBytes(bareText(value));
   if (Number.isSafeInteger(bytes) && bytes >= MIN_SEGMENT_BYTES && bytes <= MAX_SEGMENT_BYTES) return bytes;
   const form = `bytes or a size such as 64kb or 16mb, from ${MIN_SEGMENT_BYTES} to ${MAX_SEGMENT_BYTES}`;
+  throw new InvalidArgumentError(variable, `must be ${form}, not ${shownText(String(value))}`);
+}
+
+function outageWait(value: string | number, variable: string): number {
+  const ms = typeof value === 'number' ? value : durationMs(bareText(value));
+  if (Number.isSafeInteger(ms) && ms >= 0 && ms <= MAX_OUTAGE_WAIT_MS) return ms;
+  const form = `ms or a duration such as 500ms or 30s, from 0 to ${MAX_OUTAGE_WAIT_MS}`;
   throw new InvalidArgumentError(variable, `must be ${form}, not ${shownText(String(value))}`);
 }
 

@@ -13,6 +13,7 @@ describe('storage settings that have no effect', () => {
     [{ storage: 'redis', postgresUrl: URL }, {}, /^The option postgresUrl .*storage: 'postgres'$/],
     [{ fsync: 'never' }, { ORCHD_STORAGE: 'postgres' }, /^The option fsync /],
     [{ storage: 'redis' }, { ORCHD_LOCK_WAIT: '5s' }, /^ORCHD_LOCK_WAIT /],
+    [{ outageWaitMs: 5000 }, {}, /^The option outageWaitMs .*no server/],
     [{ storage: 'memory' }, { ORCHD_STORAGE: 'redis' }, /^ORCHD_STORAGE .*takes precedence$/],
     [{ adapter: new MemoryStorageAdapter(), lockWaitMs: 5 }, { ORCHD_STORAGE: 'redis' }, /^ORCHD_STORAGE .*adapter/],
   ])('are reported without their values (case %#)', (settings, env, expected) => {

@@ -35,6 +35,8 @@ function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.Proces
   if (settings.adapter !== undefined) return option === 'lockWaitMs' ? null : 'the option adapter replaces the built-in storages';
   const { storage } = SCOPES[option];
   const selected = resolveSetting('storage', settings, env);
+  const hasServer = selected === 'wal' ? resolveSetting('shareDataDir', settings, env) : selected !== 'memory';
+  if (option === 'outageWaitMs' && !hasServer) return `the ${selected} storage has no server to wait for`;
   if (storage === null || storage === selected) return null;
   const remedy = settings.storage === undefined ? `ORCHD_STORAGE=${storage}` : `storage: '${storage}'`;
   return `the storage is ${selected}. To use ${storage}, set ${remedy}`;

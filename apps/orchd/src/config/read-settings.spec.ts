@@ -37,6 +37,7 @@ describe('settings', () => {
       postgresUrl: 'postgres://orchd@127.0.0.1',
       postgresSchema: 'orchd',
       postgresDurability: 'auto',
+      outageWaitMs: 15_000,
       postgresConnections: 13,
       redisCa: '',
       redisCert: '',
@@ -221,6 +222,7 @@ describe('a loosely written value', () => {
   it.each([
     ['ORCHD_WORKERS', [' 8 ', '"8"', "'8'", '8\r', '\ufeff8', '" 8 "'], { workers: 8 }],
     ['ORCHD_LOCK_WAIT', ['forever', ' Forever '], { lockWaitMs: Infinity }],
+    ['ORCHD_OUTAGE_WAIT_MS', ['30000', '30s'], { outageWaitMs: 30_000 }],
     ['ORCHD_LOCK_WAIT', ['0', '0s'], { lockWaitMs: 0 }],
     ['ORCHD_LEASE_MS', ['30000', '30s', '30 S', '0.5m', '30 seconds', '30000ms'], { leaseMs: 30_000 }],
     ['ORCHD_KEEP_FINISHED_MS', ['5400000', '1h30m', '1.5h', '90 min', '1 hour 30 minutes'], { keepFinishedMs: 5_400_000 }],

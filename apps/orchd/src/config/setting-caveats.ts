@@ -22,6 +22,11 @@ export function needsStorage(kind: StorageKind): Caveat {
 /** The container image sets the absolute path of the default directory for every storage, which deserves no warning. */
 export const needsDataDir: Caveat = (settings, text) => (text === resolve('data') ? null : needsStorage('wal')(settings, text));
 
+export const needsServer = ignoredIf(
+  ({ storage, shareDataDir }) => storage === 'memory' || (storage === 'wal' && !shareDataDir),
+  'this storage has no server to wait for',
+);
+
 export const needsWorkers = ignoredIf(({ role }) => role === 'api', 'a process with the role api has no workers; set it on the workers');
 
 /** With `--remote-types`, the limits of queues and jobs and the retention settings are meant for remote workers. */

@@ -51,6 +51,8 @@ export interface Settings {
   /** This and `remoteCa` are empty if they are not set. */
   readonly remoteToken: string;
   readonly remoteCa: string;
+  /** 0 means that calls do not wait for the storage's server. */
+  readonly outageWaitMs: number;
   readonly role: (typeof ROLES)[number];
   readonly queues: readonly QueueSetting[];
   /** The limit on active jobs across all processes, by queue name. */

@@ -1,6 +1,7 @@
 import { FSYNC_MODES, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, POSTGRES_DURABILITIES, STORAGE_KINDS } from '@orchd/storage';
-import { durationNeedsUnit, needsDataDir, needsStorage } from './setting-caveats.js';
+import { durationNeedsUnit, needsDataDir, needsServer, needsStorage } from './setting-caveats.js';
 import {
+  duration,
   durationOrForever,
   folder,
   integer,
@@ -16,6 +17,8 @@ import {
 } from './setting-parsers.js';
 import type { Settings } from './settings.js';
 import type { SettingDefinition } from './setting-definition.js';
+
+const DAY_MS = 86_400_000;
 
 /** The settings that select a storage and give access to it, in the order of --help. */
 export const STORAGE_SETTING_TABLE = {
@@ -208,5 +211,13 @@ export const STORAGE_SETTING_TABLE = {
     file: true,
     help: 'CA certificates for an https --remote-url, in PEM, instead of those of Node',
     caveats: [needsStorage('remote')],
+  },
+  outageWaitMs: {
+    flag: 'outage-wait-ms',
+    value: 'MS',
+    default: '15000',
+    parse: duration(0, DAY_MS),
+    help: "calls wait for the storage's server until its outage is this old; 0 fails them at once",
+    caveats: [needsServer],
   },
 } satisfies { readonly [K in keyof Settings]?: SettingDefinition<Settings[K]> };

@@ -77,8 +77,12 @@ export class ConnectionPool<C extends Closable> {
 
   /** Replaces every connection. Those that are in use are closed when they are released. */
   renew(): void {
-    for (const { connection } of this.#idle) this.#discard(connection);
+    this.closeIdle();
     this.#open.clear();
+  }
+
+  closeIdle(): void {
+    for (const { connection } of this.#idle) this.#discard(connection);
   }
 
   /** Waits for the calls that are running or queued, then closes the connections. */

@@ -32,17 +32,24 @@ export class Enqueuer {
   ) {}
 
   async enqueue(call: EnqueueCall): Promise<EnqueueReply> {
-    const batchers = usesComposition(call) ? this.#composed : this.#plain;
-    // A lost lease fails the whole statement.
-    const canShare = leasedChild(call) === undefined;
-    if (canShare && isNew(call)) return batchers.new.push(call);
+    const batcher = this.batcherOf(call);
+    if (batcher !== null && isNew(call)) return batcher.push(call);
     try {
-      if (canShare && call.length === 1) return await batchers.named.push(call);
+      if (batcher !== null) return await batcher.push(call);
     } catch (error) {
       // An open transaction holds a key of one call in the batch. Each call continues on its own, so that the next batch is not delayed.
       if (!isLocked(error)) throw error;
     }
     return this.locks.run((lockTimeout) => enqueueOne(rowsOn(this.run, this.reconcile, lockTimeout), call));
+  }
+
+  /** Calls with the same batcher keep their order. Returns null if the call needs a statement of its own. */
+  batcherOf(call: EnqueueCall): CommandBatcher<EnqueueCall, EnqueueReply> | null {
+    // A lost lease fails the whole statement.
+    if (leasedChild(call) !== undefined) return null;
+    const batchers = usesComposition(call) ? this.#composed : this.#plain;
+    if (isNew(call)) return batchers.new;
+    return call.length === 1 ? batchers.named : null;
   }
 
   async idle(): Promise<void> {

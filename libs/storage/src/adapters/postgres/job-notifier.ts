@@ -1,6 +1,7 @@
 import type pg from 'pg';
 import type { Clock } from '../../contract/index.js';
 import { closeClient, connectClient } from './client.js';
+import { setUpOwnSession } from './poolers.js';
 import type { Database } from './postgres-options.js';
 
 export interface JobNotifierOptions {
@@ -19,6 +20,7 @@ interface Channel {
   readonly subscribed: Promise<unknown>;
 }
 
+const NO_IDLE_TIMEOUT = `SELECT set_config('idle_session_timeout', '0', false)`;
 const RECONNECT_MS = 500;
 export const HEARTBEAT_MS = 10_000;
 /** A server that has become read-only sends no more notifications, because new jobs go elsewhere. */
@@ -85,7 +87,7 @@ export class JobNotifier {
     this.#client = client;
     client.on('notification', ({ channel, payload = '' }) => this.#channels.get(channel)?.receive(payload));
     client.on('error', () => void this.#drop(client));
-    await this.#query('SET idle_session_timeout = 0');
+    await setUpOwnSession(client, this.#options.database, NO_IDLE_TIMEOUT).catch(() => this.#drop(client));
     await this.#query(Array.from(this.#channels.keys(), (name) => `LISTEN "${name}"`).join('; '));
     if (client !== this.#client) return;
     this.#heartbeatLater(client);

@@ -1,9 +1,10 @@
 import pg from 'pg';
 import type { Durability } from '../../contract/index.js';
+import { classifySessions, type Sessions } from './poolers.js';
 import { DEFAULT_SCHEMA, type CheckedOptions, type Database, type SchemaMigration } from './postgres-options.js';
 import { upgradeSchema } from './schema-upgrade.js';
 import { sqlState } from './server-errors.js';
-import { durabilityOf, onServer, setupError, sharesSessions } from './server-facts.js';
+import { durabilityOf, onServer, setupError } from './server-facts.js';
 import { ADDITIONS, LIST_OBJECTS, type Addition } from './sql/additions.js';
 import { copyPrivileges, type SchemaObject } from './sql/privileges.js';
 import { CREATE_TABLES, DATA_VERSION, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './sql/schema.js';
@@ -11,8 +12,7 @@ import { inSchema } from './sql/statement.js';
 
 export interface PreparedServer {
   readonly durability: Durability;
-  /** True behind a pooler in transaction mode. */
-  readonly sharesSessions: boolean;
+  readonly sessions: Sessions;
   readonly format: FormatRow;
   /** Whether the schema needs an upgrade that this user may perform. */
   readonly mayUpgrade: boolean;
@@ -53,7 +53,7 @@ export function prepareSchema(database: CheckedOptions): Promise<PreparedServer>
         const missing = await addIfAllowed(client, schema);
         return {
           durability: database.durability === 'auto' ? durabilityOf(facts) : database.durability,
-          sharesSessions: await sharesSessions(client, database, facts),
+          sessions: await classifySessions(client, database),
           format,
           mayUpgrade,
           missing,

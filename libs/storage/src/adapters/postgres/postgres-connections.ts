@@ -1,16 +1,17 @@
 import type pg from 'pg';
 import { OrchdError } from '../../contract/index.js';
+import type { OutageGate } from '../../shared/outage-gate.js';
 import { closeClient, connectClient } from './client.js';
 import { ConnectionPool } from './connection-pool.js';
+import { setUpOwnSession } from './poolers.js';
 import type { Database } from './postgres-options.js';
-import { connectionError, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
+import { connectionError, isOutage, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
 import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './sql/session.js';
 import { forVersion1, inSchema, type Lane, type Statement } from './sql/statement.js';
 
 export interface ConnectionOptions extends Database {
   readonly connections: number;
-  /** True behind a pooler in transaction mode, where no setting or prepared statement may outlive a transaction. */
-  readonly sharesSessions: boolean;
+  readonly outage: Pick<OutageGate, 'blockedBy' | 'lost'>;
   /** False while the schema has version 1. */
   readonly isSchemaCurrent: () => boolean;
   /** Called when a statement or a transaction starts. */
@@ -22,12 +23,20 @@ export type Run = <R = Row>(statement: Statement, values?: readonly unknown[]) =
 
 interface Connection {
   readonly client: pg.Client;
+  /** False if a pooler may share the session, in which case no setting or prepared statement may outlive a transaction. */
+  ownsSession: boolean;
   hasRaisedTick: boolean;
   /** Whether the current call has sent anything that could commit. Until then, a lost connection means that nothing was done. */
   mayHaveCommitted: boolean;
   /** Whether the current call committed locally, but its wait for the synchronous standby was cancelled. */
   skippedStandby: boolean;
   close(): Promise<void>;
+}
+
+/** The two forms of a statement. */
+interface Queries {
+  readonly ownSession: pg.QueryConfig;
+  readonly sharedSession: pg.QueryConfig;
 }
 
 const MAX_TRIES = 5;
@@ -40,8 +49,8 @@ const OWN_TRANSACTION = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${TRANS
 export class PostgresConnections {
   readonly #options: ConnectionOptions;
   readonly #pool: ConnectionPool<Connection>;
-  readonly #queries = new WeakMap<Statement, pg.QueryConfig>();
-  readonly #version1Queries = new WeakMap<Statement, pg.QueryConfig>();
+  readonly #queries = new WeakMap<Statement, Queries>();
+  readonly #version1Queries = new WeakMap<Statement, Queries>();
   /** Behind a pooler, the server on which the epochs were last raised. */
   #server: string | null = null;
 
@@ -53,30 +62,17 @@ export class PostgresConnections {
   /** Runs one statement as a transaction of its own. */
   readonly run: Run = (statement, values = []) => {
     const { lane } = statement;
-    const needsTransaction = this.#options.sharesSessions ? !statement.isSelfContained : lane === 'scan' && statement.name === undefined;
-    if (needsTransaction) return this.transaction(lane, (run) => run(statement, values));
     return this.#withConnection(lane, (connection) => {
+      const needsTransaction = connection.ownsSession ? lane === 'scan' && statement.name === undefined : !statement.isSelfContained;
+      if (needsTransaction) return this.#transact(connection, lane, (run) => run(statement, values));
       connection.mayHaveCommitted = lane !== 'read';
-      return this.#send(connection.client, statement, values);
+      return this.#send(connection, statement, values);
     });
   };
 
   /** Commits if `work` resolves, and rolls back if it rejects. After a deadlock, `work` is called again. */
   transaction<T>(lane: Lane, work: (run: Run) => Promise<T>): Promise<T> {
-    return this.#withConnection(lane, async (connection) => {
-      const { client } = connection;
-      try {
-        await this.#begin(client, lane);
-        const result = await work((statement, values = []) => this.#send(client, statement, values));
-        connection.mayHaveCommitted = lane !== 'read';
-        await client.query('COMMIT');
-        return result;
-      } catch (error) {
-        // After any other error the connection is closed, which also rolls back.
-        if (isRejection(error)) await client.query('ROLLBACK').catch(() => connection.close());
-        throw error;
-      }
-    });
+    return this.#withConnection(lane, (connection) => this.#transact(connection, lane, work));
   }
 
   /** Whether a call is running or waiting for a connection. */
@@ -84,13 +80,32 @@ export class PostgresConnections {
     return this.#pool.isBusy;
   }
 
+  closeIdle(): void {
+    this.#pool.closeIdle();
+  }
+
   close(): Promise<void> {
     return this.#pool.close();
   }
 
-  async #begin(client: pg.Client, lane: Lane): Promise<void> {
+  async #transact<T>(connection: Connection, lane: Lane, work: (run: Run) => Promise<T>): Promise<T> {
+    const { client } = connection;
+    try {
+      await this.#begin(connection, lane);
+      const result = await work((statement, values = []) => this.#send(connection, statement, values));
+      connection.mayHaveCommitted = lane !== 'read';
+      await client.query('COMMIT');
+      return result;
+    } catch (error) {
+      // After any other error the connection is closed, which also rolls back.
+      if (isRejection(error)) await client.query('ROLLBACK').catch(() => connection.close());
+      throw error;
+    }
+  }
+
+  async #begin({ client, ownsSession }: Connection, lane: Lane): Promise<void> {
     const plans = lane === 'scan' ? FREE_PLANS : '';
-    if (!this.#options.sharesSessions) {
+    if (ownsSession) {
       await client.query(`BEGIN; ${plans}`);
       return;
     }
@@ -103,14 +118,26 @@ export class PostgresConnections {
   }
 
   async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
-    this.#options.onCall();
+    const { outage, onCall } = this.#options;
+    const blockedBy = lane === 'write' ? outage.blockedBy : null;
+    if (blockedBy !== null) throw blockedBy;
+    onCall();
+    try {
+      return await this.#tryRepeatedly(lane, work);
+    } catch (error) {
+      if (error instanceof OrchdError && isOutage(error)) outage.lost(error);
+      throw error;
+    }
+  }
+
+  async #tryRepeatedly<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
       const connection = await this.#pool.acquire(lane);
       connection.mayHaveCommitted = false;
       connection.skippedStandby = false;
       let isBroken = false;
       try {
-        if (!connection.hasRaisedTick && usesTick(lane) && !this.#options.sharesSessions) await this.#raiseTick(connection);
+        if (!connection.hasRaisedTick && usesTick(lane) && connection.ownsSession) await this.#raiseTick(connection);
         const result = await work(connection);
         if (!connection.skippedStandby) return result;
         throw new OrchdError('outcome_unknown', 'PostgreSQL committed locally, but the wait for its synchronous standby was cancelled');
@@ -129,12 +156,19 @@ export class PostgresConnections {
 
   async #connect(onLost: (connection: Connection) => void): Promise<Connection> {
     const client = await connectClient(this.#options);
-    const connection = { client, hasRaisedTick: false, mayHaveCommitted: false, skippedStandby: false, close: () => closeClient(client) };
+    const connection: Connection = {
+      client,
+      ownsSession: false,
+      hasRaisedTick: false,
+      mayHaveCommitted: false,
+      skippedStandby: false,
+      close: () => closeClient(client),
+    };
     client.on('error', () => onLost(connection));
     // The message may be translated, but the name of the C function is not.
     client.on('notice', ({ routine }) => (connection.skippedStandby ||= routine === 'SyncRepWaitForLSN'));
     try {
-      if (!this.#options.sharesSessions) await client.query(SESSION_SETTINGS);
+      connection.ownsSession = await setUpOwnSession(client, this.#options, SESSION_SETTINGS);
     } catch (error) {
       await connection.close();
       throw connectionError(error);
@@ -149,25 +183,25 @@ export class PostgresConnections {
     connection.hasRaisedTick = true;
   }
 
-  async #send<R>(client: pg.Client, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...this.#queryFor(statement), values: [...values] });
+  async #send<R>({ client, ownsSession }: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    const query = this.#queriesFor(statement)[ownsSession ? 'ownSession' : 'sharedSession'];
+    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...query, values: [...values] });
     return [result].flat().at(-1)!.rows as R[];
   }
 
-  #queryFor(statement: Statement): pg.QueryConfig {
-    const { schema, sharesSessions, isSchemaCurrent } = this.#options;
+  #queriesFor(statement: Statement): Queries {
+    const { schema, isSchemaCurrent } = this.#options;
     const isCurrent = isSchemaCurrent();
-    const queries = isCurrent ? this.#queries : this.#version1Queries;
-    let query = queries.get(statement);
-    if (query === undefined) {
+    const cache = isCurrent ? this.#queries : this.#version1Queries;
+    let queries = cache.get(statement);
+    if (queries === undefined) {
       const text = inSchema(isCurrent ? statement.text : forVersion1(statement.text), schema);
       // A connection outlives an upgrade, so the two versions of a statement need different names.
       const name = isCurrent ? statement.name : statement.name?.concat('_v1');
-      if (!sharesSessions) query = { name, text };
-      else query = { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text };
-      queries.set(statement, query);
+      queries = { ownSession: { name, text }, sharedSession: { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text } };
+      cache.set(statement, queries);
     }
-    return query;
+    return queries;
   }
 }
 

@@ -197,7 +197,7 @@ describePostgres('a hosted PostgreSQL', () => {
     try {
       await open({ url: next.url() });
       const clock = new ManualClock();
-      const adapter = await open({ clock });
+      const adapter = await open({ clock, outageWaitMs: 0 });
       await adapter.claim(CLAIM);
       const [old] = await adapter.enqueue([JOB]);
       await configure('default_transaction_read_only', 'on');

@@ -37,7 +37,6 @@ it('rejects a server that is too old, and reports the oldest supported version',
     encoding: 'UTF8',
     user: 'orchd',
     database: 'orchd',
-    backend: 1,
   };
   expect(() => checkServer(facts)).toThrow('PostgreSQL 13.21 is too old: orchd needs 14 or newer');
   expect(() => checkServer({ ...facts, version: '14.0', number: 140_000 })).not.toThrow();

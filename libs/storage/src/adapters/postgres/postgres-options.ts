@@ -1,14 +1,15 @@
 import { InvalidArgumentError, type Clock } from '../../contract/index.js';
 import { POSTGRES_DURABILITIES, type PostgresDurability } from '../../postgres-durability.js';
 import { trueOrFalse } from '../../setting-text.js';
+import { checkOutageWait } from '../../shared/outage-wait.js';
 
 /** A password, or a function that returns the current one. The function is called for each new connection. */
 export type PostgresPassword = string | (() => string | Promise<string>);
 
 export interface PostgresStorageOptions {
   /**
-   * `postgres://[user[:password]@]host[:port]/database`, followed by any parameters that `pg` accepts, `connect_timeout` or `notify`.
-   * Default: `postgres://127.0.0.1:5432/postgres`.
+   * `postgres://[user[:password]@]host[:port]/database`, followed by any parameters that `pg` accepts, `connect_timeout`, `notify` or
+   * `pool_mode`. Default: `postgres://127.0.0.1:5432/postgres`.
    */
   readonly url?: string;
   /** Overrides the password in the URL. Pass a function for short-lived tokens. */
@@ -27,11 +28,16 @@ export interface PostgresStorageOptions {
    * `fsync=off`. This does not change how jobs are written. Default: `auto`.
    */
   readonly durability?: PostgresDurability;
+  /** During an outage, calls wait for the server until the outage is this old. With 0, they fail at once. Default: 15,000. */
+  readonly outageWaitMs?: number;
   /** Called when the server is lost or recovers, and for settings that have no effect. */
   readonly warn?: Warn;
   /** Replaces the clock of the adapter's timers, for tests. Job timestamps always come from the server. */
   readonly clock?: Clock;
 }
+
+/** Whether a pooler gives a client one server session for as long as it is connected, or only for a transaction. */
+export type PoolMode = 'session' | 'transaction';
 
 export type Warn = (message: string, details: object) => void;
 
@@ -55,6 +61,7 @@ export interface CheckedOptions extends Database {
   readonly connections: number;
   readonly notify: boolean;
   readonly durability: PostgresDurability;
+  readonly outageWaitMs: number;
 }
 
 export const DEFAULT_SCHEMA = 'orchd';
@@ -74,7 +81,15 @@ export function checkOptions(options: PostgresStorageOptions): CheckedOptions {
   const { durability = 'auto' } = options;
   if (!POSTGRES_DURABILITIES.includes(durability))
     throw new InvalidArgumentError('durability', `must be one of ${POSTGRES_DURABILITIES.join(', ')}`);
-  return { url, schema: checkSchema(schema), password, connections, notify, durability };
+  return {
+    url,
+    schema: checkSchema(schema),
+    password,
+    connections,
+    notify,
+    durability,
+    outageWaitMs: checkOutageWait(options.outageWaitMs),
+  };
 }
 
 /** Throws `invalid_argument` unless this is a PostgreSQL URL. The message never includes the URL, which may contain a password. */
@@ -95,6 +110,12 @@ export function checkSchema(schema: string, field = 'schema'): string {
 
 export function urlParameters(url: string): URLSearchParams {
   return new URLSearchParams(/\?(.*)/s.exec(url)?.[1]);
+}
+
+/** Returns the pooler's mode if the URL declares it. */
+export function poolModeOf(url: string): PoolMode | null {
+  const mode = urlParameters(url).get('pool_mode');
+  return mode === 'session' || mode === 'transaction' ? mode : null;
 }
 
 function notifyParameter(url: string): boolean {

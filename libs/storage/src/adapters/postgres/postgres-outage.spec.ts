@@ -1,8 +1,10 @@
 import pg from 'pg';
 import { hasCode, type JobRecord, type StorageAdapter } from '../../contract/index.js';
+import { itWaitsForItsServer } from '../../shared/outage-cases.fixture.js';
+import type { PostgresStorageOptions } from './postgres-options.js';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
-import { eventually, ServerProxy } from './server-proxy.fixture.js';
+import { eventually, poolerError, ServerProxy } from './server-proxy.fixture.js';
 
 /** The last statement of a listening connection is either LISTEN or its heartbeat. */
 const IS_LISTENER = `(query LIKE 'LISTEN%' OR query LIKE '%AS is_writable')`;
@@ -31,6 +33,7 @@ describePostgres('the adapter during a PostgreSQL outage', () => {
   beforeEach(async () => {
     adapter = new PostgresStorageAdapter({
       url: server.url(),
+      outageWaitMs: 0,
       warn: (message) => {
         warnings.push(message);
       },
@@ -46,7 +49,7 @@ describePostgres('the adapter during a PostgreSQL outage', () => {
     await server.stop();
   });
 
-  it('keeps a waiting claim waiting, rejects other calls, and recovers when the server is back', async () => {
+  it('keeps a waiting claim waiting, rejects other calls if they may not wait, and recovers when the server is back', async () => {
     const waiting = take(adapter, 60_000);
     await eventually(async () => (await server.do(`SELECT FROM orchd.idle WHERE queue = 'default'`)).length > 0);
     await server.crash();
@@ -154,6 +157,90 @@ describePostgres('the adapter during a PostgreSQL outage', () => {
     await ended;
     await expect(adapter.enqueue([JOB], { transaction })).rejects.toMatchObject({ code: 'storage_unavailable' });
     expect(await adapter.get(outcome!.id)).toBeNull();
+  });
+});
+
+describePostgres('calls that wait for PostgreSQL', () => {
+  let server: PostgresServer;
+  let proxy: ServerProxy;
+  let url: string;
+  let tests = 0;
+  const adapters: StorageAdapter[] = [];
+
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+
+  beforeEach(async () => {
+    tests++;
+    proxy = new ServerProxy(server.port);
+    url = await proxy.open();
+  });
+
+  afterEach(async () => {
+    await Promise.all(adapters.splice(0).map((adapter) => adapter.close()));
+    await proxy.close();
+  });
+
+  afterAll(() => server.stop());
+
+  async function open(options: PostgresStorageOptions): Promise<StorageAdapter> {
+    const adapter = new PostgresStorageAdapter({ url, schema: `waiting_${tests}`, ...options });
+    adapters.push(adapter);
+    await adapter.open();
+    return adapter;
+  }
+
+  /** Closes the connections, and makes new ones fail with the given error. */
+  function refuse(code: string, message: string): void {
+    proxy.accept = (client) => {
+      client.once('data', () => client.end(poolerError('FATAL', code, message)));
+      return false;
+    };
+    for (const { client } of proxy.links) client.destroy();
+  }
+
+  itWaitsForItsServer({
+    open,
+    stopServer: () => server.crash(),
+    startServer: () => server.begin(),
+    silenceConnections() {
+      for (const { client } of proxy.links) client.unpipe().resume();
+    },
+  });
+
+  it('waits for a server that is starting up, except in a transaction of the application', async () => {
+    const adapter = await open({ outageWaitMs: 3_600_000 });
+    refuse('57P03', 'the database system is starting up');
+    await eventually(async () => (await adapter.checkHealth()).reason?.includes('starting up') ?? false);
+    const waiting = adapter.enqueue([JOB]);
+    const transaction = new pg.Client({ connectionString: server.url() });
+    await transaction.connect();
+    await transaction.query('BEGIN');
+    await adapter.enqueue([JOB], { transaction });
+    await transaction.query('COMMIT');
+    await transaction.end();
+    proxy.accept = () => true;
+    await waiting;
+    expect((await adapter.list()).jobs).toHaveLength(2);
+  });
+
+  it('does not wait for a server that rejects the login', async () => {
+    const adapter = await open({ outageWaitMs: 3_600_000 });
+    refuse('28P01', 'password authentication failed');
+    await eventually(async () => !(await adapter.checkHealth()).writable);
+    await expect(adapter.enqueue([JOB])).rejects.toThrow('authentication failed');
+  });
+
+  it('waits while the server is read-only', async () => {
+    const adapter = await open({ outageWaitMs: 3_600_000 });
+    await server.do('ALTER SYSTEM SET default_transaction_read_only = on');
+    await server.do('SELECT pg_reload_conf()');
+    await eventually(async () => !(await adapter.checkHealth()).writable);
+    const waiting = adapter.enqueue([JOB]);
+    await server.do('ALTER SYSTEM RESET default_transaction_read_only');
+    await server.do('SELECT pg_reload_conf()');
+    expect(await waiting).toMatchObject([{ created: true }]);
   });
 });
 

@@ -19,6 +19,7 @@ import { runCase } from '../../testing/kit-case.js';
 import { hasPgBouncer, PgBouncer } from './pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
+import { ServerProxy } from './server-proxy.fixture.js';
 
 /** One test runs a whole chapter of the kit. */
 jest.setTimeout(120_000);
@@ -49,7 +50,7 @@ describePostgres('behind PgBouncer', () => {
 
   const itWithPgBouncer = hasPgBouncer || process.env.CI === 'true' ? it : it.skip;
 
-  itWithPgBouncer('session mode works like a direct connection', async () => {
+  itWithPgBouncer('session mode delivers jobs to a waiting claim', async () => {
     const adapter = new PostgresStorageAdapter({ url: await pooler('session') });
     await adapter.open();
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000, waitMs: 60_000 });
@@ -78,6 +79,49 @@ describePostgres('behind PgBouncer', () => {
       expect(rows).toEqual([{ scans: 'on', prepared: 0 }]);
     }
     await other.end();
+  });
+
+  itWithPgBouncer('nothing leaks through a pooler in transaction mode that was not there at startup', async () => {
+    const url = await pooler('transaction');
+    const address = new ServerProxy(server.port);
+    const adapter = new PostgresStorageAdapter({ url: await address.open(), schema: 'moved' });
+    await adapter.open();
+    address.port = Number(new URL(url).port);
+    for (const { client } of address.links) client.destroy();
+    await adapter.list();
+    await Promise.all([1, 2, 3, 4].map(async () => adapter.get((await adapter.enqueue([JOB]))[0]!.id)));
+    await adapter.close();
+    await address.close();
+    // Concurrent transactions cover all of the pooler's sessions.
+    const clients = Array.from({ length: 8 }, () => new pg.Client({ connectionString: url }));
+    const left: unknown[] = [];
+    for (const client of clients) {
+      await client.connect();
+      await client.query('BEGIN');
+      const settings = `SELECT name FROM pg_settings WHERE source = 'session' AND name IN ('enable_seqscan', 'statement_timeout')`;
+      left.push(...(await client.query(`${settings} UNION ALL SELECT name FROM pg_prepared_statements`)).rows);
+    }
+    await Promise.all(clients.map((client) => client.end()));
+    expect(left).toEqual([]);
+  });
+
+  itWithPgBouncer.each([
+    { route: 'direct', query: '', prepares: true, listens: true, warning: [] },
+    { route: 'direct', query: '?pool_mode=transaction', prepares: false, listens: false, warning: ['transaction mode'] },
+    { route: 'session', query: '', prepares: false, listens: true, warning: ['pool_mode=session'] },
+    { route: 'session', query: '?pool_mode=session', prepares: true, listens: true, warning: [] },
+  ])('uses a session only as far as it is known to be its own ($route$query)', async ({ route, query, prepares, listens, warning }) => {
+    const wire = new ServerProxy(route === 'direct' ? server.port : Number(new URL(await pooler('session')).port));
+    const warnings: string[] = [];
+    const adapter = new PostgresStorageAdapter({ url: (await wire.open()) + query, warn: (message) => warnings.push(message) });
+    await adapter.open();
+    await adapter.onBroadcast('spec', () => undefined);
+    await adapter.get('any');
+    await adapter.close();
+    await wire.close();
+    const sent = wire.links.map((link) => link.sent).join();
+    expect({ prepares: sent.includes('orchd_get'), listens: sent.includes('LISTEN') }).toEqual({ prepares, listens });
+    expect(warnings).toEqual(warning.map((text): unknown => expect.stringContaining(text)));
   });
 
   const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules, steps, groups, maxActive, unique, children, outcomes];

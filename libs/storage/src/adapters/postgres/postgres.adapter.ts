@@ -1,5 +1,4 @@
-import { setTimeout } from 'node:timers/promises';
-import { hasCode, isExtendedSchedule, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
+import { hasCode, isExtendedSchedule, StorageAdapter, systemClock } from '../../contract/index.js';
 import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome } from '../../contract/index.js';
 import type { ExtendOutcome, ExtendRequest, ImportOutcome, JobCounts, JobError, JobImporter, JobPage } from '../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJob, NackDisposition, PrunePolicy } from '../../contract/index.js';
@@ -7,6 +6,7 @@ import type { QueueCounts, QueueStates, RecordChange, RecordQuery, RequeueReason
 import type { ScheduleChange, ScheduleQuery, ScheduleRecord, SharedRecord } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth, Transaction } from '../../contract/index.js';
 import { REQUEUE_MESSAGES } from '../../contract/requeue-messages.js';
+import { OutageGate } from '../../shared/outage-gate.js';
 import { PendingClaims, type ClaimReply } from '../../shared/pending-claims.js';
 import { ApplicationTransaction } from './application-transaction.js';
 import { Broadcaster } from './broadcaster.js';
@@ -17,20 +17,17 @@ import { failure, type Settle } from './delivery-calls.js';
 import { importJobs, version2MovedField } from './import-calls.js';
 import { listJobs } from './job-lister.js';
 import { JobNotifier } from './job-notifier.js';
-import { prepareSchema, type PreparedServer } from './migrations.js';
+import { openServer } from './opening.js';
 import { PostgresConnections } from './postgres-connections.js';
 import { checkOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
 import { Reconciler } from './reconciler.js';
 import { stepRow } from './saved-calls.js';
 import { ScanMarks } from './scan-marks.js';
 import { SchemaState } from './schema-state.js';
-import { isTransient, leaseLost } from './server-errors.js';
+import { leaseLost } from './server-errors.js';
 import { ServerWatch } from './server-watch.js';
 import { RECORD_TABLE } from './sql/additions.js';
 import { WAIT } from './sql/claim.js';
-import { unusedParameterWarnings } from './url-parameters.js';
-
-const RETRY_OPEN_MS = 250;
 
 /**
  * Stores jobs in a PostgreSQL table that any number of processes can share. Each state transition is one statement in `sql/`. The guarantees
@@ -47,6 +44,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #listening: Promise<unknown> | 'done' | null = null;
   readonly #schema: SchemaState;
   readonly #watch: ServerWatch;
+  readonly #outage: OutageGate;
   /** The epoch of each job that this process holds, by id. Cancellations are only emitted for these leases. */
   readonly #leases = new Map<string, number>();
   #connections!: PostgresConnections;
@@ -71,6 +69,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       // This covers hints whose writer has died, and those that no claim has found.
       if (probe.hint_age !== null) void this.#reconciler.reconcile();
     });
+    this.#outage = new OutageGate({
+      clock: this.#clock,
+      waitMs: this.#options.outageWaitMs,
+      probe: () => this.#watch.check(),
+      onResume: () => this.#connections.closeIdle(),
+    });
   }
 
   get capabilities(): StorageCapabilities {
@@ -91,21 +95,19 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doOpen(): Promise<void> {
-    const { url, notify } = this.#options;
-    for (const message of unusedParameterWarnings(url)) this.#warn(message, {});
-    const server = await this.#waitForServer();
-    const { durability, sharesSessions } = server;
+    const server = await openServer(this.#options, this.#watch, this.#warn, () => this.isClosing);
+    const { durability, sessions } = server;
+    const sharesSessions = sessions === 'shared';
     await this.#schema.open(server);
-    if (sharesSessions && notify) this.#warn('a pooler in transaction mode does not forward notifications, so workers poll for jobs', {});
     this.#capabilities = { ...CAPABILITIES, durability, records: this.#schema.has(RECORD_TABLE) };
     this.#connections = new PostgresConnections({
       ...this.#options,
-      sharesSessions,
+      outage: this.#outage,
       isSchemaCurrent: () => this.#schema.isCurrent,
       onCall: this.#watch.onCall,
     });
     const { run } = this.#connections;
-    const isNotified = notify && !sharesSessions;
+    const isNotified = this.#options.notify && !sharesSessions;
     const marks = new ScanMarks(run, this.#clock, () => this.#watch.snapshot.ageMs);
     this.#pending = new PendingClaims({
       clock: this.#clock,
@@ -128,6 +130,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     await this.#reconciler.idle();
     this.#listening = null;
     this.#pending.open();
+    this.#outage.open();
   }
 
   #onNotification(payload: string): void {
@@ -137,23 +140,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     else if (kind === 'cancel' && this.#leases.get(lease.id) === lease.epoch) this.emit({ type: 'cancel_requested', lease });
   }
 
-  async #waitForServer(): Promise<PreparedServer> {
-    for (;;) {
-      try {
-        return await prepareSchema(this.#options);
-      } catch (error) {
-        if (!isTransient(error) || this.isClosing) throw error;
-        this.#watch.failed(error, { isOpening: true });
-      }
-      // Unlike the clock's timers, this one keeps the process alive while it waits.
-      await setTimeout(RETRY_OPEN_MS);
-      if (this.isClosing) throw new OrchdError('storage_unavailable', 'the storage was closed while it was waiting for PostgreSQL');
-    }
-  }
-
   protected override async doClose(): Promise<void> {
     this.#watch.stop();
     this.#pending.close();
+    await this.#outage.close();
     await Promise.all([this.#calls.idle(), this.#broadcaster.idle(), this.#notifier!.stop(), this.#schema.close()]);
     await this.#reconciler.idle();
     await this.#connections.close();
@@ -164,9 +154,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const field = jobs.map(version2Field).find((name) => name !== undefined);
     const prepare = (): Promise<void> => this.#prepareFor(field, transaction);
     if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
-    if (field !== undefined) await prepare();
+    const { enqueuer } = this.#calls;
+    const send = (): Promise<readonly EnqueueOutcome[]> =>
+      field === undefined ? enqueuer.enqueue(jobs) : prepare().then(() => enqueuer.enqueue(jobs));
     try {
-      return [...(await this.#calls.enqueuer.enqueue(jobs))];
+      return [...(await this.#outage.inOrder(send, enqueuer.batcherOf(jobs)))];
     } catch (error) {
       if (hasCode(error, 'storage_full')) this.#watch.failed(error);
       throw error;
@@ -205,7 +197,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
-    const outcomes = await this.#calls.deliveries.extend(requests, leaseMs);
+    const outcomes = await this.#outage.urgently(() => this.#calls.deliveries.extend(requests, leaseMs));
     for (const [i, { lease }] of requests.entries()) if (outcomes[i] === 'lost') this.#leaseEnded(lease);
     return outcomes;
   }
@@ -215,7 +207,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doAckAndRemove(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
-    await this.#schema.prepareForRemoval(this.#connections.run, transaction !== undefined);
+    const prepare = (): Promise<void> => this.#schema.prepareForRemoval(this.#connections.run, transaction !== undefined);
+    await (transaction === undefined ? this.#outage.urgently(prepare) : prepare());
     return this.#ack(lease, result, transaction, true);
   }
 
@@ -227,7 +220,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       if (isHeld) return;
       throw leaseLost(lease);
     }
-    return this.#endDelivery(lease, this.#calls.deliveries.ack(lease, result, remove));
+    return this.#endDelivery(lease, () => this.#calls.deliveries.ack(lease, result, remove));
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
@@ -235,7 +228,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doNackAndRemove(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
-    await this.#schema.prepareForRemoval(this.#connections.run);
+    await this.#outage.urgently(() => this.#schema.prepareForRemoval(this.#connections.run));
     return this.#settle({ ...failure(lease, error, disposition), remove: true });
   }
 
@@ -244,7 +237,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
-    await this.#prepareFor('forChildren');
+    await this.#outage.urgently(() => this.#prepareFor('forChildren'));
     return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forChildren: true, sameCall: [timeoutMs, 'children'] });
   }
 
@@ -253,11 +246,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   #settle(settle: Settle): Promise<void> {
-    return this.#endDelivery(settle.lease, this.#calls.deliveries.settle(settle));
+    return this.#endDelivery(settle.lease, () => this.#calls.deliveries.settle(settle));
   }
 
-  async #endDelivery(lease: Lease, settled: Promise<boolean>): Promise<void> {
-    const isDone = await settled;
+  async #endDelivery(lease: Lease, settle: () => Promise<boolean>): Promise<void> {
+    const isDone = await this.#outage.urgently(settle);
     this.#leaseEnded(lease);
     this.#calls.claims.wakeQueuesAtLimit((queue) => this.#pending.wake(queue));
     this.emit({ type: 'ended', id: lease.id });
@@ -276,11 +269,13 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doGet(id: string): Promise<JobRecord | null> {
-    return this.#calls.operator.get(id);
+    return this.#outage.read(() => this.#calls.operator.get(id));
   }
 
-  protected override async doGetByKey(type: string, key: string): Promise<JobRecord | null> {
-    return (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#calls.operator.getByKey(type, key) : null;
+  protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {
+    return this.#outage.read(async () =>
+      (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#calls.operator.getByKey(type, key) : null,
+    );
   }
 
   protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction): Promise<void> {
@@ -288,23 +283,23 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const prepare = (): Promise<void> => this.#prepareFor('name', transaction);
     const saving =
       transaction === undefined
-        ? prepare().then(() => this.#calls.saved.save(step))
+        ? this.#outage.urgently(() => prepare().then(() => this.#calls.saved.save(step)))
         : new ApplicationTransaction(transaction, this.#schema).save(step, prepare);
     if (!(await saving)) throw leaseLost(lease);
   }
 
-  protected override async doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
-    return (await this.#schema.checkIsCurrent(this.#connections.run))
-      ? this.#calls.saved.list(id, query)
-      : { values: [], nextCursor: null };
+  protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
+    return this.#outage.read(async () =>
+      (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#calls.saved.list(id, query) : { values: [], nextCursor: null },
+    );
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#connections, this.#clock, query);
+    return this.#outage.read(() => listJobs(this.#connections, this.#clock, query));
   }
 
   protected override doWallTime(): Promise<number> {
-    return this.#calls.counter.wallTime();
+    return this.#outage.read(() => this.#calls.counter.wallTime());
   }
 
   protected override doCounts(): Promise<JobCounts> {
@@ -324,42 +319,41 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doPause(queue: string, paused: boolean): Promise<void> {
-    return paused ? this.#calls.operator.pause(queue, null) : this.#calls.operator.resume(queue);
+    return this.#outage.inOrder(() => (paused ? this.#calls.operator.pause(queue, null) : this.#calls.operator.resume(queue)));
   }
 
-  protected override async doPauseFor(queue: string, forMs: number): Promise<void> {
-    await this.#prepareFor('forMs');
-    return this.#calls.operator.pause(queue, forMs);
+  protected override doPauseFor(queue: string, forMs: number): Promise<void> {
+    return this.#outage.inOrder(() => this.#prepareFor('forMs').then(() => this.#calls.operator.pause(queue, forMs)));
   }
 
   protected override async doCancel(id: string): Promise<JobRecord> {
-    const job = await this.#calls.changes.cancel(id);
+    const job = await this.#outage.inOrder(() => this.#calls.changes.cancel(id));
     this.emit({ type: 'ended', id });
     return job;
   }
 
   protected override doPromote(id: string): Promise<JobRecord> {
-    return this.#calls.changes.promote(id);
+    return this.#outage.inOrder(() => this.#calls.changes.promote(id));
   }
 
   protected override doRedrive(id: string): Promise<JobRecord> {
-    return this.#calls.changes.redrive(id);
+    return this.#outage.inOrder(() => this.#calls.changes.redrive(id));
   }
 
   protected override async doForget(id: string): Promise<JobRecord> {
-    const job = await this.#calls.changes.forget(id);
+    const job = await this.#outage.inOrder(() => this.#calls.changes.forget(id));
     this.emit({ type: 'ended', id });
     return job;
   }
 
   protected override async doDeleteJob(id: string, states: readonly JobState[]): Promise<boolean> {
-    const isDeleted = await this.#calls.changes.delete(id, states);
+    const isDeleted = await this.#outage.inOrder(() => this.#calls.changes.delete(id, states));
     if (isDeleted) this.emit({ type: 'ended', id });
     return isDeleted;
   }
 
   protected override doUpdateJob(id: string, update: JobUpdate): Promise<JobRecord> {
-    return this.#calls.changes.update(id, update);
+    return this.#outage.inOrder(() => this.#calls.changes.update(id, update));
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
@@ -367,12 +361,14 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
-    return this.#calls.schedules.list(query);
+    return this.#outage.read(() => this.#calls.schedules.list(query));
   }
 
-  protected override async doChangeSchedule(change: ScheduleChange): Promise<boolean> {
-    if (isExtendedSchedule(change)) await this.#prepareFor('schedule');
-    return this.#calls.schedules.change(change);
+  protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
+    return this.#outage.inOrder(async () => {
+      if (isExtendedSchedule(change)) await this.#prepareFor('schedule');
+      return this.#calls.schedules.change(change);
+    });
   }
 
   protected override doListRecords(kind: string, query: Required<RecordQuery>): Promise<SharedRecord[]> {
@@ -380,7 +376,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doChangeRecord(change: RecordChange): Promise<boolean> {
-    return this.#schema.has(RECORD_TABLE) ? this.#calls.records.change(change) : super.doChangeRecord(change);
+    if (!this.#schema.has(RECORD_TABLE)) return super.doChangeRecord(change);
+    return this.#outage.ifDurable(change, () => this.#calls.records.change(change));
   }
 
   protected override doBroadcast(channel: string, text: string): Promise<void> {

@@ -2,9 +2,10 @@ import { setTimeout } from 'node:timers/promises';
 import type pg from 'pg';
 import { MAX_TIMER_MS } from '../../contract/index.js';
 import { closeClient, connectClient } from './client.js';
+import { setUpOwnSession } from './poolers.js';
 import type { Database } from './postgres-options.js';
 import { isWorthRetrying, LOCK_NOT_AVAILABLE, sqlState } from './server-errors.js';
-import { onServer, sharesSessions } from './server-facts.js';
+import { onServer } from './server-facts.js';
 import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2 } from './sql/composition-schema.js';
 import { RECONCILE_FUNCTIONS } from './sql/reconcile-functions.js';
 import { COPY_PRIVILEGES, READ_FORMAT, SCHEMA_VERSION, UPGRADE_TO_3, type FormatRow } from './sql/schema.js';
@@ -16,6 +17,7 @@ const RETRY_MS = 500;
 
 /** Blocks no writes. It waits longer than `deadlock_timeout`, after which PostgreSQL cancels an autovacuum that holds the table. */
 const DISPLACE_AUTOVACUUM = `SET LOCAL lock_timeout = '5s'; LOCK TABLE orchd.job IN SHARE UPDATE EXCLUSIVE MODE`;
+const NO_TIMEOUTS = `SELECT set_config('statement_timeout', '0', false), set_config('lock_timeout', '0', false)`;
 const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
 
 /**
@@ -23,12 +25,12 @@ const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
  * an upgrade that was interrupted. It resolves when the schema is up to date, even if another process did the work.
  */
 export function upgradeSchema(database: Database, signal?: AbortSignal): Promise<void> {
-  return onServer(database, async (client, facts) => {
+  return onServer(database, async (client) => {
     const disconnect = (): void => void closeClient(client);
     signal?.addEventListener('abort', disconnect);
     try {
       // An index build cannot run in a transaction, and behind a pooler a session setting would leak to other clients.
-      if (!(await sharesSessions(client, database, facts))) await client.query('SET statement_timeout = 0; SET lock_timeout = 0');
+      await setUpOwnSession(client, database, NO_TIMEOUTS);
       const upgrade = new Upgrade(client, database);
       while ((await upgrade.version()) < SCHEMA_VERSION) {
         if (!(await upgrade.attempt())) await setTimeout(RETRY_MS, undefined, { signal });

@@ -80,6 +80,12 @@ export function isTransient(error: unknown): boolean {
   return state === '' || TRANSIENT.test(state);
 }
 
+/** Whether a failure means that the server is unreachable for now. An internal error of the server only concerns its statement. */
+export function isOutage(error: OrchdError): boolean {
+  const isInternal = sqlState(error.cause).startsWith('XX') && (error.cause as { routine?: string }).routine !== undefined;
+  return isTransient(error) && !isInternal && (!isRejection(error.cause) || isReadOnly(error.cause));
+}
+
 export function leaseLost({ id, epoch }: Lease): OrchdError {
   return new OrchdError('lease_lost', `the lease on job ${id} with epoch ${epoch} was lost`);
 }

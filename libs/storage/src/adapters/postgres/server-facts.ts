@@ -14,19 +14,14 @@ export interface ServerFacts {
   readonly encoding: string;
   readonly user: string;
   readonly database: string;
-  /** The id of the server process behind this connection. */
-  readonly backend: number;
 }
 
 const OLDEST = { number: 140_000, name: '14' };
-/** In a single probe, a busy pooler in transaction mode can look like one in session mode by chance. */
-const POOLER_PROBES = 20;
 
 const FACTS = `
 SELECT current_setting('server_version') AS version, current_setting('server_version_num')::int AS number, current_setting('fsync') = 'on' AS fsync,
   current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') IN ('on', 'remote_apply') AS replicated,
-  pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database,
-  pg_backend_pid() AS backend`;
+  pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database`;
 
 /** Runs `work` on a temporary connection, after checking that orchd supports the server. */
 export async function onServer<T>(database: Database, work: (client: pg.Client, facts: ServerFacts) => Promise<T>): Promise<T> {
@@ -53,31 +48,6 @@ export function checkServer({ number, version, encoding, database, is_replica }:
 export function durabilityOf({ fsync, replicated }: ServerFacts): Durability {
   if (!fsync) return 'os';
   return replicated ? 'replicated' : 'fsync';
-}
-
-/**
- * Detects a pooler in transaction mode. It spreads one client's statements over several sessions, which lack that client's prepared statements
- * and `LISTEN`, and it leaks session settings to other clients. The sign is that a second client gets the session that the first one used.
- */
-export async function sharesSessions(client: pg.Client, database: Database, { backend }: ServerFacts): Promise<boolean> {
-  // A pooler makes up the process id that it sends at startup.
-  if (backend === (client as unknown as { processID: number }).processID) return false;
-  const other = await connectClient(database);
-  try {
-    for (let probe = 0; probe < POOLER_PROBES; probe++) {
-      await other.query('BEGIN');
-      const isShared = (await backendOf(other)) === backend || (await backendOf(client)) !== backend;
-      await other.query('ROLLBACK');
-      if (isShared) return true;
-    }
-    return false;
-  } finally {
-    await closeClient(other);
-  }
-}
-
-async function backendOf(client: pg.Client): Promise<number> {
-  return (await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')).rows[0]!.pid;
 }
 
 /** An error that only an administrator can fix, so opening does not retry. */

@@ -54,7 +54,7 @@ export class ServerWatch {
     this.#marks = marks;
     this.#connections = connections;
     this.#problem = null;
-    await this.#check();
+    await this.check();
   }
 
   stop(): void {
@@ -80,7 +80,7 @@ export class ServerWatch {
     if (this.#connections === null || this.clock.monoMs() - this.#probedMs < PROBE_MS) return;
     await new Promise<void>((resolve) => {
       const cancelTimer = this.clock.setTimer(PROBE_MS, resolve);
-      void this.#check().then(cancelTimer).then(resolve);
+      void this.check().then(cancelTimer).then(resolve);
     });
   }
 
@@ -121,7 +121,7 @@ export class ServerWatch {
   }
 
   #schedule(): void {
-    if (this.#connections !== null) this.#cancelTimer ??= this.clock.setTimer(PROBE_MS, () => void this.#check());
+    if (this.#connections !== null) this.#cancelTimer ??= this.clock.setTimer(PROBE_MS, () => void this.check());
   }
 
   #unschedule(): void {
@@ -129,8 +129,8 @@ export class ServerWatch {
     this.#cancelTimer = null;
   }
 
-  /** Concurrent checks share one probe. It never rejects. */
-  #check(): Promise<unknown> {
+  /** Probes the server now. Concurrent checks share one probe. It never rejects. */
+  check(): Promise<unknown> {
     this.#unschedule();
     this.#checking ??= this.#probe(this.#connections!, [], 0)
       .catch(() => undefined)

@@ -22,9 +22,13 @@ describe('parameters of a PostgreSQL URL', () => {
   });
 
   it('are reported if they have no effect, without their values', () => {
-    const warnings = unusedParameterWarnings(`${URL}?sslmode=require&schema=s3cret&connection_limit=3&connect_timeout=5s&pasword=s3cret`);
+    const warnings = unusedParameterWarnings(
+      `${URL}?sslmode=require&schema=s3cret&connection_limit=3&connect_timeout=5s&pasword=s3cret&pool_mode=s3cret`,
+    );
     expect(warnings).toEqual(
-      [/ORCHD_POSTGRES_SCHEMA/, /ORCHD_POSTGRES_CONNECTIONS/, /seconds/, /pasword/].map((text): unknown => expect.stringMatching(text)),
+      [/ORCHD_POSTGRES_SCHEMA/, /ORCHD_POSTGRES_CONNECTIONS/, /seconds/, /pasword/, /session or transaction/].map((text): unknown =>
+        expect.stringMatching(text),
+      ),
     );
     expect(warnings.join()).not.toContain('s3cret');
   });

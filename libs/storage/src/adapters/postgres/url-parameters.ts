@@ -1,4 +1,4 @@
-import { urlParameters } from './postgres-options.js';
+import { poolModeOf, urlParameters } from './postgres-options.js';
 
 const DEFAULT_CONNECT_TIMEOUT_MS = 3000;
 const SECONDS = /^\d{1,6}$/;
@@ -7,7 +7,7 @@ const SECONDS = /^\d{1,6}$/;
 const SUPPORTED = new Set([
   ...['host', 'port', 'user', 'password', 'options', 'application_name', 'client_encoding', 'query_timeout'],
   ...['ssl', 'sslmode', 'sslcert', 'sslkey', 'sslrootcert', 'sslnegotiation', 'uselibpqcompat'],
-  ...['connect_timeout', 'notify'],
+  ...['connect_timeout', 'notify', 'pool_mode'],
 ]);
 
 /** Other drivers' parameters are not adopted: honoring Prisma's `schema`, for example, would hide the jobs that are already stored. */
@@ -21,6 +21,7 @@ export function unusedParameterWarnings(url: string): string[] {
   return [...urlParameters(url)].flatMap(([name, value]) => {
     const unused = `The parameter ${/^\w{1,40}$/.test(name) ? name : 'with an invalid name'} in the PostgreSQL URL has no effect`;
     if (name === 'connect_timeout' && !SECONDS.test(value)) return [`${unused}: it must be a number of seconds`];
+    if (name === 'pool_mode' && poolModeOf(url) === null) return [`${unused}: it must be session or transaction`];
     if (SUPPORTED.has(name)) return [];
     const [, setting] = ALTERNATIVES.find(([parameter]) => parameter.test(name)) ?? [];
     return [setting === undefined ? `${unused} on orchd` : `${unused} on orchd: set ${setting} instead`];

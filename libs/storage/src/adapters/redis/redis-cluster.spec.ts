@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { StorageAdapter } from '../../contract/index.js';
 import { add, all, drain, eventually, newJob, take } from './adapter.fixture.js';
+import type { RedisStorageOptions } from './redis-options.js';
 import { describeRedis, RedisServer } from './redis-server.fixture.js';
 import { RedisStorageAdapter } from './redis.adapter.js';
 import { TcpProxy } from './tcp-proxy.fixture.js';
@@ -33,8 +34,8 @@ describeRedis('Redis Cluster', () => {
     await Promise.all(servers.map((server) => server.stop()));
   });
 
-  async function opened(url: string, prefix: string, commandTimeoutMs = 3000): Promise<StorageAdapter> {
-    const adapter = new RedisStorageAdapter({ url, prefix, commandTimeoutMs });
+  async function opened(url: string, prefix: string, options: RedisStorageOptions = {}): Promise<StorageAdapter> {
+    const adapter = new RedisStorageAdapter({ url, prefix, ...options });
     adapters.push(adapter);
     await adapter.open();
     return adapter;
@@ -112,7 +113,7 @@ describeRedis('Redis Cluster', () => {
     try {
       // This exceeds the test's timeout, so the test fails if the adapter waits for a reply.
       const hosts = servers.map(({ port }) => `127.0.0.1:${port}`);
-      const adapter = await opened(`redis://${hosts.join(',')}`, prefix, 3_600_000);
+      const adapter = await opened(`redis://${hosts.join(',')}`, prefix, { commandTimeoutMs: 3_600_000 });
       await add(adapter);
     } finally {
       servers[0]!.freeze(false);
@@ -121,8 +122,9 @@ describeRedis('Redis Cluster', () => {
       await eventually(async () => expect(await server.do('cluster', 'info')).toContain('cluster_slots_ok:16384'));
   });
 
-  it('rejects calls without applying them while the namespace moves to another node, and then follows it', async () => {
-    const adapter = await opened(servers[0]!.url, 'moving');
+  it('holds or rejects calls without applying them while the namespace moves to another node, and then follows it', async () => {
+    const adapter = await opened(servers[0]!.url, 'moving', { outageWaitMs: 0 });
+    const patient = await opened(servers[0]!.url, 'moving', { outageWaitMs: 3_600_000 });
     const slot = Number(await servers[0]!.do('cluster', 'keyslot', '{moving}:fmt'));
     const ids = await Promise.all(servers.map((server) => server.do('cluster', 'myid')));
     const from = await ownerOf('moving');
@@ -152,13 +154,15 @@ describeRedis('Redis Cluster', () => {
     };
     await servers[to]!.do('cluster', 'setslot', slot, 'importing', String(ids[from]));
     await servers[from]!.do('cluster', 'setslot', slot, 'migrating', String(ids[to]));
+    const held = add(patient, { id: 'with-patience', delayMs: 3_600_000 });
     await refusesAll();
     await move(/:j:/);
     await refusesAll();
     await move(/:/);
     await refusesAll();
     for (const server of servers) await server.do('cluster', 'setslot', slot, 'node', String(ids[to]));
-    await eventually(async () => expect((await all(adapter)).map(({ id }) => id)).toEqual(['before', 'waiting']));
+    await held;
+    await eventually(async () => expect((await all(adapter)).map(({ id }) => id)).toEqual(['before', 'waiting', 'with-patience']));
     await eventually(() => expect(adapter.health().writable).toBe(true));
     await adapter.ack(running!);
     expect((await take(adapter)).map(({ id }) => id)).toEqual(['waiting']);

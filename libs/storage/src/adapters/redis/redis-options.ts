@@ -12,6 +12,8 @@ export interface RedisStorageOptions {
   readonly prefix?: string;
   /** How long to wait for a reply. After that, a write fails with `outcome_unknown` and the adapter reconnects. Defaults to 3000. */
   readonly commandTimeoutMs?: number;
+  /** During an outage, calls wait for the server until the outage is this old. With 0, they fail at once. Defaults to 15,000. */
+  readonly outageWaitMs?: number;
   /** Additional ioredis options, such as TLS certificates or the address family. A function is called for every new connection. */
   readonly ioredis?: RedisOptions | (() => RedisOptions);
   /** Receives warnings: the connection was lost or restored, the server's durability changed, or the server lost its jobs. */

@@ -1,7 +1,9 @@
 import { hasCode, type JobRecord } from '../../contract/index.js';
+import { itWaitsForItsServer } from '../../shared/outage-cases.fixture.js';
 import { add, all, drain, eventually, FAILED, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 import type { RedisStorageAdapter } from './redis.adapter.js';
+import type { TcpProxy } from './tcp-proxy.fixture.js';
 
 const TIMEOUT_MS = 400;
 
@@ -18,6 +20,27 @@ function writable(adapter: RedisStorageAdapter): Promise<void> {
 
 describeRedis('the adapter during a Redis outage', () => {
   const redis = useRedis('test', '--appendonly', 'yes', '--appendfsync', 'always');
+  let lastWire: TcpProxy;
+
+  itWaitsForItsServer({
+    async open(options) {
+      const { adapter, wire } = await redis.space.opened(options);
+      lastWire = wire;
+      return adapter;
+    },
+    stopServer: () => redis.server.kill(),
+    startServer: () => redis.server.begin(),
+    silenceConnections: () => lastWire.forget(),
+  });
+
+  it('repeats a write that a former master has rejected, once the server is a master again', async () => {
+    const { adapter } = await redis.space.opened({ outageWaitMs: 3_600_000 });
+    await redis.server.do('replicaof', '127.0.0.1', '1');
+    const adding = add(adapter);
+    await eventually(() => expect(adapter.health().writable).toBe(false));
+    await redis.server.do('replicaof', 'no', 'one');
+    expect([await adding]).toEqual((await all(adapter)).map(({ id }) => id));
+  });
 
   it('declares the durability that the server is configured for', async () => {
     const { adapter } = await redis.space.adapter();
@@ -62,8 +85,8 @@ describeRedis('the adapter during a Redis outage', () => {
     expect(adapter.health().state).toBe('closed');
   });
 
-  it('rejects calls at once while Redis is down, never applies them later, and recovers by itself', async () => {
-    const { adapter } = await redis.space.opened();
+  it('without a wait, rejects calls at once while Redis is down, never applies them later, and recovers by itself', async () => {
+    const { adapter } = await redis.space.opened({ outageWaitMs: 0 });
     await add(adapter, { id: 'held' });
     const [held] = await take(adapter);
     const waiting = adapter.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: LEASE_MS, waitMs: 60_000 });
@@ -174,7 +197,7 @@ describeRedis('the adapter during a Redis outage', () => {
   });
 
   it('detects a half-open connection, and reports an unknown outcome', async () => {
-    const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
+    const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS, outageWaitMs: 0 });
     await add(adapter, { id: 'held' });
     const [held] = await take(adapter);
     wire.blackhole();
@@ -227,7 +250,7 @@ describeRedis('the adapter during a Redis outage', () => {
   });
 
   it('reconnects when the server has become a replica, and rejects calls in the meantime', async () => {
-    const { adapter } = await redis.space.opened();
+    const { adapter } = await redis.space.opened({ outageWaitMs: 0 });
     await add(adapter);
     await redis.server.do('replicaof', '127.0.0.1', '1');
     await eventually(async () => expect(await code(add(adapter))).toBe('storage_unavailable'));
@@ -238,7 +261,7 @@ describeRedis('the adapter during a Redis outage', () => {
   });
 
   it('rejects calls while another script blocks Redis, and continues afterwards', async () => {
-    const { adapter } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
+    const { adapter } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS, outageWaitMs: 0 });
     await add(adapter);
     await redis.server.do('config', 'set', 'busy-reply-threshold', '50');
     const endless = redis.server.do('eval', 'while true do end', '0').catch(() => undefined);

@@ -6,6 +6,7 @@ import type { ListQuery, MovedJob, NackDisposition, PrunePolicy, QueueCounts, Qu
 import type { SavedPage, SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord } from '../../contract/index.js';
 import type { BroadcastListener, JobUpdate, RecordChange, RecordQuery, SharedRecord } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth } from '../../contract/index.js';
+import type { OutageGate } from '../../shared/outage-gate.js';
 import type { PendingClaims } from '../../shared/pending-claims.js';
 import type { ClaimStep, ClaimStepReply } from './claim-calls.js';
 import { createClaims } from './claimer.js';
@@ -48,6 +49,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
   readonly #random: () => number;
   readonly #connections: RedisConnections;
+  readonly #outage: OutageGate;
   readonly #calls: ScriptCalls;
   readonly #reads: ReadCalls;
   /** Limits concurrent listings, because their replies can be large and all other replies queue behind them. */
@@ -89,24 +91,26 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       onReady: () => this.#pending.wakeAll(),
       onControlPosition: (entry) => this.#notifier.setControlPosition(entry),
     });
-    const { commands, blocking, probe } = this.#connections;
+    const connections = this.#connections;
+    const { commands, blocking, probe } = connections;
+    this.#outage = connections.outage;
     this.#repair = new IndexRepair({ client: commands, names, processId, held, clock });
 
     const run: typeof commands.run = (script, args) => {
       // An idle worker claims, reaps and prunes, which must not keep the probe running.
       if (script.mode === 'write' || script === deliver) probe.schedule();
-      return commands.run(script, args).catch((error: unknown) => {
+      return connections.run(script, args).catch((error: unknown) => {
         // A script that failed partway may have left a job out of its indexes.
         if (hasCode(error, 'outcome_unknown') && replyCode(error.cause) !== '') repair();
         if (hasCode(error, 'storage_unavailable') || hasCode(error, 'storage_full')) probe.hurry();
         throw error;
       });
     };
-    this.#timedReads = { run: (script, args) => this.#withReadTimeout(commands.run(script, args)) };
+    this.#timedReads = { run: (script, args) => this.#withReadTimeout(connections.run(script, args)) };
     this.#calls = new ScriptCalls({ run }, processId);
     this.#reads = new ReadCalls({ run });
     const lists = new ConcurrencyLimiter(() => false);
-    this.#largeReads = new ReadCalls({ run: (script, args) => lists.run(() => commands.run(script, args)) });
+    this.#largeReads = new ReadCalls({ run: (script, args) => lists.run(() => connections.run(script, args)) });
     this.#counts = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.counts()));
     this.#queues = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.queues()));
     // The timeout applies to each step, because the steps take turns with those of listings.
@@ -191,6 +195,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override async doClose(): Promise<void> {
     this.#pending.close();
+    await this.#outage.close();
     await Promise.all([this.#enqueues.idle(), this.#claims.idle(), this.#deliveries.idle(), this.#actions.idle(), this.#notifier.stop()]);
     await this.#repair.stop();
     await this.#connections.close();
@@ -198,14 +203,18 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
-    return decodeReply(jobs, await this.#enqueues.push(jobs));
+    return decodeReply(jobs, await this.#outage.inOrder(() => this.#enqueues.push(jobs), this.#enqueues));
   }
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     return this.#pending.claim(request);
   }
 
-  protected override async doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
+  protected override doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
+    return this.#outage.urgently(() => this.#extend(requests, leaseMs));
+  }
+
+  async #extend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]> {
     const sentAtMs = this.#clock.monoMs();
     const replies = requests.map((request) => {
       const progress = progressOp(request);
@@ -249,7 +258,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doSave(lease: Lease, name: string, text: string): Promise<void> {
-    if ((await this.#deliveries.push(saveOp(lease, name, text))) === DeliveryReply.lost) throw leaseLost(lease);
+    const reply = await this.#outage.urgently(() => this.#deliveries.push(saveOp(lease, name, text)));
+    if (reply === DeliveryReply.lost) throw leaseLost(lease);
   }
 
   protected override doRequeue(lease: Lease, reason: RequeueReason, message = ''): Promise<void> {
@@ -262,23 +272,23 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doGet(id: string): Promise<JobRecord | null> {
-    return this.#withReadTimeout(this.#reads.getWithChildren(id));
+    return this.#outage.read(() => this.#withReadTimeout(this.#reads.getWithChildren(id)));
   }
 
   protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {
-    return this.#withReadTimeout(this.#reads.getByKey(type, key));
+    return this.#outage.read(() => this.#withReadTimeout(this.#reads.getByKey(type, key)));
   }
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
-    return this.#largeReads.saved(id, query);
+    return this.#outage.read(() => this.#largeReads.saved(id, query));
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return listJobs(this.#largeReads, query, this.#clock);
+    return this.#outage.read(() => listJobs(this.#largeReads, query, this.#clock));
   }
 
   protected override doWallTime(): Promise<number> {
-    return this.#withReadTimeout(this.#reads.wallTime());
+    return this.#outage.read(() => this.#withReadTimeout(this.#reads.wallTime()));
   }
 
   protected override doCounts(): Promise<JobCounts> {
@@ -306,27 +316,27 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doCancel(id: string): Promise<JobRecord> {
-    return this.#actions.change('cancel', id);
+    return this.#outage.inOrder(() => this.#actions.change('cancel', id));
   }
 
   protected override doPromote(id: string): Promise<JobRecord> {
-    return this.#actions.change('promote', id);
+    return this.#outage.inOrder(() => this.#actions.change('promote', id));
   }
 
   protected override doRedrive(id: string): Promise<JobRecord> {
-    return this.#actions.change('redrive', id);
+    return this.#outage.inOrder(() => this.#actions.change('redrive', id));
   }
 
   protected override doForget(id: string): Promise<JobRecord> {
-    return this.#actions.change('forget', id);
+    return this.#outage.inOrder(() => this.#actions.change('forget', id));
   }
 
   protected override doDeleteJob(id: string, states: readonly JobState[]): Promise<boolean> {
-    return this.#actions.delete(id, states);
+    return this.#outage.inOrder(() => this.#actions.delete(id, states));
   }
 
   protected override doUpdateJob(id: string, update: JobUpdate): Promise<JobRecord> {
-    return this.#actions.update(id, update);
+    return this.#outage.inOrder(() => this.#actions.update(id, update));
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
@@ -334,11 +344,11 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {
-    return findSchedules(this.#timedReads, query);
+    return this.#outage.read(() => findSchedules(this.#timedReads, query));
   }
 
   protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
-    return applyScheduleChange(this.#connections.commands, change);
+    return this.#outage.inOrder(() => applyScheduleChange(this.#connections, change));
   }
 
   protected override doListRecords(kind: string, query: Required<RecordQuery>): Promise<SharedRecord[]> {
@@ -346,7 +356,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doChangeRecord(change: RecordChange): Promise<boolean> {
-    return applyRecordChange(this.#connections.commands, change);
+    return this.#outage.ifDurable(change, () => applyRecordChange(this.#connections, change));
   }
 
   protected override doBroadcast(channel: string, text: string): Promise<void> {
@@ -358,14 +368,14 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   async #pause(queue: string, action: 'pause' | 'resume' | number): Promise<void> {
-    const succeeded = await this.#calls.pause(queue, action);
+    const succeeded = await this.#outage.inOrder(() => this.#calls.pause(queue, action));
     this.#queues.invalidate();
     if (succeeded) return;
     throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);
   }
 
   async #settle(lease: Lease, op: DeliveryOp): Promise<void> {
-    const reply = await this.#deliveries.push(op);
+    const reply = await this.#outage.urgently(() => this.#deliveries.push(op));
     const limitedQueue = this.#held.ended(lease);
     if (limitedQueue !== undefined) this.#pending.wake(limitedQueue);
     this.emit({ type: 'ended', id: lease.id });

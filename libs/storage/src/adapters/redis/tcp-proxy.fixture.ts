@@ -35,6 +35,11 @@ export class TcpProxy {
     this.#deaf = true;
   }
 
+  /** Discards the traffic of the existing connections, as a router does that has forgotten them. */
+  forget(): void {
+    for (const socket of this.#sockets) socket.removeAllListeners('data');
+  }
+
   /** Forwards commands to Redis, but discards its replies. */
   mute(): void {
     this.#mute = true;

@@ -1,4 +1,6 @@
 import { hasCode, OrchdError, type Clock, type Durability, type Lease } from '../../../contract/index.js';
+import { OutageGate } from '../../../shared/outage-gate.js';
+import { checkOutageWait } from '../../../shared/outage-wait.js';
 import { releaseOp } from '../delivery-ops.js';
 import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../format.js';
 import type { HeldLeases } from '../held-leases.js';
@@ -7,11 +9,13 @@ import type { KeyNames } from '../key-names.js';
 import { running } from '../lua/repair.lua.js';
 import { commandTimeout, DEFAULT_URL, type RedisStorageOptions } from '../redis-options.js';
 import { ScriptCalls, type NamespaceStatus } from '../script-calls.js';
+import type { Script } from '../script.js';
 import { Broadcaster } from './broadcaster.js';
 import type { Connection } from './connection.js';
 import { Connector } from './connector.js';
 import { ReconnectingClient } from './reconnecting-client.js';
 import { parseRedisUrl } from './redis-url.js';
+import { isMoving } from './reply-errors.js';
 import { assertNoEviction, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
 import { WriteProbe } from './write-probe.js';
 
@@ -40,6 +44,7 @@ export class RedisConnections {
   readonly blocking: ReconnectingClient;
   readonly broadcaster: Broadcaster;
   readonly probe: WriteProbe;
+  readonly outage: OutageGate;
   readonly #parts: ConnectionParts;
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
@@ -65,6 +70,7 @@ export class RedisConnections {
       prepare: (connection) => this.#prepare(connection),
       onReady: () => {
         this.probe.hurry();
+        void this.outage.probe();
         parts.onReady();
       },
       onLost: (error) => this.#lost(error),
@@ -82,7 +88,25 @@ export class RedisConnections {
       clock,
       warn,
     });
-    this.probe = new WriteProbe(new ScriptCalls(this.commands, processId), this.commands, clock, (status) => this.#recheckServer(status));
+    this.probe = new WriteProbe(new ScriptCalls(this, processId), this.commands, clock, (status) => this.#recheckServer(status));
+    this.outage = new OutageGate({
+      clock,
+      waitMs: checkOutageWait(options.outageWaitMs),
+      probe: () => this.probe.refresh(0),
+      // A write on a dead connection would have an unknown outcome, so calls wait until a probe has tested the connection.
+      onResume: () => this.outage.lost(new Error('Redis has not replied since this process was suspended')),
+    });
+  }
+
+  /** Runs a script on the connection for commands, and reports to `outage` if Redis is unreachable. */
+  async run(script: Script, args: readonly string[]): Promise<unknown> {
+    try {
+      return await this.commands.run(script, args);
+    } catch (error) {
+      const { isReady, failure } = this.commands;
+      if (error instanceof OrchdError && (isReady ? isMoving(error) : !isPermanent(failure))) this.outage.lost(error);
+      throw error;
+    }
   }
 
   /** The durability that the server's settings guaranteed when they were last read. */
@@ -109,6 +133,7 @@ export class RedisConnections {
     } finally {
       this.#giveUp = null;
     }
+    this.outage.open();
     await this.probe.start();
   }
 
@@ -127,6 +152,7 @@ export class RedisConnections {
   /** `open` waits for an unreachable server, but not for an unusable one. */
   #lost(error: OrchdError): void {
     if (this.#giveUp !== null && (isPermanent(error) || this.#closing)) return this.#giveUp(error);
+    if (!isPermanent(error)) this.outage.lost(error);
     this.broadcaster.reconnect(error);
     this.#parts.warn(this.#giveUp === null ? 'lost the connection to Redis' : 'waiting for Redis', { reason: error.message });
   }

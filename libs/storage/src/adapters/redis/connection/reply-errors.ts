@@ -23,13 +23,23 @@ export function isDenied(error: unknown): error is OrchdError {
   return error instanceof OrchdError && ['NOPERM', 'ERR'].includes(replyCode(error.cause));
 }
 
+/** Checks whether a translated error means that the namespace is being moved to another Cluster node. */
+export function isMoving(error: OrchdError): boolean {
+  return MOVING.has(replyCode(error.cause));
+}
+
+/** The server has closed the socket, so ioredis did not send the command. */
+function isClosed(error: unknown): boolean {
+  return error instanceof Error && error.message.startsWith("Stream isn't writeable");
+}
+
 export function isTimeout(error: unknown): boolean {
   return error instanceof Error && error.message === 'Command timed out';
 }
 
-/** Checks whether the connection must be replaced, because it is unresponsive or leads to an unusable server. */
+/** Checks whether the connection must be replaced, because it is closed, is unresponsive or leads to an unusable server. */
 export function requiresReconnect(error: unknown): boolean {
-  return isTimeout(error) || WRONG_SERVER.has(replyCode(error));
+  return isClosed(error) || isTimeout(error) || WRONG_SERVER.has(replyCode(error));
 }
 
 /**
@@ -44,7 +54,7 @@ export function translate(error: unknown, mode: ScriptMode): OrchdError {
   if (MOVING.has(code)) {
     return new OrchdError('storage_unavailable', 'the jobs are being moved to another node of the Redis Cluster', { cause: error });
   }
-  if (mode === 'read' || NOT_RUN.has(code) || message.startsWith("Stream isn't writeable")) {
+  if (mode === 'read' || NOT_RUN.has(code) || isClosed(error)) {
     return new OrchdError('storage_unavailable', `Redis is unavailable: ${message}`, { cause: error });
   }
   const what = code === '' ? 'Redis did not reply to the command' : 'the command failed in Redis and may have been partly applied';

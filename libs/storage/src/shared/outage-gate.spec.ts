@@ -1,0 +1,176 @@
+import { setImmediate } from 'node:timers/promises';
+import { OrchdError } from '../contract/index.js';
+import { ManualClock } from '../testing/manual-clock.js';
+import { MAX_WAITING_CALLS, OutageGate } from './outage-gate.js';
+
+const WAIT_MS = 15_000;
+const REFUSED = new OrchdError('storage_unavailable', 'connect ECONNREFUSED');
+
+describe('OutageGate', () => {
+  let clock: ManualClock;
+  let gate: OutageGate;
+  let isUp: boolean;
+  let resumes: number;
+  let executed: string[];
+
+  function open(waitMs: number): void {
+    clock = new ManualClock();
+    gate = new OutageGate({ clock, waitMs, probe: () => reach().catch(() => undefined), onResume: () => resumes++ });
+    gate.open();
+  }
+
+  beforeEach(() => {
+    [isUp, resumes, executed] = [true, 0, []];
+    open(WAIT_MS);
+  });
+
+  afterEach(() => gate.close());
+
+  async function reach(): Promise<void> {
+    if (!isUp) fail();
+  }
+
+  function fail(): never {
+    gate.lost(REFUSED);
+    throw REFUSED;
+  }
+
+  /** Returns a call that is executed when it reaches the server, and that responds when `response` resolves. */
+  function write(name: string, response?: Promise<void>): () => Promise<void> {
+    return async () => {
+      await reach();
+      executed.push(name);
+      await response;
+    };
+  }
+
+  function watch(call: Promise<unknown>): { outcome: string } {
+    const state = { outcome: 'pending' };
+    call.then(
+      () => (state.outcome = 'resolved'),
+      ({ code }: OrchdError) => (state.outcome = code),
+    );
+    return state;
+  }
+
+  function deferred(): { promise: Promise<void>; resolve: () => void } {
+    let resolve!: () => void;
+    return { promise: new Promise((done) => (resolve = done)), resolve };
+  }
+
+  async function pass(ms: number): Promise<void> {
+    await setImmediate();
+    for (let passed = 0; passed < ms; passed += 250) {
+      clock.advance(250);
+      await setImmediate();
+    }
+  }
+
+  function goDown(): void {
+    isUp = false;
+    gate.lost(REFUSED);
+  }
+
+  async function recover(): Promise<void> {
+    isUp = true;
+    await pass(1000);
+  }
+
+  it('bounds the wait by the age of the outage, never sends a rejected call, and waits again in the next outage', async () => {
+    isUp = false;
+    const early = watch(gate.inOrder(write('early')));
+    await pass(WAIT_MS - 500);
+    const late = watch(gate.urgently(write('late')));
+    await pass(250);
+    expect([early.outcome, late.outcome]).toEqual(['pending', 'pending']);
+    await pass(250);
+    expect([early.outcome, late.outcome]).toEqual(['storage_unavailable', 'storage_unavailable']);
+    await expect(gate.inOrder(write('after'))).rejects.toBe(REFUSED);
+    await recover();
+    isUp = false;
+    const next = watch(gate.inOrder(write('next')));
+    await pass(WAIT_MS - 2000);
+    await recover();
+    expect([next.outcome, executed]).toEqual(['resolved', ['next']]);
+  });
+
+  it('does not wait if the limit is 0', async () => {
+    open(0);
+    goDown();
+    await expect(gate.inOrder(write('call'))).rejects.toBe(REFUSED);
+  });
+
+  it('never repeats a call whose outcome is unknown', async () => {
+    const unanswered = async (): Promise<void> => {
+      goDown();
+      throw new OrchdError('outcome_unknown', 'no reply');
+    };
+    await expect(gate.inOrder(unanswered)).rejects.toMatchObject({ code: 'outcome_unknown' });
+  });
+
+  it('bounds the number of waiting calls, and rejects them when it is closed', async () => {
+    goDown();
+    const calls = Array.from({ length: MAX_WAITING_CALLS }, () => watch(gate.inOrder(write('waiting'))));
+    await expect(gate.inOrder(write('surplus'))).rejects.toMatchObject({ code: 'storage_busy' });
+    await gate.close();
+    await recover();
+    expect(new Set(calls.map(({ outcome }) => outcome))).toEqual(new Set(['storage_unavailable']));
+    expect([executed, clock.pendingTimers]).toEqual([[], 0]);
+  });
+
+  it('replays one batch at a time, with new calls last and lease holders first', async () => {
+    const [batch, slow] = [{}, deferred()];
+    goDown();
+    void gate.inOrder(write('first', slow.promise), batch);
+    void gate.inOrder(write('same batch'), batch);
+    void gate.inOrder(write('alone'));
+    void gate.urgently(write('ack'));
+    await recover();
+    void gate.inOrder(write('new'), batch);
+    await gate.urgently(write('new ack'));
+    expect(executed).toEqual(['ack', 'first', 'same batch', 'new ack']);
+    slow.resolve();
+    await gate.close();
+    await setImmediate();
+    expect(executed.slice(4)).toEqual(['alone', 'new']);
+  });
+
+  it('keeps the place of a call that only fails after the server is back', async () => {
+    const connecting = deferred();
+    let tries = 0;
+    void gate.inOrder(() => (tries++ === 0 ? connecting.promise.then(() => Promise.reject(REFUSED)) : write('older')()));
+    goDown();
+    const newer = gate.inOrder(write('newer'));
+    await recover();
+    connecting.resolve();
+    await newer;
+    expect(executed).toEqual(['older', 'newer']);
+  });
+
+  it('finishes a replay although calls arrive faster than it sends them', async () => {
+    const [first, second] = [deferred(), deferred()];
+    goDown();
+    void gate.inOrder(write('waited', first.promise));
+    await recover();
+    for (const name of ['a', 'b']) void gate.inOrder(write(name, second.promise));
+    first.resolve();
+    await setImmediate();
+    expect(executed).toEqual(['waited', 'a', 'b']);
+  });
+
+  it.each(['inOrder', 'urgently'] as const)('gives up on a call that keeps failing although the probes succeed (%s)', async (method) => {
+    const call = watch(gate[method](() => setImmediate().then(fail)));
+    await pass(WAIT_MS + 2000);
+    expect(call.outcome).toBe('storage_unavailable');
+  });
+
+  it('reports a suspension before the next call, and does not count it as part of an outage', async () => {
+    goDown();
+    const before = watch(gate.inOrder(write('before')));
+    clock.jumpWall(10 * WAIT_MS);
+    const after = watch(gate.inOrder(write('after')));
+    expect(resumes).toBe(1);
+    await recover();
+    expect([before.outcome, after.outcome, resumes]).toEqual(['resolved', 'resolved', 1]);
+  });
+});
