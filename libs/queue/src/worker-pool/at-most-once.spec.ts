@@ -1,3 +1,4 @@
+import type { StorageEvent } from '@orchd/storage';
 import type { DurableContext } from '../handler/durable-context.js';
 import { RateLimited, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { PoolFixture, turns, until } from './pool.fixture.js';
@@ -64,7 +65,7 @@ describe('atMostOnce', () => {
     f.pool.start();
     const { ctx } = await f.entry(1);
     if (cancellation === 'stored') await f.queue.cancel(id);
-    else f.storage['emit']({ type: 'cancel_requested', lease: await f.record(id) });
+    else (f.storage as unknown as { emit(event: StorageEvent): void }).emit({ type: 'cancel_requested', lease: await f.record(id) });
     await until(async () => {
       ctx.heartbeat();
       f.clock.advance(100);
