@@ -199,21 +199,21 @@ describe('when the response to a call is lost', () => {
       near.pipe(far).pipe(near);
     });
     await once(proxy.listen(0, '127.0.0.1'), 'listening');
-    const editor = new RemoteStorageAdapter({ url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` });
-    await editor.open();
+    await client.close();
+    client = new RemoteStorageAdapter({ url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` });
+    await client.open();
     const { near, far } = links[0]!;
     near.unpipe(far);
     far.unpipe(near).resume();
-    const older = editor.enqueue(edit('older'));
+    const older = client.enqueue(edit('older'));
     const [delayed] = (await once(near.resume(), 'data')) as [Buffer];
     near.destroy();
     await expect(older).rejects.toMatchObject({ code: 'outcome_unknown' });
-    await editor.enqueue(edit('newer'));
+    await client.enqueue(edit('newer'));
     far.end(delayed);
     await until(() => far.closed);
-    expect(await client.getByKey('t', 'k')).toMatchObject({ payload: 'newer' });
-    await editor.close();
     proxy.close();
+    expect(await client.getByKey('t', 'k')).toMatchObject({ payload: 'newer' });
   });
 });
 
