@@ -76,7 +76,7 @@ it('an operator can inspect an incident, stop it and retry its jobs from a shell
 });
 
 it('adds a job, waits for it and shows it, without letting its text control the terminal', async () => {
-  const service = await orchd.start();
+  const service = await orchd.shared();
   const run = speaker(service, {});
   expect((await run('enqueue', 'simulated', '{"work_ms":1}', '--wait')).code).toBe(0);
   const failed = await run('enqueue', 'simulated', '{"fail_prob":1}', '--max-attempts', '2', '--wait');
@@ -115,6 +115,8 @@ it.each([
   expect({ ...(await process.exited), stderr: process.stderr }).toMatchObject({ code, stderr: expect.stringMatching(reason) });
 });
 
+let completion: ServiceProcess | undefined;
+
 it.each([
   ['jobs', 'jobs'],
   ['jobs r', 'result retry run'],
@@ -125,11 +127,11 @@ it.each([
   ['wal salvage data --t', '--to'],
   ['--port 80 --keep-d', '--keep-dead-ms --keep-dead'],
 ])('bash completes "orchd %s" with %s', async (typed, offered) => {
-  const script = orchd.launchBare({ flags: ['completion', 'bash'] });
-  await script.exited;
+  completion ??= orchd.launchBare({ flags: ['completion', 'bash'] });
+  await completion.exited;
   const words = typed.split(' ').map((word) => `'${word}'`);
   const ask = `COMP_WORDS=(orchd ${words.join(' ')}); COMP_CWORD=${words.length}; _orchd; echo "\${COMPREPLY[*]}"`;
-  expect(execFileSync('bash', ['-c', script.stdout + ask], { encoding: 'utf8' }).trim()).toBe(offered);
+  expect(execFileSync('bash', ['-c', completion.stdout + ask], { encoding: 'utf8' }).trim()).toBe(offered);
 });
 
 it('two commands stop an incident and retry its jobs, and a scheduled job can be run now', async () => {
@@ -181,7 +183,7 @@ it('sets the options of a schedule, warns when it drops them, and lists schedule
 });
 
 it('warns about input that does not mean what it appears to mean', async () => {
-  const service = await orchd.start();
+  const service = await orchd.shared();
   const run = speaker(service, { ORCHD_API_TOKN: TOKEN });
   const first = ['{"work_ms":7}', '--cron', '0 3 * * *', '--zone', 'Europe/Berlin', '--meta', 'a=b', '--missed', '3'];
   expect((await run('schedules', 'set', 'nightly', 'simulated', ...first)).stderr).toMatch(/^.*did you mean ORCHD_API_TOKEN\?\n$/);

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
@@ -20,6 +20,24 @@ let release: Release;
 beforeAll(async () => {
   release = await rehearseRelease(install.emptyFolder('release'), repository, env);
 });
+
+interface NestProject {
+  readonly cwd: string;
+  readonly runner: string;
+}
+
+const nestProjects = new Map<Template, NestProject>();
+
+/** Installs the release in a project of this Nest version, once for all tests. */
+async function nestProject(template: Template): Promise<NestProject> {
+  if (!nestProjects.has(template)) {
+    const cwd = install.emptyFolder(template.replace(' ', '-'));
+    const runner = writeNestProject(cwd, template);
+    await run(cwd, 'npm', 'install', ...QUIET, release.tarball);
+    nestProjects.set(template, { cwd, runner });
+  }
+  return nestProjects.get(template)!;
+}
 
 it('the release workflow publishes the package, and writes nothing in a dry run', () => {
   expect(release.published).toContain(`+ orchd@${release.version}`);
@@ -65,16 +83,14 @@ it('createQueue runs a job and type-checks in a project without Nest', async () 
 it('a thread handler runs after nest build --webpack', async () => {
   const cwd = install.emptyFolder('webpack');
   writeWebpackProject(cwd);
-  await run(cwd, 'npm', 'install', ...QUIET, release.tarball);
+  symlinkSync(join((await nestProject('Nest 11')).cwd, 'node_modules'), join(cwd, 'node_modules'));
   await run(cwd, 'npx', 'nest', 'build', '--webpack');
   expect(await run(cwd, 'node', 'dist/main.js')).toBe('{"width":800}\n');
 });
 
 describe('the application of the README', () => {
   it.each<Template>(['Nest 11', 'Nest 12'])('runs in a project of %s, and so do its tests', async (template) => {
-    const cwd = install.emptyFolder(template.replace(' ', '-'));
-    const runner = writeNestProject(cwd, template);
-    await run(cwd, 'npm', 'install', ...QUIET, release.tarball);
+    const { cwd, runner } = await nestProject(template);
     await run(cwd, 'npx', 'tsc');
     const port = await freePort();
     const app = execFile(process.execPath, ['dist/main.js'], { cwd, env: { ...env, PORT: String(port) } });

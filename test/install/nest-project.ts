@@ -164,11 +164,13 @@ const TEMPLATES = {
       type: 'commonjs',
       dependencies: {
         ...nest('^11.0.1'),
+        '@nestjs/cli': '^11.0.0',
         '@nestjs/terminus': '^11.0.0',
         ...COMMON,
         typescript: '^5.7.3',
         jest: '^30.0.0',
         'ts-jest': '^29.2.5',
+        'ts-loader': '^9.5.2',
         '@types/jest': '^30.0.0',
       },
       jest: {

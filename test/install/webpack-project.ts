@@ -27,24 +27,13 @@ async function main() {
 void main();
 `;
 
-const DEPENDENCIES = {
-  '@nestjs/cli': '^11.0.0',
-  '@nestjs/common': '^11.0.1',
-  '@nestjs/core': '^11.0.1',
-  '@types/node': '^20.0.0',
-  'reflect-metadata': '^0.2.2',
-  rxjs: '^7.8.1',
-  'ts-loader': '^9.5.2',
-  typescript: '^5.7.3',
-};
-
-/** Writes a CommonJS Nest project with the thread handler and the webpack configuration of docs/handlers.md. */
+/** Writes a CommonJS Nest project with the thread handler and the webpack configuration of docs/handlers.md. It needs the packages of Nest 11. */
 export function writeWebpackProject(directory: string): void {
   const page = readFileSync(join(import.meta.dirname, '../../docs/handlers.md'), 'utf8');
   const example = (name: string) => new RegExp(`^// ${name}\\n(.*?)^\`\`\`$`, 'ms').exec(page)![1]!;
   const compilerOptions = { module: 'nodenext', target: 'ES2023', experimentalDecorators: true, skipLibCheck: true, outDir: './dist' };
   const files = {
-    'package.json': JSON.stringify({ name: 'photos', private: true, dependencies: DEPENDENCIES }),
+    'package.json': JSON.stringify({ name: 'photos', private: true }),
     'nest-cli.json': JSON.stringify({ sourceRoot: 'src' }),
     'tsconfig.json': JSON.stringify({ compilerOptions, include: ['src'] }),
     'webpack.config.js': example('webpack.config.js'),
