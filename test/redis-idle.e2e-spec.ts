@@ -30,6 +30,11 @@ describeWith([REDIS], 'an idle process on Redis', () => {
 
   it('sends at most two commands a second with 1 or 100 queues, and none if it only enqueues', async () => {
     const monitor = await new Redis(redis.server.url, { protocol: 2, lazyConnect: true }).monitor();
+    const repaired = new Set<string>();
+    // A new namespace gets an index repair, which can pause for longer than QUIET_MS. Its last script has the argument `stay`.
+    monitor.on('monitor', (_time: string, args: string[], _source: string, db: string) => {
+      if (args.includes('stay')) repaired.add(db);
+    });
     const processes = await Promise.all([0, 1, 100].map((queueCount, db) => start(db, queueCount)));
     try {
       let sent: string[][] = [[], [], []];
@@ -38,6 +43,7 @@ describeWith([REDIS], 'an idle process on Redis', () => {
         if (source !== 'lua') sent[Number(db)]!.push(command!);
         lastSentMs = performance.now();
       });
+      await eventually(() => expect(repaired.size).toBe(processes.length));
       await eventually(() => expect(performance.now() - lastSentMs).toBeGreaterThan(QUIET_MS));
       sent = [[], [], []];
       const startedMs = performance.now();
