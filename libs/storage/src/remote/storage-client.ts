@@ -32,7 +32,6 @@ export interface StorageClientOptions {
   readonly maxPauseMs: number;
 }
 
-export const DEFAULT_WAIT_MS = 15_000;
 export const FIRST_PAUSE_MS = 5;
 const TICK_MS = 250;
 /** A server sends something every two seconds, so after this long it is blocked or unreachable. */

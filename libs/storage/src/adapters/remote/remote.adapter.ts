@@ -5,7 +5,8 @@ import { LOCAL_CAPABILITIES } from '../../local/journal.js';
 import type { Connection } from '../../remote/connection.js';
 import { ForwardingAdapter } from '../../remote/forwarding-adapter.js';
 import type { CallName } from '../../remote/protocol.js';
-import { DEFAULT_WAIT_MS, StorageClient } from '../../remote/storage-client.js';
+import { StorageClient } from '../../remote/storage-client.js';
+import { DEFAULT_OUTAGE_WAIT_MS } from '../../shared/outage-wait.js';
 import { dial, NoRouteError, RejectedError, type Target } from './dial.js';
 import { streamUrl } from './stream-url.js';
 
@@ -60,7 +61,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
   }
 
   protected override async doOpen(): Promise<void> {
-    const { outageWaitMs = DEFAULT_WAIT_MS, warn } = this.#options;
+    const { outageWaitMs = DEFAULT_OUTAGE_WAIT_MS, warn } = this.#options;
     const details = { url: this.#target.url.href };
     this.#client = new StorageClient(await this.#firstConnection(outageWaitMs), {
       id: randomUUID(),

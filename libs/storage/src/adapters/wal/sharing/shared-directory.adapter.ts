@@ -7,7 +7,8 @@ import { Connection } from '../../../remote/connection.js';
 import { ForwardingAdapter } from '../../../remote/forwarding-adapter.js';
 import { invoke, type CallName } from '../../../remote/protocol.js';
 import { execute, type DeletionHistory } from '../../../remote/repeated-enqueue.js';
-import { DEFAULT_WAIT_MS, FIRST_PAUSE_MS, StorageClient } from '../../../remote/storage-client.js';
+import { FIRST_PAUSE_MS, StorageClient } from '../../../remote/storage-client.js';
+import { DEFAULT_OUTAGE_WAIT_MS } from '../../../shared/outage-wait.js';
 import type { WalStorageOptions } from '../journal.js';
 import { nodeFileSystem } from '../log/node-file-system.js';
 import { WalStorageAdapter } from '../wal.adapter.js';
@@ -77,7 +78,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
         capabilities: () => this.capabilities,
         // The owner gets its events from the WAL.
         emit: (event) => (this.#isDirect ? undefined : this.emit(event)),
-        outageWaitMs: this.#options.outageWaitMs ?? DEFAULT_WAIT_MS,
+        outageWaitMs: this.#options.outageWaitMs ?? DEFAULT_OUTAGE_WAIT_MS,
         maxPauseMs: MAX_PAUSE_MS,
       });
     } catch (error) {
