@@ -87,7 +87,9 @@ describeWith([HISTORY], 'version 0.3.0', () => {
 
   describeWith([REDIS], 'on Redis', () => {
     let server: RedisServer;
-    beforeAll(async () => void (server = await RedisServer.start()));
+    beforeAll(async () => {
+      server = await RedisServer.start();
+    });
     afterAll(() => server.stop());
 
     it('continues the jobs of this version', async () => {
@@ -100,7 +102,9 @@ describeWith([HISTORY], 'version 0.3.0', () => {
 
   describePostgres('on PostgreSQL', () => {
     let server: PostgresServer;
-    beforeAll(async () => void (server = await PostgresServer.start('fsync=off')));
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
     afterAll(() => server.stop());
 
     it('keeps running while this version upgrades the schema, and starts again afterwards', async () => {

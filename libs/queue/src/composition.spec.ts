@@ -40,7 +40,9 @@ describe('enqueueing composed jobs', () => {
   it('warns once that debounced jobs with their own group can overlap', async () => {
     const debounce = { key: 'doc', ms: 100 };
     const warnings: string[] = [];
-    const queue = new QueueService(f.storage, f.registry, { log: { debug() {}, warn: (text) => warnings.push(text), error() {} } });
+    const queue = new QueueService(f.storage, f.registry, {
+      log: { debug: () => undefined, warn: (text) => warnings.push(text), error: () => undefined },
+    });
     await queue.enqueue({ type: 'job', debounce });
     expect(warnings).toEqual([]);
     for (const key of ['north', 'south']) await queue.enqueue({ type: 'job', debounce, group: { key, limit: 3 } });

@@ -6,7 +6,7 @@ import { turns, until } from '../worker-pool/pool.fixture.js';
 import { DeathWatch } from './death-watch.js';
 
 describe('the death of a job whose process crashed', () => {
-  const log = { debug() {}, warn() {}, error() {} };
+  const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
   const watches: DeathWatch[] = [];
   let clock: ManualClock;
   let storage: MemoryStorageAdapter;

@@ -12,7 +12,7 @@ it('announces a job that dies while the log is recovered, to a listener that is 
   await crashed.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000 });
   await crashed.close();
 
-  const log = { debug() {}, warn() {}, error() {} };
+  const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
   const queue = await createQueue({ storage: 'wal', dataDir, log, handlers: { import: () => undefined } });
   try {
     const job = await new Promise<Job>((resolve) => queue.on('dead', resolve));
