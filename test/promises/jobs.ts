@@ -1,0 +1,224 @@
+// The kinds of job. Each entry of KINDS has a handler, and a function that enqueues one job or a series of related jobs.
+import type { CreateQueueOptions, DurableContext, ChildOutcomes, HandlerOptions, Job, JobRequest } from 'orchd';
+import type { SeededRandom } from '../harness/seeded-random.js';
+import type { Child, Delivery, Facts, Payload, Recorder } from './ledger.js';
+import type { Operator } from './operator.js';
+
+/** No round lasts this long, so only the operator can stop such a wait. */
+export const HOUR_MS = 3_600_000;
+export const LEASE_MS = 1000;
+export const PERSISTENT = { maxAttempts: 4, maxRequeues: 1000, backoff: { baseMs: 20, capMs: 100 } };
+
+/** What a process provides to its handlers. */
+export interface Host {
+  readonly random: SeededRandom;
+  readonly record: Recorder;
+  readonly pause: (ms: number) => Promise<void>;
+}
+
+interface Kind {
+  readonly options?: HandlerOptions;
+  readonly enqueue?: (operator: Operator) => Promise<unknown>;
+  readonly handle: (run: Run) => Promise<unknown>;
+}
+
+export const KINDS: Record<string, Kind> = {
+  order: {
+    enqueue: (op) =>
+      op.enqueue(
+        { type: 'order', sleepMs: op.random.pick([100, 400, HOUR_MS]) },
+        { removeOnDone: op.chance(0.5), ...(op.chance(0.5) && { group: { key: 'shop', limit: 2 } }) },
+      ),
+    async handle(run) {
+      await run.step('reserve');
+      await run.stepOrFallback('card', 'invoice');
+      await run.sleep();
+      await run.step('ship');
+    },
+  },
+  import: {
+    enqueue: (op) =>
+      op.enqueue({ type: 'import' }, { maxAttempts: 2, maxRequeues: op.random.pick([0, 1000]), removeOnDone: op.chance(0.5) }),
+    async handle(run) {
+      let cursor = (await run.ctx.cursor()) ?? 0;
+      run.record('cursorRead', { cursor });
+      while (cursor < 6) {
+        await run.work();
+        await run.ctx.save(++cursor);
+        run.record('cursorSaved', { cursor });
+      }
+    },
+  },
+  // A parent that enqueues its children. They share its group, so they can only run if the parent releases its slot.
+  album: {
+    enqueue: (op) =>
+      op.enqueue({ type: 'album', children: someChildren(op) }, op.chance(0.5) ? { group: { key: op.tenant, limit: 1 } } : {}),
+    handle: async (run) => run.summarize(await run.children()),
+  },
+  // A parent that is enqueued with its children.
+  report: {
+    enqueue(op) {
+      const children = someChildren(op);
+      return op.enqueue({ type: 'report', children }, { children: children.map((child) => childRequest(child, op.tenant)) });
+    },
+    handle: (run) => run.summarize(run.ctx.outcomes()),
+  },
+  child: {
+    async handle(run) {
+      await run.work();
+      return 'x'.repeat(run.payload.children![0]!.resultLength);
+    },
+  },
+  document: {
+    enqueue(op) {
+      const key = op.newKey();
+      const wait = op.random.pick([{}, { sleepMs: 200 }, { children: [{ resultLength: 1, delayMs: 200 }] }]);
+      return op.series(() => op.enqueue({ type: 'document', key, ...wait }, { debounce: { key, ms: 30 } }));
+    },
+    async handle(run) {
+      await run.step('read');
+      if (run.payload.children) await run.children();
+      await run.sleep();
+      await run.step('publish');
+    },
+  },
+  message: {
+    enqueue(op) {
+      const key = op.newKey();
+      return op.series(() => op.enqueue({ type: 'message', key, sleepMs: op.random.pick([0, 0, 100]) }, { group: { key, limit: 1 } }));
+    },
+    handle: twoSteps,
+  },
+  export: {
+    enqueue(op) {
+      const key = op.newKey();
+      return op.series(() => op.enqueue({ type: 'export', key, sleepMs: 100 }, { unique: { key } }), 400);
+    },
+    handle: twoSteps,
+  },
+  // The operator does not know the handlers, so only the workers apply these options.
+  payment: {
+    options: { atMostOnce: true, removeOnDone: true },
+    enqueue: (op) => op.enqueue({ type: 'payment' }, { id: undefined }),
+    handle: (run) => run.work(300),
+  },
+};
+
+async function twoSteps(run: Run): Promise<void> {
+  await run.step('first');
+  await run.sleep();
+  await run.step('second');
+}
+
+function someChildren(op: Operator): Child[] {
+  return Array.from({ length: op.random.between(1, 3) }, () => ({
+    // An outcome above 64 KiB is stored differently.
+    resultLength: op.chance(0.25) ? 70_000 : op.random.between(1, 9),
+    delayMs: op.random.pick([0, 0, 200, HOUR_MS]),
+    isRemoved: op.chance(0.5),
+  }));
+}
+
+function childRequest(child: Child, tenant: string): JobRequest {
+  const payload: Payload = { type: 'child', serial: 0, children: [child] };
+  return {
+    ...PERSISTENT,
+    type: 'child',
+    payload,
+    meta: { tenant },
+    delayMs: child.delayMs,
+    removeOnDone: child.isRemoved,
+    removeOnDead: child.isRemoved,
+    maxAttempts: 1,
+  };
+}
+
+/** One delivery. Its methods use the context as an application would, and record what they observe. */
+class Run {
+  readonly payload: Payload;
+
+  constructor(
+    private readonly job: Job<Payload>,
+    readonly ctx: DurableContext,
+    private readonly host: Host,
+  ) {
+    this.payload = job.payload;
+  }
+
+  record<E extends keyof Facts>(event: E, fact: Omit<Facts[E], keyof Delivery>): void {
+    this.host.record(event, { job: this.job.id, epoch: this.job.epoch, ...fact } as Facts[E]);
+  }
+
+  /** Takes some time and sometimes fails. It ignores `ctx.signal`, as a careless handler does. */
+  async work(maxMs = 40, failureRate = 0.1): Promise<void> {
+    await this.host.pause(this.host.random.between(0, maxMs));
+    if (this.host.random.next() < failureRate) throw new Error(`failed in epoch ${this.job.epoch}`);
+  }
+
+  async step(step: string, work = () => this.work()): Promise<void> {
+    const savedBy = await this.ctx.step(step, async () => {
+      this.record('stepStarted', { step });
+      await work();
+      this.record('stepStopped', { step });
+      return this.job.epoch;
+    });
+    this.record('stepSaved', { step, savedBy });
+  }
+
+  async stepOrFallback(step: string, fallback: string): Promise<void> {
+    try {
+      await this.step(step, () => this.work(40, 0.5));
+    } catch (error) {
+      const failedIn = /^failed in epoch (\d+)$/.exec((error as Error).message)?.[1];
+      if (failedIn === undefined) throw error;
+      await this.step(fallback, () => {
+        this.record('fellBack', { step, failedIn: Number(failedIn) });
+        return this.work();
+      });
+    }
+  }
+
+  async sleep(): Promise<void> {
+    const { sleepMs } = this.payload;
+    if (!sleepMs) return;
+    this.record('sleeps', { until: this.job.startedAt! + sleepMs });
+    await this.ctx.sleep('sleep', sleepMs);
+    this.record('woke', {});
+  }
+
+  children(): Promise<ChildOutcomes> {
+    const { meta, group, type } = this.job;
+    const requests = this.payload.children!.map((child) => ({ ...childRequest(child, meta!.tenant!), ...(type === 'album' && { group }) }));
+    return this.ctx.children('children', requests);
+  }
+
+  async summarize(children: ChildOutcomes): Promise<void> {
+    const outcomes: Facts['outcomesRead']['outcomes'] = [];
+    for await (const { id, state, result } of children) outcomes.push({ id, state, resultLength: (result as string | null)?.length });
+    this.record('outcomesRead', { outcomes });
+    await this.step('summary');
+  }
+}
+
+/** The options of `createQueue` for a worker process. */
+export function workerOptions(host: Host): CreateQueueOptions {
+  const handlers = Object.entries(KINDS).map(([type, kind]) => {
+    async function handle(job: Job<Payload>, ctx: DurableContext): Promise<unknown> {
+      const run = new Run(job, ctx, host);
+      run.record('started', { starts: job.starts, tenant: job.meta!.tenant!, payload: job.payload, group: job.group });
+      try {
+        const result = await kind.handle(run);
+        run.record('stopped', {});
+        return result;
+      } catch (error) {
+        run.record('stopped', { error: String(error) });
+        throw error;
+      }
+    }
+    return [type, { ...kind.options, handle }] as const;
+  });
+  return { handlers: Object.fromEntries(handlers), workers: 6, leaseMs: LEASE_MS, shutdownGraceMs: 50, log: SILENT };
+}
+
+const ignore = (): void => undefined;
+export const SILENT = { debug: ignore, warn: ignore, error: ignore };

@@ -1,0 +1,168 @@
+// The application and its operator. They enqueue jobs and act on them through a queue that has no handlers.
+import type { BulkAction, BulkFilter, BulkOptions, Job, JobRequest, JobSearch, JobState, Queue, Transaction } from 'orchd';
+import type { SeededRandom } from '../harness/seeded-random.js';
+import { HOUR_MS, KINDS, PERSISTENT } from './jobs.js';
+import type { Payload, Request, Seen, Verb } from './ledger.js';
+import type { Fleet } from './round.js';
+
+const WAITING: JobState[] = ['delayed', 'ready'];
+const UNFINISHED: JobState[] = [...WAITING, 'active'];
+const FAILED: JobState[] = ['dead', 'cancelled'];
+/** The errors of a job that has changed since the operator read it. */
+const REJECTIONS = ['not_found', 'not_dead', 'not_finished', 'already_finished', 'conflict'];
+/** The errors that a disruption can cause. Any other error fails the round. */
+const OUTAGES = ['outcome_unknown', 'storage_unavailable', 'storage_slow', 'storage_busy', 'not_open', 'draining'];
+
+/** What the operator can do to the jobs of a tenant. */
+export const ACTIONS: Record<string, (op: Operator) => Promise<unknown>> = {
+  cancel: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id)),
+  cancelTree: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id, { children: true }), { spreads: true }),
+  retry: (op) => op.onSome(FAILED, 'retry', ({ id }) => op.queue.retry(id)),
+  async cancelAndRetry(op) {
+    const job = await op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id));
+    await op.pause(100);
+    if (job) await op.onJob(job, 'retry', () => op.queue.retry(job.id));
+  },
+  runNow: (op) => op.onSome(['delayed'], 'run', ({ id }) => op.queue.runNow(id)),
+  update: (op) =>
+    op.onSome([...WAITING, ...FAILED], 'update', ({ id, payload }) => op.queue.update(id, { payload: { ...payload, isUpdated: true } })),
+  postpone: (op) => op.onSome(WAITING, 'reschedule', ({ id }) => op.queue.update(id, { runAt: op.fleet.now() + 200 })),
+  prioritize: (op) => op.onSome(WAITING, 'reschedule', ({ id }) => op.queue.update(id, { priority: 9 })),
+  delete: (op) => op.onSome([...UNFINISHED, ...FAILED, 'done'], 'delete', ({ id }) => op.queue.delete(id)),
+  bulkRetry: (op) => op.bulk('retry', { states: FAILED }),
+  bulkRun: (op) => op.bulk('run'),
+  bulkCancel: (op) => op.bulk('cancel', {}, { children: op.chance(0.3) }),
+  purge: (op) => op.bulk('delete'),
+  purgeOld: (op) => op.bulk('delete', { olderThanMs: 50 }),
+  // The second edit commits right after the first, whose transaction was open for seconds.
+  async editInSlowTransaction(op) {
+    const key = op.newKey();
+    const request = { debounce: { key, ms: 500 } };
+    for (const openMs of [2500, 0]) {
+      await op.fleet.inTransaction?.(async (transaction) => {
+        await op.enqueue({ type: 'document', key }, request, transaction);
+        await op.fleet.pause(openMs);
+      });
+    }
+  },
+};
+
+export const ENQUEUES = Object.values(KINDS).flatMap(({ enqueue }) => enqueue ?? []);
+
+/** Carries out one action for one tenant, and records its calls. Many actions run at the same time. */
+export class Operator {
+  /** An action keeps its queue through a deploy, because only the calls of one queue have an order. */
+  readonly queue: Queue;
+
+  constructor(
+    readonly fleet: Fleet,
+    readonly random: SeededRandom,
+    readonly tenant: string,
+    private readonly nextSerial: () => number,
+  ) {
+    this.queue = fleet.queue;
+  }
+
+  chance(probability: number): boolean {
+    return this.random.next() < probability;
+  }
+
+  pause(maxMs: number): Promise<void> {
+    return this.fleet.pause(this.random.between(0, maxMs));
+  }
+
+  newKey(): string {
+    return `key-${this.nextSerial()}`;
+  }
+
+  enqueue(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>, transaction?: Transaction): Promise<void> {
+    const payload = { ...fields, serial: this.nextSerial() };
+    const { type } = payload;
+    const id = options.unique || options.debounce ? undefined : `${type}-${payload.serial}`;
+    const request = { ...PERSISTENT, id, type, payload, meta: { tenant: this.tenant }, ...options };
+    return this.#call({ verb: 'enqueue', payload }, async (jobs) => {
+      jobs.push((await this.queue.enqueue(request, { transaction })).id);
+    });
+  }
+
+  /** Makes several calls in a row. If the storage keeps their order, a call does not wait for the previous one, as in a web server. */
+  async series(call: () => Promise<void>, gapMs = this.random.pick([5, 150])): Promise<void> {
+    const calls: Promise<void>[] = [];
+    for (let left = this.random.between(2, 5); left > 0; left--) {
+      calls.push(call());
+      await Promise.all([this.pause(gapMs), this.fleet.keepsCallOrder ? null : calls.at(-1)]);
+    }
+    await Promise.all(calls);
+  }
+
+  /** Acts on a random job in one of the states, and resolves with that job. */
+  async onSome(states: JobState[], verb: Verb, act: (job: Job<Payload>) => Promise<Job | boolean>, more?: Partial<Request>) {
+    const candidates = (await this.search())?.filter(({ state, emptied }) => states.includes(state) && !emptied) ?? [];
+    if (candidates.length === 0) return null;
+    const job = this.random.pick(candidates) as Job<Payload>;
+    await this.onJob(job, verb, () => act(job), more);
+    return job;
+  }
+
+  onJob({ id }: Job, verb: Verb, act: () => Promise<Job | boolean>, more?: Partial<Request>): Promise<void> {
+    return this.#call({ verb, job: id, ...more }, async (jobs) => {
+      const answer = await act();
+      if (answer !== false) jobs.push(id);
+      return typeof answer === 'object' ? answer.epoch : undefined;
+    });
+  }
+
+  async bulk(verb: BulkAction, filter: Pick<BulkFilter, 'states' | 'olderThanMs'> = {}, options: BulkOptions = {}): Promise<void> {
+    const before = (await this.search())?.map((job) => seen(job, this.fleet.now()));
+    if (!before) return;
+    await this.#call({ verb, bulk: { ...filter, before }, spreads: options.children }, async (jobs) => {
+      await this.queue.bulk(verb, { ...filter, meta: { tenant: this.tenant } }, { ...options, onPage: (ids) => jobs.push(...ids) });
+    });
+  }
+
+  /** Resolves with all matching jobs, which by default are the tenant's, or with null during an outage. */
+  async search(filter: JobSearch = { meta: { tenant: this.tenant } }): Promise<readonly Job[] | null> {
+    try {
+      const { jobs, nextCursor } = await this.queue.search({ ...filter, limit: 1000 });
+      const rest = nextCursor === null ? [] : await this.search({ ...filter, cursor: nextCursor });
+      return rest && [...jobs, ...rest];
+    } catch (error) {
+      if (OUTAGES.includes(codeOf(error))) return null;
+      throw error;
+    }
+  }
+
+  /** @param send adds the ids of the jobs that it changes to `jobs`, and can resolve with the epoch of its job */
+  async #call(request: Omit<Request, 'tenant'>, send: (jobs: string[]) => Promise<number | void>): Promise<void> {
+    const call = this.nextSerial();
+    const jobs: string[] = [];
+    this.fleet.record('sent', { call, tenant: this.tenant, ...request });
+    try {
+      const epoch = (await send(jobs)) ?? undefined;
+      this.fleet.record('answered', { call, outcome: 'ok', jobs, epoch });
+    } catch (error) {
+      const code = codeOf(error);
+      if (![...REJECTIONS, ...OUTAGES].includes(code)) throw error;
+      // Cancelling a tree can be rejected after it has changed jobs.
+      const outcome = REJECTIONS.includes(code) && !request.spreads ? 'rejected' : 'unknown';
+      this.fleet.record('answered', { call, outcome, jobs, code });
+    }
+  }
+}
+
+export function seen({ id, state, epoch, waitsFor, parent, emptied, removeOnDone, runAt }: Job, now: number): Seen {
+  return { id, state, epoch, waitsFor, parent, emptied, removeOnDone, dueInMs: runAt - now };
+}
+
+/** Whether the job waits for a time that no round reaches. */
+export function isParked({ state, waitsFor, dueInMs }: Seen): boolean {
+  return state === 'delayed' && waitsFor !== 'children' && waitsFor !== 'group' && dueInMs > HOUR_MS / 2;
+}
+
+export function isFinished({ state }: Pick<Seen, 'state'>): boolean {
+  return !UNFINISHED.includes(state);
+}
+
+function codeOf(error: unknown): string {
+  return String((error as { code?: unknown }).code);
+}

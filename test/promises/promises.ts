@@ -1,0 +1,238 @@
+// The promises of the manual, as checks of a ledger. A check yields one case for each time that its promise applied, and skips whatever
+// the manual allows. It must hold for any timing, so it compares epochs and positions in the ledger, and trusts only saved work: a worker
+// that has lost its lease can record anything at any later time.
+import { ANY_CHANGE, type Call, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
+import { isFinished, isParked } from './operator.js';
+
+type Case = readonly [isKept: boolean, ...jobs: string[]];
+
+/** A storage and a worker can round the same time differently. */
+const ROUNDING_MS = 50;
+
+export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
+  *'Every job finishes'(ledger) {
+    for (const end of ledger.all('ended')) yield [isFinished(end), end.job];
+  },
+
+  *'A job disappears only if it is deleted or removes itself, and is done only if its handler has returned'(ledger) {
+    for (const job of new Set(ledger.confirmed('enqueue').flatMap(({ jobs }) => jobs))) {
+      const [end] = ledger.all('ended', job);
+      const hasReturned = ledger.all('stopped', job).some(({ error }) => error === undefined);
+      if (!end || end.state === 'done') yield [hasReturned || (!end && isChanged(ledger, job, ['delete'])), job];
+    }
+  },
+
+  *'A job with removeOnDone keeps no payload'(ledger) {
+    for (const end of ledger.all('ended')) if (end.state === 'done' && end.removeOnDone) yield [end.emptied === true, end.job];
+  },
+
+  *'A cancelled job stays cancelled until it is retried'(ledger) {
+    for (const job of ledger.confirmed('cancel').flatMap(({ jobs, spreads }) => (spreads ? [] : jobs))) {
+      const [end] = ledger.all('ended', job);
+      if (end && !isChanged(ledger, job, ['retry', 'delete'])) yield [end.state === 'cancelled', job];
+    }
+  },
+
+  *'A deleted job is gone and does no more work'(ledger) {
+    for (const { jobs, answered } of ledger.confirmed('delete')) {
+      for (const job of jobs) {
+        // A parent that repeats `ctx.children` after a lost response can create a child again.
+        if (!isChanged(ledger, job, ['enqueue'])) continue;
+        yield [ledger.all('ended', job).length === 0 && !ledger.work.some((work) => work.job === job && work.to > answered), job];
+      }
+    }
+  },
+
+  *'Later deliveries get an updated payload'(ledger) {
+    for (const { job, epoch } of ledger.confirmed('update')) {
+      // A debounced request can replace the payload again.
+      const later = ledger.all('started', job).filter((start) => start.epoch > epoch! && start.payload.type !== 'document');
+      for (const { payload } of later) yield [payload.isUpdated === true, job!];
+    }
+  },
+
+  *'A saved step never runs again'(ledger) {
+    for (const { job, step, epoch } of ledger.work) {
+      if (hasStartedAfter(ledger, job, epoch)) yield [!hasRunAfter(ledger, job, step, epoch), job];
+    }
+  },
+
+  *'A caught failure stays failed'(ledger) {
+    for (const { job, step, failedIn } of ledger.all('fellBack')) {
+      if (hasStartedAfter(ledger, job, failedIn)) yield [!hasRunAfter(ledger, job, step, failedIn), job];
+    }
+  },
+
+  *'A job resumes at its saved cursor'(ledger) {
+    for (const { job, epoch, cursor } of ledger.all('cursorRead')) {
+      const earlier = ledger.all('cursorSaved', job).filter((saved) => saved.epoch < epoch);
+      if (earlier.length > 0) yield [earlier.every((saved) => saved.cursor <= cursor), job];
+    }
+  },
+
+  *'A sleep lasts its time unless the job is run now'(ledger) {
+    for (const { job, epoch, at, seq } of ledger.all('woke')) {
+      if (mayStopWaiting(ledger, job, epoch, seq)) continue;
+      yield [ledger.all('sleeps', job).some(({ until }) => until <= at + ROUNDING_MS), job];
+    }
+  },
+
+  *'A parent continues only when all of its children have finished'(ledger) {
+    for (const { job, epoch, seq, outcomes, children } of summaries(ledger)) {
+      if (mayStopWaiting(ledger, job, epoch, seq) || outcomes.some(({ id }) => isChanged(ledger, id, ['retry'], seq))) continue;
+      yield [outcomes.length === children.length && outcomes.every(isFinished), job, ...outcomes.map(({ id }) => id)];
+    }
+  },
+
+  *'The result of a child reaches its parent at any size'(ledger) {
+    for (const { job, seq, outcomes } of summaries(ledger)) {
+      for (const { id, state, resultLength } of outcomes) {
+        if (state !== 'done' || isChanged(ledger, id, ['delete'], seq)) continue;
+        yield [resultLength === ledger.all('started', id)[0]?.payload.children![0]!.resultLength, job, id];
+      }
+    }
+  },
+
+  *'A group never runs more jobs than its limit'(ledger) {
+    const grouped = ledger.work.filter(({ group }) => group);
+    for (const { group, from } of grouped) {
+      const running = grouped.filter((work) => work.group!.key === group!.key && work.from <= from && from < work.to);
+      if (running.length >= group!.limit) yield [running.length === group!.limit, ...running.map(({ job }) => job)];
+    }
+  },
+
+  *'A group of 1 keeps its order through sleeps and backoffs'(ledger) {
+    const isAccepted = (job: string): boolean => ledger.changes(job, ['enqueue'])[0]?.outcome === 'ok';
+    for (const [earlier, later] of successors(ledger, 'message', ['retry', 'update', 'reschedule'])) {
+      if (isAccepted(earlier.job) && isAccepted(later.job)) yield [earlier.payload.serial < later.payload.serial, earlier.job, later.job];
+    }
+  },
+
+  'Jobs with the same unique key never overlap': (ledger) => withoutOverlap(ledger, 'export'),
+
+  'Debounced jobs never overlap': (ledger) => withoutOverlap(ledger, 'document'),
+
+  *'The last edit wins'(ledger) {
+    const edits = ledger.calls.filter(({ payload }) => payload?.type === 'document');
+    for (const key of new Set(edits.map(({ payload }) => payload!.key))) {
+      const calls = edits.filter(({ payload }) => payload!.key === key);
+      const jobs = [...new Set(calls.flatMap((call) => call.jobs))];
+      const isSpoiled = (job: string): boolean => isChanged(ledger, job, ANY_CHANGE) || ledger.all('ended', job)[0]?.state === 'dead';
+      if (calls.some(({ outcome }) => outcome !== 'ok') || jobs.some(isSpoiled)) continue;
+      const published = ledger.work.findLast(({ step, payload }) => step === 'publish' && payload.key === key);
+      yield [published?.payload.serial === calls.at(-1)!.payload!.serial, ...jobs];
+    }
+  },
+
+  *'A job with atMostOnce starts once, and once more for each retry'(ledger) {
+    const starts = ledger.all('started').filter(({ payload }) => payload.type === 'payment');
+    for (const { job, seq, payload } of starts) {
+      const soFar = starts.filter((start) => start.payload.serial === payload.serial && start.seq <= seq);
+      yield [soFar.length <= 1 + ledger.changes(job, ['retry'], seq).length, ...soFar.map((start) => start.job)];
+    }
+  },
+
+  *'The death of a job whose worker was lost is announced'(ledger) {
+    // A real process can be killed just before its listener runs, so only simulated processes record announcements.
+    if (ledger.all('announced').length === 0) return;
+    for (const { job, state, errorCode } of ledger.all('ended')) {
+      if (state === 'dead' && errorCode === 'lease_expired') yield [ledger.all('announced', job).length > 0, job];
+    }
+  },
+
+  *'A purge or a bulk cancel never wakes a parent that it covers'(ledger) {
+    for (const call of bulkCalls(ledger, 'cancel', 'delete')) {
+      for (const [parent, child] of blockedParents(call)) {
+        const woken = ledger.all('started', parent.id).find(({ epoch }) => epoch > parent.epoch);
+        if (isOnlyChange(ledger, call, [parent, child], woken?.seq)) yield [!woken, parent.id, child.id];
+      }
+    }
+  },
+
+  *'A purge by age spares jobs that are not yet due, and the open children of a parent that it leaves'(ledger) {
+    for (const call of bulkCalls(ledger, 'delete').filter(({ bulk }) => bulk!.olderThanMs !== undefined)) {
+      const spared = call.bulk!.before.filter(isParked).map((job) => [job]);
+      for (const [parent, child] of blockedParents(call)) {
+        // A child that has started may have finished before the purge reached it.
+        const isOpen = (job: Seen): boolean => job.parent === parent.id && !isFinished(job) && ledger.all('started', job.id).length === 0;
+        spared.push(...[parent, ...call.bulk!.before.filter(isOpen)].map((job) => [job, parent, child]));
+      }
+      for (const jobs of spared) if (isOnlyChange(ledger, call, jobs, call.answered)) yield [!call.jobs.includes(jobs[0]!.id), jobs[0]!.id];
+    }
+  },
+
+  *'A bulk "run now" leaves sleeping jobs alone'(ledger) {
+    for (const call of bulkCalls(ledger, 'run')) {
+      for (const job of call.bulk!.before.filter(isParked)) {
+        const isAsleep = ledger.all('sleeps', job.id).length > 0;
+        if (isAsleep && isOnlyChange(ledger, call, [job], call.answered)) yield [!call.jobs.includes(job.id), job.id];
+      }
+    }
+  },
+};
+
+function isChanged(ledger: Ledger, job: string, verbs: readonly Verb[], before?: number): boolean {
+  return ledger.changes(job, verbs, before).length > 0;
+}
+
+/** Whether no other call can have changed the jobs before the position `before`. */
+function isOnlyChange(ledger: Ledger, call: Call, jobs: readonly Seen[], before?: number): boolean {
+  return jobs.every(({ id }) => ledger.changes(id, ANY_CHANGE, before).every((change) => change === call));
+}
+
+/**
+ * Whether a delivery may continue before its wait is over. A retry resets the counters by which a job recognizes "run now", so a shutdown that
+ * releases the retried job can have the same effect.
+ */
+function mayStopWaiting(ledger: Ledger, job: string, epoch: number, seq: number): boolean {
+  const { starts } = ledger.all('started', job).find((start) => start.epoch === epoch)!;
+  return isChanged(ledger, job, starts > 1 ? ['run', 'reschedule', 'retry'] : ['run', 'reschedule'], seq);
+}
+
+function hasStartedAfter(ledger: Ledger, job: string, epoch: number): boolean {
+  return ledger.all('started', job).some((start) => start.epoch > epoch);
+}
+
+function hasRunAfter(ledger: Ledger, job: string, step: string, epoch: number): boolean {
+  return ledger.all('stepStarted', job).some((run) => run.step === step && run.epoch > epoch);
+}
+
+/** The outcomes that parents have read while they held their leases, with the children that they requested. */
+function summaries(ledger: Ledger) {
+  return ledger.work
+    .filter(({ step }) => step === 'summary')
+    .map(({ job, epoch, payload }) => ({
+      ...ledger.all('outcomesRead', job).find((read) => read.epoch === epoch)!,
+      children: payload.children!,
+    }));
+}
+
+/** Yields each change from one job to another among the steps of one key. It ignores the jobs that these verbs may have changed. */
+function* successors(ledger: Ledger, type: string, exempt: readonly Verb[]): Iterable<[Work, Work]> {
+  const latest = new Map<string | undefined, Work>();
+  for (const work of ledger.work) {
+    if (work.payload.type !== type || isChanged(ledger, work.job, exempt)) continue;
+    const previous = latest.get(work.payload.key);
+    latest.set(work.payload.key, work);
+    if (previous && previous.job !== work.job) yield [previous, work];
+  }
+}
+
+/** A job that is retried does not take its key again, so it can overlap with a newer job. */
+function* withoutOverlap(ledger: Ledger, type: string): Iterable<Case> {
+  for (const [earlier, later] of successors(ledger, type, ['retry'])) {
+    yield [!ledger.work.some(({ job, to }) => job === earlier.job && to > later.from), earlier.job, later.job];
+  }
+}
+
+function bulkCalls(ledger: Ledger, ...verbs: Verb[]): Call[] {
+  return verbs.flatMap((verb) => ledger.confirmed(verb)).filter(({ bulk }) => bulk);
+}
+
+/** The parents that were waiting, just before a bulk action, for a child that cannot finish by itself. */
+function* blockedParents({ bulk }: Call): Iterable<[parent: Seen, child: Seen]> {
+  for (const parent of bulk!.before.filter(({ waitsFor }) => waitsFor === 'children')) {
+    const child = bulk!.before.find((job) => job.parent === parent.id && isParked(job));
+    if (child) yield [parent, child];
+  }
+}

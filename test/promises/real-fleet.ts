@@ -1,0 +1,92 @@
+// Worker processes that run the built package on a real storage. The operator stays in the test's process.
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { createQueue, type StorageSettings } from 'orchd';
+import type { SeededRandom } from '../harness/seeded-random.js';
+import { LEASE_MS, SILENT } from './jobs.js';
+import { fileRecorder, type Line } from './ledger.js';
+import type { Fleet } from './round.js';
+
+const WORKSPACE = join(import.meta.dirname, '../..');
+/** Node cannot run TypeScript by itself, so the worker and its handlers are bundled first. */
+const WORKER = execFileSync(
+  join(WORKSPACE, 'node_modules/.bin/esbuild'),
+  [join(import.meta.dirname, 'worker.ts'), '--bundle', '--external:orchd', '--platform=node', '--format=esm'],
+  { encoding: 'utf8' },
+);
+
+/** An empty storage, and what is special about it. */
+export interface Site extends Partial<Pick<Fleet, 'keepsCallOrder' | 'disruptions' | 'inTransaction'>> {
+  readonly settings: StorageSettings;
+}
+
+export async function startRealFleet({ settings, disruptions, ...site }: Site, directory: string, random: SeededRandom): Promise<Fleet> {
+  const file = join(directory, 'ledger.jsonl');
+  const processes: { child: ChildProcess; exited: Promise<unknown> }[] = [];
+  const crashes: string[] = [];
+
+  async function startWorker() {
+    const name = `worker-${processes.length + 1}`;
+    const argument = JSON.stringify({ name, seed: random.between(0, 2 ** 32 - 1), file, settings });
+    // The package can import itself by name only from inside the workspace.
+    const child = spawn(process.execPath, ['--input-type=module', '--eval', WORKER, argument], {
+      cwd: WORKSPACE,
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    });
+    const exited = once(child, 'exit').then(([code, signal]) => {
+      if (!child.killed || code) crashes.push(`${name} exited with ${code ?? signal}`);
+    });
+    processes.push({ child, exited });
+    await Promise.race([once(child, 'message'), exited]);
+    return { child, exited };
+  }
+
+  async function restart(index: number, signal: NodeJS.Signals): Promise<void> {
+    workers[index]!.child.kill(signal);
+    await workers[index]!.exited;
+    workers[index] = await startWorker();
+  }
+
+  const openQueue = () => createQueue({ ...settings, log: SILENT });
+  // On a shared directory, the first worker is the first owner.
+  const workers = [await startWorker(), await startWorker()];
+  let queue = await openQueue();
+
+  return {
+    get queue() {
+      return queue;
+    },
+    ...site,
+    disruptions: {
+      ...disruptions,
+      kill: () => restart(random.between(0, 1), 'SIGKILL'),
+      async freeze() {
+        const { child } = random.pick(workers);
+        child.kill('SIGSTOP');
+        await setTimeout(2 * LEASE_MS);
+        child.kill('SIGCONT');
+      },
+      // Every process is replaced, so a shared directory changes its owner at least once.
+      async deploy() {
+        for (const index of workers.keys()) await restart(index, 'SIGTERM');
+        const old = queue;
+        queue = await openQueue();
+        await old.close();
+      },
+    },
+    record: fileRecorder(file, 'operator'),
+    now: Date.now,
+    pause: (ms) => setTimeout(ms),
+    async close() {
+      await queue.close();
+      for (const { child } of processes) child.kill('SIGKILL');
+      await Promise.all(processes.map(({ exited }) => exited));
+      if (crashes.length > 0) throw new Error(crashes.join(', '));
+      const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
+      return lines.map((line) => JSON.parse(line) as Line);
+    },
+  };
+}

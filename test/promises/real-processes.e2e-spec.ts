@@ -1,0 +1,73 @@
+import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import pg from 'pg';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { commitSeed, describeWith, freePort, ServiceFixture } from '../harness/index.js';
+import { REDIS, RedisFixture } from '../harness/redis.js';
+import { KINDS } from './jobs.js';
+import { startRealFleet, type Site } from './real-fleet.js';
+import { Audit, playRound } from './round.js';
+
+const ROUNDS = Number(process.env.ORCHD_PROMISE_ROUNDS ?? 1);
+/** The timing of real processes varies, so a test adds rounds until the promises about work and order have applied. */
+const EXTRA_ROUNDS = 4;
+const REQUIRED = /saved step|caught failure|saved cursor|sleep lasts|parent continues|group|Debounced|last edit|atMostOnce/;
+
+const fixture = new ServiceFixture();
+
+function itKeepsPromises(title: string, prepare: (round: number) => Promise<Site> | Site): void {
+  async function test(): Promise<void> {
+    const audit = new Audit();
+    const missing = (): string[] => audit.rarerThan(1).filter((promise) => REQUIRED.test(promise));
+    for (let round = 0; round < ROUNDS + (missing().length > 0 ? EXTRA_ROUNDS : 0); round++) {
+      const [seed, site] = [commitSeed() + round, await prepare(round)];
+      audit.check(seed, await playRound(seed, (random) => startRealFleet(site, fixture.folder(), random)));
+      audit.assertKept();
+    }
+    expect(missing()).toEqual([]);
+  }
+  it(`keeps every promise ${title}`, test, (ROUNDS + 1) * 300_000);
+}
+
+itKeepsPromises('on a shared directory', () => ({
+  settings: { storage: 'wal', dataDir: fixture.folder(), shareDataDir: true },
+  keepsCallOrder: true,
+}));
+
+itKeepsPromises('on a remote storage', async () => {
+  const flags = ['--role', 'api', '--remote-types', Object.keys(KINDS).join()];
+  const options = { storage: 'wal', dataDir: fixture.folder(), port: await freePort(), flags };
+  let service = await fixture.start(options);
+  async function killService(): Promise<void> {
+    await service.kill();
+    service = await fixture.start(options);
+  }
+  return { settings: { storage: 'remote', remoteUrl: service.url }, keepsCallOrder: true, disruptions: { killService } };
+});
+
+describeWith([REDIS], 'Redis', () => {
+  const redis = new RedisFixture();
+  itKeepsPromises('on Redis', (round) => ({ settings: { storage: 'redis', redisUrl: redis.server.url, redisPrefix: `round-${round}` } }));
+});
+
+describePostgres('PostgreSQL', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+  afterAll(() => server.stop());
+
+  itKeepsPromises('on PostgreSQL', (round) => ({
+    settings: { storage: 'postgres', postgresUrl: server.url(), postgresSchema: `round_${round}` },
+    async inTransaction(work) {
+      const client = new pg.Client(server.url());
+      await client.connect();
+      try {
+        await client.query('BEGIN');
+        await work(client);
+        await client.query('COMMIT');
+      } finally {
+        await client.end();
+      }
+    },
+  }));
+});

@@ -1,0 +1,110 @@
+import type { Queue, Transaction } from 'orchd';
+import { SeededRandom } from '../harness/seeded-random.js';
+import { Ledger, type Line, type Recorder } from './ledger.js';
+import { ACTIONS, ENQUEUES, isFinished, isParked, Operator, seen } from './operator.js';
+import { PROMISES } from './promises.js';
+
+const ACTIONS_PER_ROUND = 150;
+const ACTIONS_PER_TENANT = 8;
+/** This limit only catches jobs that never finish, so it is generous enough for a slow machine. */
+const DRAIN_LIMIT_MS = 150_000;
+
+/** The workers and the storage of one round. */
+export interface Fleet {
+  /** The operator's queue. A disruption can replace it. */
+  readonly queue: Queue;
+  /** Whether concurrent calls of one queue are executed in the order in which they were made. */
+  readonly keepsCallOrder?: boolean;
+  /** Each disruption resolves when the fleet is complete again. */
+  readonly disruptions: Record<string, () => Promise<unknown>>;
+  readonly record: Recorder;
+  inTransaction?(work: (transaction: Transaction) => Promise<void>): Promise<void>;
+  now(): number;
+  pause(ms: number): Promise<void>;
+  /** Stops all processes, and resolves with everything that they have recorded. */
+  close(): Promise<Line[]>;
+}
+
+/** Runs random actions and disruptions, and then lets the remaining jobs finish. */
+export async function playRound(seed: number, start: (random: SeededRandom) => Promise<Fleet>): Promise<Line[]> {
+  const random = new SeededRandom(seed);
+  const fork = (): SeededRandom => new SeededRandom(random.between(0, 2 ** 32 - 1));
+  const fleet = await start(fork());
+  const errors: unknown[] = [];
+  const tasks: Promise<unknown>[] = [];
+  const spawn = (task: Promise<unknown>): number => tasks.push(task.catch((error: unknown) => errors.push(error)));
+  let serial = 0;
+  const operator = (tenant: string): Operator => new Operator(fleet, fork(), tenant, () => ++serial);
+
+  let isDisrupting = true;
+  spawn(disrupt(fleet, fork()).finally(() => (isDisrupting = false)));
+  // Real processes can be slow to start, so the actions continue for a while until all disruptions have happened.
+  for (let i = 0; i < ACTIONS_PER_ROUND * (isDisrupting ? 3 : 1); i++) {
+    const newest = Math.floor(i / ACTIONS_PER_TENANT);
+    if (random.next() < 0.6) spawn(random.pick(ENQUEUES)(operator(`tenant-${newest}`)));
+    else spawn(random.pick(Object.values(ACTIONS))(operator(`tenant-${Math.max(0, newest - random.between(0, 2))}`)));
+    await fleet.pause(random.between(0, 70));
+  }
+  await Promise.all(tasks);
+  if (errors.length === 0) await drain(operator('any')).catch((error: unknown) => errors.push(error));
+  const lines = await fleet.close();
+  if (errors.length > 0) throw new Error(`the round with ORCHD_TEST_SEED=${seed} failed: ${String(errors[0])}`, { cause: errors[0] });
+  return lines;
+}
+
+/** Causes each disruption once, in random order. */
+async function disrupt(fleet: Fleet, random: SeededRandom): Promise<void> {
+  for (const left = Object.entries(fleet.disruptions); left.length > 0;) {
+    const [how, cause] = left.splice(random.between(0, left.length - 1), 1)[0]!;
+    await fleet.pause(random.between(200, 1000));
+    fleet.record('disrupted', { how });
+    await cause();
+  }
+}
+
+/** Runs the jobs that wait for an hour. Jobs that wait for their children or their group must continue by themselves. */
+async function drain(op: Operator): Promise<void> {
+  const { fleet, queue } = op;
+  for (const deadline = fleet.now() + DRAIN_LIMIT_MS; ; await fleet.pause(200)) {
+    const jobs = await op.search({ brief: true });
+    const now = fleet.now();
+    if (now > deadline && jobs === null) throw new Error('the storage is still unavailable');
+    if (jobs && (jobs.every(isFinished) || now > deadline)) {
+      for (const job of jobs) fleet.record('ended', { job: job.id, errorCode: job.error?.code, ...seen(job, now) });
+      return;
+    }
+    const parked = jobs?.filter((job) => isParked(seen(job, now))) ?? [];
+    await Promise.all(parked.map((job) => op.onJob(job, 'run', () => queue.runNow(job.id))));
+  }
+}
+
+/** Checks the rounds of one test, and counts how often each promise applied. */
+export class Audit {
+  readonly #cases = new Map(Object.keys(PROMISES).map((promise) => [promise, 0]));
+  readonly #broken = new Map<string, { seeds: Set<number>; history: string }>();
+
+  check(seed: number, lines: readonly Line[]): void {
+    const ledger = new Ledger(lines);
+    for (const [promise, check] of Object.entries(PROMISES)) {
+      for (const [isKept, ...jobs] of check(ledger)) {
+        this.#cases.set(promise, this.#cases.get(promise)! + 1);
+        if (isKept) continue;
+        if (!this.#broken.has(promise)) this.#broken.set(promise, { seeds: new Set(), history: ledger.history(jobs) });
+        this.#broken.get(promise)!.seeds.add(seed);
+      }
+    }
+  }
+
+  /** The promises that applied fewer than `times` times. */
+  rarerThan(times: number): string[] {
+    return [...this.#cases].filter(([, cases]) => cases < times).map(([promise]) => promise);
+  }
+
+  /** Throws an error that lists each broken promise with the seed and the history of its first case. */
+  assertKept(): void {
+    const reports = Array.from(this.#broken, ([promise, { seeds, history }]) => {
+      return `Broken in ${seeds.size} rounds: ${promise}\nFirst with ORCHD_TEST_SEED=${[...seeds][0]}:\n${history}`;
+    });
+    if (reports.length > 0) throw new Error(reports.join('\n\n'));
+  }
+}

@@ -1,0 +1,144 @@
+// Several worker pools in this process, on one memory storage and a manual clock. Nothing depends on real time, so a seed repeats its round.
+import { setImmediate } from 'node:timers/promises';
+import { createQueue, OrchdError, type Clock, type Queue, type StorageAdapter } from 'orchd';
+import { MemoryStorageAdapter } from 'orchd/storage/memory';
+import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';
+import type { SeededRandom } from '../harness/seeded-random.js';
+import { LEASE_MS, SILENT, workerOptions } from './jobs.js';
+import type { Line, Recorder } from './ledger.js';
+import type { Fleet } from './round.js';
+
+/** How far the clock advances in each turn of the event loop. */
+const TURN_MS = 5;
+/** The storage calls that take time, and that a killed process can no longer make. */
+const NETWORK_CALLS = new Set<unknown>(
+  'enqueue claim extend ack nack release requeue save saved get list cancel promote redrive updateJob deleteJob'.split(' '),
+);
+
+/** A process as its pool experiences it: its clock and its connection, which stop while it is frozen. */
+class SimulatedProcess implements Clock {
+  isKilled = false;
+  queue!: Queue;
+  /** The timers that became due while the process was frozen. It is null while the process runs. */
+  #overdue: (() => void)[] | null = null;
+  #lastArrivalMs = 0;
+  #claims = 0;
+
+  constructor(
+    private readonly name: string,
+    private readonly clock: ManualClock,
+    readonly random: SeededRandom,
+    private readonly lines: Line[],
+  ) {}
+
+  readonly wallMs = (): number => this.clock.wallMs();
+  readonly monoMs = (): number => this.clock.monoMs();
+  readonly pause = (ms: number): Promise<void> => new Promise((resolve) => this.setTimer(ms, resolve));
+  readonly record: Recorder = (event, fact) => {
+    if (!this.isKilled) this.lines.push({ ...fact, event, by: this.name, at: this.wallMs() });
+  };
+
+  setTimer(ms: number, callback: () => void): () => void {
+    let isCancelled = false;
+    const fire = (): void => {
+      if (this.#overdue) this.#overdue.push(fire);
+      else if (!isCancelled) callback();
+    };
+    const cancel = this.clock.setTimer(ms, fire);
+    return () => {
+      isCancelled = true;
+      cancel();
+    };
+  }
+
+  async freeze(until: Promise<void>): Promise<void> {
+    const overdue: (() => void)[] = (this.#overdue = []);
+    await until;
+    this.#overdue = null;
+    for (const fire of overdue) fire();
+  }
+
+  /** Returns this process's view of the storage. Its leases expire, as they do on a storage in another process. */
+  connect(storage: StorageAdapter): StorageAdapter {
+    const own: Partial<StorageAdapter> = {
+      capabilities: { ...storage.capabilities, leasesExpire: true },
+      close: () => Promise.resolve(),
+      claim: (request) => storage.claim({ ...request, holder: [`${this.name}:${++this.#claims}`, LEASE_MS] }),
+    };
+    return new Proxy(storage, {
+      get: (_, name) => {
+        const member: unknown = Reflect.get(Object.hasOwn(own, name) ? own : storage, name);
+        if (typeof member !== 'function') return member;
+        const call = (...args: unknown[]): unknown => Reflect.apply(member, storage, args);
+        if (!NETWORK_CALLS.has(name)) return call;
+        return (...args: unknown[]) =>
+          this.#travel()
+            .then(() => call(...args))
+            .finally(() => this.#travel());
+      },
+    });
+  }
+
+  /** Delays a request or a response, without letting it overtake an earlier one. */
+  async #travel(): Promise<void> {
+    this.#lastArrivalMs = Math.max(this.#lastArrivalMs, this.monoMs() + this.random.between(0, 3 * TURN_MS));
+    await this.pause(this.#lastArrivalMs - this.monoMs());
+    if (this.isKilled) throw new OrchdError('not_open', 'the process has been killed');
+  }
+}
+
+export async function startSimulatedFleet(random: SeededRandom): Promise<Fleet> {
+  const clock = new ManualClock();
+  const storage = new MemoryStorageAdapter({ clock, random: () => random.next() });
+  const lines: Line[] = [];
+  const processes: SimulatedProcess[] = [];
+
+  async function start(name: string): Promise<SimulatedProcess> {
+    const process = new SimulatedProcess(name, clock, random, lines);
+    processes.push(process);
+    const options = name === 'operator' ? { log: SILENT } : { ...workerOptions(process), clock: process, random: () => random.next() };
+    process.queue = await createQueue({ ...options, adapter: process.connect(storage) });
+    process.queue.on('dead', ({ id }) => lines.push({ event: 'announced', job: id, by: name, at: clock.wallMs() }));
+    return process;
+  }
+
+  const startWorker = (): Promise<SimulatedProcess> => start(`worker-${processes.length}`);
+  const operator = await start('operator');
+  const workers = [await startWorker(), await startWorker(), await startWorker()];
+
+  async function restart(isKilled: boolean): Promise<void> {
+    const index = random.between(0, workers.length - 1);
+    workers[index]!.isKilled = isKilled;
+    // A killed process reaches neither the storage nor the ledger, so closing it only frees its resources.
+    await workers[index]!.queue.close();
+    workers[index] = await startWorker();
+  }
+
+  const freeze = (ms: number): Promise<void> => random.pick(workers).freeze(operator.pause(ms));
+  let isOpen = true;
+  const ticking = (async () => {
+    for (; isOpen; await setImmediate()) clock.advance(TURN_MS);
+  })();
+
+  return {
+    queue: operator.queue,
+    keepsCallOrder: true,
+    disruptions: {
+      kill: () => restart(true),
+      shutdown: () => restart(false),
+      stall: () => freeze(random.between(100, LEASE_MS)),
+      freeze: () => freeze(2 * LEASE_MS),
+    },
+    record: operator.record,
+    now: operator.wallMs,
+    pause: operator.pause,
+    async close() {
+      await operator.pause(200); // Listeners run shortly after their events.
+      await Promise.all(processes.map(({ queue }) => queue.close()));
+      await storage.close();
+      isOpen = false;
+      await ticking;
+      return lines;
+    },
+  };
+}
