@@ -23,7 +23,8 @@ describePostgres('PostgreSQL', () => {
     const schema = `kit_${++cases}`;
     const adapters: StorageAdapter[] = [];
     const connect = (): StorageAdapter => {
-      const adapter = new PostgresStorageAdapter({ url: server.url(), schema });
+      // The kit treats an adapter as dead after a crash, so its calls must not wait for the restart.
+      const adapter = new PostgresStorageAdapter({ url: server.url(), schema, outageWaitMs: 0 });
       adapters.push(adapter);
       return adapter;
     };
