@@ -70,10 +70,14 @@ export const KINDS: Record<string, Kind> = {
     },
   },
   document: {
-    enqueue(op) {
+    async enqueue(op) {
       const key = op.newKey();
       const wait = op.random.pick([{}, { sleepMs: 200 }, { children: [{ resultLength: 1, delayMs: 200 }] }]);
-      return op.series(() => op.enqueue({ type: 'document', key, ...wait }, { debounce: { key, ms: 30 } }));
+      const edit = () => op.enqueue({ type: 'document', key, ...wait }, { debounce: { key, ms: 30 } });
+      await edit();
+      // The next edits arrive once the first job has started, however slow the workers are.
+      for (let polls = 0; polls < 100 && (await op.queue.getByKey('document', key).catch(() => null)); polls++) await op.pause(200);
+      await op.series(edit);
     },
     async handle(run) {
       await run.step('read');
