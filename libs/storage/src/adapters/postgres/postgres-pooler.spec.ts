@@ -88,10 +88,13 @@ describePostgres('behind PgBouncer', () => {
     await adapter.open();
     address.port = Number(new URL(url).port);
     for (const { client } of address.links) client.destroy();
-    await adapter.list();
-    await Promise.all([1, 2, 3, 4].map(async () => adapter.get((await adapter.enqueue([JOB]))[0]!.id)));
-    await adapter.close();
-    await address.close();
+    try {
+      await adapter.list();
+      await Promise.all([1, 2, 3, 4].map(async () => adapter.get((await adapter.enqueue([JOB]))[0]!.id)));
+    } finally {
+      await adapter.close();
+      await address.close();
+    }
     // Concurrent transactions cover all of the pooler's sessions.
     const clients = Array.from({ length: 8 }, () => new pg.Client({ connectionString: url }));
     const left: unknown[] = [];
