@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import { StorageServer } from '../../remote/storage-server.js';
-import { MemoryStorageAdapter } from '../memory/index.js';
-import { RemoteStorageAdapter } from './index.js';
+import { StorageServer } from './storage-server.js';
+import { MemoryStorageAdapter } from '../adapters/memory/index.js';
+import { RemoteStorageAdapter } from '../adapters/remote/index.js';
 
 type Response = readonly [status: number, body: string] | 'silence';
 
