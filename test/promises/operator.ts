@@ -37,15 +37,24 @@ export const ACTIONS: Record<string, (op: Operator) => Promise<unknown>> = {
   // The second edit commits right after the first, whose transaction was open for seconds.
   async editInSlowTransaction(op) {
     const key = op.newKey();
-    const request = { debounce: { key, ms: 500 } };
-    for (const openMs of [2500, 0]) {
-      await op.fleet.inTransaction?.(async (transaction) => {
-        await op.enqueue({ type: 'document', key }, request, transaction);
-        await op.fleet.pause(openMs);
-      });
-    }
+    const edit = (openMs: number) => async (transaction: Transaction) => {
+      await op.enqueue({ type: 'document', key }, { debounce: { key, ms: 500 } }, transaction);
+      await op.fleet.pause(openMs);
+    };
+    await op.fleet.inTransactions?.(edit(2000), edit(0));
   },
 };
+
+/** Edits one document after another without waiting, so that some edits are held up by a takeover while later ones arrive. */
+export async function flurry(op: Operator): Promise<void> {
+  const calls: Promise<void>[] = [];
+  for (let edit = 0; op.fleet.keepsCallOrder && edit < 200; edit++) {
+    const key = `flurry-${Math.floor(edit / 5)}`;
+    calls.push(op.enqueue({ type: 'document', key }, { debounce: { key, ms: 30 } }));
+    await op.fleet.pause(2);
+  }
+  await Promise.all(calls);
+}
 
 export const ENQUEUES = Object.values(KINDS).flatMap(({ enqueue }) => enqueue ?? []);
 

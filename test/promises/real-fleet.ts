@@ -19,7 +19,7 @@ const WORKER = execFileSync(
 );
 
 /** An empty storage, and what is special about it. */
-export interface Site extends Partial<Pick<Fleet, 'keepsCallOrder' | 'disruptions' | 'inTransaction'>> {
+export interface Site extends Partial<Pick<Fleet, 'keepsCallOrder' | 'disruptions' | 'inTransactions'>> {
   readonly settings: StorageSettings;
 }
 
@@ -69,9 +69,10 @@ export async function startRealFleet({ settings, disruptions, ...site }: Site, d
         await setTimeout(2 * LEASE_MS);
         child.kill('SIGCONT');
       },
-      // Every process is replaced, so a shared directory changes its owner at least once.
-      async deploy() {
-        for (const index of workers.keys()) await restart(index, 'SIGTERM');
+      // On a shared directory, the operator takes over from the workers, and has to hand over when it is replaced itself.
+      async deploy(startFlurry) {
+        startFlurry();
+        await Promise.all(workers.map((_, index) => restart(index, 'SIGTERM')));
         const old = queue;
         queue = await openQueue();
         await old.close();

@@ -58,13 +58,15 @@ describePostgres('PostgreSQL', () => {
 
   itKeepsPromises('on PostgreSQL', (round) => ({
     settings: { storage: 'postgres', postgresUrl: server.url(), postgresSchema: `round_${round}` },
-    async inTransaction(work) {
+    async inTransactions(...bodies) {
       const client = new pg.Client(server.url());
       await client.connect();
       try {
-        await client.query('BEGIN');
-        await work(client);
-        await client.query('COMMIT');
+        for (const body of bodies) {
+          await client.query('BEGIN');
+          await body(client);
+          await client.query('COMMIT');
+        }
       } finally {
         await client.end();
       }

@@ -1,7 +1,7 @@
 import type { Queue, Transaction } from 'orchd';
 import { SeededRandom } from '../harness/seeded-random.js';
 import { Ledger, type Line, type Recorder } from './ledger.js';
-import { ACTIONS, ENQUEUES, isFinished, isParked, Operator, seen } from './operator.js';
+import { ACTIONS, ENQUEUES, flurry, isFinished, isParked, Operator, seen } from './operator.js';
 import { PROMISES } from './promises.js';
 
 const ACTIONS_PER_ROUND = 150;
@@ -15,10 +15,11 @@ export interface Fleet {
   readonly queue: Queue;
   /** Whether concurrent calls of one queue are executed in the order in which they were made. */
   readonly keepsCallOrder?: boolean;
-  /** Each disruption resolves when the fleet is complete again. */
-  readonly disruptions: Record<string, () => Promise<unknown>>;
+  /** Each disruption resolves when the fleet is complete again. It can start a flurry of edits at its critical moment. */
+  readonly disruptions: Record<string, (startFlurry: () => void) => Promise<unknown>>;
   readonly record: Recorder;
-  inTransaction?(work: (transaction: Transaction) => Promise<void>): Promise<void>;
+  /** Runs each function in its own transaction, one after the other. */
+  inTransactions?(...bodies: ((transaction: Transaction) => Promise<void>)[]): Promise<void>;
   now(): number;
   pause(ms: number): Promise<void>;
   /** Stops all processes, and resolves with everything that they have recorded. */
@@ -37,7 +38,8 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
   const operator = (tenant: string): Operator => new Operator(fleet, fork(), tenant, () => ++serial);
 
   let isDisrupting = true;
-  spawn(disrupt(fleet, fork()).finally(() => (isDisrupting = false)));
+  const startFlurry = (): number => spawn(flurry(operator('flurry')));
+  spawn(disrupt(fleet, fork(), startFlurry).finally(() => (isDisrupting = false)));
   // Real processes can be slow to start, so the actions continue for a while until all disruptions have happened.
   for (let i = 0; i < ACTIONS_PER_ROUND * (isDisrupting ? 3 : 1); i++) {
     const newest = Math.floor(i / ACTIONS_PER_TENANT);
@@ -45,7 +47,8 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
     else spawn(random.pick(Object.values(ACTIONS))(operator(`tenant-${Math.max(0, newest - random.between(0, 2))}`)));
     await fleet.pause(random.between(0, 70));
   }
-  await Promise.all(tasks);
+  // A disruption can add a task while this loop waits for it.
+  for (const task of tasks) await task;
   if (errors.length === 0) await drain(operator('any')).catch((error: unknown) => errors.push(error));
   const lines = await fleet.close();
   if (errors.length > 0) throw new Error(`the round with ORCHD_TEST_SEED=${seed} failed: ${String(errors[0])}`, { cause: errors[0] });
@@ -53,12 +56,12 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
 }
 
 /** Causes each disruption once, in random order. */
-async function disrupt(fleet: Fleet, random: SeededRandom): Promise<void> {
+async function disrupt(fleet: Fleet, random: SeededRandom, startFlurry: () => void): Promise<void> {
   for (const left = Object.entries(fleet.disruptions); left.length > 0;) {
     const [how, cause] = left.splice(random.between(0, left.length - 1), 1)[0]!;
     await fleet.pause(random.between(200, 1000));
     fleet.record('disrupted', { how });
-    await cause();
+    await cause(startFlurry);
   }
 }
 
