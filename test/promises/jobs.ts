@@ -2,12 +2,9 @@
 import type { CreateQueueOptions, DurableContext, ChildOutcomes, HandlerOptions, Job, JobRequest } from 'orchd';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import type { Child, Delivery, Facts, Payload, Recorder } from './ledger.js';
-import type { Operator } from './operator.js';
+import { HOUR_MS, PERSISTENT, type Operator } from './operator.js';
 
-/** No round lasts this long, so only the operator can stop such a wait. */
-export const HOUR_MS = 3_600_000;
 export const LEASE_MS = 1000;
-export const PERSISTENT = { maxAttempts: 4, maxRequeues: 1000, backoff: { baseMs: 20, capMs: 100 } };
 
 /** What a process provides to its handlers. */
 export interface Host {

@@ -1,9 +1,28 @@
 // The application and its operator. They enqueue jobs and act on them through a queue that has no handlers.
 import type { BulkAction, BulkFilter, BulkOptions, Job, JobRequest, JobSearch, JobState, Queue, Transaction } from 'orchd';
 import type { SeededRandom } from '../harness/seeded-random.js';
-import { HOUR_MS, KINDS, PERSISTENT } from './jobs.js';
-import type { Payload, Request, Seen, Verb } from './ledger.js';
-import type { Fleet } from './round.js';
+import type { Line, Payload, Recorder, Request, Seen, Verb } from './ledger.js';
+
+/** The workers and the storage of one round. */
+export interface Fleet {
+  /** The operator's queue. A disruption can replace it. */
+  readonly queue: Queue;
+  /** Whether concurrent calls of one queue are executed in the order in which they were made. */
+  readonly keepsCallOrder?: boolean;
+  /** Each disruption resolves when the fleet is complete again. It can start a flurry of edits at its critical moment. */
+  readonly disruptions: Record<string, (startFlurry: () => void) => Promise<unknown>>;
+  readonly record: Recorder;
+  /** Runs each function in its own transaction, one after the other. */
+  inTransactions?(...bodies: ((transaction: Transaction) => Promise<void>)[]): Promise<void>;
+  now(): number;
+  pause(ms: number): Promise<void>;
+  /** Stops all processes, and resolves with everything that they have recorded. */
+  close(): Promise<Line[]>;
+}
+
+/** No round lasts this long, so only the operator can stop such a wait. */
+export const HOUR_MS = 3_600_000;
+export const PERSISTENT = { maxAttempts: 4, maxRequeues: 1000, backoff: { baseMs: 20, capMs: 100 } };
 
 const WAITING: JobState[] = ['delayed', 'ready'];
 const UNFINISHED: JobState[] = [...WAITING, 'active'];
@@ -55,8 +74,6 @@ export async function flurry(op: Operator): Promise<void> {
   }
   await Promise.all(calls);
 }
-
-export const ENQUEUES = Object.values(KINDS).flatMap(({ enqueue }) => enqueue ?? []);
 
 /** Carries out one action for one tenant, and records its calls. Many actions run at the same time. */
 export class Operator {

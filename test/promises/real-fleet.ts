@@ -8,7 +8,7 @@ import { createQueue, type StorageSettings } from 'orchd';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import { LEASE_MS, SILENT } from './jobs.js';
 import { fileRecorder, type Line } from './ledger.js';
-import type { Fleet } from './round.js';
+import type { Fleet } from './operator.js';
 
 const WORKSPACE = join(import.meta.dirname, '../..');
 /** Node cannot run TypeScript by itself, so the worker and its handlers are bundled first. */

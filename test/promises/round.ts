@@ -1,30 +1,14 @@
-import type { Queue, Transaction } from 'orchd';
 import { SeededRandom } from '../harness/seeded-random.js';
-import { Ledger, type Line, type Recorder } from './ledger.js';
-import { ACTIONS, ENQUEUES, flurry, isFinished, isParked, Operator, seen } from './operator.js';
+import { KINDS } from './jobs.js';
+import { Ledger, type Line } from './ledger.js';
+import { ACTIONS, flurry, isFinished, isParked, Operator, seen, type Fleet } from './operator.js';
 import { PROMISES } from './promises.js';
 
+const ENQUEUES = Object.values(KINDS).flatMap(({ enqueue }) => enqueue ?? []);
 const ACTIONS_PER_ROUND = 150;
 const ACTIONS_PER_TENANT = 8;
 /** This limit only catches jobs that never finish, so it is generous enough for a slow machine. */
 const DRAIN_LIMIT_MS = 150_000;
-
-/** The workers and the storage of one round. */
-export interface Fleet {
-  /** The operator's queue. A disruption can replace it. */
-  readonly queue: Queue;
-  /** Whether concurrent calls of one queue are executed in the order in which they were made. */
-  readonly keepsCallOrder?: boolean;
-  /** Each disruption resolves when the fleet is complete again. It can start a flurry of edits at its critical moment. */
-  readonly disruptions: Record<string, (startFlurry: () => void) => Promise<unknown>>;
-  readonly record: Recorder;
-  /** Runs each function in its own transaction, one after the other. */
-  inTransactions?(...bodies: ((transaction: Transaction) => Promise<void>)[]): Promise<void>;
-  now(): number;
-  pause(ms: number): Promise<void>;
-  /** Stops all processes, and resolves with everything that they have recorded. */
-  close(): Promise<Line[]>;
-}
 
 /** Runs random actions and disruptions, and then lets the remaining jobs finish. */
 export async function playRound(seed: number, start: (random: SeededRandom) => Promise<Fleet>): Promise<Line[]> {

@@ -6,7 +6,7 @@ import { ManualClock } from '../../libs/storage/src/testing/manual-clock.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import { LEASE_MS, SILENT, workerOptions } from './jobs.js';
 import type { Line, Recorder } from './ledger.js';
-import type { Fleet } from './round.js';
+import type { Fleet } from './operator.js';
 
 /** How far the clock advances in each turn of the event loop. */
 const TURN_MS = 5;
