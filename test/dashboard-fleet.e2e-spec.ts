@@ -118,7 +118,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.click('text=Retry 25 slowly');
     await page.locator('text=Retried 25 jobs').waitFor();
     const { entries } = await get<AuditDto>(service, '/audit');
-    expect(entries.map(({ count }) => count)).toEqual([5, 20]);
+    expect(entries).toMatchObject([{ count: 25, last_at: expect.any(Number) }]);
   });
 
   it('edits and retries a cancelled job without saving a masked value', async () => {

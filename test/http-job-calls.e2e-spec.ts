@@ -84,7 +84,9 @@ describe('GET /jobs', () => {
       expect(page.body.jobs.length).toBeLessThanOrEqual(10);
       for (const listed of page.body.jobs) {
         const { payload: _payload, result: _result, log: _log, earlier_errors: _earlier, meta: _meta, ...rest } = await jobs.get(listed.id);
-        expect(Object.keys(listed)).toEqual(Object.keys(rest));
+        // Only a running job has an owner, and a job can start or finish between the two requests.
+        const [inList, alone] = [listed, rest].map((job) => Object.keys(job).filter((name) => name !== 'owner'));
+        expect(inList).toEqual(alone);
         seen.push(listed.id);
       }
       path = page.body.next_cursor && `/jobs?limit=10&cursor=${page.body.next_cursor}`;
