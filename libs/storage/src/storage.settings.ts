@@ -1,5 +1,5 @@
 import { POSTGRES_DURABILITIES, type PostgresDurability } from './postgres-durability.js';
-import { InvalidArgumentError, refuseUnknownOptions, type StorageAdapter } from './contract/index.js';
+import { InvalidArgumentError, refuseUnknownOptions, type Clock, type StorageAdapter } from './contract/index.js';
 import { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
 import { DEFAULT_OUTAGE_WAIT_MS, MAX_OUTAGE_WAIT_MS } from './shared/outage-wait.js';
 
@@ -84,6 +84,8 @@ export interface StorageSettings extends RedisAccess {
   readonly force?: boolean;
   /** A custom adapter. It replaces the built-in storages, so their settings are ignored. */
   readonly adapter?: StorageAdapter;
+  /** Replaces the time of the `memory` storage and of a WAL that is not shared, for tests. The other storages keep their own time. */
+  readonly clock?: Clock;
   /** Receives the storage's warnings. `StorageModule` sends them to the Nest logger by default. */
   readonly warn?: (message: string, details: object) => void;
   /** Reports progress while the WAL is replayed at startup. */
@@ -91,7 +93,7 @@ export interface StorageSettings extends RedisAccess {
 }
 
 /** The settings that locate a storage and give access to it. */
-export type PlaceSettings = Omit<StorageSettings, 'lockWaitMs' | 'force' | 'adapter' | 'warn' | 'onReplay'>;
+export type PlaceSettings = Omit<StorageSettings, 'lockWaitMs' | 'force' | 'adapter' | 'clock' | 'warn' | 'onReplay'>;
 export type ResolvedStorageSettings = Required<PlaceSettings>;
 
 export const MIN_SEGMENT_BYTES = 64 * 1024;
