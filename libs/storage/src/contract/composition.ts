@@ -30,7 +30,8 @@ export interface UniqueRequest {
   readonly until?: UniqueUntil;
   /**
    * Gives this request's payload and metadata to a holder that has not started. If the holder is waiting for its run time, it is postponed to
-   * this request's run time, but to no more than `maxDelayMs` after its creation (R25).
+   * this request's run time, but to no more than `maxDelayMs` after its creation. A request with an earlier `runAt` moves it to that
+   * time (R25).
    */
   readonly replace?: { readonly maxDelayMs: number };
 }

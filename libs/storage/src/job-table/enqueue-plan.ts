@@ -114,10 +114,13 @@ export class EnqueuePlanner {
     const current = plan.replacements.get(holder) ?? holder;
     const { id, options, createdAt, state, epoch, turn, detail, timer } = current;
     const latest = Math.min(job.runAt ?? now.wall + job.delayMs, createdAt + job.unique!.replace!.maxDelayMs);
-    const postponeMs = timer === null ? 0 : Math.max(0, latest - current.runAt);
-    const copy = new JobEntry(id, options, job.payload, createdAt, current.runAt + postponeMs, { ...current.keys!, meta: job.meta });
+    // Only a timestamp can move the job earlier, because a shorter delay is usually a newer request for the same burst.
+    const isEarlier = job.runAt !== null && job.runAt < current.runAt;
+    const runAt = isEarlier ? Math.min(current.runAt, Math.max(job.runAt, now.wall)) : Math.max(latest, current.runAt);
+    const shiftMs = timer === null ? 0 : runAt - current.runAt;
+    const copy = new JobEntry(id, options, job.payload, createdAt, current.runAt + shiftMs, { ...current.keys!, meta: job.meta });
     Object.assign(copy, { state, epoch, turn, detail });
-    if (timer !== null) copy.setTimer(timer.dueAt + postponeMs, timer.delayMs + postponeMs, timer.isInstant);
+    if (timer !== null) copy.setTimer(timer.dueAt + shiftMs, timer.delayMs + shiftMs, timer.isInstant);
     plan.replacements.set(holder, copy);
   }
 }

@@ -94,12 +94,12 @@ export class JobStore {
     this.#remeasure(entry);
   }
 
-  /** Replaces the payload and metadata of a job, and postpones it (R25). A ready or parked job keeps its position. */
+  /** Replaces the payload and metadata of a job, and moves its run time (R25). A ready or parked job keeps its position. */
   replace(entry: JobEntry, copy: JobEntry): void {
-    const isPostponed = copy.runAt !== entry.runAt;
-    if (isPostponed) this.states.remove(entry);
+    const isMoved = copy.runAt !== entry.runAt;
+    if (isMoved) this.states.remove(entry);
     entry.takeOver(copy);
-    if (isPostponed) this.states.add(entry);
+    if (isMoved) this.states.add(entry);
     this.#remeasure(entry);
   }
 

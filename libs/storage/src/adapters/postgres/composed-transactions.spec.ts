@@ -140,6 +140,17 @@ describePostgres("composed jobs in the application's transaction", () => {
     expect(await server.do('SELECT FROM orchd.saved UNION ALL SELECT FROM orchd.hint')).toEqual([]);
   });
 
+  it('move a holder to an earlier runAt, but not by a shorter delay', async () => {
+    const [holder] = await adapter.enqueue([trigger('first', 5 * HOUR_MS)]);
+    const { runAt } = (await adapter.get(holder!.id))!;
+    const transaction = await begin();
+    const earlier = { ...trigger('second', 0), delayMs: undefined, runAt: runAt - HOUR_MS };
+    await adapter.enqueue([earlier, trigger('third', 1000)], { transaction });
+    await transaction.query('COMMIT');
+    expect(await claim()).toEqual([]);
+    expect(await adapter.get(holder!.id)).toMatchObject({ payload: 'third', runAt: runAt - HOUR_MS });
+  });
+
   it('merge requests for one key after their commits, and the last payload wins', async () => {
     const [first, second] = [await begin(), await begin()];
     const [holder] = await adapter.enqueue([trigger('first', HOUR_MS)], { transaction: first });

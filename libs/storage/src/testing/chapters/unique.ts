@@ -1,6 +1,6 @@
 import { LIMITS, type EnqueueOutcome, type NewJob, type UniqueRequest } from '../../contract/index.js';
 import assert from '../assert.js';
-import { rejects, rejectsField } from '../expectations.js';
+import { rejects, rejectsField, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
@@ -128,7 +128,7 @@ export const unique: KitChapter = {
       },
     },
     {
-      title: 'postpone a waiting holder, but never make it earlier or later than maxDelayMs allows',
+      title: 'postpone a waiting holder as far as maxDelayMs allows, and never make it earlier by a delay',
       only: ['unique'],
       async run(bench) {
         const { id } = await request(bench, {}, { delayMs: HOUR_MS });
@@ -141,6 +141,27 @@ export const unique: KitChapter = {
         assert.equal(await delayAfter({ runAt: createdAt + 2 * HOUR_MS }), 2 * HOUR_MS);
         assert.equal(Math.floor((await delayAfter({ delayMs: 3 * HOUR_MS })) / HOUR_MS), 3);
         assert.equal(await delayAfter({ delayMs: 20 * HOUR_MS }), 10 * HOUR_MS);
+      },
+    },
+    {
+      title: 'move a waiting holder to an earlier runAt, in the order of the requests',
+      only: ['unique'],
+      async run(bench) {
+        const { id } = await request(bench, {}, { delayMs: 5 * HOUR_MS });
+        const { createdAt } = await bench.get(id);
+        const hourAfter = async (maxDelayMs: number, ...hours: number[]): Promise<number> => {
+          const { unique } = await bench.get(id);
+          const replacing = { unique: { key: unique!.key, replace: { maxDelayMs } } };
+          await bench.adapter.enqueue(hours.map((hour) => bench.newJob({ runAt: createdAt + hour * HOUR_MS, ...replacing })));
+          return ((await bench.get(id)).runAt - createdAt) / HOUR_MS;
+        };
+        assert.equal(await hourAfter(0, 7), 5);
+        assert.equal(await hourAfter(0, 4), 4);
+        assert.equal(await hourAfter(10 * HOUR_MS, 9, 1, 2), 2);
+        const waiting = bench.claimIds({ waitMs: 60_000 });
+        await hourAfter(0, -1);
+        await bench.advance(1);
+        assert.deepEqual(await within(waiting, 'the claim'), [id]);
       },
     },
     {

@@ -9,6 +9,15 @@ import { NOW } from './clock.js';
 /** The `run_at` of a job that must not become due by itself. It is in the year 9999. */
 export const NEVER = 253_402_300_799_000;
 
+/** Replaces {@link NEVER} in a request that waits for its key if the request has a timestamp rather than a delay. */
+export const NEVER_WITH_TIMESTAMP = NEVER + 1;
+
+/** The run time of a holder that is due `at`, after a request has replaced it. Only a timestamp can move it earlier (R25). */
+export function replacedRunAt(at: string, request: { due: string; isTimestamp: string; latest: string; now: string }): string {
+  const { due, isTimestamp, latest, now } = request;
+  return `CASE WHEN ${isTimestamp} AND ${due} < ${at} THEN least(${at}, greatest(${due}, ${now})) ELSE greatest(${at}, least(${due}, ${latest})) END`;
+}
+
 /** Whether the trigger acts on a job, so that a change to the job must be followed by a reconciliation. */
 export function isComposed(job: string): string {
   return `coalesce(${job}.grp, ${job}.parent, ${job}.waits_for, ${job}.unique_key) IS NOT NULL`;

@@ -1,6 +1,6 @@
 import { COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALUES } from '../row-codec.js';
 import { NOW } from './clock.js';
-import { HOLDS_KEY, NEVER } from './composition-schema.js';
+import { HOLDS_KEY, NEVER, NEVER_WITH_TIMESTAMP, replacedRunAt } from './composition-schema.js';
 import { holdingLease } from './composition.js';
 import { asStatement, type InsertParts } from './enqueue.js';
 import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, type Statement } from './statement.js';
@@ -18,11 +18,20 @@ const RETURNED = 'job.id, job.state, job.queue, job.type, job.unique_key, job.wa
 
 const replacementsOf = (id: string): string => `((SELECT replacements FROM call) -> ${id})`;
 
-/** The latest run time that the replacements for the job `id` ask for, or null if there are none (R25). */
-function postponedUntil(id: string, createdAt: string): string {
+/** The run time of a job that is due `at`, after the replacements for the job `id` have been applied in order (R25). */
+function afterReplacements(id: string, at: string, createdAt: string): string {
+  const now = '(SELECT now FROM call)';
+  const due = `coalesce(next.due_at, ${now} + next.delay)`;
+  const moved = replacedRunAt('step.at', { due, isTimestamp: 'next.due_at IS NOT NULL', latest: `${createdAt} + next.replace_ms`, now });
   return `(
-    SELECT max(least(coalesce(request.due_at, (SELECT now FROM call) + request.delay), ${createdAt} + request.replace_ms))
-    FROM jsonb_to_recordset(${replacementsOf(id)}) AS request (delay bigint, due_at bigint, replace_ms bigint)
+    WITH RECURSIVE step (applied, at) AS (
+      SELECT 0, ${at}
+      UNION ALL
+      SELECT applied + 1, ${moved}
+      FROM step, jsonb_to_record(${replacementsOf(id)} -> applied) AS next (delay bigint, due_at bigint, replace_ms bigint)
+      WHERE applied < jsonb_array_length(${replacementsOf(id)})
+    )
+    SELECT at FROM step WHERE applied = coalesce(jsonb_array_length(${replacementsOf(id)}), 0)
   )`;
 }
 
@@ -39,13 +48,15 @@ wanted AS MATERIALIZED (
   SELECT ${OPTIONS}, replace_ms, waits_for, now AS created_at, nextval('orchd.tick') AS turn,
     CASE WHEN parent = lease_id THEN (SELECT created_at FROM held) WHEN parent IS NOT NULL THEN now END AS parent_created_at,
     CASE WHEN waits_for IN ('key', 'group') THEN due END AS real_run_at,
-    CASE WHEN waits_for IN ('key', 'group') THEN ${NEVER} ELSE due END AS run_at,
+    CASE WHEN waits_for = 'key' AND due_at IS NOT NULL THEN ${NEVER_WITH_TIMESTAMP}
+      WHEN waits_for IN ('key', 'group') THEN ${NEVER} ELSE due END AS run_at,
     CASE WHEN due > now OR waits_for IS NOT NULL THEN 'delayed' ELSE 'ready' END AS state
   FROM call,
     ROWS FROM (json_to_recordset(jobs) AS (${COMPOSED_JOB_COLUMNS.map(({ name, type }) => `${name} ${type}`).join(', ')}))
       WITH ORDINALITY AS new (${COMPOSED_JOB_COLUMNS.map(({ name }) => name).join(', ')}, ordinal),
     LATERAL (SELECT coalesce(due_at, now + delay) AS requested) AS request,
-    LATERAL (SELECT CASE WHEN requested > now THEN greatest(requested, ${postponedUntil('new.id', 'now')}) ELSE now END AS due OFFSET 0) AS time,
+    LATERAL (SELECT CASE WHEN requested <= now THEN now WHEN replace_ms IS NULL THEN requested
+      ELSE ${afterReplacements('new.id', 'requested', 'now')} END AS due OFFSET 0) AS time,
     LATERAL (SELECT CASE
       WHEN ${defersKeys} AND unique_key IS NOT NULL THEN 'key'
       WHEN due > now AND for_children THEN 'children'
@@ -100,7 +111,7 @@ inserted AS (
     payload = CASE WHEN ${IS_REPLACED} THEN excluded.payload ELSE job.payload END,
     meta = CASE WHEN ${IS_REPLACED} THEN excluded.meta ELSE job.meta END,
     run_at = CASE WHEN job.started_at IS NULL AND job.state = 'delayed' AND job.waits_for IS NULL
-      THEN greatest(job.run_at, ${postponedUntil('excluded.id', 'job.created_at')}) ELSE job.run_at END
+      THEN ${afterReplacements('excluded.id', 'job.run_at', 'job.created_at')} ELSE job.run_at END
   RETURNING ${RETURNED}
 ),
 ${hintWaits('inserted')},

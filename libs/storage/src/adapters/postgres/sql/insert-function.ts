@@ -36,7 +36,7 @@ export const INSERT_FUNCTION: Addition = {
   name: 'insert_jobs',
   withoutIt: 'enqueues in your transactions cost more',
   sql: `
-CREATE FUNCTION orchd.insert_jobs(call_json text, job_count int, call_kind text, wants_savepoint boolean) RETURNS text LANGUAGE plpgsql
+CREATE OR REPLACE FUNCTION orchd.insert_jobs(call_json text, job_count int, call_kind text, wants_savepoint boolean) RETURNS text LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   savepoints int := coalesce(nullif(current_setting('${SAVEPOINTS}', true), ''), '0');

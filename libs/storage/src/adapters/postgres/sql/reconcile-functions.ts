@@ -1,6 +1,6 @@
 import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/index.js';
 import { NOW } from './clock.js';
-import { groupStatus, HOLDS_KEY, waitsInSlot } from './composition-schema.js';
+import { groupStatus, HOLDS_KEY, waitsInSlot, NEVER_WITH_TIMESTAMP, replacedRunAt } from './composition-schema.js';
 
 /*
  * The functions that process hints. Only they grant slots, wake parents and merge unique jobs. A change to them
@@ -32,6 +32,13 @@ BEGIN
   INTO hints, has_more FROM merged;
 END $$;`;
 
+const REPLACED_RUN_AT = replacedRunAt('run_at', {
+  due: 'request.real_run_at',
+  isTimestamp: `request.run_at = ${NEVER_WITH_TIMESTAMP}`,
+  latest: 'created_at + request.replace_ms',
+  now: NOW,
+});
+
 const RESOLVE_KEY = `
 -- Gives a job from an application's transaction its unique key, or merges the job into the key's holder (R24, R25).
 CREATE OR REPLACE FUNCTION orchd.resolve_key(request_id text, OUT is_done boolean, OUT changed_queue text) LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
@@ -61,9 +68,9 @@ BEGIN
     is_done := FOUND;
     IF NOT is_done THEN RETURN; END IF;
     UPDATE orchd.job SET payload = request.payload, meta = request.meta, run_at = CASE
-      WHEN state = 'delayed' AND waits_for IS NULL THEN greatest(run_at, least(request.real_run_at, created_at + request.replace_ms))
+      WHEN state = 'delayed' AND waits_for IS NULL THEN ${REPLACED_RUN_AT}
       ELSE run_at END
-    WHERE id = key_holder.id;
+    WHERE id = key_holder.id RETURNING queue INTO changed_queue;
   END IF;
   UPDATE orchd.job SET state = 'cancelled', finished_at = ${NOW}, turn = nextval('orchd.tick'), log = ARRAY['merged into ' || key_holder.id]
   WHERE id = request_id;

@@ -1,4 +1,5 @@
 import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, MARK_VERSION_2, ON_STATE_CHANGE } from './composition-schema.js';
+import { INSERT_FUNCTION } from './insert-function.js';
 import { copyPrivileges } from './privileges.js';
 import { RECONCILE_FUNCTIONS } from './reconcile-functions.js';
 import type { Statement } from './statement.js';
@@ -46,7 +47,7 @@ INSERT INTO orchd.format SELECT 1 WHERE NOT EXISTS (SELECT FROM orchd.format);
 UPDATE orchd.format SET schema_version = DEFAULT`;
 
 /** Upgrades version 2 without locking the job table. The functions keep their owner and their privileges. */
-export const UPGRADE_TO_3 = [ON_STATE_CHANGE, RECONCILE_FUNCTIONS, MARK_VERSION_3].join('\n');
+export const UPGRADE_TO_3 = [ON_STATE_CHANGE, RECONCILE_FUNCTIONS, `${INSERT_FUNCTION.sql};`, MARK_VERSION_3].join('\n');
 
 /** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
 const VERSION_1 = `

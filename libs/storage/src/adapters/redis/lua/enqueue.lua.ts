@@ -76,10 +76,14 @@ local function replace(id, request)
     clear_text(holder, name)
     if request[name] then put_field(changes, id, name, request[name]) end
   end
-  local due = math.min(request.due, created_at(holder) + request.max_delay_ms)
-  if holder.is == 'delayed' and holder.waits ~= 'group' and due > tonumber(holder.due) then
-    put(changes, 'due', int(due))
-    add_delayed_in_order(id, due)
+  if holder.is == 'delayed' and holder.waits ~= 'group' then
+    local old = tonumber(holder.due)
+    local due = math.max(old, math.min(request.due, created_at(holder) + request.max_delay_ms))
+    if request.header.timing == 'run_at' and request.due < old then due = math.min(old, math.max(request.due, now)) end
+    if due ~= old then
+      put(changes, 'due', int(due))
+      add_delayed_in_order(id, due)
+    end
   end
   write_job(holder.key, changes)
 end
