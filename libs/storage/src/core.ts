@@ -8,7 +8,17 @@ export {
   assertRemoteUrl,
   createStorage,
 } from './storage.factory.js';
-export { bareText, durationMs, environmentFile, environmentText, folderName, shownText, sizeBytes, trueOrFalse } from './setting-text.js';
+export {
+  bareText,
+  durationMs,
+  environmentFile,
+  environmentText,
+  folderName,
+  shownText,
+  sizeBytes,
+  trueOrFalse,
+  withBareNames,
+} from './setting-text.js';
 export { STREAM_PROTOCOL, type CallName } from './remote/protocol.js';
 export type { CallInterceptor } from './remote/session.js';
 export { StorageServer } from './remote/storage-server.js';

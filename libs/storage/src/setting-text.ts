@@ -78,9 +78,8 @@ export function trueOrFalse(text: string): boolean | null {
  * @param secret Also accepts `NAME_FILE`, the path of a file that holds the value, which is how Docker and Kubernetes provide secrets.
  */
 export function environmentText(env: NodeJS.ProcessEnv, name: string, secret = false): string | undefined {
-  // If an env file starts with a byte order mark, the mark ends up in the name of its first variable.
-  const text = env[name] ?? env[`\ufeff${name}`];
-  const file = secret ? env[`${name}_FILE`] : undefined;
+  const text = lookUp(env, name);
+  const file = secret ? lookUp(env, `${name}_FILE`) : undefined;
   if (!file) return text;
   if (text) throw new InvalidArgumentError(`${name}_FILE`, `cannot be combined with ${name}`);
   return readSecretFile(bareText(file), `${name}_FILE`);
@@ -89,10 +88,30 @@ export function environmentText(env: NodeJS.ProcessEnv, name: string, secret = f
 /** Returns the value of a variable, or the path in `NAME_FILE`. The file is not read here, because it may be replaced while orchd runs. */
 export function environmentFile(env: NodeJS.ProcessEnv, name: string): string | undefined {
   const text = environmentText(env, name);
-  const file = env[`${name}_FILE`];
+  const file = lookUp(env, `${name}_FILE`);
   if (!file) return text;
   if (text) throw new InvalidArgumentError(`${name}_FILE`, `cannot be combined with ${name}`);
   return file;
+}
+
+/**
+ * Returns a copy of the environment with the names that were meant. Node's `--env-file` can leave a byte order mark, white space, comment
+ * lines or `export` in front of a name. A variable with the exact name takes precedence.
+ */
+export function withBareNames(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const bare: NodeJS.ProcessEnv = {};
+  for (const [name, value] of Object.entries(env)) {
+    const meant = name
+      .slice(name.trimEnd().lastIndexOf('\n') + 1)
+      .trim()
+      .replace(/^export\s+/, '');
+    if (meant === name || !(meant in bare)) bare[meant] = value;
+  }
+  return bare;
+}
+
+function lookUp(env: NodeJS.ProcessEnv, name: string): string | undefined {
+  return env[name] ?? withBareNames(env)[name];
 }
 
 /** Errors omit the path, because it may be the secret itself, put in the wrong variable. */

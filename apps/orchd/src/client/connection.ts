@@ -1,4 +1,4 @@
-import { bareText, environmentText } from '@orchd/storage/settings';
+import { bareText, environmentText, withBareNames } from '@orchd/storage/settings';
 import leven from 'leven';
 import { UsageError } from '../cli/command-error.js';
 import { warn } from '../cli/output.js';
@@ -15,7 +15,8 @@ export interface ConnectionFlags {
 }
 
 /** Creates the client that the flags and the environment describe, and warns about whatever in them has no effect. */
-export function connect(flags: ConnectionFlags, env: NodeJS.ProcessEnv): ServiceClient {
+export function connect(flags: ConnectionFlags, variables: NodeJS.ProcessEnv): ServiceClient {
+  const env = withBareNames(variables);
   const address = bareText(flags.url ?? environmentText(env, 'ORCHD_URL') ?? '');
   const url = parseUrl(address || DEFAULT_URL, flags.url === undefined ? 'ORCHD_URL' : '--url');
   const token = parseToken(flags.token ?? environmentText(env, 'ORCHD_API_TOKEN', true) ?? '');

@@ -259,7 +259,11 @@ describe('a loosely written value', () => {
   });
 
   it('is found even if a byte order mark precedes the variable name', () => {
-    expect(settings([], { '\ufeffORCHD_WORKERS': '8' }).workers).toBe(8);
+    for (const noise of ['\ufeff', '\n', ' \t', '\n# a comment\n', '\nexport ']) {
+      expect(settings([], { [`${noise}ORCHD_WORKERS`]: '8' }).workers).toBe(8);
+      expect(settings([], { ORCHD_WORKERS: '4', [`${noise}ORCHD_WORKERS`]: '8' }).workers).toBe(4);
+    }
+    expect(settings([], { '\n# ORCHD_WORKERS': '8' }).workers).not.toBe(8);
   });
 });
 

@@ -1,4 +1,4 @@
-import { bareText, environmentFile, environmentText, InvalidArgumentError, shownText } from '@orchd/storage';
+import { bareText, environmentFile, environmentText, InvalidArgumentError, shownText, withBareNames } from '@orchd/storage';
 import { Option, type Command } from 'commander';
 import { CliCommand, lacksValue } from '../cli/cli-command.js';
 import { settingWarnings, type GivenSetting } from './setting-warnings.js';
@@ -47,7 +47,8 @@ export function addServiceFlags(command: Command): void {
 }
 
 /** Flags override the environment, which overrides the defaults. Nothing is opened except the files that hold secrets. */
-export function readSettings(argv: readonly string[], environment: NodeJS.ProcessEnv): CommandLine {
+export function readSettings(argv: readonly string[], variables: NodeJS.ProcessEnv): CommandLine {
+  const environment = withBareNames(variables);
   const { flags, problems } = readFlags(argv);
   if (flags.has('help')) return { kind: 'help' };
   if (flags.has('version')) return { kind: 'version' };

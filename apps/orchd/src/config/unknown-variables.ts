@@ -30,10 +30,9 @@ export function isServiceLink(name: string, text: string): boolean {
 /** Finds the variables that look like settings but are not. */
 export function unknownVariables(environment: NodeJS.ProcessEnv, isSet: (name: string) => boolean): UnknownVariable[] {
   return Object.entries(environment).flatMap(([name, text = '']) => {
-    const bare = name.replace(/^\ufeff/, '');
-    const normalized = bare.trim().toUpperCase().replaceAll('-', '_');
+    const normalized = name.toUpperCase().replaceAll('-', '_');
     const isOurs = normalized.startsWith('ORCHD_') || leven(normalized.replace(/_FILE$/, ''), TOKEN) === 1;
-    if (!isOurs || KNOWN.includes(bare) || isServiceLink(name, text)) return [];
+    if (!isOurs || KNOWN.includes(name) || isServiceLink(name, text)) return [];
     const isToken = TOKEN_BY_ANOTHER_NAME.test(normalized);
     const nearest = isToken ? TOKEN : closestSetting(normalized);
     const secret = SECRETS.find((known) => nearest.startsWith(known));
