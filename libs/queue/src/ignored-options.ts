@@ -8,7 +8,12 @@ const MAX_WARNINGS = 100;
 export class IgnoredOptions {
   readonly #warned = new Set<string>();
 
-  constructor(private readonly log: Log) {}
+  constructor(private readonly log: Pick<Log, 'warn'>) {}
+
+  /** Warns about an options object that was passed to a method without options. Other values can be the extra arguments of a callback. */
+  none(method: string, extra: unknown): void {
+    if (typeof extra === 'object' && extra !== null) this.warn(`${method} takes no options, so its last argument has no effect`);
+  }
 
   /** Warns about every property of `options` that is not in `known`, and about options that are not an object. */
   check(subject: string, options: unknown, known: readonly string[]): void {

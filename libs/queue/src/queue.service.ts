@@ -114,7 +114,7 @@ export class QueueService {
       check: (request) => {
         checkNewJob(this.#jobs.create(request, request));
       },
-      enqueue: (request) => this.enqueue(request),
+      enqueue: (request, sentAs) => this.enqueue(request, { sentAs }),
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
     });
     pool?.scheduleInto(this);

@@ -1,6 +1,7 @@
 import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage';
 import type { HandlerOptions } from '../handler/handler.js';
 import { withRunId } from './job-schedule.js';
+import { unfinishedManualRun } from './manual-runs.js';
 import { storeSchedule } from './schedule-store.js';
 import type { ScheduledQueue } from './scheduler.js';
 import { decodeSchedule, dueRuns, isUnfinished, jobIdAt, jobOf, lastSkippedRun, nextRunAt, runsLeft, withRuns } from './stored-schedule.js';
@@ -58,5 +59,6 @@ async function unrecordedRuns(storage: StorageAdapter, name: string, schedule: S
 }
 
 async function isPreviousUnfinished(storage: StorageAdapter, name: string, { lastAt }: StoredSchedule): Promise<boolean> {
-  return lastAt !== null && isUnfinished(await storage.get(jobIdAt(name, lastAt)));
+  if (lastAt !== null && isUnfinished(await storage.get(jobIdAt(name, lastAt)))) return true;
+  return (await unfinishedManualRun((query) => storage.list(query), jobIdAt(name, 0))) !== null;
 }

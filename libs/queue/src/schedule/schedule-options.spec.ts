@@ -91,6 +91,22 @@ describe.each(['stored', 'declared'])('A %s schedule', (kind) => {
     expect((await hours()).slice(0, 2)).toEqual([1, 4]);
   });
 
+  it('skips a run while a manual one is unfinished, and continues afterwards', async () => {
+    const schedules = await startWith({ overlap: 'skip' });
+    await storage.pause('default');
+    await pass(HOUR / 2);
+    const { name } = (await schedules.list())[0]!;
+    const { id } = await schedules.run(name, { dedupeKey: 'button' });
+    expect(await schedules.run(name, { dedupeKey: 'button' })).toMatchObject({ id, created: false });
+    await pass(HOUR / 2 - 200);
+    await pass(0);
+    await pass(HOUR / 4, 2);
+    expect((await jobs()).map((job) => job.id)).toEqual([id]);
+    await storage.resume('default');
+    await pass(HOUR / 4, 3);
+    expect((await jobs()).filter(({ state }) => state === 'done').map((job) => job.id)).toEqual([id, expect.stringContaining('T02:00')]);
+  });
+
   it.each<[JobSchedule, HandlerOptions]>([
     [{ removeOnDone: true }, {}],
     [{}, { removeOnDone: true }],
@@ -115,6 +131,19 @@ describe.each(['stored', 'declared'])('A %s schedule', (kind) => {
 });
 
 describe('A stored schedule', () => {
+  it.each([{ payload: 'second course' }, { everyMs: 2 * HOUR }])(
+    'counts anew after a change of %j, but not after a repeat',
+    async (change) => {
+      const schedules = await start();
+      await schedules.put('a', { ...HOURLY, maxRuns: 1 });
+      await pass(HOUR);
+      expect(await schedules.put('a', { ...HOURLY, maxRuns: 1 })).toMatchObject({ nextAt: null, runCount: 1 });
+      expect(await schedules.put('a', { ...HOURLY, maxRuns: 1, ...change })).toMatchObject({ nextAt: at(2), runCount: 0 });
+      await pass(HOUR, 3);
+      expect(await hours()).toEqual([1, 2]);
+    },
+  );
+
   it('stops after maxRuns, in any number of processes, and continues if the limit is raised', async () => {
     const [schedules] = [await start(), await start()];
     await schedules.put('a', { ...HOURLY, maxRuns: 2 });

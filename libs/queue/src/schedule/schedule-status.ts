@@ -28,7 +28,7 @@ export function isDeclared({ version }: StoredSchedule): boolean {
   return version === 0;
 }
 
-function idPrefix(name: string, schedule: StoredSchedule): string {
+export function idPrefix(name: string, schedule: StoredSchedule): string {
   return isDeclared(schedule) ? `${name}:` : `schedule:${name}:`;
 }
 

@@ -6,6 +6,7 @@ import type { Job } from '../job/job.js';
 import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';
 import { findAmbiguities } from './ambiguity.js';
 import { Recurrence, withRunId } from './job-schedule.js';
+import { unfinishedManualRun } from './manual-runs.js';
 import { isUnfinished } from './stored-schedule.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
@@ -14,13 +15,15 @@ const RETRY_MS = 1000;
 const MIN_RETRY_MS = 100;
 /** A job that is due within this time is never replaced. */
 const IMMINENT_MS = 5000;
+/** With `overlap: 'skip'`, the next job is already stored when a manual run starts. It is withdrawn this long before it is due. */
+const LAST_CHECK_MS = 300;
 const PAGE = 100;
 
 /** What a scheduler needs from `QueueService`. */
 export interface ScheduledQueue {
   get(id: string): Promise<Job | null>;
   enqueue(request: JobRequest): Promise<unknown>;
-  list(query: Pick<ListQuery, 'cursor' | 'limit' | 'state' | 'type' | 'brief'>): Promise<{ readonly jobs: readonly Job[] }>;
+  list(query: Pick<ListQuery, 'cursor' | 'limit' | 'state' | 'type' | 'order' | 'brief'>): Promise<{ readonly jobs: readonly Job[] }>;
   cancel(id: string): Promise<unknown>;
   forget(id: string): Promise<unknown>;
 }
@@ -32,6 +35,8 @@ interface Plan {
   readonly queue: string;
   /** The time of the job that was enqueued last, or -Infinity before the first one. */
   plannedAt: number;
+  /** The time of the last job that has passed its check for manual runs. */
+  checkedAt: number | null;
   /** The time of the job before that one. It is -Infinity if there is none, and null until it has been looked up. */
   previousAt: number | null;
   /** With `overlap: 'skip'`, the job that the next one is waiting for. */
@@ -73,6 +78,7 @@ export class Scheduler extends PeriodicService {
         queue,
         unfinishedId: null,
         plannedAt: -Infinity,
+        checkedAt: null,
         previousAt: null,
         isBehind: false,
         confirmedMs: -Infinity,
@@ -83,8 +89,9 @@ export class Scheduler extends PeriodicService {
 
   protected intervalMs(): number {
     const now = this.clock.wallMs();
-    const untilNext = this.#plans.map(({ recurrence, isBehind, plannedAt, unfinishedId }) => {
-      if (!isBehind) return Math.max(0, plannedAt - now);
+    const untilNext = this.#plans.map(({ recurrence, isBehind, plannedAt, checkedAt, unfinishedId }) => {
+      const isCheckAhead = recurrence.skipsOverlap && checkedAt !== plannedAt;
+      if (!isBehind) return Math.max(0, plannedAt - now - (isCheckAhead ? LAST_CHECK_MS : 0));
       // A job that finishes shortly before the next run must not cause that run to be skipped.
       return unfinishedId === null ? RETRY_MS : Math.max(MIN_RETRY_MS, Math.min(RETRY_MS, (recurrence.after(now) - now) / 2));
     });
@@ -107,6 +114,14 @@ export class Scheduler extends PeriodicService {
     const [now, nowMs] = [this.clock.wallMs(), this.clock.monoMs()];
     const { recurrence } = plan;
     const next = recurrence.after(now);
+    if (recurrence.skipsOverlap && plan.plannedAt === next && next - now <= LAST_CHECK_MS) {
+      if (await this.#hasManualRun(plan)) {
+        await this.#withdraw(recurrence.idAt(next));
+        plan.confirmedMs = -Infinity;
+        return false;
+      }
+      plan.checkedAt = next;
+    }
     if (plan.plannedAt === next && nowMs - plan.confirmedMs < MAX_SLEEP_MS) return true;
     if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan)))) return false;
     const id = recurrence.idAt(next);
@@ -135,6 +150,11 @@ export class Scheduler extends PeriodicService {
     // The lists follow the order in which a job passes through the states, so that a job that starts meanwhile is not missed.
     for (const state of ['delayed', 'ready', 'active'] as const) jobs.push(...(await this.queue.list({ ...query, state })).jobs);
     plan.unfinishedId = jobs.find(({ id }) => id <= recurrence.idAt(now))?.id ?? null;
+    return plan.unfinishedId !== null || this.#hasManualRun(plan);
+  }
+
+  async #hasManualRun(plan: Plan): Promise<boolean> {
+    plan.unfinishedId = await unfinishedManualRun((query) => this.queue.list(query), plan.recurrence.idAt(0));
     return plan.unfinishedId !== null;
   }
 

@@ -9,13 +9,15 @@ import {
   type StorageAdapter,
 } from '@orchd/storage';
 import type { HandlerOptions } from '../handler/handler.js';
+import { IgnoredOptions } from '../ignored-options.js';
 import { integerOption } from '../integer-option.js';
 import { canonicalJson } from '../job/fingerprint.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
 import { findAmbiguities } from './ambiguity.js';
+import { manualRunId } from './manual-runs.js';
 import { findSchedules, type NamedSchedule, type SchedulePage, type SchedulePageQuery } from './schedule-list.js';
-import { findRunJobs, isDeclared, toSchedule, type RunJob } from './schedule-status.js';
+import { findRunJobs, idPrefix, isDeclared, toSchedule, type RunJob } from './schedule-status.js';
 import { SCHEDULE_CHANNEL, storeSchedule } from './schedule-store.js';
 import type { Schedule } from './schedule.js';
 import { checkedRequest, decodeSchedule, jobOf, nextRunAt, ON_TIME_MS, runsLeft } from './stored-schedule.js';
@@ -43,7 +45,7 @@ export interface SchedulesHost {
   isRemoteType?(type: string): boolean;
   /** Throws `invalid_argument` if `enqueue` would reject the request. */
   check(request: JobRequest): void;
-  enqueue(request: JobRequest): Promise<EnqueueOutcome>;
+  enqueue(request: JobRequest, sentAs?: unknown): Promise<EnqueueOutcome>;
   warn?(message: string): void;
 }
 
@@ -56,6 +58,8 @@ const MAX_PAGE = 10_000;
 
 /** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
+  readonly #ignored = new IgnoredOptions({ warn: (message) => this.host.warn?.(message) });
+
   constructor(private readonly host: SchedulesHost) {}
 
   /**
@@ -64,8 +68,9 @@ export class Schedules {
    *
    * @param filter.text lists only schedules whose name or type contains this string, ignoring case
    */
-  async list({ text }: { readonly text?: string } = {}): Promise<Schedule[]> {
-    return this.#describeWithRuns(await this.#select({ text }));
+  async list(filter: { readonly text?: string } = {}): Promise<Schedule[]> {
+    this.#ignored.check('schedules.list', filter, ['text']);
+    return this.#describeWithRuns(await this.#select({ text: filter.text }));
   }
 
   /** Resolves with one page of what {@link list} or {@link overdue} would return. Rejects with `invalid_argument`. */
@@ -89,7 +94,7 @@ export class Schedules {
   }
 
   /**
-   * Creates or replaces a schedule. A paused schedule stays paused, and its runs so far count towards a new `maxRuns`.
+   * Creates or replaces a schedule. A paused schedule stays paused. Changing its timing or its job restarts the count for `maxRuns`.
    * Repeating a request changes nothing, regardless of `ifVersion`. `strict` applies only to a new or changed timing.
    * Rejects with `invalid_argument` or `conflict`.
    */
@@ -106,7 +111,9 @@ export class Schedules {
       assertVersion(name, old, ifVersion);
       const keepsTiming = old !== null && isSameTiming(old.request, request);
       if (strict && !keepsTiming) assertUnambiguous(request);
-      const runs = request.maxRuns === undefined ? undefined : old?.runs;
+      const keepsCount =
+        keepsTiming && request.maxRuns !== undefined && canonicalJson(jobOf(old.request)) === canonicalJson(jobOf(request));
+      const runs = keepsCount ? old.runs : undefined;
       return replanned(
         { paused: false, lastAt: null, ...old, request, runs, nextAt: keepsTiming ? old.nextAt : null, version: nextVersion(old, now) },
         now,
@@ -136,14 +143,24 @@ export class Schedules {
     return this.#describe(name, before!);
   }
 
-  /** Enqueues an extra job now, even if the schedule is paused. The next run is unaffected. Rejects with `not_found`, or like `enqueue`. */
-  async run(name: string, { dedupeKey }: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
-    return this.host.enqueue({ ...jobOf(mustExist(name, await this.#find(name)).request), dedupeKey });
+  /**
+   * Enqueues an extra job now, even if the schedule is paused. With `overlap: 'skip'`, regular runs are skipped while that job is
+   * unfinished. Rejects with `not_found`, or like `enqueue`.
+   */
+  async run(name: string, options: Pick<JobRequest, 'dedupeKey'> = {}): Promise<EnqueueOutcome> {
+    this.#ignored.check('schedules.run', options, ['dedupeKey']);
+    const schedule = mustExist(name, await this.#find(name));
+    const request = { ...jobOf(schedule.request), dedupeKey: options.dedupeKey };
+    if (schedule.request.overlap !== 'skip') return this.host.enqueue(request);
+    const id = manualRunId(idPrefix(name, schedule) + new Date(this.host.clock.wallMs()).toISOString());
+    // A repeat with the same dedupe key has another id, and must still be recognized.
+    return this.host.enqueue({ ...request, id }, request);
   }
 
   /** Returns the next three runs of a timing, in epoch ms. Throws `invalid_argument`. */
-  preview(timing: ScheduleTiming, { strict = false }: StrictOption = {}): number[] {
-    if (strict) assertUnambiguous(timing);
+  preview(timing: ScheduleTiming, options: StrictOption = {}): number[] {
+    this.#ignored.check('schedules.preview', options, ['strict']);
+    if (options.strict) assertUnambiguous(timing);
     return firstRuns(readTiming(timing), 3, this.host.clock.wallMs());
   }
 

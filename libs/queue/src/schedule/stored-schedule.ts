@@ -20,7 +20,7 @@ export interface ScheduleRequest<P = unknown> extends JobSchedule<P> {
   readonly meta?: JobMeta;
   /** What happens to runs that are missed during an outage. Default: `one`. */
   readonly missed?: MissedRuns;
-  /** The schedule stops after this many runs have got a job. Skipped runs and `run()` do not count. Default: no limit. */
+  /** The schedule stops after it has enqueued this many jobs. `run()` does not count. Default: no limit. */
   readonly maxRuns?: number;
 }
 
