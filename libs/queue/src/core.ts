@@ -58,7 +58,7 @@ export {
   type RunIn,
 } from './handler/handler.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
-export type { JobEventName, JobEvents, JobListener } from './handler/job-events.js';
+export type { JobEventFilter, JobEventName, JobEvents, JobListener } from './handler/job-events.js';
 export { DiscardJob, RateLimited, SnoozeJob } from './handler/thrown-outcomes.js';
 export { readInstant, type Instant } from './job/instant.js';
 export type { Debounce, JobRequest } from './job/job-request.js';

@@ -28,7 +28,7 @@ export class JobFactory {
     this.#defaults = jobDefaults(options);
     this.#isStrict = options.strict ?? false;
     registry.remoteTypes.add(options.remoteTypes ?? []);
-    this.#remoteOptions = new Map(options.remoteHandlers?.map(declaredOptions));
+    this.#remoteOptions = new Map(options.remoteHandlers?.flatMap(declaredOptions));
     const { baseMs, capMs } = this.#defaults.backoff;
     if (options.retryBaseMs !== undefined && baseMs > capMs) {
       ignored.warn(`retryBaseMs (${baseMs}) has no effect, because retryCapMs (${capMs}) is lower`);
@@ -62,9 +62,13 @@ export class JobFactory {
       throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`);
     }
     if (!this.pool || this.#remoteOptions.has(job.type)) return job;
-    if (!this.pool.serves(job.queue)) throw new InvalidArgumentError('queue', `'${job.queue}' is not served by this process`);
-    if (!this.pool.handles(job.type)) throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process`);
-    return job;
+    if (this.pool.serves(job.queue) && this.pool.handles(job.type)) return job;
+    const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
+    if (this.pool.serves(job.queue)) throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
+    throw new InvalidArgumentError(
+      'queue',
+      `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`,
+    );
   }
 
   /** The queue that the request's job will be in. */

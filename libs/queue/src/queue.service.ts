@@ -43,6 +43,7 @@ import { countQueue } from './management/queue-counts.js';
 import { EnqueueChain } from './middleware/enqueue-chain.js';
 import type { QueueOptions } from './queue-options.js';
 import { Schedules } from './schedule/schedules.js';
+import { isCalledByHolder } from './worker-pool/key-holder.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/unserved-jobs.js';
 import type { WorkerPool } from './worker-pool/worker-pool.js';
@@ -67,6 +68,8 @@ export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' 
 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs'];
 const WAIT_OPTIONS = ['timeoutMs', 'signal'];
+const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
+const LIST_FIELDS = [...LIST_FILTERS, 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
 
 /**
  * Enqueues, reads and manages jobs. `QueueModule` provides it.
@@ -144,7 +147,7 @@ export class QueueService {
       return (await this.#enqueueBatch([{ request, sentAs, path: '' }], within(transaction)))[0]!;
     }
     if (request.id !== undefined) this.#removed.forget(request.id);
-    const [outcome] = this.#count(await this.storage.enqueue([this.#jobs.create(request, sentAs)], within(transaction)));
+    const [outcome] = this.#count([request], await this.storage.enqueue([this.#jobs.create(request, sentAs)], within(transaction)));
     return outcome!;
   }
 
@@ -179,6 +182,7 @@ export class QueueService {
 
   /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
   saved(id: string, query: SavedListQuery): Promise<SavedList> {
+    this.#ignored.check('saved', query, ['of', 'cursor', 'limit', 'prefix']);
     return listSaved(this.storage, id, query);
   }
 
@@ -223,6 +227,7 @@ export class QueueService {
 
   /** Resolves with one page of jobs: by default up to 100, ascending by id. With `brief: true`, payloads and results are null. */
   async list(query: ListQuery = {}): Promise<JobList> {
+    this.#ignored.check('list (search has more filters)', query, LIST_FIELDS);
     const { jobs, nextCursor } = await this.storage.list(query);
     return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };
   }
@@ -270,23 +275,30 @@ export class QueueService {
    * call if it fails. It therefore also accepts a job that has already finished.
    */
   async cancel(id: string, options?: { children?: boolean }): Promise<Job> {
+    this.#ignored.check('cancel', options, ['children']);
     const children = options?.children ?? false;
     if (typeof children !== 'boolean') throw new InvalidArgumentError('children', 'must be true or false');
     return toJob(await (children ? cancelTree(this.storage, this.#watch, this.#events, id) : cancelJob(this.storage, this.#events, id)));
   }
 
   /** Makes a dead or cancelled job ready again and resets its attempt counters. Rejects with `not_found`, `not_dead` or `draining`. */
-  retry(id: string): Promise<Job> {
+  retry(id: string): Promise<Job>;
+  retry(id: string, extra?: unknown): Promise<Job> {
+    this.#ignored.none('retry', extra);
     return this.redrive(id);
   }
 
   /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */
-  runNow(id: string): Promise<Job> {
+  runNow(id: string): Promise<Job>;
+  runNow(id: string, extra?: unknown): Promise<Job> {
+    this.#ignored.none('runNow', extra);
     return this.promote(id);
   }
 
   /** Deletes a job that is not running, which frees its id and keys. Resolves with false if it does not exist. Rejects with `not_finished`. */
-  delete(id: string): Promise<boolean> {
+  delete(id: string): Promise<boolean>;
+  delete(id: string, extra?: unknown): Promise<boolean> {
+    this.#ignored.none('delete', extra);
     this.#removed.forget(id);
     return this.storage.deleteJob(id);
   }
@@ -317,6 +329,11 @@ export class QueueService {
 
   /** Alias of {@link retryMany}. A subclass that overrides this method changes both. */
   redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
+    this.#ignored.check(
+      'retryMany',
+      query,
+      LIST_FIELDS.filter((field) => field !== 'state'),
+    );
     return retryPage(this.#bulk, query);
   }
 
@@ -370,13 +387,24 @@ export class QueueService {
     const batch = new JobBatch(this.#jobs, entries);
     for (const { request } of entries) if (request.id !== undefined) this.#removed.forget(request.id);
     const ctx = { transaction: options.transaction, parent: options.lease?.id, capabilities: this.storage.capabilities };
-    const store = async (requests: readonly JobRequest[]) => this.#count(await batch.store(requests, this.storage, options));
+    const store = async (requests: readonly JobRequest[]) => this.#count(requests, await batch.store(requests, this.storage, options));
     return batch.topLevel(await this.#middleware.run(batch.requests, ctx, store));
   }
 
-  #count(outcomes: EnqueueOutcome[]): EnqueueOutcome[] {
-    for (const { created } of outcomes) if (created) this.#submitted++;
+  #count(requests: readonly JobRequest[], outcomes: EnqueueOutcome[]): EnqueueOutcome[] {
+    outcomes.forEach((outcome, i) => {
+      if (outcome.created) this.#submitted++;
+      else if (outcome.state === 'active') this.#warnIfOwnJob(requests[i]!, outcome);
+    });
     return outcomes;
+  }
+
+  /** A handler that enqueues its next round with its own key gets its own job back, and the chain stops. */
+  #warnIfOwnJob({ unique, delayMs = 0 }: JobRequest, { id, type }: EnqueueOutcome): void {
+    // The caller is known only for a unique key. A request that is merely sent twice rarely arrives after its own delay.
+    if (unique ? !isCalledByHolder(id) : !(delayMs > 0 && this.pool?.isRunning(id))) return;
+    const remedy = unique ? "Use unique: { key, until: 'started' }" : 'Give each round its own id or dedupeKey';
+    this.#ignored.warn(`a request for the next '${type}' job was merged into the job that is running, so no job was created. ${remedy}`);
   }
 
   #assertAccepting(): void {

@@ -8,33 +8,34 @@ import type { JobHandlerMetadata } from './job-handler.decorator.js';
 import { JOB_EVENT_METADATA, JOB_HANDLER_METADATA } from './metadata-keys.js';
 import type { JobEventMetadata } from './on-job-event.decorator.js';
 
-/** Returns the arguments of a class's `@JobHandler` decorator, or undefined for any other value. */
-export function handlerMetadataOf(provider: unknown): JobHandlerMetadata | undefined {
-  return metadataOf(JOB_HANDLER_METADATA, provider);
+/** Returns the arguments of a class's `@JobHandler` decorators. Any other value has none. */
+export function handlerMetadataOf(provider: unknown): readonly JobHandlerMetadata[] {
+  return metadataOf(JOB_HANDLER_METADATA, provider) ?? [];
 }
 
 export function listenersOf(provider: unknown): readonly JobEventMetadata[] {
   return metadataOf(JOB_EVENT_METADATA, provider) ?? [];
 }
 
-/** Returns the type and options of a remote handler. A class is not instantiated. */
-export function declaredOptions(handler: RemoteHandler): [type: string, options: HandlerOptions] {
+/** Returns the types and options of a remote handler. A class is not instantiated. */
+export function declaredOptions(handler: RemoteHandler): [type: string, options: HandlerOptions][] {
   if (typeof handler === 'object' && typeof handler?.type === 'string') {
     const { type, ...options } = handler;
     checkHandlerOptions(type, options);
-    return [type, options];
+    return [[type, options]];
   }
   const metadata = handlerMetadataOf(handler);
-  if (!metadata || typeof handler !== 'function')
+  if (metadata.length === 0 || typeof handler !== 'function')
     throw new InvalidArgumentError('remoteHandlers', `${inspect(handler)} must be a class with @JobHandler, or an object with a type`);
   if ('createHandlerOptions' in handler.prototype) {
     defaultLog('remoteHandlers').warn(
       `${handler.name}.createHandlerOptions is not called here: jobs get only the options of its decorator`,
     );
   }
-  const { module: _module, ...options } = metadata.options;
-  checkHandlerOptions(metadata.type, options);
-  return [metadata.type, options];
+  return metadata.map(({ type, options: { module: _module, ...options } }) => {
+    checkHandlerOptions(type, options);
+    return [type, options];
+  });
 }
 
 function metadataOf<T>(key: string, provider: unknown): T | undefined {

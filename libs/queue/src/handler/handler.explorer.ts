@@ -35,15 +35,18 @@ export class HandlerExplorer implements OnModuleInit {
       this.#listen(provider, own);
       const metadata = handlerMetadataOf(own);
       const replaced = handlerMetadataOf(provider.token);
-      if (metadata) await this.#register(provider, metadata, true);
-      else if (replaced) await this.#register(provider, replaced, false);
+      if (metadata.length > 0) await this.#register(provider, metadata, true);
+      else if (replaced.length > 0) await this.#register(provider, replaced, false);
     }
   }
 
-  async #register(provider: Provider, { type, options: declared }: JobHandlerMetadata, isOwn: boolean): Promise<void> {
+  async #register(provider: Provider, metadata: readonly JobHandlerMetadata[], isOwn: boolean): Promise<void> {
     const handler = provider.isDependencyTreeStatic() ? (provider.instance as HandlerProvider) : this.#perJob(provider);
-    const { module, ...options } = { ...declared, ...withoutUndefined(await handler?.createHandlerOptions?.()) };
-    this.registry.register(type, (isOwn ? module : undefined) ?? handler, options);
+    const computed = withoutUndefined(await handler?.createHandlerOptions?.());
+    for (const { type, options: declared } of metadata) {
+      const { module, ...options } = { ...declared, ...computed };
+      this.registry.register(type, (isOwn ? module : undefined) ?? handler, options);
+    }
   }
 
   /** Wraps a handler with request-scoped dependencies. Each job gets its own instances, and `REQUEST` is the job. */
@@ -71,8 +74,8 @@ export class HandlerExplorer implements OnModuleInit {
     const listener = provider.instance as Record<string, JobListener>;
     if (this.#listening.has(listener)) return;
     this.#listening.add(listener);
-    for (const { event, method, type } of listenersOf(own))
-      this.registry.events.on(event, (...args) => listener[method]!(...args), { type });
+    for (const { event, method, filter } of listenersOf(own))
+      this.registry.events.on(event, (...args) => listener[method]!(...args), filter);
   }
 }
 

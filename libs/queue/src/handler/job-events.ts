@@ -1,5 +1,6 @@
 import { isNativeError } from 'node:util/types';
 import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { IgnoredOptions } from '../ignored-options.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { RemovedJobs } from '../job/removed-jobs.js';
 import { defaultLog, inWords, jobLog, type Log } from '../maintenance/log.js';
@@ -25,9 +26,14 @@ const EVENTS: readonly JobEventName[] = ['done', 'failed', 'retry', 'dead', 'pro
  */
 export type JobListener = (job: Job, error?: Error) => unknown;
 
-interface Subscription {
+/** Restricts a listener to some jobs. */
+export interface JobEventFilter {
+  readonly type?: string | undefined;
+  readonly queue?: string | undefined;
+}
+
+interface Subscription extends JobEventFilter {
   readonly event: JobEventName;
-  readonly type: string | undefined;
   readonly listener: JobListener;
 }
 
@@ -39,6 +45,7 @@ export class JobEvents {
   /** The deliveries whose cancellation has been emitted. A late result reports the same delivery again. */
   readonly #cancelled = new WeakSet<JobRecord>();
   readonly #log: Log;
+  readonly #ignored: IgnoredOptions;
   #running = 0;
   /** @internal Called when the last running listener has finished, because a shutdown waits for that. */
   onIdle: (() => void) | null = null;
@@ -50,6 +57,7 @@ export class JobEvents {
   /** @param log receives the errors that listeners throw */
   constructor(log: Log = defaultLog('JobEvents')) {
     this.#log = log;
+    this.#ignored = new IgnoredOptions(log);
   }
 
   /** @internal Whether no listener is running or about to run. */
@@ -61,19 +69,18 @@ export class JobEvents {
    * Adds a listener, which is called after the storage has recorded the event. Workers do not wait for it, but a shutdown does. Errors that
    * it throws are logged. Throws `invalid_argument` for an unknown event.
    *
-   * @param options.type restricts the listener to jobs of this type
+   * @param options restricts the listener to the jobs of a type or a queue
    */
-  on(event: JobEventName, listener: JobListener, options: { readonly type?: string | undefined } = {}): void {
+  on(event: JobEventName, listener: JobListener, options: JobEventFilter = {}): void {
     if (!EVENTS.includes(event)) throw new InvalidArgumentError('event', `must be one of ${EVENTS.join(', ')}, not '${event}'`);
-    this.#subscriptions.push({ event, listener, type: options.type });
+    this.#ignored.check(`a listener of '${event}'`, options, ['type', 'queue']);
+    this.#subscriptions.push({ event, listener, type: options.type, queue: options.queue });
     this.onListener?.(event);
   }
 
-  /** @internal Whether any of the events has a listener for jobs of this type. Without a type, every listener counts. */
-  hasListeners(events: readonly JobEventName[], jobType?: string): boolean {
-    return this.#subscriptions.some(
-      ({ event, type }) => events.includes(event) && (jobType === undefined || (type ?? jobType) === jobType),
-    );
+  /** @internal Whether any of the events has a listener for this job. Without a job, every listener counts. */
+  hasListeners(events: readonly JobEventName[], job?: JobRecord): boolean {
+    return this.#subscriptions.some((subscription) => events.includes(subscription.event) && (!job || selects(subscription, job)));
   }
 
   /** @internal The job types that listeners have been restricted to, and that need a handler in this process. */
@@ -110,8 +117,8 @@ export class JobEvents {
     this.#track(storage.get(delivered.id).then(check, () => undefined));
   }
 
-  #matching(event: JobEventName, { type }: JobRecord): Subscription[] {
-    return this.#subscriptions.filter((subscription) => subscription.event === event && (subscription.type ?? type) === type);
+  #matching(event: JobEventName, job: JobRecord): Subscription[] {
+    return this.#subscriptions.filter((subscription) => subscription.event === event && selects(subscription, job));
   }
 
   #track(work: Promise<void>): void {
@@ -147,6 +154,10 @@ export class JobEvents {
     });
     await Promise.all(calls);
   }
+}
+
+function selects({ type, queue }: JobEventFilter, job: JobRecord): boolean {
+  return (type ?? job.type) === job.type && (queue ?? job.queue) === job.queue;
 }
 
 export function errorOf(thrown: unknown, message: string): Error {

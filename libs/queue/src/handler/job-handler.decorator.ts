@@ -1,4 +1,4 @@
-import { Injectable, SetMetadata, applyDecorators, type InjectableOptions } from '@nestjs/common';
+import { Injectable, applyDecorators, type InjectableOptions } from '@nestjs/common';
 import type { JobOf, JobTypes, ResultOf } from '../job/job-types.js';
 import type { DurableContext } from './durable-context.js';
 import type { HandlerOptions, TransactionalContext } from './handler.js';
@@ -26,15 +26,18 @@ export interface JobHandlerMetadata {
 
 /**
  * Makes a class the handler of a job type. The class also becomes injectable, so listing it in a module's `providers` is enough.
+ * Repeat the decorator to handle several types with one class.
  *
  * With the `module` option, the class only declares the handler and needs no `handle` method. It can compute options at startup by
  * implementing {@link HandlerOptionsFactory}. The application fails to start if a type has two handlers or an option is invalid.
  */
 export function JobHandler<const T extends string>(type: T, options: JobHandlerOptions = {}): HandlerDecorator<T> {
-  return applyDecorators(
-    injectable,
-    SetMetadata<string, JobHandlerMetadata>(JOB_HANDLER_METADATA, { type, options }),
-  ) as HandlerDecorator<T>;
+  const declare: ClassDecorator = (target) => {
+    // A subclass with its own decorator does not inherit the types of its base class.
+    const others = (Reflect.getOwnMetadata(JOB_HANDLER_METADATA, target) ?? []) as JobHandlerMetadata[];
+    Reflect.defineMetadata(JOB_HANDLER_METADATA, [{ type, options }, ...others.filter((other) => other.type !== type)], target);
+  };
+  return applyDecorators(injectable, declare) as HandlerDecorator<T>;
 }
 
 /** Preserves the scope that an `@Injectable` decorator below this one has set. */

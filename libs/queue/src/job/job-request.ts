@@ -15,7 +15,7 @@ export interface JobRequest<P = unknown> {
   readonly queue?: string;
   /** From 0 to 9. Jobs with a higher priority run first. Defaults to 5. */
   readonly priority?: number;
-  /** How long to wait before the job can run, in milliseconds. Cannot be combined with `runAt`. */
+  /** How long to wait before the job can run, in milliseconds. It is rounded up, and a negative delay counts as 0. Cannot be combined with `runAt`. */
   readonly delayMs?: number;
   /** The earliest time at which the job can run. A time in the past means now. Cannot be combined with `delayMs`. */
   readonly runAt?: Instant;
@@ -109,7 +109,8 @@ function resolve(request: JobRequest, handler: HandlerDefaults, defaults: JobDef
     payload: payloadText(request.payload),
     queue: request.queue ?? handler.queue ?? defaults.queue,
     priority: request.priority,
-    delayMs: request.delayMs,
+    // A delay is often computed from a date or a random factor.
+    delayMs: Number.isFinite(request.delayMs) ? Math.max(0, Math.ceil(request.delayMs!)) : request.delayMs,
     runAt: request.runAt == null ? undefined : timestampMs('runAt', request.runAt),
     maxAttempts: request.maxAttempts ?? handler.maxAttempts ?? defaults.maxAttempts,
     maxRequeues: request.maxRequeues ?? defaults.maxRequeues,

@@ -77,7 +77,7 @@ export class DeathWatch extends PeriodicService {
     // Any client can write a record, and a bad one must not block the notices behind it until it expires.
     if (typeof job?.type !== 'string') return Infinity;
     const isNew = name.startsWith(newPrefix);
-    const hasListeners = settings.events.hasListeners(EVENTS, job.type);
+    const hasListeners = settings.events.hasListeners(EVENTS, job);
     const runsType = registry.get(job.type) !== undefined || registry.remoteTypes.has(job.type);
     const emits = hasListeners && (runsType || (!isNew && ageMs >= YIELD_MS));
     if (!isNew && !emits) return hasListeners ? YIELD_MS - ageMs : Infinity;

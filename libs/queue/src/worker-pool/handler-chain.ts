@@ -6,6 +6,7 @@ import { runChain } from '../middleware/chain.js';
 import type { JobMiddlewareFunction } from '../middleware/middleware.js';
 import type { Delivery } from './delivery.js';
 import { HandlerContext } from './handler-context.js';
+import { asKeyHolder } from './key-holder.js';
 import { TERMINATED } from './runner.js';
 
 export type SandboxReply = ResultText | typeof TERMINATED;
@@ -19,14 +20,14 @@ export function runWithMiddleware(
   const { job: record } = delivery;
   const view = jobWith(record, parsePayload(record.payload));
   const ctx = new HandlerContext(record.epoch, record.attempts + 1, delivery);
-  if (middleware.length === 0) return inCleanContext(() => handle(view, ctx));
+  if (middleware.length === 0) return inCleanContext(() => asKeyHolder(record, () => handle(view, ctx)));
   const core = (job: Job): unknown => {
     // The job may have timed out or been cancelled while the middleware was busy.
     if (!delivery.isActive || delivery.cancelRequested) ctx.signal.throwIfAborted();
     if (job?.id !== record.id) throw new Error('middleware must pass next() a copy of the job, or nothing');
     return handle(job, ctx);
   };
-  return inCleanContext(() => runChain<Job, HandlerContext, unknown>(middleware, view, ctx, core));
+  return inCleanContext(() => asKeyHolder(record, () => runChain<Job, HandlerContext, unknown>(middleware, view, ctx, core)));
 }
 
 /** Runs the middleware in this thread, around the call to a sandbox. Middleware works with values, and a sandbox with their JSON. */

@@ -145,6 +145,11 @@ export class WorkerPool {
     this.#loop.releasePrefetched(queue);
   }
 
+  /** @internal Whether the job's handler is running in this process. */
+  isRunning(id: string): boolean {
+    return this.#loop.active().some(({ job }) => job.id === id);
+  }
+
   /** @internal The figures of this process, which `QueueService` shares. */
   get figures(): FigureRecorder {
     return this.#member.figures;

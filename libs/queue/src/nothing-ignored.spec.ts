@@ -1,0 +1,114 @@
+import { Test } from '@nestjs/testing';
+import { HandlerRegistry } from './handler/handler.registry.js';
+import { JobHandler } from './handler/job-handler.decorator.js';
+import { OnJobEvent } from './handler/on-job-event.decorator.js';
+import type { JobRequest } from './job/job-request.js';
+import type { Job } from './job/job.js';
+import { silentLog } from './maintenance/log.js';
+import { QueueService } from './queue.service.js';
+import { createQueue, type CreateQueueOptions } from './standalone/create-queue.js';
+import type { Queue } from './standalone/queue.js';
+import { OrchdTesting } from './testing/orchd-testing.js';
+import { OrchdTestingModule } from './testing/orchd-testing.module.js';
+import { until } from './worker-pool/pool.fixture.js';
+
+@JobHandler('file.import', { maxAttempts: 2 })
+@JobHandler('file.export', { queue: 'exports' })
+class Files {
+  readonly heard: string[] = [];
+
+  handle({ type }: Job): string {
+    return type;
+  }
+
+  @OnJobEvent('done', { queue: 'exports' })
+  exported({ type }: Job): void {
+    this.heard.push(type);
+  }
+}
+
+@JobHandler('file.scan')
+class Scanner extends Files {}
+
+let queue: Queue | undefined;
+let warnings: string[];
+
+async function open(options: CreateQueueOptions = {}): Promise<Queue> {
+  warnings = [];
+  return (queue = await createQueue({ storage: 'memory', log: { ...silentLog, warn: (text) => warnings.push(text) }, ...options }));
+}
+
+afterEach(() => queue?.close());
+
+describe('a class with two @JobHandler decorators', () => {
+  it('handles both types, and its listener can select a queue', async () => {
+    const imports = [OrchdTestingModule.forRoot({ workers: { queues: { default: 1, exports: 1 } } })];
+    const app = await (await Test.createTestingModule({ imports, providers: [Files, Scanner] }).compile()).init();
+    try {
+      expect(Array.from(app.get(HandlerRegistry).all(), ({ type }) => type)).toEqual(['file.import', 'file.export', 'file.scan']);
+      await app.get(QueueService).enqueueMany([{ type: 'file.import' }, { type: 'file.export' }]);
+      expect(await app.get(OrchdTesting).drain()).toMatchObject({ done: 2 });
+      await until(() => app.get(Files).heard.length > 0, 'the listener');
+      expect(app.get(Files).heard).toEqual(['file.export']);
+    } finally {
+      await app.close();
+    }
+  });
+
+  it('supplies the defaults of both types as a remote handler', async () => {
+    const producer = await open({ remoteHandlers: [Files], strict: true });
+    await producer.enqueueMany([{ type: 'file.import' }, { type: 'file.export' }]);
+    expect((await producer.list()).jobs).toMatchObject([{ maxAttempts: 2 }, { queue: 'exports' }]);
+  });
+});
+
+it.each<[string, (queue: Queue) => unknown]>([
+  ["'states'", (q) => q.list({ states: ['dead'] } as never)],
+  ["'text'", (q) => q.retryMany({ text: 'timeout' } as never)],
+  ["'recursive'", (q) => q.cancel('a', { recursive: true } as never)],
+  ["'name'", (q) => q.saved('a', { of: 'steps', name: 'charge' } as never)],
+  ["'once'", (q) => q.on('done', () => undefined, { once: true } as never)],
+  ["'type'", (q) => q.schedules.list({ type: 'mail' } as never)],
+  ["'payload'", (q) => q.schedules.run('nightly', { payload: 1 } as never)],
+  ["'count'", (q) => q.schedules.preview({ everyMs: 1000 }, { count: 9 } as never)],
+  ['delete takes no options', (q) => q.delete(...(['a', { children: true }] as unknown as [string]))],
+])('warns about %s instead of ignoring or rejecting it', async (text, call) => {
+  const producer = await open();
+  await producer.enqueue({ type: 'mail', id: 'a' });
+  await producer.schedules.put('nightly', { type: 'mail', cron: '0 3 * * *' });
+  await call(producer);
+  expect(warnings).toEqual([expect.stringContaining(text)]);
+});
+
+it('rounds a fractional delay up, and treats a negative one as 0', async () => {
+  const producer = await open();
+  await producer.enqueueMany([60_000.1, -5].map((delayMs) => ({ type: 'mail', delayMs })));
+  expect((await producer.list()).jobs.map(({ runAt, createdAt }) => runAt - createdAt)).toEqual([60_001, 0]);
+});
+
+it.each([{ type: 'embed' }, { type: 'embed', queue: 'ai' }])('explains how to enqueue %j for another process', async (request) => {
+  const worker = await open({ handlers: { mail: () => undefined } });
+  await expect(worker.enqueue(request)).rejects.toThrow("If another process runs 'embed', list it in remoteHandlers");
+});
+
+describe('a request that is merged into a running job', () => {
+  it.each<[Partial<JobRequest>, string]>([
+    [{ unique: { key: 'mailbox' } }, "until: 'started'"],
+    [{ id: 'mailbox', delayMs: 1 }, 'its own id'],
+  ])('causes a warning if that job has made it with %j', async (options, remedy) => {
+    const next = () => queue!.enqueue({ type: 'poll', ...options });
+    const worker = await open({ handlers: { poll: () => Promise.resolve().then(next) } });
+    expect(await worker.result((await next()).id)).toMatchObject({ created: false });
+    expect(warnings).toEqual([expect.stringContaining(remedy)]);
+  });
+
+  it.each([{ unique: { key: 'mailbox' } }, { id: 'mailbox' }])('causes no warning if another caller repeats %j', async (options) => {
+    let finish: ((result: null) => void) | undefined;
+    const worker = await open({ handlers: { poll: () => new Promise((resolve) => (finish = resolve)) } });
+    await worker.enqueue({ type: 'poll', ...options });
+    await until(() => finish !== undefined, 'the handler');
+    expect(await worker.enqueue({ type: 'poll', ...options })).toMatchObject({ created: false, state: 'active' });
+    finish!(null);
+    expect(warnings).toEqual([]);
+  });
+});
