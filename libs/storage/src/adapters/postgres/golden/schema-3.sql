@@ -237,9 +237,9 @@ BEGIN
     is_done := FOUND;
     IF NOT is_done THEN RETURN; END IF;
     UPDATE golden.job SET payload = request.payload, meta = request.meta, run_at = CASE
-      WHEN state = 'delayed' AND waits_for IS NULL THEN greatest(run_at, least(request.real_run_at, created_at + request.replace_ms))
+      WHEN state = 'delayed' AND waits_for IS NULL THEN CASE WHEN request.run_at = 253402300799001 AND request.real_run_at < run_at THEN least(run_at, greatest(request.real_run_at, (date_part('epoch', clock_timestamp()) * 1000)::bigint)) ELSE greatest(run_at, least(request.real_run_at, created_at + request.replace_ms)) END
       ELSE run_at END
-    WHERE id = key_holder.id;
+    WHERE id = key_holder.id RETURNING queue INTO changed_queue;
   END IF;
   UPDATE golden.job SET state = 'cancelled', finished_at = (date_part('epoch', clock_timestamp()) * 1000)::bigint, turn = nextval('golden.tick'), log = ARRAY['merged into ' || key_holder.id]
   WHERE id = request_id;
