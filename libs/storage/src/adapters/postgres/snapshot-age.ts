@@ -17,7 +17,8 @@ export class SnapshotAge {
   #samples: { readonly xid: number; readonly atMs: number }[] = [];
 
   observe({ oldest_xid, next_xid, transaction_age }: SnapshotRow, nowMs: number): void {
-    this.#samples = this.#samples.filter(({ xid }) => precedes(oldest_xid, xid));
+    // A sample that is ahead of the server was taken on another server, before the database was moved.
+    this.#samples = this.#samples.filter(({ xid }) => precedes(oldest_xid, xid) && !precedes(next_xid, xid));
     const observedMs = nowMs - (this.#samples[0]?.atMs ?? nowMs);
     if (nowMs - (this.#samples.at(-1)?.atMs ?? -Infinity) > observedMs * PRECISION) this.#samples.push({ xid: next_xid, atMs: nowMs });
     this.ageMs = Math.round(Math.max(observedMs, transaction_age ?? 0));
