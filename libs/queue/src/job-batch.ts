@@ -1,6 +1,6 @@
-import { setImmediate } from 'node:timers/promises';
 import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage';
 import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage';
+import { nextTurn } from './real-timers.js';
 import type { JobFactory } from './job-factory.js';
 import { requestFingerprint, type BatchEntry, type JobRequest } from './job/job-request.js';
 
@@ -76,7 +76,7 @@ export class JobBatch {
     const jobs: NewJob[] = [];
     const parents: [position: number, request: JobRequest][] = [];
     for (const [position, entry] of this.#entries.entries()) {
-      if (position % JOBS_PER_TURN === JOBS_PER_TURN - 1) await setImmediate();
+      if (position % JOBS_PER_TURN === JOBS_PER_TURN - 1) await nextTurn();
       const { children } = entry.request;
       const request = requests[position]!.children === children ? requests[position]! : { ...requests[position]!, children };
       const job = this.#create(request, entry, entry.nestedIn === undefined ? entry.parent : jobs[entry.nestedIn]!.id);

@@ -1,4 +1,3 @@
-import { setTimeout } from 'node:timers/promises';
 import {
   ConfigurableModuleBuilder,
   Inject,
@@ -10,6 +9,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
+import { sleep } from './contract/real-time.js';
 import { createStorage } from './storage.factory.js';
 import { resolveLockWait, type StorageSettings } from './storage.settings.js';
 import { unusedSettingWarnings } from './unused-settings.js';
@@ -98,7 +98,7 @@ export class StorageModule extends ConfigurableModuleClass implements OnModuleIn
         if (!hasCode(error, 'storage_locked') || performance.now() >= giveUpAt) throw error;
         if (!hasWarned) logWarning(`${error.message}; waiting for that process to exit`, {});
       }
-      await setTimeout(LOCK_POLL_MS);
+      await sleep(LOCK_POLL_MS);
       if (this.#isClosing) throw new OrchdError('not_open', 'the application was shut down while it was waiting for the storage lock');
     }
   }

@@ -1,5 +1,6 @@
-import { clearInterval, setInterval } from 'node:timers';
-import { hasCode, MAX_TIMER_MS, systemClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, MAX_TIMER_MS, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { defaultClock } from '../maintenance/default-clock.js';
+import { clearInterval, setInterval } from '../real-timers.js';
 
 const FINISHED: readonly string[] = ['done', 'dead', 'cancelled'];
 /** On a shared storage, the poll interval is a quarter of the time waited so far, within these bounds. */
@@ -15,7 +16,7 @@ export class JobWatch {
 
   constructor(
     private readonly storage: StorageAdapter,
-    private readonly clock: Clock = systemClock,
+    private readonly clock: Clock = defaultClock(storage),
   ) {
     this.#unsubscribe = storage.subscribe((event) => {
       if (event.type === 'ended') this.#wake(event.id);

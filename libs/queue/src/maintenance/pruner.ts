@@ -1,5 +1,5 @@
-import { setImmediate } from 'node:timers/promises';
 import { LIMITS, type PrunePolicy, type StorageAdapter } from '@orchd/storage';
+import { nextTurn } from '../real-timers.js';
 import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
 
 const INTERVAL_MS = 2000;
@@ -46,7 +46,7 @@ export class Pruner extends PeriodicService {
       const deleted = await this.storage.prune(this.policy);
       if (deleted > 0) this.#idleUntilMs = 0;
       if (deleted < LIMITS.prune) return;
-      await setImmediate();
+      await nextTurn();
     }
   }
 }

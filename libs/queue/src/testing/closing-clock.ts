@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks';
-import { clearInterval, setInterval } from 'node:timers';
 import type { OnApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
 import type { ManualClock } from '@orchd/storage/testing';
+import { clearInterval, setInterval } from '../real-timers.js';
 
 const TICK_MS = 5;
 

@@ -1,8 +1,8 @@
-import { setImmediate } from 'node:timers/promises';
 import { LIMITS, type JobCounts, type JobPage } from '@orchd/storage';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { Job } from '../job/job.js';
 import type { QueueService } from '../queue.service.js';
+import { nextTurn } from '../real-timers.js';
 import type { WatchedStorage } from './watched-storage.js';
 
 const FINAL: readonly string[] = ['done', 'dead', 'cancelled'];
@@ -52,7 +52,7 @@ export class OrchdTesting {
   /** Lets the workers run until `check` returns a result. Otherwise `check` returns the time to which the clock may advance. */
   async #runUntil<T>(subject: string, check: (counts: JobCounts) => Promise<{ result: T } | { dueAt: number }>): Promise<T> {
     // This lets pending work, such as the first job of a schedule, reach the queue.
-    await setImmediate();
+    await nextTurn();
     for (let idleTurns = 0; idleTurns <= PATIENCE_TURNS; idleTurns++) {
       const { changes } = this.storage;
       const change = this.storage.change();
@@ -61,7 +61,7 @@ export class OrchdTesting {
       if ('result' in next) return next.result;
       const aheadMs = next.dueAt === Infinity || this.storage.changes !== changes ? 0 : Math.ceil(next.dueAt - this.clock.wallMs());
       if (aheadMs > 0) this.clock.advance(aheadMs);
-      await (counts.active > 0 ? change : setImmediate());
+      await (counts.active > 0 ? change : nextTurn());
       if (aheadMs > 0 || this.storage.changes !== changes) idleTurns = 0;
     }
     throw new Error(`no worker takes ${subject}. Check that the application is initialized, and that the queue is served and not paused`);

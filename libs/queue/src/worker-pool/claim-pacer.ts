@@ -1,7 +1,7 @@
-import { clearImmediate, setImmediate } from 'node:timers';
 import { LIMITS, type StorageAdapter } from '@orchd/storage';
 import { storageRetryMs } from '../backoff/storage-retry.js';
 import { inWords } from '../maintenance/log.js';
+import { clearImmediate, setImmediate } from '../real-timers.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 

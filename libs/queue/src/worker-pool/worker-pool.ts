@@ -1,4 +1,3 @@
-import { clearInterval, setInterval } from 'node:timers';
 import { isDeepStrictEqual } from 'node:util';
 import {
   inCleanContext,
@@ -7,10 +6,12 @@ import {
   LIMITS,
   MAX_TIMER_MS,
   requireCapability,
+  realClock,
   systemClock,
   type Clock,
   type StorageAdapter,
 } from '@orchd/storage';
+import { defaultClock } from '../maintenance/default-clock.js';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import { FleetMember } from '../fleet/fleet-member.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
@@ -21,6 +22,7 @@ import type { PeriodicService } from '../maintenance/periodic-service.js';
 import { Reaper } from '../maintenance/reaper.js';
 import { ScheduleRunner } from '../schedule/schedule-runner.js';
 import { Scheduler, type ScheduledQueue } from '../schedule/scheduler.js';
+import { clearInterval, setInterval } from '../real-timers.js';
 import { LoadFailures } from './sandbox/load-failures.js';
 import { ChildStore, type EnqueueChildren } from './durable/child-store.js';
 import { LeaseKeeper } from './lease-keeper.js';
@@ -75,7 +77,7 @@ export class WorkerPool {
     private readonly registry: HandlerRegistry,
     options: WorkerPoolOptions = {},
   ) {
-    const settings = (this.#settings = poolSettings(options, registry.events));
+    const settings = (this.#settings = poolSettings({ ...options, clock: options.clock ?? defaultClock(storage) }, registry.events));
     this.#options = options;
     const onChange = (): void => this.#onChange?.();
     const claimsFilterTypes = (): boolean => Boolean(storage.capabilities.types) && Array.from(registry.all()).length <= LIMITS.claimTypes;
@@ -211,7 +213,7 @@ export class WorkerPool {
     this.#state = 'running';
     // Neither the clock's timers nor a long poll keep the process alive, so this interval does. Tests with a manual clock are exempt,
     // because a test that failed before closing its application would never exit.
-    if (this.#settings.clock === systemClock) this.#keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
+    if ([systemClock, realClock].includes(this.clock)) this.#keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
     const unsubscribes = [
       this.storage.subscribe((event) => {
         if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);

@@ -13,7 +13,7 @@ export interface Clock {
 /** The longest timer. Node would fire a longer one after 1 ms, so callers must check the time when a timer fires and set another. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** The real time. Its timers do not inherit the async context of the code that sets them. */
+/** The time of this process, which follows a test's fake timers. Its timers do not inherit the async context of the code that sets them. */
 export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monoMs: () => performance.now(),

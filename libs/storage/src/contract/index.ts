@@ -15,6 +15,7 @@ export * from './job-record.js';
 export * from './job-transfer.js';
 export { checkNewJob, DEDUPE_KEY_MAX } from './new-job.js';
 export * from './queue-states.js';
+export { realClock } from './real-time.js';
 export { RecordTable } from './record-table.js';
 export type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 export { StorageAdapter } from './storage-adapter.js';

@@ -30,6 +30,7 @@ import type {
   ScheduleRecord,
   Transaction,
 } from './storage-types.js';
+import { clearInterval, setInterval } from './real-time.js';
 
 /**
  * The half of {@link StorageAdapter} that concerns the author of an adapter: the `do...` methods to implement, and the lifecycle around them.

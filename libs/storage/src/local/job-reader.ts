@@ -1,6 +1,6 @@
-import { setImmediate } from 'node:timers/promises';
 import { OrchdError } from '../contract/index.js';
 import type { Clock, JobPage, JobRecord, ListQuery, SavedPage, SavedQuery, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
+import { nextTurn } from '../contract/real-time.js';
 import { scanJobs, type JobTable } from '../job-table/index.js';
 import type { Journal } from './journal.js';
 
@@ -44,7 +44,7 @@ export class JobReader {
       for (const entry of matches) jobs.push(entry.toRecord());
       cursor = rest;
       if (rest === null || jobs.length === limit || this.clock.monoMs() >= untilMs) break;
-      await setImmediate();
+      await nextTurn();
     }
     return this.whenDurable({ jobs, nextCursor: cursor });
   }

@@ -1,6 +1,7 @@
 import { constants } from 'node:buffer';
 import type { Socket } from 'node:net';
 import { OrchdError, type StorageHealth } from '../contract/index.js';
+import { realClock } from '../contract/real-time.js';
 import { Channel, type Message } from './channel.js';
 import { STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 
@@ -52,7 +53,7 @@ export class Connection {
 
   /** The storage's time, if the server reports it. It is never ahead, because the last report was already old when it arrived. */
   get serverTimeMs(): number | undefined {
-    return this.#clockOffsetMs === undefined ? undefined : Math.floor(performance.now() + this.#clockOffsetMs) - 1;
+    return this.#clockOffsetMs === undefined ? undefined : Math.floor(realClock.monoMs() + this.#clockOffsetMs) - 1;
   }
 
   /** Why the connection has closed. */
@@ -72,7 +73,7 @@ export class Connection {
   }
 
   #setClock(at: number | undefined): void {
-    if (at !== undefined) this.#clockOffsetMs = at - performance.now();
+    if (at !== undefined) this.#clockOffsetMs = at - realClock.monoMs();
   }
 
   #receive(messages: readonly Message[]): void {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
-import { clearTimeout, setTimeout } from 'node:timers';
 import { InvalidArgumentError, OrchdError } from '../contract/index.js';
 import type { ClaimRequest } from '../contract/index.js';
+import { clearTimeout, setTimeout } from '../contract/real-time.js';
 import { Channel, type Message } from './channel.js';
 import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
 import type { RepeatableClaims } from './repeatable-claims.js';

@@ -1,5 +1,3 @@
-import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { BroadcastListeners } from '../contract/broadcast-listeners.js';
 import type {
   BroadcastListener,
@@ -10,6 +8,7 @@ import type {
   StorageEvent,
   StorageHealth,
 } from '../contract/index.js';
+import { clearInterval, clearTimeout, setInterval, setTimeout, sleep } from '../contract/real-time.js';
 import type { Message } from './channel.js';
 import type { Connection } from './connection.js';
 import { outgoingCall, type OutgoingCall } from './outgoing-call.js';

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { clearInterval, setInterval } from 'node:timers';
 import { HEALTH_EVERY_MS, STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 import { RepeatableClaims } from './repeatable-claims.js';
 import type { ServableStorage } from './repeated-enqueue.js';
 import { Session, type CallInterceptor, type SessionHost } from './session.js';
+import { clearInterval, setInterval } from '../contract/real-time.js';
 
 /** Serves an open storage to other processes. The caller accepts and authenticates the connections. */
 export class StorageServer {

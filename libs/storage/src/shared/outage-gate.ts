@@ -1,4 +1,5 @@
 import { hasCode, MAX_TIMER_MS, OrchdError, type Clock, type RecordChange } from '../contract/index.js';
+import { clearInterval, setInterval } from '../contract/real-time.js';
 
 export interface OutageGateOptions {
   readonly clock: Clock;

@@ -1,10 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { setImmediate } from 'node:timers/promises';
 import type { SavedPage, Transaction } from '@orchd/storage';
 import { JobSuspended } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
 import { readStep, stepKey, stepText, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
 import type { ContextPort } from '../context-port.js';
+import { nextTurn } from '../../real-timers.js';
 import type { WaitRequest } from './call-types.js';
 import { fatal, invalidArgument, strictJson } from './errors.js';
 import { StepFailures } from './step-failures.js';
@@ -128,7 +128,7 @@ export class StepLog {
       await Promise.allSettled(this.#running);
       await this.#gate;
       // If one of those steps has failed, this lets the handler throw before the job starts to wait.
-      await setImmediate();
+      await nextTurn();
     } while (this.#running.size > 0 || this.#gate);
     this.#gate = this.#ask(request);
     await this.#gate;

@@ -1,5 +1,4 @@
 import { AsyncResource } from 'node:async_hooks';
-import { setImmediate } from 'node:timers';
 import { InvalidArgumentError, LIMITS, OrchdError } from '@orchd/storage';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
@@ -11,6 +10,7 @@ import type { Delivery } from '../delivery.js';
 import { runAroundSandbox, type SandboxReply } from '../handler-chain.js';
 import { POLICY } from '../policy.js';
 import { HandlerCrashed, TERMINATED } from '../runner.js';
+import { setImmediate } from '../../real-timers.js';
 import type { CallAnswer, CallRequest } from './child-side/protocol.js';
 import { reviveError, serializeThrown } from './child-side/thrown-value.js';
 import { SandboxPool, type SandboxPoolSettings } from './sandbox-pool.js';

@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { OrchdError } from '../../contract/index.js';
+import { clearTimeout, setTimeout } from '../../contract/real-time.js';
 import type { Database } from './postgres-options.js';
 import { connectionError, messageOf } from './server-errors.js';
 import { STATEMENT_TIMEOUT_MS } from './sql/session.js';

@@ -1,3 +1,5 @@
+import { setImmediate } from '../../contract/real-time.js';
+
 export interface CommandBatcherOptions<Op, Reply> {
   /** Sends the ops as one statement and returns their replies in order. A reply that is an `Error` fails only its own op. */
   readonly send: (ops: readonly Op[]) => Promise<readonly (Reply | Error)[]>;

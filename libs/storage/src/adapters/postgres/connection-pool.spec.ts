@@ -32,7 +32,7 @@ describe('ConnectionPool', () => {
         },
       };
     };
-    pool = new ConnectionPool({ size, connect });
+    pool = new ConnectionPool({ size, connect, timers: globalThis });
   }
 
   async function call(lane: Lane, count = 1): Promise<void> {

@@ -1,4 +1,5 @@
 import { OrchdError } from '../../contract/index.js';
+import { clearInterval, setInterval } from '../../contract/real-time.js';
 import { isConnectionLimit, messageOf } from './server-errors.js';
 import { LANES, type Lane } from './sql/statement.js';
 
@@ -10,6 +11,8 @@ export interface ConnectionPoolOptions<C> {
   readonly size: number;
   /** Opens a connection, which calls `onLost` if it breaks later. */
   readonly connect: (onLost: (connection: C) => void) => Promise<C>;
+  /** Replaces the real `setInterval` and `clearInterval`, for tests. */
+  readonly timers?: Pick<typeof globalThis, 'setInterval' | 'clearInterval'>;
 }
 
 interface Waiter<C> {
@@ -41,7 +44,7 @@ export class ConnectionPool<C extends Closable> {
   /** The lanes in the order of their next turn. */
   readonly #turns: Lane[] = [...LANES];
   readonly #closing = new Set<Promise<void>>();
-  readonly #timer = setInterval(() => this.#onTick(), TICK_MS).unref();
+  readonly #timer: NodeJS.Timeout;
   #tick = 0;
   #connecting = 0;
   /** Set if the last attempt to connect failed. The pool then works with what it has, and tries again once per tick. */
@@ -51,6 +54,7 @@ export class ConnectionPool<C extends Closable> {
 
   constructor(options: ConnectionPoolOptions<C>) {
     this.#options = options;
+    this.#timer = (options.timers?.setInterval ?? setInterval)(() => this.#onTick(), TICK_MS).unref();
   }
 
   /** Rejects with `storage_busy` if the queue is too long or too slow, and with the connect error if the server is unreachable. */
@@ -91,7 +95,7 @@ export class ConnectionPool<C extends Closable> {
       this.#onDrained = resolve;
       this.#dispatch();
     });
-    clearInterval(this.#timer);
+    (this.#options.timers?.clearInterval ?? clearInterval)(this.#timer);
     this.renew();
     await Promise.all(this.#closing);
   }

@@ -1,5 +1,5 @@
-import { setTimeout } from 'node:timers/promises';
 import { OrchdError } from '../../contract/index.js';
+import { sleep } from '../../contract/real-time.js';
 import { prepareSchema, type PreparedServer } from './migrations.js';
 import type { CheckedOptions, Warn } from './postgres-options.js';
 import { isTransient } from './server-errors.js';
@@ -30,7 +30,7 @@ export async function openServer(
       watch.failed(error, { isOpening: true });
     }
     // Unlike the clock's timers, this one keeps the process alive while it waits.
-    await setTimeout(RETRY_OPEN_MS);
+    await sleep(RETRY_OPEN_MS);
     if (isClosing()) throw new OrchdError('storage_unavailable', 'the storage was closed while it was waiting for PostgreSQL');
   }
 }

@@ -1,4 +1,4 @@
-import { hasCode, isExtendedSchedule, StorageAdapter, systemClock } from '../../contract/index.js';
+import { hasCode, isExtendedSchedule, realClock, StorageAdapter } from '../../contract/index.js';
 import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome } from '../../contract/index.js';
 import type { ExtendOutcome, ExtendRequest, ImportOutcome, JobCounts, JobError, JobImporter, JobPage } from '../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJob, NackDisposition, PrunePolicy } from '../../contract/index.js';
@@ -59,7 +59,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   /** Throws `invalid_argument` for a bad option. It does not connect until `open()` is called. */
   constructor(options: PostgresStorageOptions = {}) {
     super();
-    this.#clock = options.clock ?? systemClock;
+    this.#clock = options.clock ?? realClock;
     this.#options = checkOptions(options);
     this.#warn = options.warn ?? (() => undefined);
     this.#schema = new SchemaState(this.#options, this.#warn);

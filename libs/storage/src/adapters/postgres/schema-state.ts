@@ -1,5 +1,5 @@
-import { setTimeout } from 'node:timers/promises';
 import { InvalidArgumentError, OrchdError } from '../../contract/index.js';
+import { sleep } from '../../contract/real-time.js';
 import { migrateCommand, type PreparedServer } from './migrations.js';
 import type { Run } from './postgres-connections.js';
 import type { Database, Warn } from './postgres-options.js';
@@ -58,7 +58,7 @@ export class SchemaState {
     const stop = new AbortController();
     const done = this.#runUpgrade(stop.signal);
     this.#upgrade = { done, stop };
-    await Promise.race([done, setTimeout(UPGRADE_WAIT_MS, undefined, { ref: false })]);
+    await Promise.race([done, sleep(UPGRADE_WAIT_MS, undefined, { ref: false })]);
     if (this.#upgrade !== null) this.warn(`the upgrade of the schema ${this.name} continues in the background`, {});
   }
 
@@ -89,7 +89,7 @@ export class SchemaState {
       throw new OrchdError('storage_unavailable', `${field} cannot be used until the upgrade of the schema ${this.name} has finished`);
     }
     this.#isUsed = true;
-    if (isInTransaction) return Promise.race([this.retryRaise(run), setTimeout(RAISE_WAIT_MS, undefined, { ref: false })]);
+    if (isInTransaction) return Promise.race([this.retryRaise(run), sleep(RAISE_WAIT_MS, undefined, { ref: false })]);
     await this.#raise(run).catch((cause: unknown) => {
       // Even if the outcome of this statement is unknown, the caller's own change has not been sent.
       throw new OrchdError('storage_unavailable', messageOf(cause), { cause });

@@ -1,6 +1,6 @@
-import { setTimeout } from 'node:timers/promises';
 import type pg from 'pg';
 import { MAX_TIMER_MS } from '../../contract/index.js';
+import { sleep } from '../../contract/real-time.js';
 import { closeClient, connectClient } from './client.js';
 import { setUpOwnSession } from './poolers.js';
 import type { Database } from './postgres-options.js';
@@ -33,7 +33,7 @@ export function upgradeSchema(database: Database, signal?: AbortSignal): Promise
       await setUpOwnSession(client, database, NO_TIMEOUTS);
       const upgrade = new Upgrade(client, database);
       while ((await upgrade.version()) < SCHEMA_VERSION) {
-        if (!(await upgrade.attempt())) await setTimeout(RETRY_MS, undefined, { signal });
+        if (!(await upgrade.attempt())) await sleep(RETRY_MS, undefined, { signal });
       }
     } finally {
       signal?.removeEventListener('abort', disconnect);

@@ -1,4 +1,5 @@
 import { OrchdError } from '../../contract/index.js';
+import { realClock, setImmediate } from '../../contract/real-time.js';
 
 export interface BatcherOptions<Op, Reply> {
   /** Shared with the other batchers of the connection. */
@@ -45,7 +46,7 @@ export class CommandBatcher<Op, Reply> {
   }
 
   push(op: Op): Promise<Reply> {
-    const sinceMs = performance.now();
+    const sinceMs = realClock.monoMs();
     const oldestMs = this.#waiting[this.#first]?.sinceMs ?? sinceMs;
     if (sinceMs - oldestMs > (this.#options.maxWaitMs ?? Infinity)) {
       return Promise.reject(new OrchdError('storage_busy', 'too many jobs are waiting to be sent to Redis'));

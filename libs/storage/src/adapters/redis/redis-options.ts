@@ -18,7 +18,7 @@ export interface RedisStorageOptions {
   readonly ioredis?: RedisOptions | (() => RedisOptions);
   /** Receives warnings: the connection was lost or restored, the server's durability changed, or the server lost its jobs. */
   readonly warn?: (message: string, details: object) => void;
-  /** The source of timers and monotonic time. Job timestamps always come from Redis. Defaults to the system clock. */
+  /** The source of timers and monotonic time. Job timestamps always come from Redis. Defaults to real time. */
   readonly clock?: Clock;
   /** Returns a uniform number in [0, 1) for jitter. Defaults to `Math.random`. */
   readonly random?: () => number;

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { hasCode, InvalidArgumentError, LIMITS, OrchdError, StorageAdapter, systemClock } from '../../contract/index.js';
+import { hasCode, InvalidArgumentError, LIMITS, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
 import type { Backlog, CheckedJob, ClaimRequest, Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest } from '../../contract/index.js';
 import type { ImportOutcome, JobCounts, JobError, JobImporter, JobPage, JobRecord, JobState, Lease } from '../../contract/index.js';
 import type { ListQuery, MovedJob, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../../contract/index.js';
 import type { SavedPage, SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord } from '../../contract/index.js';
 import type { BroadcastListener, JobUpdate, RecordChange, RecordQuery, SharedRecord } from '../../contract/index.js';
 import type { StorageCapabilities, StorageHealth } from '../../contract/index.js';
+import { setImmediate } from '../../contract/real-time.js';
 import type { OutageGate } from '../../shared/outage-gate.js';
 import type { PendingClaims } from '../../shared/pending-claims.js';
 import type { ClaimStep, ClaimStepReply } from './claim-calls.js';
@@ -72,7 +73,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   constructor(options: RedisStorageOptions = {}) {
     super();
-    const { clock = systemClock, random = Math.random, warn = () => undefined } = options;
+    const { clock = realClock, random = Math.random, warn = () => undefined } = options;
     this.#clock = clock;
     this.#random = random;
     const names = new KeyNames(options.prefix ?? DEFAULT_PREFIX);

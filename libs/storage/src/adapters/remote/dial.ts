@@ -1,8 +1,8 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { Socket } from 'node:net';
-import { clearTimeout, setTimeout } from 'node:timers';
 import { OrchdError } from '../../contract/index.js';
+import { clearTimeout, setTimeout } from '../../contract/real-time.js';
 import { Connection } from '../../remote/connection.js';
 import { STREAM_PROTOCOL } from '../../remote/protocol.js';
 

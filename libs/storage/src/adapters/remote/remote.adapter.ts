@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError, type StorageCapabilities, type StorageHealth } from '../../contract/index.js';
+import { sleep } from '../../contract/real-time.js';
 import { LOCAL_CAPABILITIES } from '../../local/journal.js';
 import type { Connection } from '../../remote/connection.js';
 import { ForwardingAdapter } from '../../remote/forwarding-adapter.js';

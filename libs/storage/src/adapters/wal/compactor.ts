@@ -2,6 +2,7 @@ import { JobEntry, type JobTable, type StandaloneEntry } from '../../job-table/i
 import { encodeJob } from './job-codec.js';
 import type { LogExtent, WriteReceipt } from './log/write-ahead-log.js';
 import { encodeEvent } from './record-codec.js';
+import { setImmediate } from '../../contract/real-time.js';
 
 /** A job, schedule or saved value. Each knows the location and size of its latest full record. */
 type LiveRecord = JobEntry | StandaloneEntry;

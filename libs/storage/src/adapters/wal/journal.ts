@@ -1,4 +1,4 @@
-import { OrchdError, systemClock, type StorageCapabilities, type StorageHealth, type StorageState } from '../../contract/index.js';
+import { OrchdError, realClock, type StorageCapabilities, type StorageHealth, type StorageState } from '../../contract/index.js';
 import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import {
   LOCAL_CAPABILITIES,
@@ -107,7 +107,7 @@ export class FolderJournal implements Journal {
   async open(table: JobTable, owner: JournalOwner): Promise<void> {
     this.#failure = null;
     this.#isFull = false;
-    const deletions = new RecentDeletions(this.#options.clock ?? systemClock);
+    const deletions = new RecentDeletions(this.#options.clock ?? realClock);
     const log = await this.#replayInto(table, deletions, owner);
     if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
     await this.records.load(this.#options.warn ?? (() => undefined));
@@ -215,7 +215,7 @@ export class FolderJournal implements Journal {
 
   async #replayInto(table: JobTable, deletions: RecentDeletions, owner: JournalOwner): Promise<WriteAheadLog> {
     const { dir, fsync = 'always', segmentBytes = DEFAULT_SEGMENT_BYTES, maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#options;
-    const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = systemClock, newSalt } = this.#options;
+    const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = realClock, newSalt } = this.#options;
     const decoder = new RecordDecoder();
     try {
       return await WriteAheadLog.open(
@@ -266,7 +266,7 @@ export class FolderJournal implements Journal {
 
   /** Returns a function that resolves with true when it is time to try again, and with false once `lockWaitMs` has passed. */
   #lockWait(owner: JournalOwner): (holder?: string) => Promise<boolean> {
-    const { dir, lockWaitMs = 0, clock = systemClock, warn } = this.#options;
+    const { dir, lockWaitMs = 0, clock = realClock, warn } = this.#options;
     const deadlineMs = clock.monoMs() + lockWaitMs;
     return async (holder = 'another process (pid unknown)') => {
       const leftMs = deadlineMs - clock.monoMs();

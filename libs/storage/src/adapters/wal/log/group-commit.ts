@@ -1,5 +1,6 @@
 import type { Clock } from '../../../contract/clock.js';
 import { OrchdError } from '../../../contract/errors.js';
+import { clearImmediate, setImmediate } from '../../../contract/real-time.js';
 import { batchBytes, BatchKind } from './batch-codec.js';
 import { isTransient, unavailable } from './damage.js';
 import type { SegmentAllocator, ShortWrite } from './segment-allocator.js';
@@ -102,7 +103,7 @@ export class GroupCommit {
     if (this.#turnEnd === undefined) return;
     clearImmediate(this.#turnEnd);
     this.#turnEnd = undefined;
-    queueMicrotask(this.#begin);
+    void Promise.resolve().then(this.#begin); // Fake timers would block `queueMicrotask`.
   }
 
   readonly #begin = (): void => {

@@ -1,5 +1,6 @@
 import path from 'node:path';
 import { hasCode } from '../../../contract/errors.js';
+import { setImmediate } from '../../../contract/real-time.js';
 import { BatchKind, type DecodedBatch } from './batch-codec.js';
 import { LogDamagedError, unavailable } from './damage.js';
 import { segmentName } from './file-names.js';

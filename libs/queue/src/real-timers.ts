@@ -1,0 +1,6 @@
+import * as timers from 'node:timers';
+import * as promises from 'node:timers/promises';
+
+// These are captured when the module loads, because fake timers replace both the globals and the exports of Node's modules.
+export const { clearImmediate, clearInterval, setImmediate, setInterval } = timers;
+export const { setImmediate: nextTurn } = promises;
