@@ -1,6 +1,7 @@
 import { Redis, type RedisOptions } from 'ioredis';
 import { isIP } from 'node:net';
 import { OrchdError } from '../../../contract/index.js';
+import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
 import type { Address, RedisTarget } from './redis-url.js';
 import { replyCode, translate } from './reply-errors.js';
 import { assertVersion, parseInfo, UnfitServerError, type ServerFacts } from './server-facts.js';
@@ -155,6 +156,7 @@ export class Connector {
     };
     return {
       keepAlive: KEEP_ALIVE_MS,
+      ...target.options,
       ...ioredis,
       // A proxy needs the server name (SNI) for routing, and Node sends it automatically only for HTTPS.
       ...((tls || ioredis?.tls) && { tls: { ...(node !== null && !isIP(node.host) && { servername: node.host }), ...ioredis?.tls } }),

@@ -46,6 +46,7 @@ export class RedisConnections {
   readonly probe: WriteProbe;
   readonly outage: OutageGate;
   readonly #parts: ConnectionParts;
+  readonly #urlWarnings: readonly string[];
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
   #mayUseConfig = true;
@@ -60,6 +61,7 @@ export class RedisConnections {
     const { options, names, processId, clock, random, warn } = parts;
     const { ioredis } = options;
     const target = parseRedisUrl(options.url ?? DEFAULT_URL);
+    this.#urlWarnings = target.warnings;
     const connector = (role: string, timeoutMs: number): Connector =>
       new Connector({ target, key: names.format, name: `orchd:${processId}:${role}`, timeoutMs, ...(ioredis && { ioredis }) });
     const base = { clock, random, key: names.format };
@@ -123,6 +125,7 @@ export class RedisConnections {
   /** Resolves when Redis is connected. Rejects if the server is unusable, or if `stopWaiting` is called before it connects. */
   async open(): Promise<void> {
     this.#closing = false;
+    for (const message of this.#urlWarnings) this.#parts.warn(message, {});
     const givenUp = new Promise<never>((_, reject) => (this.#giveUp = reject));
     this.commands.start();
     try {

@@ -1,6 +1,6 @@
 import { parseRedisUrl } from './redis-url.js';
 
-const PLAIN = { sentinelName: null, tls: false, username: null, password: null, db: 0 };
+const PLAIN = { sentinelName: null, tls: false, username: null, password: null, db: 0, options: {}, warnings: [] };
 
 describe('parseRedisUrl', () => {
   it.each([
@@ -50,6 +50,33 @@ describe('parseRedisUrl', () => {
     'redis://h/1/2',
   ])('rejects %j', (url) => {
     expect(() => parseRedisUrl(url)).toThrow(expect.objectContaining({ code: 'invalid_argument', field: 'redisUrl' }));
+  });
+
+  it.each([
+    ['redis://h?family=6', { seeds: [{ host: 'h', port: 6379 }], options: { family: 6 } }],
+    ['redis://h:1/2?family=0&keepAlive=5000&noDelay=false', { db: 2, options: { family: 0, keepAlive: 5000, noDelay: false } }],
+    ['redis://h/?db=3&username=me&password=a/b@c&tls=true', { db: 3, username: 'me', password: 'a/b@c', tls: true }],
+    ['redis://:pa?ss@h?family=4', { password: 'pa?ss', options: { family: 4 } }],
+    ['redis+sentinel://s/main?sentinelPassword=x', { sentinelName: 'main', options: { sentinelPassword: 'x' } }],
+  ])('applies the query of %s', (url, target) => {
+    expect(parseRedisUrl(url)).toMatchObject({ ...target, warnings: [] });
+  });
+
+  it('warns about each parameter that has no effect, without its value', () => {
+    const target = parseRedisUrl('rediss://:first@h/0?db=1&password=s3cret&tls=false&keyPrefix=app&maxRetriesPerRequest=3&s3cret@h');
+    expect(target).toMatchObject({ db: 0, password: 'first', tls: true });
+    expect(target.warnings).toEqual([
+      'The parameter db in the Redis URL has no effect: the URL already specifies it',
+      'The parameter password in the Redis URL has no effect: the URL already specifies it',
+      'The parameter tls in the Redis URL has no effect: rediss:// always uses TLS',
+      'The parameter keyPrefix in the Redis URL has no effect on orchd: set ORCHD_REDIS_PREFIX instead',
+      'The parameter maxRetriesPerRequest in the Redis URL has no effect on orchd',
+      'The parameter with an invalid name in the Redis URL has no effect on orchd',
+    ]);
+  });
+
+  it.each(['family', 'db', 'tls'])('rejects an invalid value of the parameter %s', (name) => {
+    expect(() => parseRedisUrl(`redis://h?${name}=x`)).toThrow(`redisUrl: the query parameter ${name} must be`);
   });
 
   it('rejects Sentinels without the name of their master', () => {
