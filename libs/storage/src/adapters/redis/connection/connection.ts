@@ -3,8 +3,12 @@ import { OrchdError } from '../../../contract/index.js';
 import type { Script } from '../script.js';
 import { requiresReconnect, replyCode, translate } from './reply-errors.js';
 import type { ServerFacts } from './server-facts.js';
+import { unrefSentinels } from './unref-sentinels.js';
 
-/** A single connection to Redis, which never reconnects. All its errors are converted with `translate`. */
+/**
+ * A single connection to Redis, which never reconnects. All its errors are converted with `translate`. It keeps the process alive only while
+ * it is awaiting a reply or closing.
+ */
 export class Connection {
   /** Resolves when either side has closed the connection. */
   readonly ended: Promise<void>;
@@ -12,6 +16,7 @@ export class Connection {
   /** The number of keys that every script declares, followed by those keys. */
   readonly #keys: readonly string[];
   #dropped = false;
+  #pendingCommands = 0;
 
   /** @param key a key of the namespace. Every script declares it, and its slot determines which node runs the script. */
   constructor(
@@ -26,6 +31,8 @@ export class Connection {
     this.ended = redis.status === 'end' ? Promise.resolve() : new Promise((resolve) => redis.once('end', () => resolve()));
     // Otherwise ioredis would keep listening to the Sentinels after the connection was lost.
     if (redis.options.sentinels) void this.ended.then(() => this.drop());
+    redis.stream.unref();
+    unrefSentinels(redis);
   }
 
   get isUsable(): boolean {
@@ -64,17 +71,21 @@ export class Connection {
   drop(): void {
     if (this.#dropped) return;
     this.#dropped = true;
+    this.#redis.stream.ref();
     this.#redis.disconnect();
   }
 
   async #send(command: string, args: readonly string[]): Promise<unknown> {
     // Commands are not queued for a later connection, because a rejected command must never run afterwards.
     if (!this.isUsable) throw new OrchdError('storage_unavailable', 'the connection to Redis is lost');
+    if (this.#pendingCommands++ === 0) this.#redis.stream.ref();
     try {
       return await this.#redis.call(command, args as string[]);
     } catch (error) {
       if (requiresReconnect(error)) this.drop();
       throw error;
+    } finally {
+      if (--this.#pendingCommands === 0 && !this.#dropped) this.#redis.stream.unref();
     }
   }
 }
