@@ -53,7 +53,7 @@ export function audit({ audit: entries, address: { text = '' } }: PageData): Tem
   return html`<div class="page list slim">
     <div class="head">
       <h1>Recent changes</h1>
-      <input type="search" .value=${text} placeholder="Name, job ID or filter" aria-label="Find changes" @change=${find} />
+      <input type="search" .value=${text} placeholder="Name, job or filter" aria-label="Find changes" @change=${find} />
     </div>
     ${changes.length > 0 ? table : html`<p class="empty">${entries === null ? 'The audit trail is unavailable.' : none}</p>`}
   </div>`;
@@ -93,7 +93,9 @@ function wordsOf(call: string): string {
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-function detailsOf({ input }: AuditEntryDto): string {
+function detailsOf({ input, job }: AuditEntryDto): string {
   const fields = Object.entries(input).filter(([name]) => !STEP_PARAMETERS.has(name));
-  return maskText(fields.map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`).join('  '));
+  const meta = Object.entries(job?.meta ?? {}).map(([name, value]) => `${name}:${value}`);
+  const values = fields.map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
+  return maskText([...(job ? [job.type] : []), ...meta, ...values].join('  '));
 }

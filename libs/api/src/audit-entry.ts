@@ -1,11 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { AuditEntryDto } from './dto/audit.dto.js';
+import type { AuditedJobDto, AuditEntryDto } from './dto/audit.dto.js';
+import { maskMeta } from './safe-text.js';
 import { isJsonObject } from './validation/check.js';
 
 export type AuditedChange = Omit<AuditEntryDto, 'at' | 'last_at'>;
 
 /** With these limits, an entry always fits in a shared record. */
-const MAX = { text: 500, items: 20, input: 8000 };
+const MAX = { text: 500, items: 20, input: 8000, meta: 2000 };
+/** The trace context does not help a person to recognize a job, and its baggage can hold anything. */
+const TRACE_ENTRIES = new Set(['traceparent', 'tracestate', 'baggage']);
 
 /** On the storage stream, a bulk action makes one of these calls for each job. */
 const PER_JOB_CALLS = new Set(['cancel', 'promote', 'redrive', 'forget', 'deleteJob', 'updateJob'].map((name) => `storage.${name}`));
@@ -13,7 +16,7 @@ const PER_JOB_CALLS = new Set(['cancel', 'promote', 'redrive', 'forget', 'delete
 const STEP_FIELDS = new Set(['cursor', 'as_of', 'limit', 'patience_ms']);
 
 /** Omits payloads and shortens long values. */
-export function toEntry({ who, via, action, call, input, count, error }: AuditedChange, at: number): AuditEntryDto {
+export function toEntry({ who, via, action, call, input, job, count, error }: AuditedChange, at: number): AuditEntryDto {
   return {
     at,
     who: shortened(who),
@@ -21,6 +24,7 @@ export function toEntry({ who, via, action, call, input, count, error }: Audited
     action: shortened(action),
     call: shortened(call),
     input: summary(input),
+    ...(job !== undefined && { job: jobSummary(job) }),
     count,
     ...(error !== undefined && { error: shortened(error) }),
   };
@@ -35,11 +39,19 @@ export function parseEntry(text: string): AuditEntryDto | null {
     return null;
   }
   if (!isJsonObject(value)) return null;
-  const { at, who, via = '', action, call, input, count, error = '' } = value;
+  const { at, who, via = '', action, call, input, job, count, error = '' } = value;
   const hasCount = count === null || (Number.isSafeInteger(count) && (count as number) >= 0);
   const hasStrings = [who, via, action, call, error].every((field) => typeof field === 'string');
   const hasTime = typeof at === 'number' && !Number.isNaN(new Date(at).getTime());
-  return hasTime && hasCount && hasStrings && isJsonObject(input) ? (value as unknown as AuditEntryDto) : null;
+  return hasTime && hasCount && hasStrings && isJsonObject(input) && (job === undefined || isJob(job))
+    ? (value as unknown as AuditEntryDto)
+    : null;
+}
+
+/** Returns true if the value has the type and meta of a job. */
+export function isJob(value: unknown): value is AuditedJobDto {
+  const { type, meta = {} } = isJsonObject(value) ? value : {};
+  return typeof type === 'string' && isJsonObject(meta) && Object.values(meta).every((text) => typeof text === 'string');
 }
 
 /** Returns true if the entry may be a later step of a bulk action. */
@@ -55,7 +67,7 @@ export function withStep(earlier: AuditEntryDto, step: AuditEntryDto): AuditEntr
   // Once the list is full, only the count grows.
   const hasRoom = PER_JOB_CALLS.has(step.call) && calls.length === count && calls.length <= MAX.items;
   const fits = hasRoom && JSON.stringify({ calls }).length <= MAX.input;
-  return { ...earlier, input: fits ? { calls } : earlier.input, count, last_at: step.at };
+  return { ...earlier, job: undefined, input: fits ? { calls } : earlier.input, count, last_at: step.at };
 }
 
 function actionOf({ who, via, call, input, error }: AuditEntryDto): unknown {
@@ -71,6 +83,15 @@ function summary(input: AuditEntryDto['input']): AuditEntryDto['input'] {
     return isLong ? [...(value as unknown[]).slice(0, MAX.items), `and ${value.length - MAX.items} more`] : value;
   });
   return text.length <= MAX.input ? (JSON.parse(text) as AuditEntryDto['input']) : { truncated: text.slice(0, MAX.input) };
+}
+
+function jobSummary({ type, meta = {} }: AuditedJobDto): AuditedJobDto {
+  const kept: [string, string][] = [];
+  for (const [name, value] of Object.entries(maskMeta(meta))) {
+    const entry: [string, string] = [name, shortened(value)];
+    if (!TRACE_ENTRIES.has(name) && JSON.stringify([...kept, entry]).length <= MAX.meta) kept.push(entry);
+  }
+  return { type: shortened(type), ...(kept.length > 0 && { meta: Object.fromEntries(kept) }) };
 }
 
 function shortened(text: string): string {

@@ -99,8 +99,9 @@ function descending(value: number): string {
   return String(Number.MAX_SAFE_INTEGER - value);
 }
 
-function describe({ who, via, call, input, count, error }: AuditEntryDto): string {
+function describe({ who, via, call, input, job, count, error }: AuditEntryDto): string {
   const caller = via === undefined ? who : `${who} via ${via}`;
   const details = Object.keys(input).length === 0 ? '' : ` with ${JSON.stringify(input)}`;
-  return `${caller} called ${call}${details}: ${error === undefined ? `count ${count}` : `failed with ${error}`}`;
+  const target = job === undefined ? '' : ` on ${JSON.stringify(job)}`;
+  return `${caller} called ${call}${target}${details}: ${error === undefined ? `count ${count}` : `failed with ${error}`}`;
 }

@@ -1,5 +1,6 @@
 import { Injectable, type CallHandler, type ExecutionContext, type NestInterceptor } from '@nestjs/common';
 import { lastValueFrom, of, type Observable } from 'rxjs';
+import { isJob } from './audit-entry.js';
 import { AuditTrail } from './audit-trail.js';
 import { callerOf } from './caller.js';
 import { errorAnswer } from './error-answer.js';
@@ -27,7 +28,9 @@ export class AuditInterceptor implements NestInterceptor {
     };
     try {
       const response = await lastValueFrom(next.handle());
-      await this.trail.record({ ...change, count: countOf(response) });
+      // A schedule has a type and meta too, but no state.
+      const job = isJob(response) && 'state' in response ? response : undefined;
+      await this.trail.record({ ...change, job, count: countOf(response) });
       return of(response);
     } catch (error) {
       const { code } = errorAnswer(error).body;

@@ -36,13 +36,25 @@ it('records who made a change, with its filter and count, and lists the newest f
   const at = expect.any(Number) as unknown;
   expect(await trail()).toEqual([
     { at, who: 'operate', action: 'retryJobs', call: 'POST /jobs/retry', input: { queue: 'mail' }, count: 2 },
-    { at, who: 'operate', action: 'deleteJob', call: 'POST /jobs/job-0/delete', input: {}, count: 1 },
+    { at, who: 'operate', action: 'deleteJob', call: 'POST /jobs/job-0/delete', input: {}, job: { type: 't' }, count: 1 },
   ]);
   expect(await trail('?limit=1')).toHaveLength(1);
   expect(lines).toEqual([
-    'operate called POST /jobs/job-0/delete: count 1',
+    'operate called POST /jobs/job-0/delete on {"type":"t"}: count 1',
     'operate called POST /jobs/retry with {"queue":"mail"}: count 2',
   ]);
+});
+
+it('records the type and the masked meta of a single job, and keeps them after it is deleted', async () => {
+  const meta = { order: '4711', api_token: 'hunter2', hook: 'https://ada:hunter2@example.org', baggage: 'user=hunter2' };
+  await storage.enqueue([{ id: 'a', queue: 'mail', type: 'mail.send', payload: '"hunter2"', meta }]);
+  await api.call('PATCH', '/jobs/a', as('operate'), { priority: 7 });
+  for (const action of ['run', 'cancel', 'retry', 'delete']) await api.call('POST', `/jobs/a/${action}`, as('operate'));
+  await api.call('PUT', '/schedules/s', as('operate'), { type: 't', cron: '0 0 1 1 *' });
+  const job = { type: 'mail.send', meta: { order: '4711', api_token: '[secret]', hook: 'https://ada:[secret]@example.org' } };
+  const entries = await trail();
+  expect(entries.map((entry) => entry.job)).toEqual([undefined, job, job, job, job, job]);
+  expect(JSON.stringify([entries, lines])).not.toContain('hunter2');
 });
 
 it('covers exactly the routes that change something with the scope `operate`', async () => {

@@ -37,6 +37,11 @@ export function maskText(text: string, mask = MASK): string {
     .replace(AUTH_SCHEME, `$1 ${mask}`);
 }
 
+/** Masks the values of a job's meta that have a secret name or look like a credential. */
+export function maskMeta(meta: Readonly<Record<string, string>>): Record<string, string> {
+  return mapLeaves(meta, (text, isSecret) => (isSecret ? MASK : maskText(text))) as Record<string, string>;
+}
+
 /** Returns a function that masks the credentials of an HTTP request in any string that repeats them, as servers do in error responses. */
 export function maskerFor(request: unknown): (text: string) => string {
   const secrets = [...new Set(findSecrets(request).flatMap((secret) => [secret, decoded(secret)]))]

@@ -12,6 +12,13 @@ export class AuditQueryDto {
   readonly limit?: number;
 }
 
+/** The job that a change applied to, as it was at that time. */
+export interface AuditedJobDto {
+  readonly type: string;
+  /** The trace context is omitted, credentials are masked, and long values are shortened. It is absent if no entry remains. */
+  readonly meta?: Readonly<Record<string, string>>;
+}
+
 /** One change that an operator made. */
 export interface AuditEntryDto {
   /** When the change was made, in epoch ms. */
@@ -28,6 +35,8 @@ export interface AuditEntryDto {
   readonly call: string;
   /** The filter and the other fields of the query and the body. Payloads are omitted, and long values are shortened. */
   readonly input: Readonly<Record<string, unknown>>;
+  /** Present if the call applied to a single job. It remains after the job has been deleted. */
+  readonly job?: AuditedJobDto;
   /** How many jobs, queues or other objects the call applied to. It is null if the call failed. */
   readonly count: number | null;
   /** The error code of a call that failed but may have made changes. */

@@ -124,6 +124,15 @@ describe('the audit trail', () => {
     expect(await trail()).toMatchObject([{ action: 'cancel', count: 60, input: { calls: ids.slice(0, 20) } }]);
   });
 
+  it('has the type and meta of a deleted job, but only while the entry covers that job alone', async () => {
+    const operator = await connectAs('operate');
+    await storage.enqueue(['a', 'b'].map((id) => ({ ...JOB, id, meta: { order: id } })));
+    await operator.deleteJob('a');
+    expect(await trail()).toMatchObject([{ count: 1, job: { type: JOB.type, meta: { order: 'a' } } }]);
+    await operator.deleteJob('b');
+    expect((await trail()).map(({ count, job }) => [count, job])).toEqual([[2, undefined]]);
+  });
+
   it('has one entry for the steps that the API of a client reports', async () => {
     const ofClient = new AuditTrail(await connectAs('operate'));
     for (const input of [{}, { cursor: 'a' }, { cursor: 'b' }]) {

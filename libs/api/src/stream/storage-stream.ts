@@ -68,7 +68,7 @@ export class StorageStream {
   }
 
   #interceptor(request: HttpRequest, caller: Caller): CallInterceptor {
-    const audit = new StreamAudit(this.trail, caller.name);
+    const audit = new StreamAudit(this.trail, caller.name, this.storage);
     const held = this.#held.get(caller.name) ?? new HeldJobs(this.storage, this.#startedAt);
     this.#held.set(caller.name, held);
     const connection = Symbol();

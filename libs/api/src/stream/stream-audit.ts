@@ -1,5 +1,6 @@
-import { hasCode, type CallName, type ScheduleChange } from '@orchd/storage';
+import { hasCode, type CallName, type ScheduleChange, type StorageAdapter } from '@orchd/storage';
 import { setImmediate } from 'node:timers/promises';
+import { isJob } from '../audit-entry.js';
 import type { AuditTrail } from '../audit-trail.js';
 
 interface Batch {
@@ -12,25 +13,33 @@ export class StreamAudit {
   readonly #batches = new Map<string, Batch>();
   /** A batch collects calls until the previous one has been recorded. */
   #lastRecorded: Promise<void> = Promise.resolve();
+  #running = 0;
 
   constructor(
     private readonly trail: AuditTrail,
     private readonly who: string,
+    private readonly storage: StorageAdapter,
   ) {}
 
   /** Runs a call, and records it before it returns if it may have changed something. */
   async run(name: CallName, args: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
+    // A deletion does not return its job. The concurrent calls of a bulk action share an entry without a job, so they need no lookup.
+    const needsLookup = name === 'deleteJob' && this.#running === 0;
+    this.#running++;
     try {
+      const deleted = needsLookup ? await this.storage.get(args[0] as string).catch(() => null) : null;
       const result = await run();
-      if (result !== false && result !== 0) await this.#record(name, args);
+      if (result !== false && result !== 0) await this.#record(name, args, deleted ?? result);
       return result;
     } catch (error) {
-      if (hasCode(error, 'outcome_unknown')) await this.#record(name, args, error.code);
+      if (hasCode(error, 'outcome_unknown')) await this.#record(name, args, null, error.code);
       throw error;
+    } finally {
+      this.#running--;
     }
   }
 
-  #record(name: CallName, args: readonly unknown[], error?: string): Promise<void> {
+  #record(name: CallName, args: readonly unknown[], subject: unknown, error?: string): Promise<void> {
     const key = `${name} ${error}`;
     let batch = this.#batches.get(key);
     if (batch === undefined) {
@@ -43,6 +52,7 @@ export class StreamAudit {
           action: name,
           call: `storage.${name}`,
           input: { calls },
+          job: calls.length === 1 && isJob(subject) ? subject : undefined,
           count,
           ...(error && { error }),
         });
