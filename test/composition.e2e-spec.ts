@@ -149,7 +149,7 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
     expect((await cli('jobs', 'list', '--parent', id)).stdout).toMatch(new RegExp(`WAITS FOR +PARENT.*\nmiddle .* children +${id}\n$`));
     expect(await cli('jobs', 'run', '--all', '--queue', 'cli')).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('skipping 1 job'),
+      stderr: expect.stringContaining('skipping 1 job: 1 waiting for children'),
     });
     expect(await cli('jobs', 'run', id)).toMatchObject({ code: 1, stderr: expect.stringContaining('--stop-waiting') });
     expect(await job(id)).toMatchObject({ waits_for: 'children' });

@@ -1,11 +1,29 @@
 import type { BulkStepDto, JobDto } from '@orchd/api';
 import { call, ApiError, type Query } from './api.js';
+import { jobs } from './format.js';
 import type { Verb } from './states.js';
 
 /** Each step is one update of the progress message. */
 const STEP_MS = 1000;
-/** These errors mean that someone else has already dealt with the job. */
-const ALREADY_HANDLED = new Set(['not_found', 'not_dead', 'not_finished', 'already_finished']);
+/** These errors concern only one job, so the action continues with the others. */
+const REJECTIONS: Readonly<Record<string, string>> = {
+  not_found: 'already deleted',
+  not_dead: 'neither dead nor cancelled',
+  not_finished: 'still running',
+  already_finished: 'already finished',
+  conflict: 'whose payload was removed',
+};
+const WAITS = { group: 'waiting for a slot in a group', children: 'waiting for children' };
+
+/** How many jobs an action leaves unchanged, by the description of the reason. */
+export type Skipped = Map<string, number>;
+
+/** The result of a dry run. */
+interface Plan {
+  readonly total: number;
+  readonly asOf: number;
+  readonly skipped: Skipped;
+}
 
 export interface Control {
   readonly signal: AbortSignal;
@@ -24,15 +42,20 @@ export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto
 }
 
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */
-export async function countMatches(verb: Verb, filter: Query, { signal, onProgress }: Control): Promise<BulkStepDto> {
-  let total: BulkStepDto | undefined;
+export async function countMatches(verb: Verb, filter: Query, { signal, onProgress }: Control): Promise<Plan> {
+  const skipped: Skipped = new Map();
+  let total = 0;
+  let step: BulkStepDto | undefined;
   do {
-    const position = { as_of: total?.as_of, cursor: total?.next_cursor ?? undefined };
-    const step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
-    total = { ...step, count: step.count + (total?.count ?? 0), skipped: step.skipped + (total?.skipped ?? 0) };
-    onProgress(total.count);
-  } while (total.next_cursor !== null && !signal.aborted);
-  return total;
+    const position: Query = { as_of: step?.as_of, cursor: step?.next_cursor ?? undefined };
+    step = await call<BulkStepDto>('GET', `bulk/${verb}`, { ...filter, ...position, patience_ms: STEP_MS });
+    total += step.count;
+    // In a rolling deploy, a step can reach a process of version 0.3.0, which reports no reasons.
+    const reasons = step.skipped_by ?? [{ description: 'to which the action does not apply', count: step.skipped }];
+    for (const { description, count } of reasons) addSkipped(skipped, description, count);
+    onProgress(total);
+  } while (step.next_cursor !== null && !signal.aborted);
+  return { total, asOf: step.as_of, skipped };
 }
 
 /** Has the server apply an action to all jobs that match a filter. An abort or a failure does not undo earlier steps. */
@@ -50,10 +73,11 @@ export async function actOnMatches(verb: Verb, filter: Query, { limit, perSecond
   }
 }
 
-/** Applies an action to the rows that the user has ticked, which are at most one page. */
+/** Applies an action to the rows that the user has ticked, which are at most one page. The jobs that it leaves are added to `skipped`. */
 export async function actOnIds(
   verb: Verb,
   ids: readonly string[],
+  skipped: Skipped,
   { limit, perSecond = Infinity, signal, onProgress }: Limits,
 ): Promise<void> {
   let done = 0;
@@ -62,11 +86,23 @@ export async function actOnIds(
     try {
       const job = await actOn(verb, id, verb === 'run' ? { keep_waiting: 'true' } : {});
       if (verb !== 'run' || job.waits_for === undefined) onProgress(++done);
+      else addSkipped(skipped, WAITS[job.waits_for], 1);
     } catch (error) {
-      if (!(error instanceof ApiError && ALREADY_HANDLED.has(error.code))) throw error;
+      const reason = error instanceof ApiError ? REJECTIONS[error.code] : undefined;
+      if (reason === undefined) throw error;
+      addSkipped(skipped, reason, 1);
     }
     if (perSecond !== Infinity) await pause(1000 / perSecond);
   }
+}
+
+function addSkipped(skipped: Skipped, reason: string, count: number): void {
+  if (count > 0) skipped.set(reason, count + (skipped.get(reason) ?? 0));
+}
+
+/** Lists the skipped jobs, such as "2 jobs waiting for children and 1 job not due yet". */
+export function skippedText(skipped: Skipped): string {
+  return new Intl.ListFormat('en').format([...skipped].map(([reason, count]) => `${jobs(count)} ${reason}`));
 }
 
 function pause(ms: number): Promise<void> {

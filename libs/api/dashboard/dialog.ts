@@ -1,3 +1,4 @@
+import { skippedText, type Skipped } from './bulk.js';
 import { html, nothing, render, type TemplateResult } from './html.js';
 import { VERB_LABELS, type Verb } from './states.js';
 import { children, count, jobs, duration } from './format.js';
@@ -7,8 +8,8 @@ export interface Question {
   readonly verb: Verb;
   /** How many jobs the action will change. */
   readonly total: number;
-  /** How many other jobs match the filter, although the action does not apply to them. */
-  readonly skipped?: number;
+  /** The other jobs that match the filter, although the action does not apply to them. */
+  readonly skipped?: Skipped;
   /** The conditions that select the jobs. */
   readonly filter?: readonly { readonly label: string; readonly value: string }[];
   /** The queue of the jobs, if it is paused. */
@@ -100,9 +101,8 @@ const CONSEQUENCES: Readonly<Record<Verb, string>> = {
 
 const pausedNote = (paused: string): string => `${paused} is paused, so the jobs will wait until you resume it.`;
 
-function filterList({ verb, filter, skipped }: Question): TemplateResult | typeof nothing {
+function filterList({ filter, skipped }: Question): TemplateResult | typeof nothing {
   if (filter === undefined) return nothing;
-  const reason = verb === 'retry' ? 'without a payload' : 'waiting for a slot or for children';
   return html`<dl class="facts">
       ${filter.map(
         ({ label, value }) =>
@@ -111,7 +111,9 @@ function filterList({ verb, filter, skipped }: Question): TemplateResult | typeo
       )}
     </dl>
     <p>
-      <small>Jobs that are added from now on are not included.${skipped ? ` The count leaves out ${jobs(skipped)} ${reason}.` : ''}</small>
+      <small
+        >Jobs that are added from now on are not included.${skipped?.size ? ` The count leaves out ${skippedText(skipped)}.` : ''}</small
+      >
     </p>`;
 }
 

@@ -2,7 +2,7 @@ import type { ErrorGroupDto, JobDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 import { filtersOf, type Address } from './address.js';
 import { call, failureText, type Query } from './api.js';
-import { actOn, actOnIds, actOnMatches, countMatches, type Control, type Limits } from './bulk.js';
+import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from './dialog.js';
 import { conditionsOf } from './filters.js';
 import { count, jobs } from './format.js';
@@ -58,10 +58,10 @@ export function groupJobs({ queue, type, error }: ErrorGroupDto, all: readonly E
  */
 export async function actOnMatching(verb: Verb, { query, filter }: Matching, paused?: string): Promise<boolean> {
   const counting = progress((counted) => `Counting the matching jobs…${counted > 0 ? ` ${count(counted)} so far` : ''}`);
-  const { count: total, skipped, as_of: asOf } = await countMatches(verb, query, counting);
+  const { total, skipped, asOf } = await countMatches(verb, query, counting);
   if (counting.signal.aborted) return false;
   if (total === 0) {
-    toast('This action applies to none of the matching jobs');
+    toast(skipped.size > 0 ? `Nothing was changed. Skipped ${skippedText(skipped)}.` : 'This action applies to none of the matching jobs');
     return false;
   }
   toast(null);
@@ -69,11 +69,12 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
 }
 
 export function actOnSelected(verb: Verb, ids: readonly string[], paused?: string): Promise<boolean> {
-  return confirmAndAct({ verb, total: ids.length, paused }, (limits) => actOnIds(verb, ids, limits));
+  const skipped: Skipped = new Map();
+  return confirmAndAct({ verb, total: ids.length, skipped, paused }, (limits) => actOnIds(verb, ids, skipped, limits));
 }
 
-async function confirmAndAct(question: Question, act: (limits: Limits) => Promise<void>): Promise<boolean> {
-  const { verb, total, paused } = question;
+async function confirmAndAct(question: Question & { readonly skipped: Skipped }, act: (limits: Limits) => Promise<void>): Promise<boolean> {
+  const { verb, total, skipped, filter, paused } = question;
   const pace = await ask(question);
   if (pace === null) return false;
   if (pace.resumes) await call('POST', `queues/${encodeURIComponent(paused!)}/resume`);
@@ -85,8 +86,11 @@ async function confirmAndAct(question: Question, act: (limits: Limits) => Promis
   addEventListener('beforeunload', holdPage);
   try {
     await act({ limit, perSecond: pace.perSecond, signal, onProgress: (now) => onProgress((done = now)) });
-    const rest = done < limit ? `. The action no longer applied to the other ${count(limit - done)}.` : '';
-    toast(`${PAST_TENSE[verb]} ${jobs(done)}${signal.aborted ? ', then stopped' : rest}`);
+    // With a filter, the known reasons come from the count, so they do not cover the counted jobs that were not changed.
+    if (filter && done < limit && !signal.aborted) skipped.set('no longer matching', limit - done);
+    const outcome = `${PAST_TENSE[verb]} ${jobs(done)}${signal.aborted ? ', then stopped' : ''}`;
+    if (skipped.size === 0) toast(outcome);
+    else toast(`${outcome}. Skipped ${skippedText(skipped)}.`, { label: 'Close' }, true);
   } catch (error) {
     toast(`${PAST_TENSE[verb]} at least ${count(done)} of ${jobs(limit)}, then failed: ${failureText(error)}`, { label: 'Close' }, true);
   } finally {

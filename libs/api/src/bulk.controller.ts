@@ -1,5 +1,5 @@
 import { Get, HttpCode, Post, Req } from '@nestjs/common';
-import { BulkActionError, QueueService, type BulkAction, type BulkFilter, type BulkReport } from '@orchd/queue';
+import { BulkActionError, QueueService, type BulkAction, type BulkFilter, type BulkReport, type SkipReason } from '@orchd/queue';
 import type { JobState } from '@orchd/storage';
 import { ApiController } from './api-controller.js';
 import type { BulkStepDto } from './dto/bulk.dto.js';
@@ -11,6 +11,17 @@ import { readQuery } from './validation/read-input.js';
 
 /** A step is short enough for any proxy and for a progress bar. */
 const STEP_MS = 2000;
+
+const SKIP_DESCRIPTIONS: Readonly<Record<SkipReason, string>> = {
+  payload_removed: 'whose payload was removed',
+  waits_for_group: 'waiting for a slot in a group',
+  waits_for_children: 'waiting for children',
+  sleeping: 'sleeping in a handler',
+  already_stopping: 'already asked to stop',
+  not_due: 'not due yet',
+  parent_remains: 'whose parent remains',
+  changed: 'that changed in the meantime',
+};
 
 /** Runs bulk actions in steps. The server keeps no state between them, so each step can go to another process. */
 @ApiController('bulk', { tag: 'Jobs' })
@@ -63,6 +74,8 @@ export class BulkController {
   }
 }
 
-function toStepDto({ count, skipped, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
-  return { count, skipped, as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
+function toStepDto({ count, skipped, skippedBy, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
+  const reasons = skippedBy && (Object.entries(skippedBy) as [SkipReason, number][]);
+  const described = reasons?.map(([reason, jobs]) => ({ reason, count: jobs, description: SKIP_DESCRIPTIONS[reason] }));
+  return { count, skipped, skipped_by: described, as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
 }

@@ -35,6 +35,17 @@ it('counts and acts in steps, and records them as one entry with its filter and 
   expect((await get<AuditDto>('/audit')).entries).toMatchObject([{ ...entry, count: 600 }]);
 });
 
+it('reports how many jobs it leaves for each reason', async () => {
+  await queue.enqueueMany(Array.from({ length: 3 }, () => ({ type: 'sync', group: { key: 'a', limit: 1 } })));
+  await queue.enqueue({ type: 'sync', children: [{ type: 'part' }] });
+  const reasons = [
+    { reason: 'waits_for_group', count: 2, description: 'waiting for a slot in a group' },
+    { reason: 'waits_for_children', count: 1, description: 'waiting for children' },
+  ];
+  expect(await get('/bulk/run?type=sync')).toMatchObject({ count: 0, skipped: 3, skipped_by: reasons });
+  expect((await post('/bulk/run?type=sync')).body).toMatchObject({ count: 0, skipped: 3, skipped_by: reasons });
+});
+
 it.each(['delete', 'delete?limit=5', 'delete?queue=', 'delete?tenant=acme', 'delete?meta=acme', 'delete?state=active', 'erase?type=mail'])(
   'rejects /bulk/%s',
   async (path) => {
@@ -57,7 +68,11 @@ it('finds jobs by meta and by id, and masks their excerpts', async () => {
   const meta = { order: '4711', 'app:url': 'https://example.org' };
   await queue.enqueue({ type: 'pay', id: 'p', meta, payload: { card: 4242, password: 'hunter2', user: 'ada' } });
   const row = { id: 'p', meta, excerpt: '{"card":"[redacted]","password":"[secret]","user":"ada"}' };
-  for (const query of ['meta=order:4711&meta=app%5C:url:https://example.org', 'text=order:4711&patience_ms=60000']) {
+  for (const query of [
+    'meta=order:4711&meta=app%5C:url:https://example.org',
+    'text=order:4711&patience_ms=60000',
+    'text=4711&type=pay&patience_ms=60000',
+  ]) {
     expect((await get<JobPageDto>(`/jobs?${query}&excerpt=true`)).jobs).toMatchObject([row]);
   }
   expect((await get<JobPageDto>('/jobs?text=p&excerpt=true')).exact).toMatchObject([row]);

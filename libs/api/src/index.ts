@@ -9,8 +9,8 @@ export { schemaCheck } from './validation/schema-check.js';
 
 // Clients can import the types of all requests and responses.
 export type { AccessDto } from './dto/access.dto.js';
-export type { AuditDto, AuditEntryDto, AuditQueryDto } from './dto/audit.dto.js';
-export type { BulkStepDto } from './dto/bulk.dto.js';
+export type { AuditDto, AuditedJobDto, AuditEntryDto, AuditQueryDto } from './dto/audit.dto.js';
+export type { BulkStepDto, SkippedJobsDto } from './dto/bulk.dto.js';
 export type { ErrorDto } from './dto/error.dto.js';
 export type * from './dto/fleet.dto.js';
 export type {

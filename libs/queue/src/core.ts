@@ -67,7 +67,14 @@ export type { Job, JobList } from './job/job.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './job/saved-values.js';
 export type { StepKind } from './job/step-format.js';
 export { withTraceContext } from './job/trace-context.js';
-export { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport } from './management/bulk-types.js';
+export {
+  BulkActionError,
+  type BulkAction,
+  type BulkFilter,
+  type BulkOptions,
+  type BulkReport,
+  type SkipReason,
+} from './management/bulk-types.js';
 export type { JobFilter } from './management/job-filter.js';
 export { JobFailedError, ResultTimeoutError } from './management/job-result.js';
 export type { JobSearch, JobSearchResult } from './management/job-search.js';

@@ -1,9 +1,9 @@
-import type { BulkQueryDto, JobDto } from '@orchd/api';
+import type { BulkQueryDto, JobDto, SkippedJobsDto } from '@orchd/api';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { report, warn } from '../cli/output.js';
 import { ProgressBar } from '../cli/progress-bar.js';
-import { count, counted } from '../cli/text.js';
+import { count, counted, plain } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
 import { bulkSteps } from './bulk-steps.js';
 import type { ClientContext } from './client-command.js';
@@ -35,8 +35,6 @@ export interface JobAction {
   readonly pastTense: string;
   /** What `--all` selects without `--state`, if that differs from the service's default. */
   readonly defaultState?: string;
-  /** Why `--all` may leave matching jobs unchanged, other than that they have changed in the meantime. */
-  readonly skipReason: string;
   readonly apply: (service: ServiceClient, jobPath: string, flags: ActionFlags) => Promise<JobDto>;
 }
 
@@ -91,17 +89,24 @@ async function applyToAll(
   const query = { state: action.defaultState, ...selection, ...options };
   const bar = new ProgressBar();
   const plan = { count: 0, skipped: 0, as_of: 0 };
+  const reasons = new Map<string, SkippedJobsDto>();
   try {
     for await (const step of bulkSteps(service, 'GET', name, query)) {
       Object.assign(plan, { count: plan.count + step.count, skipped: plan.skipped + step.skipped, as_of: step.as_of });
+      for (const one of step.skipped_by ?? [])
+        reasons.set(one.reason, { ...one, count: one.count + (reasons.get(one.reason)?.count ?? 0) });
       if (step.next_cursor !== null) bar.update(null, `counted ${counted(plan.count, 'job')} so far`);
     }
     bar.clear();
-    if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')} ${action.skipReason}`);
+    const skippedBy = [...reasons.values()];
+    // A service of version 0.3.0 reports no reasons.
+    const why = skippedBy.map((one) => `${count(one.count)} ${plain(one.description)}`).join(', ');
+    if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')}${why && `: ${why}`}`);
     if (plan.count === 0 && action.defaultState && !selection.state) {
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }
-    if (flags.dryRun) return context.answer(plan, () => `Would ${name} ${counted(plan.count, 'job')}.\n`);
+    if (flags.dryRun)
+      return context.answer({ ...plan, ...(why && { skipped_by: skippedBy }) }, () => `Would ${name} ${counted(plan.count, 'job')}.\n`);
     if (plan.count > 0 && !flags.yes && !(await confirm(`${action.verb} ${counted(plan.count, 'job')}?`))) {
       throw new CommandError(EXIT.incomplete, 'aborted; nothing was changed');
     }

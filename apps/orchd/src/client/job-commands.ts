@@ -31,20 +31,17 @@ const CHANGE_FLAGS: RequestFlags<JobChangeDto> = {
 const RETRY: JobAction = {
   verb: 'Retry',
   pastTense: 'Retried',
-  skipReason: 'whose payload was removed',
   apply: (service, job) => service.post(`${job}/redrive`),
 };
 const RUN: JobAction = {
   verb: 'Run',
   pastTense: 'Started',
-  skipReason: 'waiting for a slot, for children or in a sleep',
   apply: (service, job, { stopWaiting }) => service.post(`${job}/run`, stopWaiting ? {} : { keep_waiting: 'true' }),
 };
 const DELETE: JobAction = {
   verb: 'Delete',
   pastTense: 'Deleted',
   defaultState: 'dead',
-  skipReason: 'not due yet, or part of a parent that stays',
   apply: (service, job) =>
     service.post<JobDto>(`${job}/forget`).catch((error: unknown) => {
       if (error instanceof ServiceRejection && error.code === 'not_finished') return service.post<JobDto>(`${job}/delete`);
@@ -54,7 +51,6 @@ const DELETE: JobAction = {
 const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
-  skipReason: 'already stopping, not due yet, or part of a parent that stays',
   // An older service would ignore `children` on the original route.
   apply: (service, job, { children }) => (children ? service.post(`${job}/cancel`, { children: 'true' }) : service.delete(job)),
 };

@@ -11,7 +11,11 @@ export type JobFilter = Pick<JobFilterQueryDto, keyof JobFilterQueryDto> & { rea
 export const FILTER_FLAGS: RequestFlags<JobFilter> = {
   queue: ['--queue <queue>', 'only jobs in this queue', word],
   type: ['--type <type>', 'only jobs of this type', word],
-  text: ['--text <text>', 'only jobs whose error, type or ID contains this text, or that have this key; … matches anything', freeText],
+  text: [
+    '--text <text>',
+    'only jobs whose error, type or ID contains this text, or that have this key or meta value; … matches anything',
+    freeText,
+  ],
   meta: ['--meta <a=b,c=d>', 'only jobs with these entries in their meta', metaEntries],
   group: ['--group <key>', 'only jobs in this group', freeText],
   unique_key: ['--unique <key>', 'only jobs with this unique or debounce key', freeText],

@@ -47,7 +47,7 @@ export class RetryJobsQueryDto extends QueueAndTypeQueryDto {
 export class JobFilterQueryDto extends QueueAndTypeQueryDto {
   /**
    * Selects only jobs whose type, id or error contains this text, ignoring case. `…` is a wildcard. A job also matches if the text is one of
-   * its keys, or an entry of its `meta` such as `order:4711`.
+   * its keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
    */
   @Satisfies((value) => isString(value) && value !== '' && value.length <= MAX_TEXT_LENGTH, {
     type: 'string',

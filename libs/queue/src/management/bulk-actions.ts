@@ -2,7 +2,7 @@ import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAda
 import { parseStored } from '../job/job.js';
 import { savedValues } from '../job/saved-values.js';
 import { readStep } from '../job/step-format.js';
-import type { BulkAction, BulkOptions } from './bulk-types.js';
+import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
 
 /** What bulk actions need from `QueueService`. */
 export interface BulkHost {
@@ -36,8 +36,8 @@ export interface ActionRules {
   /** The states that the action accepts, in the order in which a job passes through them. */
   readonly states: readonly JobState[];
   readonly defaultStates?: readonly JobState[];
-  /** Whether the action leaves a job alone although it matches the filter. */
-  readonly skips: (job: JobRecord, context: PageContext) => boolean | Promise<boolean>;
+  /** Returns why the action leaves a job alone although it matches the filter, or null if the action applies to it. */
+  readonly skipReason: (job: JobRecord, context: PageContext) => SkipReason | null | Promise<SkipReason | null>;
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Resolves with false if the job was not changed. */
@@ -50,8 +50,11 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   retry: {
     states: ['dead', 'cancelled'],
     defaultStates: ['dead'],
-    // A child is also reached through its parent, and may have been retried and have died again by its second visit.
-    skips: (job, { asOf }) => job.emptied === true || (job.parent !== undefined && job.finishedAt! > asOf),
+    skipReason: (job, { asOf }) => {
+      if (job.emptied) return 'payload_removed';
+      // A child is also reached through its parent, and may have been retried and have died again by its second visit.
+      return job.parent !== undefined && job.finishedAt! > asOf ? 'changed' : null;
+    },
     first: failedChildren,
     apply: async (id, { host }) => {
       host.assertAccepting();
@@ -60,18 +63,24 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   },
   run: {
     states: ['delayed'],
-    skips: (job, context) => job.waitsFor === 'group' || (!context.stopWaiting && (job.waitsFor === 'children' || isAsleep(job, context))),
+    skipReason: async (job, context) => {
+      if (job.waitsFor === 'group') return 'waits_for_group';
+      if (context.stopWaiting) return null;
+      if (job.waitsFor === 'children') return 'waits_for_children';
+      return (await isAsleep(job, context)) ? 'sleeping' : null;
+    },
     apply: (id, { host }) => host.storage.promote(id),
   },
   cancel: {
     states: UNFINISHED,
-    skips: (job, context) => job.cancelRequested || isStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested),
+    skipReason: (job, context) =>
+      job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested),
     first: parents,
     apply: (id, { host, children = false }) => host.cancel(id, children),
   },
   delete: {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
-    skips: (job, context) => isStillNeeded(job, context, () => true),
+    skipReason: (job, context) => whyStillNeeded(job, context, () => true),
     first: parents,
     apply: (id, { host, states }) => host.storage.deleteJob(id, { states }),
   },
@@ -104,11 +113,13 @@ async function* failedChildren(jobs: readonly JobRecord[], { host: { storage } }
  *
  * @param remains whether a parent in this state has not been cancelled or deleted by an earlier page
  */
-async function isStillNeeded(job: JobRecord, context: PageContext, remains: (parent: JobRecord) => boolean): Promise<boolean> {
-  if (!context.selectsByAge || !isOpen(job)) return false;
-  if (!context.listsDelayed && job.state === 'delayed' && job.waitsFor !== 'group' && job.runAt > context.now) return true;
+async function whyStillNeeded(job: JobRecord, context: PageContext, remains: (parent: JobRecord) => boolean): Promise<SkipReason | null> {
+  if (!context.selectsByAge || !isOpen(job)) return null;
+  if (!context.listsDelayed && job.state === 'delayed' && job.waitsFor !== 'group' && job.runAt > context.now) {
+    return job.waitsFor === 'children' ? 'waits_for_children' : 'not_due';
+  }
   const parent = await context.parentOf(job);
-  return parent !== null && remains(parent) && !(await context.selects(parent));
+  return parent !== null && remains(parent) && !(await context.selects(parent)) ? 'parent_remains' : null;
 }
 
 /** To the storage, a job in `ctx.sleep` is like any delayed job. Only its saved steps show the difference. */

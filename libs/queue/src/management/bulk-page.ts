@@ -1,5 +1,6 @@
 import type { JobRecord } from '@orchd/storage';
 import { applyToPage, type ActionRules, type PageContext, type PageOutcome } from './bulk-actions.js';
+import type { SkipReason } from './bulk-types.js';
 import { matchesFilter, type SplitFilter } from './job-filter.js';
 
 /** A bulk action with its checked filter. */
@@ -12,14 +13,15 @@ export interface BulkPlan extends SplitFilter {
 export class BulkPage {
   /** The jobs that were changed, or would be changed in a dry run. */
   readonly ids: string[] = [];
-  /** How many of the page's own jobs match the filter and were left unchanged. */
-  skipped = 0;
+  /** Has one reason for each of the page's own jobs that matches the filter and was left unchanged. */
+  skipped: readonly SkipReason[] = [];
   /** The last of the page's own jobs that has been dealt with, if the limit has stopped the page. */
   lastId: string | undefined;
   failure: PageOutcome['failure'];
   readonly #context: PageContext;
   readonly #parents = new Map<string, Promise<JobRecord | null>>();
   readonly #visited = new Set<string>();
+  readonly #reasons = new Map<string, SkipReason>();
 
   /** @param limit how many jobs may be changed */
   constructor(
@@ -38,7 +40,8 @@ export class BulkPage {
       else await this.#change(selected, selected);
       const changed = new Set(this.ids);
       const unreached = selected.filter(({ id }) => !(dryRun ? changed : this.#visited).has(id));
-      this.skipped = matching.filter(({ id }) => !changed.has(id)).length - unreached.length;
+      const notSkipped = new Set([...changed, ...unreached.map(({ id }) => id)]);
+      this.skipped = matching.filter(({ id }) => !notSkipped.has(id)).map(({ id }) => this.#reasons.get(id) ?? 'changed');
       this.lastId = selected[unreached.length === 0 ? selected.length - 1 : selected.indexOf(unreached[0]!) - 1]?.id;
     } catch (error) {
       this.failure = { error, isUncertain: false };
@@ -74,7 +77,10 @@ export class BulkPage {
 
   async #selects(job: JobRecord): Promise<boolean> {
     const { rules, context } = this.plan;
-    return context.states.includes(job.state) && matchesFilter(job, this.plan) && !(await rules.skips(job, this.#context));
+    if (!context.states.includes(job.state) || !matchesFilter(job, this.plan)) return false;
+    const reason = await rules.skipReason(job, this.#context);
+    if (reason !== null) this.#reasons.set(job.id, reason);
+    return reason === null;
   }
 
   async #parentOf({ parent: id, createdAt }: JobRecord): Promise<JobRecord | null> {

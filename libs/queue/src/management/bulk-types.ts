@@ -42,12 +42,29 @@ export interface BulkOptions {
   readonly onPage?: (ids: readonly string[]) => void;
 }
 
+/**
+ * Why a bulk action left a matching job unchanged.
+ *
+ * - `payload_removed`: the job cannot be retried without its payload.
+ * - `waits_for_group`: it is already due, and waits for a slot in its group.
+ * - `waits_for_children`: it waits for its children.
+ * - `sleeping`: it is in `ctx.sleep`.
+ * - `already_stopping`: it is running and has already been asked to stop.
+ * - `not_due`: it is old enough for `olderThanMs`, but is scheduled for later.
+ * - `parent_remains`: it is old enough for `olderThanMs`, but is an open child of a parent that the action leaves.
+ * - `changed`: it was changed or deleted while the action was running.
+ */
+export type SkipReason =
+  'payload_removed' | 'waits_for_group' | 'waits_for_children' | 'sleeping' | 'already_stopping' | 'not_due' | 'parent_remains' | 'changed';
+
 /** What a bulk action has done. */
 export interface BulkReport {
   /** How many jobs were changed, or would be changed in a dry run. */
   readonly count: number;
   /** How many matching jobs were left unchanged, for example because they had just started or must wait for a slot in their group. */
   readonly skipped: number;
+  /** How many of the skipped jobs were left for each reason. It is absent if no job was skipped. */
+  readonly skippedBy?: Readonly<Partial<Record<SkipReason, number>>>;
   /** Jobs that were created after this time on the storage's clock were ignored. */
   readonly asOf: number;
   /** Null if the action is complete. Otherwise pass it as `cursor`, together with `asOf`, to continue. */

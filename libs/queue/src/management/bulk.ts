@@ -100,7 +100,12 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
 async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
   const { context, query } = plan;
   const { dryRun, limit = Infinity, cursor = '', signal, onPage } = options;
-  const report = { count: 0, skipped: 0, asOf: context.asOf, nextCursor: cursor as string | null };
+  const report: { -readonly [Field in keyof BulkReport]: BulkReport[Field] } = {
+    count: 0,
+    skipped: 0,
+    asOf: context.asOf,
+    nextCursor: cursor,
+  };
   // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
   const failed = (error: unknown, isUncertain = false): unknown =>
     isUncertain || (report.count > 0 && !dryRun) ? new BulkActionError(report, error) : error;
@@ -114,7 +119,9 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
     report.count += page.ids.length;
     onPage?.(page.ids);
     if (page.failure) throw failed(page.failure.error, page.failure.isUncertain);
-    report.skipped += page.skipped;
+    report.skipped += page.skipped.length;
+    // The counts are replaced, because earlier progress reports still refer to them.
+    for (const reason of page.skipped) report.skippedBy = { ...report.skippedBy, [reason]: (report.skippedBy?.[reason] ?? 0) + 1 };
     Object.assign(report, report.count === limit ? { nextCursor: null, cursorAtLimit: page.lastId ?? after } : { nextCursor });
     onProgress?.({ ...report });
     await setImmediate();

@@ -24,7 +24,7 @@ export interface JobFilter {
   readonly waitsFor?: readonly (WaitReason | 'time')[];
   /**
    * The job's type, id or error contains this text, ignoring case. `…` is a wildcard. A job also matches if the text is exactly one of its
-   * keys, or an entry of its `meta` in the form `order:4711`.
+   * keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
    */
   readonly text?: string;
   /** The first line of the job's last error, cut to 300 characters, equals this pattern. `…` is a wildcard. */
@@ -117,7 +117,7 @@ function textTest(text: string): JobTest {
     dedupeKey === text ||
     group?.key === key ||
     unique?.key === key ||
-    Object.entries(meta ?? {}).some(([name, value]) => text === `${name}:${value}`) ||
+    Object.entries(meta ?? {}).some(([name, value]) => text === value || text === `${name}:${value}`) ||
     containsInOrder(`${type}\n${id}\n${error?.message ?? ''}`.toLowerCase(), parts);
 }
 

@@ -81,14 +81,30 @@ describe('a bulk action', () => {
       await queue.retry(retried!);
       return page;
     });
-    expect(await queue.purge({ states: ['dead'] })).toMatchObject({ count: 1, skipped: 1 });
+    expect(await queue.purge({ states: ['dead'] })).toMatchObject({ count: 1, skipped: 1, skippedBy: { changed: 1 } });
     expect(await queue.get(retried!)).toMatchObject({ state: 'ready' });
+  });
+
+  it('adds up the reasons for skipping across pages, and does not count jobs beyond its limit as skipped', async () => {
+    await add(602, () => ({ group: { key: 'a', limit: 1 } }));
+    await add(3, () => ({ delayMs: 5000 }));
+    const seen: unknown[] = [];
+    const report = await queue.bulk('run', {}, { all: true, limit: 2, onProgress: ({ skippedBy }) => seen.push(skippedBy) });
+    expect(report).toMatchObject({ count: 2, skipped: 601 });
+    expect(seen).toEqual([{ waits_for_group: 500 }, { waits_for_group: 601 }]);
+  });
+
+  it('reports running jobs that were already asked to stop', async () => {
+    await add(1);
+    await claim(1);
+    expect(await queue.bulk('cancel', { type: 'mail' })).not.toHaveProperty('skippedBy');
+    expect(await queue.bulk('cancel', { type: 'mail' })).toMatchObject({ count: 0, skippedBy: { already_stopping: 1 } });
   });
 
   it('runs a waiting parent only on request', async () => {
     await add(1, () => ({ delayMs: 5000 }));
     await add(1, () => ({ children: [{ type: 'part' }] }));
-    expect(await queue.bulk('run', {}, { all: true })).toMatchObject({ count: 1, skipped: 1 });
+    expect(await queue.bulk('run', {}, { all: true })).toMatchObject({ count: 1, skipped: 1, skippedBy: { waits_for_children: 1 } });
     expect(await queue.bulk('run', {}, { all: true, stopWaiting: true })).toMatchObject({ count: 1, skipped: 0 });
   });
 
@@ -98,7 +114,7 @@ describe('a bulk action', () => {
       await storage.save(job, 'sleep:trial', JSON.stringify({ until: clock.wallMs() + (job.id === asleep ? 5000 : 0) }));
       await storage.release(job, { inMs: 5000 });
     }
-    expect(await queue.bulk('run', {}, { all: true })).toMatchObject({ count: 1, skipped: 1 });
+    expect(await queue.bulk('run', {}, { all: true })).toMatchObject({ count: 1, skipped: 1, skippedBy: { sleeping: 1 } });
     expect(await queue.get(asleep!)).toMatchObject({ state: 'delayed' });
     expect(await queue.bulk('run', {}, { all: true, stopWaiting: true })).toMatchObject({ count: 1, skipped: 0 });
   });
@@ -149,8 +165,9 @@ describe('a bulk action', () => {
       await add(1, () => ({ id: 'reminder', delayMs: 60_000 }));
       await add(1, () => ({ id: 'parent', children: [{ type: 'part', children: [{ type: 'part' }] }, { type: 'part' }] }));
       clock.advance(1000);
-      expect(await queue.bulk(action, { olderThanMs: 500 }, { dryRun: true })).toMatchObject({ count: 1, skipped: 5 });
-      expect(await queue.bulk(action, { olderThanMs: 500 })).toMatchObject({ count: 1, skipped: 5 });
+      const report = { count: 1, skipped: 5, skippedBy: { not_due: 1, waits_for_children: 2, parent_remains: 2 } };
+      expect(await queue.bulk(action, { olderThanMs: 500 }, { dryRun: true })).toMatchObject(report);
+      expect(await queue.bulk(action, { olderThanMs: 500 })).toMatchObject(report);
       const unfinished = { olderThanMs: 500, states: ['delayed', 'ready'] } as const;
       expect(await queue.bulk(action, { ...unfinished, type: 'part' })).toMatchObject({ count: 0, skipped: 3 });
       expect(await queue.bulk(action, unfinished)).toMatchObject({ count: 5, skipped: 0 });
@@ -229,6 +246,12 @@ describe('a search', () => {
     expect((await queue.search({ text: dead })).exact).toMatchObject([{ id: dead }]);
     expect((await queue.search({ text: dead, state: 'ready' })).exact).toEqual([]);
     expect((await queue.search({ type: 'mail', uniqueKey: 'doc:7' })).exact).toMatchObject([{ id: unique }]);
+  });
+
+  it('finds a job by a whole value of its meta, but not by a part of it or by its name', async () => {
+    await add(2, (i) => ({ id: `job-${i}`, meta: { order: i === 0 ? '4711' : '47110' } }));
+    expect((await queue.search({ text: '4711' })).jobs).toMatchObject([{ id: 'job-0' }]);
+    expect((await queue.search({ text: 'order' })).jobs).toEqual([]);
   });
 
   it('returns each match once across pages, and reports how far an interrupted scan has come', async () => {
