@@ -156,7 +156,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.keyboard.press('Enter');
     await page.locator('text=signed in as support, read-only').waitFor();
     const views = {
-      overview: 'is failing',
+      overview: '1 job of type simulated died',
       queues: 'Workers per process',
       workers: 'Alive',
       schedules: 'yearly',

@@ -61,6 +61,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     const id = await jobs.accepted({ ...DYING, id: 'hello-\u0077orld' });
     await jobs.reached(id, 'dead');
     const { page } = await open(`${service.url}/dashboard#/jobs`);
+    await page.locator('[name=text]').waitFor();
     await page.keyboard.press('/');
     await page.keyboard.type('nobody says this');
     await page.keyboard.press('Enter');
@@ -113,9 +114,9 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.check('thead input');
     await page.click('text=Select all 61 matching jobs');
     await page.click('text=Run now…');
-    await page.locator('dialog >> text=leaves out 1 job waiting').waitFor();
+    await page.locator('dialog >> text=leaves out 1 job waiting for children').waitFor();
     await page.click('dialog >> text="Run 60 jobs now"');
-    await page.locator('text=Started 60 jobs').waitFor();
+    await page.locator('text=Started 60 jobs. Skipped 1 job waiting for children.').waitFor();
 
     await page.click('tr:has-text("after its children") a');
     await page.locator('article >> text="Runs when 12 open children have finished."').waitFor();
@@ -131,6 +132,43 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('#children a', { hasText: '12 cancelled' }).waitFor();
     expect(await jobs.get('parent')).toMatchObject({ state: 'cancelled', starts: 0 });
     expect(complaints).toEqual([]);
+  });
+
+  it('opens a page at its top, and keeps the position for an opened job, Back and a reload', async () => {
+    const service = await orchd.start();
+    await dead(service, 60);
+    const { page } = await open(`${service.url}/dashboard#/jobs`, { viewport: { width: 1280, height: 400 } });
+    const isAt = (y: number) => eventually(`the page is at ${y} px`, async () => (await page.evaluate('scrollY')) === y);
+    const row = page.locator('tbody tr').nth(30);
+    await row.scrollIntoViewIfNeeded();
+    const position = await page.evaluate<number>('scrollY');
+    expect(position).toBeGreaterThan(400);
+    await page.click('.rail >> text=Overview');
+    await page.locator('text=Why jobs died').waitFor();
+    expect(await page.evaluate('scrollY')).toBe(0);
+    await page.goBack();
+    await isAt(position);
+    await page.reload();
+    await isAt(position);
+    await row.locator('a').first().click();
+    await page.locator('#job-h').waitFor();
+    expect(await page.evaluate('scrollY')).toBeGreaterThan(400);
+  });
+
+  it('says which of the ticked jobs it has skipped, and lists the deleted ones in the audit trail with their meta', async () => {
+    const service = await orchd.start();
+    const jobs = new JobClient(service);
+    await jobs.accepted({ work_ms: 0, delay_ms: 3_600_000, meta: { order: '4711', note: '<img src=x>' } });
+    const gone = await jobs.accepted({ work_ms: 0, delay_ms: 3_600_000, meta: { invoice: '4711' } });
+    const { page } = await open(`${service.url}/dashboard#/jobs?text=4711`);
+    await page.locator('tbody tr').nth(1).waitFor();
+    await page.check('thead input');
+    await page.click('text=Delete…');
+    await service.post(`/jobs/${gone}/delete`);
+    await page.click('dialog button >> text="Delete 2 jobs"');
+    await page.locator('text=Deleted 1 job. Skipped 1 job already deleted.').waitFor();
+    await page.click('.rail >> text=Audit');
+    await page.locator('tr', { hasText: /Delete the job.*simulated.*note:<img src=x>/s }).waitFor();
   });
 
   it('keeps searching, and says so, when the first jobs do not match', async () => {

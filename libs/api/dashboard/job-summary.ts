@@ -20,6 +20,7 @@ export function summary(job: ListedJobDto, { queues, processes }: PageData): Con
       if (job.waits_for === 'children') return 'Waiting for its children';
       return error === null || job.attempts === 0 ? 'Waiting for its scheduled time' : html`Attempt ${job.attempts + 1}, after ${error}`;
     case 'ready':
+      if (queues.some((one) => one.rate_limited && one.queue === job.queue)) return `Waiting: ${job.queue} is rate limited`;
       if (queues.some(({ queue, paused }) => paused && queue === job.queue)) return `Waiting: ${job.queue} is paused`;
       return job.requeues > 0 && job.error?.code === 'lease_expired' && job.error.place
         ? html`Requeued, because <bdi>${job.error.place}</bdi> stopped responding`

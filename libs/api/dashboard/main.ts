@@ -12,6 +12,7 @@ import { overview, workerProblems, type OverviewActions } from './overview.js';
 import { button, icon } from './elements.js';
 import { queueSettings } from './queue-settings.js';
 import { schedules } from './schedules.js';
+import { restoreScroll } from './scroll.js';
 import { mayNotRead, signIn } from './sign-in.js';
 import { findProblems } from './problems.js';
 import { clock, duration } from './format.js';
@@ -60,6 +61,7 @@ async function refresh(): Promise<void> {
     if (mine === latest) accept(data);
     isPainted = true;
     await slowParts;
+    if (mine === latest) restoreScroll(true);
   } catch (error) {
     if (mine !== latest) return;
     denial = error instanceof ApiError && (error.status === 401 || error.status === 403) ? error : null;
@@ -86,9 +88,12 @@ function accept(data: PageData): void {
     fallback = null;
   }
   draw();
+  if (linkTo(address) === linkTo(readAddress(location.hash))) restoreScroll(false);
   if (focusesSearch) searchField()?.focus();
   focusesSearch = false;
-  if (opensJob) document.querySelector<HTMLElement>('#job-h')?.focus({ preventScroll: true });
+  if (!opensJob) return;
+  document.querySelector('article.job')?.scrollTo(0, 0);
+  document.querySelector<HTMLElement>('#job-h')?.focus({ preventScroll: true });
 }
 
 function perform(work: () => Promise<unknown>): void {

@@ -90,7 +90,7 @@ function allClear({ now, queues, stats, errors }: PageData): TemplateResult {
 }
 
 function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions): TemplateResult {
-  const { tone, title, text, error, queue, type, isPaused, group, shows } = problem;
+  const { tone, title, text, error, queue, type, isPaused, isUrgent = false, group, shows } = problem;
   const errorLine = error === undefined ? nothing : html`<code><bdi>${errorSummary(error)}</bdi></code>`;
   return html`<div class="trouble ${tone} ${isFirst ? 'first' : ''}">
     ${icon(tone)}
@@ -105,7 +105,7 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       }
     </div>
     <div class="row">
-      ${queue === undefined || (tone === 'waiting' && shows) ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst, actions)}
+      ${queue === undefined || (tone === 'waiting' && shows) ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
       ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
       ${shows === 'schedules' ? html`<a class="b" href=${linkTo({ view: 'schedules', text: type })}>Show schedules</a>` : nothing}
@@ -118,9 +118,9 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
 }
 
 /** Only pausing is highlighted, because resuming is unsafe until the cause is fixed. */
-function pauseOrResume(queue: string, isPaused: boolean, isFirst: boolean, { perform }: OverviewActions): Content {
+function pauseOrResume(queue: string, isPaused: boolean, isMain: boolean, { perform }: OverviewActions): Content {
   if (isPaused) return actionButton(`Resume ${queue}`, () => setPaused(queue, false, perform));
-  return actionButton(html`${icon('paused')}Pause ${queue}`, () => setPaused(queue, true, perform), isFirst ? 'main' : '');
+  return actionButton(html`${icon('paused')}Pause ${queue}`, () => setPaused(queue, true, perform), isMain ? 'main' : '');
 }
 
 /** Shows the count of each state in life-cycle order, linked to its jobs. */

@@ -104,11 +104,11 @@ it('lists the worst problem first', () => {
   ).toEqual([
     'orchd is not accepting jobs',
     'mail.send is failing: 50 jobs died in 10 min',
-    'rare is failing: 2 jobs died in 10 min',
     '1 of 4 workers is not responding',
     'This process cannot run gone',
     'images is falling behind',
     'reports is paused',
+    '2 jobs of type rare died in the last hour',
   ]);
 });
 
@@ -116,6 +116,23 @@ it('offers to pause a queue whose jobs die, and to resume it after that', () => 
   const dying = (paused: boolean) => findProblems(facts({ queues: [queue({ paused })], errors: [group({})] }))[0];
   expect(dying(false)).toMatchObject({ queue: 'mail', isPaused: false, text: expect.stringContaining('Pause the queue') });
   expect(dying(true)).toMatchObject({ queue: 'mail', isPaused: true, text: expect.stringContaining('No more jobs will die') });
+});
+
+it('does not offer to pause a queue for one dead job, and does not urge it once jobs have stopped dying', () => {
+  const [single] = findProblems(facts({ errors: [group({ last_hour: 1 })] }));
+  expect(single).toMatchObject({ title: '1 job of type mail.send died in the last hour', group: { type: 'mail.send' } });
+  expect(single).not.toHaveProperty('queue');
+  expect([NOW, NOW - 5 * MIN].map((at) => findProblems(facts({ errors: [group({ last_at: at })] }))[0]!.isUrgent)).toEqual([true, false]);
+});
+
+it('calls only a rate limit a rate limit, and blames no timed pause on dead jobs', () => {
+  const titles = (change: Partial<QueueDto>, died: number) => {
+    const queues = [queue({ paused: true, paused_until: NOW + MIN, ready: 1, ...change })];
+    return findProblems(facts({ queues, errors: [group({ last_hour: died })] })).map(({ title }) => title.split(':')[0]);
+  };
+  expect(titles({ rate_limited: true }, 1)).toEqual(['mail is rate limited', '1 job of type mail.send died in the last hour']);
+  expect(titles({ rate_limited: true }, 50)).toEqual(['mail.send is failing', 'mail is rate limited']);
+  expect(titles({}, 50)).toEqual(['mail.send is failing', 'mail is paused']);
 });
 
 it('leaves the jobs of a narrower pattern to their own group, and keeps credentials out of the filter', () => {
@@ -172,6 +189,12 @@ it('shows the steps of a bulk action as one change', () => {
     { what: 'Delete the job a:b', count: 1 },
     { count: 9 },
   ]);
+});
+
+it('shows the type and meta of the job that a change applied to', () => {
+  const job = { type: 'mail.send', meta: { order: '4711' } };
+  const entry = { at: NOW, who: 'ada', action: '', call: 'PATCH /jobs/a', count: 1, input: { priority: 7 }, job };
+  expect(toChanges([entry])).toMatchObject([{ details: 'mail.send  order:4711  priority=7' }]);
 });
 
 it('marks the minute in which jobs started to die', () => {

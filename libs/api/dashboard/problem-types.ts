@@ -16,9 +16,12 @@ export interface Problem {
   readonly text: string;
   /** The error message of the jobs. */
   readonly error?: string;
+  /** The queue that the user is offered to pause or resume. */
   readonly queue?: string;
   readonly type?: string;
   readonly isPaused?: boolean;
+  /** Whether jobs are still dying, so that pausing the queue is the main action. */
+  readonly isUrgent?: boolean;
   /** The dead jobs that this is about. */
   readonly group?: ErrorGroupDto;
   /** The view that has more details. */

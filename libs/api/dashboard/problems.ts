@@ -7,6 +7,8 @@ import { waitingSince } from './states.js';
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
 const MAX_ERRORS = 3;
+/** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
+const INCIDENT_DEATHS = 5;
 
 /** Lists the current problems, worst first. Jobs that died more than an hour ago are ignored. */
 export function findProblems(facts: Facts): Problem[] {
@@ -21,10 +23,11 @@ export function findProblems(facts: Facts): Problem[] {
     });
   const unclaimed = noProcessClaims(facts);
   found.push(...[unclaimed, missingProcesses(facts)].filter((problem) => problem !== null));
-  const paused = new Set(queues.filter((queue) => queue.paused).map(({ queue }) => queue));
   const fresh = (errors?.errors ?? []).filter(({ last_hour }) => last_hour > 0).toSorted((a, b) => b.last_hour - a.last_hour);
   // The remaining errors appear under "Why jobs died".
-  found.push(...fresh.slice(0, MAX_ERRORS).map((group) => dying(group, paused.has(group.queue), now)));
+  const worst = fresh.slice(0, MAX_ERRORS);
+  const incidents = worst.filter(({ last_hour }) => last_hour >= INCIDENT_DEATHS);
+  found.push(...incidents.map((group) => dying(group, queues, now)));
   const silent = workers.configured - workers.healthy;
   if (silent > 0) {
     const title = `${silent} of ${workers.configured} workers ${silent === 1 ? 'is' : 'are'} not responding`;
@@ -47,6 +50,7 @@ export function findProblems(facts: Facts): Problem[] {
     if (problem) found.push(problem);
   }
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
+  found.push(...worst.slice(incidents.length).map((group) => fewDeaths(group, now)));
   return found;
 }
 
@@ -60,6 +64,9 @@ function pausedQueue(counts: QueueDto, now: number): Problem | null {
   const waited = now - (waitingSince(counts) ?? now);
   const text = `${areWaiting(ready + parked)}${waited > LATE_MS ? `, the oldest for ${duration(waited)}` : ''}.`;
   const resumes = until === undefined ? '' : ` The queue resumes by itself ${fromNow(Math.max(until, now), now)}.`;
+  if (counts.rate_limited) {
+    return { tone: 'paused', title: `${queue} is rate limited`, text: `A handler reported a rate limit. ${text}${resumes}` };
+  }
   return { tone: 'paused', title: `${queue} is paused`, text: text + resumes, queue, isPaused: true };
 }
 
@@ -108,8 +115,17 @@ function overdueSchedules(overdue: Facts['overdue'], now: number): Problem {
   return { tone: 'waiting', title, text, type: overdue.every((one) => one.type === type) ? type : undefined, shows: 'schedules' };
 }
 
-function dying(group: ErrorGroupDto, isPaused: boolean, now: number): Problem {
+function fewDeaths(group: ErrorGroupDto, now: number): Problem {
+  const { type, last_hour: died, last_at: last, error } = group;
+  const text = `${died === 1 ? 'It' : 'The last one'} died ${duration(now - last)} ago.`;
+  return { tone: 'dead', title: `${jobs(died)} of type ${type} died in the last hour`, text, error, group };
+}
+
+function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number): Problem {
   const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
+  const counts = queues.find((one) => one.queue === queue);
+  // A pause that expires by itself, such as a rate limit, is not a response to the deaths and does not stop them for long.
+  const isPaused = counts?.paused === true && counts.paused_until === undefined;
   const isOngoing = now - last < 60_000;
   const took = last - first;
   const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
@@ -121,5 +137,5 @@ function dying(group: ErrorGroupDto, isPaused: boolean, now: number): Problem {
     : isOngoing
       ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}Pause the queue, fix the cause, then retry.`
       : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
-  return { tone: 'dead', title, text, error, queue, isPaused, group };
+  return { tone: 'dead', title, text, error, queue, isPaused, isUrgent: isOngoing, group };
 }

@@ -25,7 +25,8 @@ export function setPaused(queue: string, paused: boolean, perform: Perform): voi
 
 export function pauseMark(queue: QueueDto | undefined, now: number): Content {
   if (!queue?.paused) return nothing;
-  return mark('paused', queue.paused_until === undefined ? 'Paused' : `Paused, ${duration(queue.paused_until - now)} left`);
+  const label = queue.rate_limited ? 'Rate limited' : 'Paused';
+  return mark('paused', queue.paused_until === undefined ? label : `${label}, ${duration(queue.paused_until - now)} left`);
 }
 
 /** Describes how fast a queue's jobs arrive and finish. It is empty if the figures do not list the queue. */

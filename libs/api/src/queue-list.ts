@@ -1,5 +1,9 @@
+import type { Fleet } from '@orchd/queue';
 import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage';
 import type { AllQueuesDto, QueueDto } from './dto/queue.dto.js';
+
+/** A pause and the heartbeat that reports it are separate writes, so their times differ slightly. */
+const SAME_PAUSE_MS = 2000;
 
 /** Lists the queues that are paused or have jobs that are ready, active or waiting for a slot, sorted by name. */
 export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
@@ -16,6 +20,21 @@ export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
     oldest_at: oldest.get(queue) ?? null,
     ...(waitingForSlot && { waiting_for_slot: waitingForSlot }),
   }));
+}
+
+/** Marks each pause that expires together with a rate limit of a process. An operator's pause that replaced the limit expires at another time. */
+export async function withRateLimits(queues: QueueDto[], fleet: Fleet, storage: StorageAdapter): Promise<QueueDto[]> {
+  if (queues.every(({ paused_until: until }) => until === undefined)) return queues;
+  const [processes, now] = await Promise.all([fleet.processes(), storage.wallTime()]);
+  const limits = processes.flatMap(({ rateLimits, heartbeatAgeMs }) =>
+    Object.entries(rateLimits ?? {}).map(([queue, remainingMs]) => ({ queue, until: now - heartbeatAgeMs + remainingMs })),
+  );
+  return queues.map((row) => {
+    const isLimited = limits.some(
+      ({ queue, until }) => queue === row.queue && Math.abs(until - (row.paused_until ?? Infinity)) < SAME_PAUSE_MS,
+    );
+    return isLimited ? { ...row, rate_limited: true } : row;
+  });
 }
 
 /** Adds the counts of the other states, and the queues that have only such jobs. The counts in `busy` are newer and take precedence. */

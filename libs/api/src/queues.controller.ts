@@ -5,10 +5,10 @@ import { ApiController } from './api-controller.js';
 import { CostlyAnswer } from './costly-answer.js';
 import type { QueueCountsDto } from './dto/job.dto.js';
 import { CountsQueryDto, ListQueuesQueryDto, PauseQueueQueryDto } from './dto/query.dto.js';
-import type { PausableQueueDto, PausedQueueDto, QueueListDto } from './dto/queue.dto.js';
+import type { PausableQueueDto, PausedQueueDto, QueueDto, QueueListDto } from './dto/queue.dto.js';
 import type { HttpRequest } from './http-message.js';
 import { Operation } from './operation.js';
-import { listQueues, withAllStates } from './queue-list.js';
+import { listQueues, withAllStates, withRateLimits } from './queue-list.js';
 import { SlotWaits } from './slot-waits.js';
 import { readQuery } from './validation/read-input.js';
 
@@ -32,10 +32,10 @@ export class QueuesController {
   @Get()
   @Operation({ id: 'listQueues', scope: 'read', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
-    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await listQueues(this.storage) };
+    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues() };
     // The dead count is the cache key, because it must not lag during an incident.
     const allStates = this.storage.counts().then(({ dead }) => this.#states.get(dead));
-    const busy = listQueues(this.storage).then((queues) => this.slotWaits.addTo(queues));
+    const busy = this.#busyQueues().then((queues) => this.slotWaits.addTo(queues));
     return withAllStates(...(await Promise.all([busy, allStates])));
   }
 
@@ -77,6 +77,10 @@ export class QueuesController {
     await this.queue.resume(queue);
     this.#log.log(`the queue '${queue}' is resumed`);
     return { queue, paused: false };
+  }
+
+  async #busyQueues(): Promise<QueueDto[]> {
+    return withRateLimits(await listQueues(this.storage), this.queue.fleet, this.storage);
   }
 
   /** Checks whether anything other than the pause uses this name, which may be a typo. */

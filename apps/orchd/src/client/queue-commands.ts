@@ -1,4 +1,4 @@
-import type { AllQueuesDto, StatsDto } from '@orchd/api';
+import type { AllQueuesDto, QueueDto, StatsDto } from '@orchd/api';
 import type { Command } from 'commander';
 import { warn } from '../cli/output.js';
 import { age, plain, table } from '../cli/text.js';
@@ -56,8 +56,8 @@ export function queueTable({ queues, partial }: AllQueuesDto): string {
   );
 }
 
-function pauseText({ paused_until: until }: Pick<PauseDto, 'paused_until'>): string {
-  return until === undefined ? 'paused' : `paused for ${age(Math.max(0, until - Date.now()))}`;
+function pauseText({ paused_until: until, rate_limited: isLimited }: Pick<QueueDto, 'paused_until' | 'rate_limited'>): string {
+  return until === undefined ? 'paused' : `${isLimited ? 'rate limited' : 'paused'} for ${age(Math.max(0, until - Date.now()))}`;
 }
 
 async function list({ service, answer }: ClientContext): Promise<void> {

@@ -7,6 +7,8 @@ export interface QueueDto {
   readonly paused: boolean;
   /** When the pause expires, in epoch ms. It is absent if the queue is not paused, or is paused until it is resumed. */
   readonly paused_until?: number;
+  /** True if a listed process reports that its handler caused the current pause by throwing `RateLimited`. It is absent otherwise. */
+  readonly rate_limited?: boolean;
   readonly ready: number;
   readonly active: number;
   /** When the oldest ready job became due, in epoch ms. It is null if no job is ready. */

@@ -15,6 +15,7 @@ const TERMS: HeartbeatTerms = { missingAfterMs: 20_000, ttlMs: 30 * 60_000 };
 export interface HeartbeatSource {
   active(): Delivery[];
   isShuttingDown(): boolean;
+  rateLimits(): [queue: string, remainingMs: number][];
 }
 
 /** Keeps this process in the process list for as long as its pool runs. */
@@ -65,6 +66,7 @@ export class Heartbeat extends PeriodicService {
       const { id, type, queue } = delivery.job;
       return { id, type, queue, ranMs: Math.round(delivery.ranMs(nowMs) ?? 0) };
     });
+    const rateLimits = this.source.rateLimits().slice(0, REPORTED.rateLimits);
     return {
       id: owner,
       host: hostname(),
@@ -77,6 +79,7 @@ export class Heartbeat extends PeriodicService {
       busy: running.length,
       running: running.sort((a, b) => b.ranMs - a.ranMs).slice(0, REPORTED.jobs),
       memoryBytes: process.memoryUsage.rss(),
+      ...(rateLimits.length > 0 && { rateLimits: Object.fromEntries(rateLimits) }),
     };
   }
 }

@@ -38,6 +38,8 @@ export interface ProcessStatus {
   readonly running: readonly RunningJob[];
   /** The resident set size. */
   readonly memoryBytes: number | null;
+  /** For up to 20 queues that a handler of this process has paused with `RateLimited`, how many milliseconds of the wait were left. */
+  readonly rateLimits?: Readonly<Record<string, number>>;
 }
 
 /** A process with workers, as of its last heartbeat. */
@@ -56,7 +58,7 @@ export interface HeartbeatTerms {
 }
 
 /** These limits keep a heartbeat within the size of a shared record. */
-export const REPORTED = { queues: 250, jobs: 20 } as const;
+export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20 } as const;
 
 export async function writeHeartbeat(
   storage: StorageAdapter,

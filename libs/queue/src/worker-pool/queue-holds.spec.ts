@@ -35,6 +35,15 @@ describe('RateLimited', () => {
     expect((await f.entry(3)).job.id).toBe(id);
   });
 
+  it('is reported in a heartbeat at once, and no longer after the delay has passed', async () => {
+    const reported = async () => (await f.queue.fleet.processes())[0]?.rateLimits;
+    (await f.entry(1)).reject(new RateLimited(2000));
+    await until(async () => (await reported()) !== undefined, 'the rate limit is reported');
+    expect(await reported()).toEqual({ default: 2000 });
+    f.clock.advance(6000);
+    await until(async () => (await reported()) === undefined, 'the rate limit is no longer reported');
+  });
+
   it('does not hold other queues, and lets an operator resume the queue', async () => {
     (await f.entry(1)).reject(new RateLimited(60_000));
     await f.inState(id, 'ready');

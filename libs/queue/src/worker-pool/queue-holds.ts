@@ -2,6 +2,9 @@ import type { StorageAdapter } from '@orchd/storage';
 import { inWords } from '../maintenance/log.js';
 import type { PoolSettings } from './pool-options.js';
 
+/** A hold that starts or grows by less than this is left to the next regular heartbeat, so that a burst of 429s adds few writes. */
+const ANNOUNCED_MS = 1000;
+
 interface Hold {
   untilMs: number;
   /** How many of the queue's holds the storage does not enforce, either not yet or because the pause has failed. */
@@ -27,7 +30,14 @@ export class QueueHolds {
     private readonly storage: StorageAdapter,
     private readonly settings: PoolSettings,
     private readonly loop: () => HeldLoop,
+    private readonly announce: () => void,
   ) {}
+
+  /** Lists the holds whose time has not passed. The heartbeat reports them, because the storage does not record why a queue is paused. */
+  remaining(): [queue: string, remainingMs: number][] {
+    const nowMs = this.settings.clock.monoMs();
+    return [...this.#holds].filter(([, { untilMs }]) => untilMs > nowMs).map(([queue, { untilMs }]) => [queue, Math.ceil(untilMs - nowMs)]);
+  }
 
   /** Whether this process must not claim jobs of the queue. */
   blocks(queue: string): boolean {
@@ -44,7 +54,8 @@ export class QueueHolds {
   async add(queue: string, forMs: number): Promise<boolean> {
     const { clock, log } = this.settings;
     const untilMs = clock.monoMs() + forMs;
-    const hold = this.#holds.get(queue) ?? { untilMs, local: 0 };
+    const hold = this.#holds.get(queue) ?? { untilMs: -Infinity, local: 0 };
+    const addedMs = Math.min(forMs, untilMs - hold.untilMs);
     const isFirst = hold.local++ === 0;
     hold.untilMs = Math.max(hold.untilMs, untilMs);
     this.#holds.set(queue, hold);
@@ -62,6 +73,7 @@ export class QueueHolds {
     }
     this.version++;
     lift();
+    if (addedMs >= ANNOUNCED_MS) this.announce();
     return true;
   }
 }

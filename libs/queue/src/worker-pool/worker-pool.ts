@@ -82,7 +82,12 @@ export class WorkerPool {
     const onChange = (): void => this.#onChange?.();
     const claimsFilterTypes = (): boolean => Boolean(storage.capabilities.types) && Array.from(registry.all()).length <= LIMITS.claimTypes;
     this.#settles = new PendingSettles(storage, settings, this.#counters, onChange);
-    const holds = new QueueHolds(storage, settings, () => this.#loop);
+    const holds = new QueueHolds(
+      storage,
+      settings,
+      () => this.#loop,
+      () => this.#member.announce(),
+    );
     const settler = new Settler(storage, settings, this.#counters, this.#settles, holds, claimsFilterTypes);
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
     this.#runners = new Runners(settings, registry, this.#failures, () => this.#loop.wake());
@@ -91,6 +96,7 @@ export class WorkerPool {
     this.#member = new FleetMember(settings, storage, {
       active: () => this.#loop.active(),
       isShuttingDown: () => this.draining,
+      rateLimits: () => holds.remaining(),
       changeQueues: (change) => this.#changeQueues(change),
     });
     this.#monitor = new Monitor(settings, registry, this.#loop);
