@@ -1,7 +1,7 @@
-import { setImmediate } from 'node:timers/promises';
 import { InvalidArgumentError, OrchdError, refuseUnknownOptions, requireCapability } from '@orchd/storage';
 import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage';
 import { integerOption } from '../integer-option.js';
+import { nextTurn } from '../real-timers.js';
 import { ACTIONS, applyToPage, type BulkHost } from './bulk-actions.js';
 import { BulkPage, type BulkPlan } from './bulk-page.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport } from './bulk-types.js';
@@ -124,7 +124,7 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
     for (const reason of page.skipped) report.skippedBy = { ...report.skippedBy, [reason]: (report.skippedBy?.[reason] ?? 0) + 1 };
     Object.assign(report, report.count === limit ? { nextCursor: null, cursorAtLimit: page.lastId ?? after } : { nextCursor });
     onProgress?.({ ...report });
-    await setImmediate();
+    await nextTurn();
   }
   return report;
 }

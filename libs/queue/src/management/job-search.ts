@@ -1,9 +1,9 @@
-import { setImmediate } from 'node:timers/promises';
 import { DEDUPE_KEY_MAX, ID_PATTERN, InvalidArgumentError, LIMITS } from '@orchd/storage';
 import type { JobPage, JobRecord, ListQuery, StorageAdapter } from '@orchd/storage';
 import { integerOption } from '../integer-option.js';
 import { searchedKey } from '../job/job-keys.js';
 import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';
+import { nextTurn } from '../real-timers.js';
 import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 
 /** A filter, and the page of its matches to return. `order` defaults to `newest` if the storage supports that. */
@@ -63,7 +63,7 @@ async function scan(storage: StorageAdapter, query: ListQuery & { limit: number 
     const { nextCursor } = page;
     if (nextCursor === null || jobs.length === limit || performance.now() - startMs >= patienceMs) return { jobs, nextCursor };
     cursor = nextCursor;
-    await setImmediate();
+    await nextTurn();
   }
 }
 
