@@ -31,7 +31,11 @@ it('imports a file up to its bad row, continues after the fix, and then finds, c
     stdout: 'Enqueued 1,200 jobs.\n',
     stderr: expect.stringMatching(/--from-line 1201\n.*line 1201: payload.work_ms/),
   });
-  expect((await enqueue(rows)).stdout).toBe('Enqueued 300 jobs. Skipped 1,200 rows that had been enqueued before.\n');
+  expect(await enqueue(rows)).toEqual({
+    code: 0,
+    stdout: 'Enqueued 300 jobs. Skipped 1,200 rows that had been enqueued before.\n',
+    stderr: expect.stringMatching(/warning: .* skipped.* --key/),
+  });
 
   await service.post('/jobs', { id: 'mine', type: 'simulated', payload: { work_ms: 1 }, delay_ms: 3_600_000, meta: { order: '4711' } });
   expect(await run('jobs', 'update', 'mine', '{"work_ms":2}', '--priority', '9')).toMatchObject({ code: 0 });

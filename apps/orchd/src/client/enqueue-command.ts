@@ -10,6 +10,8 @@ import { compose, COMPOSITION_FLAGS } from './composition-flags.js';
 import { enqueueFile, type FileOptions } from './enqueue-file.js';
 import { describeJob, FINAL_STATES } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
+import { NO_DELIMITER } from './rows/csv-delimiter.js';
+import { repeatedName } from './rows/csv-header.js';
 import { pathOf } from './service-client.js';
 import { addFlags, duration, freeText, META_FLAG, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
@@ -34,7 +36,10 @@ const JOB_FLAGS: RequestFlags<JobRequestDto> = {
 const FILE_FLAGS: RequestFlags<FileOptions> = {
   file: ['--file <path>', 'add one job per row of a JSON Lines or CSV file, or of standard input with -', (path) => path],
   format: ['--format <format>', 'jsonl or csv (default: detected)', word],
-  delimiter: ['--delimiter <character>', 'separator of CSV columns, or tab (default: detected)', delimiter],
+  delimiter: ['--delimiter <character>', 'separator of CSV columns, or tab or none (default: detected)', delimiter],
+  headerLine: ['--header-line <n>', 'line of the CSV header; the lines above it are skipped', positiveNumber],
+  columns: ['--columns <a,b>', 'column names of a CSV file without a header; with --header-line, they replace the header', columns],
+  spaces: ['--spaces <mode>', 'trim or keep the spaces around unquoted CSV values (default: detected)', spaces],
   encoding: ['--encoding <name>', 'such as windows-1250 (default: UTF-8, UTF-16 or Windows-1252, detected)', word],
   fromLine: ['--from-line <n>', 'skip the rows that start before this line', positiveNumber],
   dryRun: ['--dry-run', 'print the job requests of the file instead of sending them', () => true],
@@ -42,8 +47,25 @@ const FILE_FLAGS: RequestFlags<FileOptions> = {
 
 function delimiter(value: string, flag: string): string {
   if (value === 'tab' || value === '\\t') return '\t';
-  if (!/^[^"\r\n]$/.test(value)) throw new UsageError(`${flag} must be one character, or tab`);
+  if (value === 'none') return NO_DELIMITER;
+  if (!/^[^"\r\n]$/.test(value)) throw new UsageError(`${flag} must be one character, tab or none`);
   return value;
+}
+
+function columns(value: string, flag: string): string[] {
+  const names = word(value, flag)
+    .split(',')
+    .map((name) => name.trim());
+  if (names.every((name) => name === '')) throw new UsageError(`${flag} must be a list of names such as email,name`);
+  const repeated = repeatedName(names);
+  if (repeated !== undefined) throw new UsageError(`${flag} lists ${repeated} twice`);
+  return names;
+}
+
+function spaces(value: string, flag: string): FileOptions['spaces'] {
+  const mode = word(value, flag);
+  if (mode !== 'trim' && mode !== 'keep') throw new UsageError(`${flag} must be trim or keep`);
+  return mode;
 }
 
 export function addEnqueueCommand(program: Command): void {

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { AcceptedBatchDto, JobRequestDto } from '@orchd/api';
 import { CommandError, UsageError } from '../cli/command-error.js';
-import { printAll, report } from '../cli/output.js';
+import { printAll, report, warn } from '../cli/output.js';
 import { ProgressBar } from '../cli/progress-bar.js';
 import { count, counted } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
@@ -18,6 +18,9 @@ const BATCH_JOBS = 1000;
 const BATCH_CHARACTERS = 2 ** 21;
 /** With these statuses, the service has rejected something in the batch, and has stored none of it. */
 const REJECTED_CONTENT = [400, 409, 413];
+const SKIPPED_ROWS =
+  'rows that this or another file has already enqueued were skipped, even if their jobs have finished. To run such rows again, give each ' +
+  'import its own --key. A row with its own id or key needs a new one instead';
 
 export interface FileOptions extends RowOptions {
   readonly fromLine?: number;
@@ -53,9 +56,11 @@ export async function enqueueFile(
   if (dryRun) return printAll(asJsonLines(jobs));
   const totals: Totals = { created: 0, existing: 0, next_line: fromLine };
   const bar = new ProgressBar();
-  const summary = (): string => {
+  const summarize = (): void => {
     const existing = totals.existing > 0 ? ` Skipped ${counted(totals.existing, 'row')} that had been enqueued before.` : '';
-    return `Enqueued ${counted(totals.created, 'job')}.${existing}\n`;
+    answer(totals, () => `Enqueued ${counted(totals.created, 'job')}.${existing}\n`);
+    // A corrected file cannot be distinguished from a new file that repeats some rows, so the user has to know about both cases.
+    if (totals.existing > 0) warn(SKIPPED_ROWS);
   };
   try {
     for await (const batch of inBatches(jobs)) {
@@ -65,12 +70,12 @@ export async function enqueueFile(
   } catch (error) {
     bar.clear();
     if (totals.next_line === fromLine) throw error;
-    answer(totals, summary);
+    summarize();
     report(`all rows before line ${totals.next_line} are enqueued. To continue, repeat the command with --from-line ${totals.next_line}`);
     throw error;
   }
   bar.clear();
-  answer(totals, summary);
+  summarize();
 }
 
 async function openInput(file: string): Promise<{ chunks: AsyncIterable<Buffer>; fraction: () => number | null }> {

@@ -1,91 +1,72 @@
-import { Parser } from 'csv-parse';
+import { extname } from 'node:path';
+import { UsageError } from '../../cli/command-error.js';
+import { checkSingleColumn, detectDelimiter } from './csv-delimiter.js';
+import { checkHeader } from './csv-header.js';
+import { CsvParser, sampleRecords } from './csv-parser.js';
+import { CsvTable, type TableOptions } from './csv-table.js';
 import type { Row } from './row.js';
-import { LineError, MAX_ROW_LENGTH } from './text-lines.js';
+import { lookAhead } from './text-lines.js';
 
-const DELIMITERS = [',', ';', '\t', '|'];
-const QUOTE_HINT = 'Put the whole value in quotes, and write a quote inside it as ""';
-const PROBLEMS: Readonly<Record<string, string>> = {
-  CSV_QUOTE_NOT_CLOSED: 'has a quote that is never closed',
-  CSV_MAX_RECORD_SIZE: 'starts a row of more than 8 MiB. A closing quote may be missing',
-  CSV_INVALID_CLOSING_QUOTE: `has text after a closing quote. ${QUOTE_HINT}`,
-  INVALID_OPENING_QUOTE: `has a quote inside a value. ${QUOTE_HINT}`,
-};
+/** The delimiter and the header are judged by a sample of at most this size, before the first row is yielded. */
+const SAMPLE_LINES = 100;
+const SAMPLE_CHARACTERS = 2 ** 18;
+const SEP_LINE = /^"?sep=(.)"?[,;\s]*$/i;
+const EMPTY_ROW = /^[\s,;|]*$/;
 
-interface CsvRecord {
-  /** The line on which the record starts. */
-  readonly line: number;
-  readonly fields: readonly string[];
+export interface CsvOptions extends TableOptions {
+  readonly file: string;
+  readonly delimiter?: string;
+  /** The lines before this one are skipped, and the header is not checked for plausibility. */
+  readonly headerLine?: number;
 }
 
-/** Yields each row as an object of strings, whose keys are the names in the first row. Rows without any value are skipped. */
-export async function* csvRows(lines: AsyncIterable<string>, delimiter?: string): AsyncGenerator<Row, void> {
-  let names: string[] | undefined;
-  for await (const { line, fields } of csvRecords(lines, delimiter)) {
-    if (fields.every((field) => field.trim() === '')) continue;
-    if (names === undefined) names = columnNames(line, fields);
-    else yield { line, value: toObject(line, names, fields) };
-  }
-}
-
-function columnNames(line: number, fields: readonly string[]): string[] {
-  const names = fields.map((field) => field.trim());
-  const repeated = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
-  if (repeated !== undefined) throw new LineError(line, `the header has two columns with the name ${JSON.stringify(repeated)}`);
-  return names;
-}
-
-/** Spreadsheets add empty columns at the end, so a column needs a name only if it has a value. */
-function toObject(line: number, names: readonly string[], fields: readonly string[]): Record<string, string> {
-  const unnamed = fields.findIndex((field, i) => field !== '' && !names[i]);
-  if (unnamed >= 0) {
-    const hint = 'The first row must name the columns, and a value that contains the delimiter must be in quotes (see --delimiter)';
-    throw new LineError(line, `has a value in column ${unnamed + 1}, which has no name in the header. ${hint}`);
-  }
-  const missing = names.slice(fields.length).find((name) => name !== '');
-  if (missing !== undefined) throw new LineError(line, `has too few columns: ${JSON.stringify(missing)} is missing`);
-  return Object.fromEntries(names.flatMap((name, i) => (name === '' ? [] : [[name, fields[i]!]])));
-}
-
-/** Feeds the parser line by line. As a piped stream, it would drop the records that it had buffered when it fails. */
-async function* csvRecords(lines: AsyncIterable<string>, givenDelimiter: string | undefined): AsyncGenerator<CsvRecord> {
-  const records: CsvRecord[] = [];
-  let delimiter = givenDelimiter;
-  let parser: Parser | undefined;
-  let line = 1;
-  const onRecord = (fields: string[]): null => {
-    records.push({ line, fields });
-    line += 1 + (fields.join().match(/\r\n?|\n/g)?.length ?? 0);
-    return null;
-  };
-  async function* feed(send: (done: (error?: Error | null) => void) => void): AsyncGenerator<CsvRecord> {
-    const error = await new Promise<(Error & { code?: string }) | null | undefined>(send);
-    yield* records.splice(0);
-    if (error) throw new LineError(line, PROBLEMS[error.code ?? ''] ?? error.message);
-  }
-  for await (const text of lines) {
-    if (parser === undefined) {
-      const [, declared] = /^"?sep=(.)"?[,;\s]*$/i.exec(text) ?? [];
-      delimiter ??= declared;
-      if (declared !== undefined || text.trim() === '') {
-        line++;
-        continue;
-      }
-      const options = { record_delimiter: ['\r\n', '\n', '\r'], relax_column_count: true, max_record_size: MAX_ROW_LENGTH };
-      parser = new Parser({ ...options, delimiter: delimiter ?? delimitersOf(line, text), on_record: onRecord });
-      // The callbacks of `write` and `end` receive the errors.
-      parser.on('error', () => undefined);
+/** Yields each row as an object of strings, whose keys are the names of the columns. Rows without any value are skipped. */
+export async function* csvRows(source: AsyncIterableIterator<string>, options: CsvOptions): AsyncGenerator<Row, void> {
+  const { columns, headerLine } = options;
+  const preamble = await skipPreamble(source, headerLine);
+  if (!preamble) return;
+  const { firstLine, text } = preamble;
+  let characters = 0;
+  const { start, lines } = await lookAhead(source, [text], (seen) => {
+    characters += seen.at(-1)!.length;
+    return seen.length >= SAMPLE_LINES || characters >= SAMPLE_CHARACTERS;
+  });
+  const hasHeader = columns === undefined || headerLine !== undefined;
+  const clues = { extension: extname(options.file).toLowerCase(), columns: hasHeader ? undefined : columns.length };
+  const delimiter = options.delimiter ?? preamble.delimiter ?? detectDelimiter(start, firstLine, clues);
+  const parser = new CsvParser(delimiter, firstLine);
+  let table = hasHeader ? undefined : new CsvTable(undefined, options);
+  for await (const line of lines) {
+    const record = parser.read(line);
+    if (!record) continue;
+    if (table) {
+      const value = table.toObject(record);
+      if (value) yield { line: record.line, value };
+    } else {
+      const below = sampleRecords(start, delimiter, firstLine).slice(1);
+      if (headerLine === undefined) checkHeader(record, below);
+      if (options.delimiter === undefined) checkSingleColumn(record, below);
+      table = new CsvTable(record, options);
     }
-    yield* feed((done) => parser!.write(text, done));
   }
-  if (parser) yield* feed((done) => parser.end(done));
+  parser.finish();
 }
 
-/** A header without a delimiter may be a title. Accepting every delimiter then turns the rows below it into errors instead of single values. */
-function delimitersOf(line: number, header: string): string[] {
-  const unquoted = header.replaceAll(/"[^"]*("|$)/g, '');
-  const counts = DELIMITERS.map((delimiter) => unquoted.split(delimiter).length - 1);
-  const most = Math.max(...counts);
-  const candidates = DELIMITERS.filter((_, i) => counts[i] === most);
-  if (most === 0 || candidates.length === 1) return candidates;
-  throw new LineError(line, `the delimiter could be ${candidates.map((text) => JSON.stringify(text)).join(' or ')}. Pass --delimiter`);
+/** Reads up to the first line of the table, and returns that line and the delimiter that an Excel `sep=` line declares. */
+async function skipPreamble(
+  source: AsyncIterator<string>,
+  headerLine: number | undefined,
+): Promise<{ firstLine: number; text: string; delimiter: string | undefined } | undefined> {
+  let delimiter: string | undefined;
+  for (let line = 1; ; line++) {
+    const next = await source.next();
+    if (next.done) break;
+    const declared = SEP_LINE.exec(next.value)?.[1];
+    delimiter ??= declared;
+    if (line >= (headerLine ?? 1) && declared === undefined && !EMPTY_ROW.test(next.value)) {
+      return { firstLine: line, text: next.value, delimiter };
+    }
+  }
+  if (headerLine !== undefined) throw new UsageError(`--header-line ${headerLine} is after the last row of the file`);
+  return undefined;
 }

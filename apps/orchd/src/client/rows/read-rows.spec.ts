@@ -1,10 +1,13 @@
 import { Readable } from 'node:stream';
-import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { NO_DELIMITER } from './csv-delimiter.js';
 import { readRows, type RowOptions } from './read-rows.js';
 import type { Row } from './row.js';
 
+let warnings: string[];
 beforeEach(() => {
-  jest.spyOn(process.stderr, 'write').mockReturnValue(true);
+  warnings = [];
+  jest.spyOn(process.stderr, 'write').mockImplementation((text) => warnings.push(String(text)) > 0);
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -40,11 +43,16 @@ it.each([
 });
 
 it.each([
-  ['a,b\r\n"1\r\n2",3\r\n\r\n4\r\n', 1, 'line 5: has too few columns'],
+  ['a,b\r\n"1\r\n2",3\r\n\r\n4,5,6\r\n', 1, 'line 5: has a value in column 3'],
   ['a,b\n1,2\n3,4,5\n', 1, 'line 3: has a value in column 3'],
   ['a,b\n1,2\n"3,4\n5,6\n', 1, 'line 3: has a quote that is never closed'],
-  ['a,b\n1,2\n3" disk,4\n5,6\n', 1, 'line 3: has a quote inside'],
-  ['Orders\na;b\n1;2\n', 0, 'line 2: has a value in column 2'],
+  ['a,b\n1,2\n"3,4\n"5",6\n', 1, 'line 3: has text after a closing quote'],
+  ['a,b\n1,2\n"3\\" disk, red",4\n', 1, 'line 3: has text after a closing quote'],
+  ['a,b\n1,2\n3;4\n', 1, 'line 3: seems to have ";" as its delimiter'],
+  ['a,b\nx,y\n(1 row)\n', 1, 'line 3: "(1 row)" looks like a note'],
+  ['a,b\n1,2\nExported by Ann\n', 1, 'line 3: "Exported by Ann" looks like a note'],
+  [Buffer.from('a,b\n\xc3\xa9,1\n\xe9,2\n', 'latin1'), 1, 'line 3: has a different encoding'],
+  ['Orders\na;b\n1;2\n', 0, 'line 1: looks like a title'],
   ['a,a\n1,2\n', 0, 'line 1: the header has two columns'],
   ['a,b;c\n', 0, 'line 1: the delimiter could be'],
   ['{"a":1}\n\n{"a":\n', 1, 'line 3: '],
@@ -57,19 +65,137 @@ it.each([
   expect([rows.length, error]).toEqual([good, expect.stringContaining(message)]);
 });
 
-it('reads back random tables with their lines, however the stream is split (seed 7)', async () => {
-  let seed = 7;
-  const below = (limit: number): number => (seed = (seed * 48_271) % 2_147_483_647) % limit;
-  const pick = (choices: readonly string[]): string => choices[below(choices.length)]!;
-  const cell = (): string => `x${Array.from({ length: below(5) }, () => pick(['é', '😀', '"', ',', ';', '\n', '\r\n', ' '])).join('')}`;
-  for (let round = 0; round < 100; round++) {
-    const [delimiter, lineBreak] = [pick([',', ';', '\t']), pick(['\n', '\r\n', '\r'])];
-    let text = `a${delimiter}b`;
-    const rows = Array.from({ length: 1 + below(4) }, () => {
-      const row = { line: text.split(/\r\n?|\n/).length + 1, value: { a: cell(), b: cell() } };
-      text += lineBreak + [row.value.a, row.value.b].map((value) => `"${value.replaceAll('"', '""')}"`).join(delimiter);
-      return row;
-    });
-    expect(await read(below(2) === 0 ? text : utf16(`\ufeff${text}`), {}, 1 + below(20))).toEqual({ rows });
+type Options = Partial<RowOptions>;
+const valuesOf = async (input: string, options: Options): Promise<unknown> => {
+  const { rows, error } = await read(input, { file: 'rows.csv', ...options }, 7);
+  return error ?? rows.map(({ value }) => value);
+};
+const ANN = { name: 'Ann', email: 'ann@example.org' };
+
+it.each<[string, string, object, Options?]>([
+  ['spaces after commas', 'name, email\nAnn , "ann@example.org" \n', ANN],
+  ['spaces after the commas of a row only', 'name,email\nAnn, ann@example.org\n', ANN],
+  ['spaces inside quotes', 'a, b\n" x", " y "\n', { a: ' x', b: ' y ' }],
+  ['spaces that are to be kept', 'a, b\nx, y\n', { a: 'x', b: ' y' }, { spaces: 'keep' }],
+  ['the index of pandas', ',name,email\n0,Ann,ann@example.org\n', ANN],
+  ['the numbered columns of pandas', ',0,1\n0,5,6\n', { 0: '5', 1: '6' }],
+  ['the row names of R', '"","name","email"\n"1","Ann","ann@example.org"\n', ANN],
+  ['a Markdown table', '| name | email |\n|---|---|\n| Ann | ann@example.org |\n', ANN],
+  ['trailing delimiters in the rows only', 'name;email\nAnn;ann@example.org;;\n', ANN],
+  ['quotes in unquoted values', 'a,b\n24" x 12","Big" screen\n', { a: '24" x 12"', b: '"Big" screen' }],
+  ['a string that is protected from Excel', 'zip,b\n="007",x\n', { zip: '007', b: 'x' }],
+  ['commas in the header of a .tsv file', 'a, b, c\td\nx, y, z\t1\n', { 'a, b, c': 'x, y, z', d: '1' }, { file: 'rows.TSV' }],
+  ['one column with commas in a .tsv file', 'street\nMain St, Oslo\n', { street: 'Main St, Oslo' }, { file: 'rows.tsv' }],
+  ['more commas than semicolons in the header', 'a;b, c, d\nx;1\n', { a: 'x', 'b, c, d': '1' }],
+  ['as many bars as commas in a .csv file', 'a,b|c\nx,y|z\n', { a: 'x', 'b|c': 'y|z' }],
+  ['one column with a trailing delimiter', 'a\nx;\n', { a: 'x' }],
+  ['a delimiter that only the number of columns reveals', 'x;1,5;y\n', { a: 'x', b: '1,5', c: 'y' }, { columns: ['a', 'b', 'c'] }],
+  ['a title with a stray quote', '["Orders\nname,email\nAnn,ann@example.org\n', ANN, { file: '-', headerLine: 2 }],
+])('reads %s without a warning', async (_, input, value, options = {}) => {
+  expect([await valuesOf(input, options), warnings]).toEqual([[value], []]);
+});
+
+it.each<[string, string, object[], Options?]>([
+  [
+    'a,b,c\nx,y\nz\n',
+    'line 2: has only 2 of 3 columns',
+    [
+      { a: 'x', b: 'y', c: '' },
+      { a: 'z', b: '', c: '' },
+    ],
+  ],
+  ['a,b\n x,y \n', '--spaces trim', [{ a: ' x', b: 'y ' }]],
+  [',a\nMazda,1\n', '"Mazda" is left out', [{ a: '1' }]],
+  ['a,b\nx,y\na,b\n', 'line 3: repeats the header', [{ a: 'x', b: 'y' }]],
+  ['a;b;c, d\n1,5;"x\ny";2,5\n', 'split at ";"', [{ a: '1,5', b: 'x\ny', 'c, d': '2,5' }]],
+  ['a,b\nTotal,\n', 'line 2: looks like a row of totals', [{ a: 'Total', b: '' }]],
+  ['country,2024\nNorway,5\n', '--header-line 1', [{ country: 'Norway', 2024: '5' }]],
+  ['sku,2024-01-31\nA,5\n', '--header-line 1', [{ sku: 'A', '2024-01-31': '5' }]],
+  ['"a,b"\n"x,y"\n', 'remove the quotes around each line', [{ 'a,b': 'x,y' }]],
+  ['sku count\nA 5\n', '--delimiter " "', [{ 'sku count': 'A 5' }]],
+  ['AB-12\nCD-345\n', '--columns', [{ 'AB-12': 'CD-345' }]],
+  ['Guests\n\nname\nAnn\n', '--header-line 3', [{ Guests: 'name' }, { Guests: 'Ann' }]],
+  ['logo.png\nicon.png\n', '--columns', [{ 'logo.png': 'icon.png' }]],
+  ['Orders\nid\n1\n', '--header-line 2', [{ Orders: 'id' }, { Orders: '1' }]],
+  ['a,b\nx,y\n', 'split at "," instead of "\\t"', [{ a: 'x', b: 'y' }], { file: 'rows.tsv' }],
+  ['a|b|c,d\nx|y|1,5\n', 'split at "|" instead of ","', [{ a: 'x', b: 'y', 'c,d': '1,5' }]],
+])('reads %j with one warning', async (input, warning, values, options = {}) => {
+  expect([await valuesOf(input, options), warnings]).toEqual([values, [expect.stringContaining(warning)]]);
+});
+
+it.each<[string, string, Options, object]>([
+  ['ann@example.org\nbo@example.org\n', '--columns', { columns: ['to'] }, { to: 'ann@example.org' }],
+  ['17,Ann\n18,Bo\n', '--columns', { columns: ['', 'name'] }, { name: 'Ann' }],
+  ['Ann;34\nBo;27\n', '--columns', { columns: ['name', 'age'] }, { name: 'Ann', age: '34' }],
+  ['SKU-001\nSKU-002\n', '--columns', { columns: ['sku'] }, { sku: 'SKU-001' }],
+  ['size,42\nS,1\n', '--header-line 1', { headerLine: 1 }, { size: 'S', 42: '1' }],
+  ['Orders,,\n,,\na,b,c\n1,2,3\n', '--header-line 3', { headerLine: 3 }, { a: '1', b: '2', c: '3' }],
+  ['Orders, May\na;b\n1;2\n', '--header-line 2', { headerLine: 2 }, { a: '1', b: '2' }],
+  ['Report,Orders\nBy,Ann\na,b,c\n1,2,3\n', '--header-line 3', { headerLine: 3 }, { a: '1', b: '2', c: '3' }],
+  ['Newsletter\n\nto\nann@example.org\n', '--header-line 3', { headerLine: 3 }, { to: 'ann@example.org' }],
+  ['a,a\n1,2\n', '--header-line 1 --columns', { headerLine: 1, columns: ['a', 'b'] }, { a: '1', b: '2' }],
+  ['a,,c\n1,2,3\n', '--header-line 1 --columns', { headerLine: 1, columns: ['a', '', 'c'] }, { a: '1', c: '3' }],
+  ['street\n1 Main St, Oslo\n', '--delimiter none', { delimiter: NO_DELIMITER }, { street: '1 Main St, Oslo' }],
+  ['a;b,c\nx;1,5\n', '--delimiter', { delimiter: ';' }, { a: 'x', 'b,c': '1,5' }],
+  ['{"a":1}\n', '--format jsonl', { format: 'jsonl' }, { a: 1 }],
+])('yields no row of %j, and suggests %s, which resolves the problem', async (input, flag, options, first) => {
+  expect(await read(input, { file: 'rows.csv' })).toEqual({ rows: [], error: expect.stringContaining(flag) });
+  expect([((await valuesOf(input, options)) as object[])[0], warnings]).toEqual([first, []]);
+});
+
+it('rejects options that do not fit the file', async () => {
+  expect(await valuesOf('a\nx\n', { headerLine: 3 })).toBe('--header-line 3 is after the last row of the file');
+  expect(await valuesOf('{}\n', { file: '-', columns: ['a'] })).toBe('--columns applies only to CSV');
+});
+
+it('yields rows before the stream ends, and stops reading after an unclosed quote', async () => {
+  function* endless(start: string, row: string): Generator<Buffer> {
+    yield Buffer.from(start);
+    for (;;) yield Buffer.from(row);
   }
+  const first = (start: string, row: string) => readRows(Readable.from(endless(start, row)), { file: '-' }).next();
+  expect((await first('a,b\n', '1,2\n')).value).toEqual({ line: 2, value: { a: '1', b: '2' } });
+  await expect(first('a,b\n"', `${'x'.repeat(2 ** 16)}\n`)).rejects.toThrow('line 2: starts a row of more than 8 MiB');
+  await expect(first('a,b\n', 'x'.repeat(2 ** 16))).rejects.toThrow('line 2: is longer than 8 MiB');
+});
+
+describe.each([7, Number(process.env.ORCHD_TEST_SEED ?? 1)])('with seed %d', (seed) => {
+  let state = (seed % 2_147_483_646) + 1;
+  const below = (limit: number): number => (state = (state * 48_271) % 2_147_483_647) % limit;
+  const pick = <T>(choices: readonly T[]): T => choices[below(choices.length)]!;
+  const noise = (most: number): string =>
+    Array.from({ length: below(most) }, () => pick(['x', 'é', '😀', '"', ',', ';', '\t', '|', '\n', '\r\n', '\r', ' '])).join('');
+
+  it('reads back random tables with their lines, in any dialect and however the stream is split', async () => {
+    for (let round = 0; round < 100; round++) {
+      const [delimiter, lineBreak] = [pick([',', ';', '\t', '|']), pick(['\n', '\r\n', '\r'])];
+      const [space, trailer] = [pick(['', ' ']), pick(['', delimiter])];
+      const [quotesAll, hasIndex, omitsEmpty] = [below(3) === 0, below(3) === 0, below(3) === 0];
+      const write = (value: string): string =>
+        quotesAll || value.includes(delimiter) || /^["\s]|[\r\n]|\s$/.test(value) ? `"${value.replaceAll('"', '""')}"` : value;
+      const record = (index: string, values: string[]): string =>
+        [...(hasIndex ? [index] : []), ...values].map(write).join(delimiter + space) + trailer;
+      const names = ['a', 'b', 'c', 'd'].slice(0, 2 + below(3));
+      let text = pick(['', lineBreak, `sep=${delimiter}${lineBreak}`]) + record('', names);
+      const rows = Array.from({ length: 1 + below(4) }, (_, index) => {
+        const values = names.map((_, column) => (column === 0 ? `x${noise(5)}` : noise(5)));
+        text += lineBreak.repeat(1 + below(2));
+        const line = text.split(/\r\n?|\n/).length;
+        text += record(String(index), omitsEmpty && values.length > 2 && values.at(-1) === '' ? values.slice(0, -1) : values);
+        return { line, value: Object.fromEntries(names.map((name, i) => [name, values[i]])) };
+      });
+      text += pick(['', lineBreak]);
+      const bytes = pick([text, `\ufeff${text}`, utf16(`\ufeff${text}`), utf16(`\ufeff${text}`).swap16()]);
+      expect({ text, ...(await read(bytes, {}, 1 + below(30))) }).toEqual({ text, rows });
+    }
+  });
+
+  it('reads random text alike however it is split, and fails only with the number of a line', async () => {
+    for (let round = 0; round < 100; round++) {
+      const text = pick(['', 'a,b\n']) + noise(30);
+      const whole = await read(text, {}, 1000);
+      expect({ text, ...(await read(text, {}, 1 + below(5))) }).toEqual({ text, ...whole });
+      if (whole.error !== undefined) expect(whole.error).toMatch(/^line \d+: /);
+    }
+  });
 });

@@ -5,6 +5,7 @@ import { EXIT } from '../../life-cycle/exit-codes.js';
 
 /** A payload has at most 1 MiB. This limit leaves room for escapes, and keeps a file without line breaks from filling the memory. */
 export const MAX_ROW_LENGTH = 8 * 2 ** 20;
+const QUOTED_LENGTH = 60;
 const BYTE_ORDER_MARK = /^\ufeff/;
 
 /** A line of the input cannot be read or enqueued. */
@@ -12,6 +13,42 @@ export class LineError extends CommandError {
   constructor(line: number, problem: string) {
     super(EXIT.badSetting, `line ${line}: ${problem}`);
   }
+}
+
+export function warnAbout(line: number, problem: string): void {
+  warn(`line ${line}: ${problem}`);
+}
+
+/** Quotes the start of a value for a message. */
+export function quote(value: string): string {
+  return JSON.stringify(value.length > QUOTED_LENGTH ? `${value.slice(0, QUOTED_LENGTH)}...` : value);
+}
+
+/**
+ * Adds lines to `start` until there are enough, and returns them together with a stream of those lines and all later ones. A read error is
+ * thrown by that stream, so that the lines before the error are still processed.
+ */
+export async function lookAhead(
+  source: AsyncIterableIterator<string>,
+  start: string[],
+  isEnough: (start: readonly string[]) => boolean,
+): Promise<{ start: readonly string[]; lines: AsyncGenerator<string> }> {
+  let failure: Error | undefined;
+  try {
+    while (!isEnough(start)) {
+      const next = await source.next();
+      if (next.done) break;
+      start.push(next.value);
+    }
+  } catch (error) {
+    failure = error as Error;
+  }
+  async function* lines(): AsyncGenerator<string> {
+    yield* start;
+    if (failure) throw failure;
+    yield* source;
+  }
+  return { start, lines: lines() };
 }
 
 /**
@@ -22,6 +59,7 @@ export async function* textLines(chunks: AsyncIterable<Buffer>, encoding?: strin
   const declared = encoding === undefined ? undefined : knownEncoding(encoding);
   let decoding: Decoding | undefined;
   let rest = '';
+  let heldBack = '';
   let lineNumber = 0;
   const decodeLine = (raw: string): string => {
     const line = decoding!.line(raw, ++lineNumber);
@@ -30,13 +68,20 @@ export async function* textLines(chunks: AsyncIterable<Buffer>, encoding?: strin
   };
   for await (const chunk of withFullStart(chunks)) {
     decoding ??= decodingOf(chunk, declared);
-    // A final CR stays in the rest, because an LF may follow in the next chunk.
-    const lines = (rest + decoding.chunk(chunk, lineNumber + 1)).split(/(?<=\n|\r(?=[^\n]))/);
-    rest = lines.at(-1)!.endsWith('\n') ? '' : lines.pop()!;
-    for (const line of lines) yield decodeLine(line);
+    const text: string = heldBack + decoding.chunk(chunk, lineNumber + 1);
+    // A final CR is held back, because an LF may follow in the next chunk.
+    heldBack = text.endsWith('\r') ? '\r' : '';
+    let start = 0;
+    for (const { 0: lineBreak, index } of text.matchAll(/\r?\n|\r(?!$)/g)) {
+      const end = index + lineBreak.length;
+      yield decodeLine(rest + text.slice(start, end));
+      rest = '';
+      start = end;
+    }
+    rest += text.slice(start, text.length - heldBack.length);
     if (rest.length > MAX_ROW_LENGTH) throw new LineError(lineNumber + 1, 'is longer than 8 MiB');
   }
-  rest += decoding?.chunk(undefined, lineNumber + 1) ?? '';
+  rest += heldBack + (decoding?.chunk(undefined, lineNumber + 1) ?? '');
   // Some Windows programs finish a file with Ctrl-Z.
   if (rest !== '' && rest !== '\x1a') yield decodeLine(rest);
 }
