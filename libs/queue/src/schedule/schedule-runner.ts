@@ -1,6 +1,6 @@
-import { setImmediate } from 'node:timers/promises';
 import type { ScheduleRecord, StorageAdapter } from '@orchd/storage';
 import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';
+import { nextTurn } from '../real-timers.js';
 import { findAmbiguities } from './ambiguity.js';
 import { runSchedule, type RunnerHost } from './run-schedule.js';
 import { SCHEDULE_CHANNEL, schedulePages } from './schedule-store.js';
@@ -66,7 +66,7 @@ export class ScheduleRunner extends PeriodicService {
     const run = (record: ScheduleRecord) => this.#runIfDue(record, watchedSince).catch((error: unknown) => failures.push(error));
     for await (const page of schedulePages(this.#host.storage, { dueBy })) {
       for (let i = 0; i < page.length && !signal.aborted; i += BATCH_SIZE) {
-        if (i > 0) await setImmediate();
+        if (i > 0) await nextTurn();
         await Promise.all(page.slice(i, i + BATCH_SIZE).map(run));
       }
       if (signal.aborted) return;

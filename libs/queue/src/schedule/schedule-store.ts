@@ -1,5 +1,5 @@
-import { setImmediate } from 'node:timers/promises';
 import { LIMITS, type ScheduleQuery, type ScheduleRecord, type StorageAdapter } from '@orchd/storage';
+import { nextTurn } from '../real-timers.js';
 import { jobOptionsOf } from './job-schedule.js';
 import type { StoredSchedule } from './stored-schedule.js';
 
@@ -13,7 +13,7 @@ export async function* schedulePages(storage: StorageAdapter, query: ScheduleQue
     yield page;
     if (page.length < LIMITS.list) return;
     after = page.at(-1)!.name;
-    await setImmediate();
+    await nextTurn();
   }
 }
 
