@@ -55,10 +55,21 @@ describe('a job of type http', () => {
     expect(await run(service, { url: server.url })).toMatchObject({ attempts: 0, releases: 1, starts: 2 });
   });
 
+  it('waits for the reset of an exhausted quota, by the clock of the server', async () => {
+    const quota = { date: 'Sun, 06 Nov 1994 08:49:37 GMT', 'x-ratelimit-reset': '784111778' };
+    const limited = await target((n, response) =>
+      response.writeHead(n === 1 ? 403 : 200, { ...quota, 'x-ratelimit-remaining': '0' }).end(),
+    );
+    const forbidden = await target((_, response) => response.writeHead(403, quota).end());
+    const service = await orchd.start({ flags: ['--http-allow', `${limited.host},${forbidden.host}`] });
+    expect(await run(service, { url: limited.url })).toMatchObject({ attempts: 0, releases: 1 });
+    expect(await run(service, { url: forbidden.url }, 'dead')).toMatchObject({ releases: 0 });
+  });
+
   it('counts an unreadable Retry-After as a failed attempt, and waits one second if it asks for no wait', async () => {
     const said = (retryAfter: string, status: (n: number) => number) =>
       target((n, response) => response.writeHead(status(n), { 'retry-after': retryAfter }).end());
-    const unreadable = await Promise.all(['1.5', '-5', 'soon', 'Sun Nov 6'].map((text) => said(text, () => 503)));
+    const unreadable = await Promise.all(['1e3', '-5', 'soon', 'Sun Nov 6'].map((text) => said(text, () => 503)));
     const now = await Promise.all(['0', 'Thu, 01 Jan 1970 00:00:00 GMT'].map((text) => said(text, (n) => (n === 1 ? 503 : 200))));
     const service = await orchd.start({ flags: ['--http-allow', [...unreadable, ...now].map(({ host }) => host).join()] });
     for (const job of await Promise.all(unreadable.map(({ url }) => run(service, { url }, 'dead')))) {

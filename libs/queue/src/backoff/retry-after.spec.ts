@@ -16,11 +16,29 @@ describe('Retry-After', () => {
     ['', null],
     ['-1', null],
     ['1e3', null],
-    ['1.5', null],
+    ['1.5', 1500],
+    ['30, 60', 60_000],
+    ['Sun Nov  6 08:50:37 1994', 60_000],
+    ['1994-11-06T09:50:37+01:00', 60_000],
+    ['Sun, 06 Nov 1994 08:50:07 GMT, Sunday, 06-Nov-94 08:50:37 GMT', 60_000],
     ['Sun, 99 Nov 1994 08:49:37 GMT', null],
   ])('reads %j as %p', (value, ms) => {
     expect(retryAfterMs(new Response(null, { headers: { 'Retry-After': value, date: DATE } }))).toBe(ms);
     expect(retryAfterMs({ headers: { 'Retry-After': [value], date: DATE } })).toBe(ms);
+  });
+
+  const NOW = Date.parse(DATE);
+
+  it.each<[object, number | null]>([
+    [{ 'X-RateLimit-Reset': NOW / 1000 + 1800, 'X-RateLimit-Remaining': 0 }, 1_800_000],
+    [{ 'x-rate-limit-reset': NOW + 5000 }, 5000],
+    [{ 'ratelimit-reset': '30' }, 30_000],
+    [{ 'x-ratelimit-reset': NOW / 1000 - 1_000_000 }, 1000],
+    [{ 'x-ratelimit-reset': '30', 'x-ratelimit-remaining': '4999' }, null],
+    [{ 'x-ratelimit-reset': '30', 'retry-after': '2' }, 2000],
+    [{ 'x-ratelimit-reset': '30', 'retry-after': 'soon' }, 30_000],
+  ])('falls back to the reset of an exhausted quota: %j is %p', (headers, ms) => {
+    expect(retryAfterMs({ headers: { ...headers, date: `${DATE}, ${DATE}` } })).toBe(ms);
   });
 
   it('returns null or a bounded delay for any mutation of a valid value', () => {

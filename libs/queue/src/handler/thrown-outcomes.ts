@@ -44,9 +44,9 @@ export class RateLimited extends Error {
   readonly [HANDLER_OUTCOME]: HandlerOutcome;
 
   /**
-   * @param msOrResponse the delay in milliseconds, or an HTTP response with a `Retry-After` header. Throws `invalid_argument` for any other
-   * value.
-   * @param options.defaultMs the delay if the response has no valid `Retry-After` header. Defaults to 10,000.
+   * @param msOrResponse the delay in milliseconds, or an HTTP response with a `Retry-After` or `X-RateLimit-Reset` header. Throws
+   * `invalid_argument` for any other value.
+   * @param options.defaultMs the delay if the response specifies none. Defaults to 10,000.
    */
   constructor(msOrResponse: number | ResponseWithHeaders, { defaultMs = 10_000 }: { readonly defaultMs?: number } = {}) {
     const fallbackMs = delayOf('RateLimited', 'defaultMs', defaultMs);

@@ -14,7 +14,7 @@ const BEAT_MS = 10;
 const BUSY = new Set([429, 503]);
 /** These client errors are transient: the same request may succeed later. */
 const TRANSIENT = new Set([408, 425, 429]);
-/** `Retry-After` is honored without charging an attempt, but only this many times. */
+/** A requested delay is honored without charging an attempt, but only this many times. */
 const MAX_SNOOZES = 20;
 
 /**
@@ -30,9 +30,10 @@ export class HttpHandler implements Handler<unknown> {
   async handle(job: Job, ctx: JobContext): Promise<{ status: number; body: string }> {
     const payload = readHttpPayload(job.payload);
     if ('problem' in payload) throw new DiscardJob(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
-    const { status, body, retryAfter } = await this.#send(payload, ctx);
+    const response = await this.#send(payload, ctx);
+    const { status, body } = response;
     if (status >= 200 && status < 300) return { status, body };
-    const delayMs = BUSY.has(status) && job.releases < MAX_SNOOZES ? retryAfterMs({ headers: { 'retry-after': retryAfter } }) : null;
+    const delayMs = isBusy(response) && job.releases < MAX_SNOOZES ? retryAfterMs(response) : null;
     if (delayMs !== null) throw new SnoozeJob(delayMs);
     const refusal = refusalText(status, body, payload);
     throw status >= 400 && status < 500 && !TRANSIENT.has(status) ? new DiscardJob(refusal) : new Error(refusal);
@@ -53,6 +54,12 @@ export class HttpHandler implements Handler<unknown> {
       stopBeating();
     }
   }
+}
+
+/** Some APIs, such as GitHub's, report a rate limit as 403. Only the headers distinguish that from a missing permission. */
+function isBusy({ status, headers }: OutboundResponse): boolean {
+  if (status !== 403) return BUSY.has(status);
+  return headers['retry-after'] !== undefined || headers['x-ratelimit-remaining']?.includes('0') === true;
 }
 
 function timeoutError({ timeoutMs }: HttpPayload): Error {

@@ -12,7 +12,8 @@ export interface OutboundRequest {
 
 export interface OutboundResponse {
   readonly status: number;
-  readonly retryAfter: string | undefined;
+  /** Each header has all of its values, because it may be repeated. */
+  readonly headers: IncomingMessage['headersDistinct'];
   /** The start of the body, decoded as UTF-8. */
   readonly body: string;
 }
@@ -32,7 +33,7 @@ export async function sendRequest(first: OutboundRequest, allowed: readonly Http
     const message = await exchange(request, signal);
     const { statusCode: status = 0, headers } = message;
     if (!REDIRECTS.has(status) || headers.location === undefined) {
-      return { status, retryAfter: headers['retry-after'], body: await readBodyStart(message) };
+      return { status, headers: message.headersDistinct, body: await readBodyStart(message) };
     }
     message.destroy();
     request = redirected(request, status, headers.location);
