@@ -39,7 +39,7 @@ describe('the traceparent header', () => {
     };
     const metaOf = async (id: string) => (await service.call<{ meta: object }>('GET', `/jobs/${id}`)).body.meta;
 
-    const context = { traceparent: traceparent('a'), tracestate: 'vendor=1' };
+    const context = { traceparent: traceparent('a'), tracestate: 'vendor=1,\tother=2' };
     const tree = { id: 'parent', type: 'any', children: [{ id: 'child', type: 'any', meta: { tenant: 'acme' } }] };
     const statuses = [
       await post('/jobs', tree, context),

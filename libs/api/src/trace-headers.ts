@@ -4,7 +4,7 @@ import type { HttpRequest } from './http-message.js';
 
 /** W3C Trace Context, section 3.2: a version, a trace id, a parent id and flags. Later versions may append fields. */
 const TRACEPARENT = /^(?!ff)(?!00.{53}-)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-[\x21-\x7e]{0,200})?$/;
-const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
+const PRINTABLE_ASCII = /^[\t\x20-\x7e]+$/;
 
 /**
  * Returns a function that copies the request's trace context into the `meta` of a job and its children, unless a job has its own. As the
