@@ -1,6 +1,6 @@
 import { HttpCode, Logger, Post, Req, Res, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { RemoteWorkers, type Job } from '@orchd/queue';
-import { LIMITS, StorageAdapter, type Lease } from '@orchd/storage';
+import { StorageAdapter, type Lease } from '@orchd/storage';
 import { setMaxListeners } from 'node:events';
 import { ApiController } from './api-controller.js';
 import { callerOf } from './caller.js';
@@ -11,8 +11,8 @@ import { errorAnswer } from './error-answer.js';
 import { whenGone, type HttpReply, type HttpRequest } from './http-message.js';
 import { invalidField } from './http-problem.js';
 import { Operation } from './operation.js';
-import { assertValid } from './validation/check.js';
-import { dtoCheck, type DtoClass } from './validation/dto-check.js';
+import { assertValid, isJsonObject } from './validation/check.js';
+import { dtoCheck, dtoFields, type DtoClass } from './validation/dto-check.js';
 
 const DEFAULT_LEASE_MS = 30_000;
 const MAX_BATCH = 1000;
@@ -23,6 +23,7 @@ const OK: SettledDto = { status: 'ok' };
 const SETTLED = { 200: 'The outcome is durable.', 409: '`lease_lost`: the worker no longer holds the job.' };
 
 type OneOrMany<T> = T | (T | ErrorDto)[];
+type WithoutNulls<T> = { [Field in keyof T]: Exclude<T[Field], null> };
 
 /** The protocol for workers in any language. The body of each call is one request or an array of them. */
 @ApiController('work', { tag: 'Work' })
@@ -77,9 +78,8 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
   extend(@Req() http: HttpRequest): Promise<OneOrMany<ExtendedDto>> {
     return this.#each(ExtendRequestDto, http, MAX_BATCH, async (request) => {
       const { lease_ms: leaseMs = DEFAULT_LEASE_MS, progress: percent, note } = request;
-      if (note !== undefined && percent === undefined) throw invalidField('note', 'requires progress');
-      const progress = percent === undefined ? undefined : { percent, note: note === undefined ? null : lineOf(note) };
-      const log = request.log?.slice(-LIMITS.logLines).map(lineOf);
+      const progress = percent === undefined && note === undefined ? undefined : { percent, note };
+      const log = [request.log ?? []].flat();
       return { status: await this.workers.deliveries.extend({ lease: leaseOf(request), progress, log }, leaseMs) };
     });
   }
@@ -103,7 +103,8 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
     return this.#each(NackRequestDto, http, MAX_BATCH, async (request) => {
       const { message = 'the worker reported a failure', retry_in_ms: retryInMs, dead } = request;
       if (dead && retryInMs !== undefined) throw invalidField('retry_in_ms', 'cannot be combined with dead');
-      await this.workers.deliveries.nack(leaseOf(request), { message, retryInMs, dead });
+      const text = typeof message === 'string' ? message : JSON.stringify(message);
+      await this.workers.deliveries.nack(leaseOf(request), { message: text, retryInMs, dead });
       return OK;
     });
   }
@@ -124,12 +125,13 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
     dto: DtoClass<T>,
     { body }: HttpRequest,
     max: number,
-    run: (request: T) => Promise<R>,
+    run: (request: WithoutNulls<T>) => Promise<R>,
   ): Promise<OneOrMany<R>> {
     const check = dtoCheck(dto);
-    const one = async (request: unknown): Promise<R> => {
+    const one = async (sent: unknown): Promise<R> => {
+      const request = withoutNulls(dto, sent);
       assertValid(check, request);
-      return run(request as T);
+      return run(request as WithoutNulls<T>);
     };
     if (!Array.isArray(body)) return one(body);
     if (body.length > max) throw invalidField('body', `must not have more than ${max} items`);
@@ -153,6 +155,8 @@ function leaseOf({ id, epoch }: Lease): Lease {
   return { id, epoch };
 }
 
-function lineOf(text: string): string {
-  return text.slice(0, LIMITS.logLine).toWellFormed();
+/** Many languages serialize a field that is not set as null, so null means the same as an absent field. */
+function withoutNulls(dto: DtoClass, request: unknown): unknown {
+  if (!isJsonObject(request) || !Object.values(request).includes(null)) return request;
+  return Object.fromEntries(Object.entries(request).filter(([name, value]) => value !== null || !dtoFields(dto).has(name)));
 }

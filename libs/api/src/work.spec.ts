@@ -136,6 +136,36 @@ it.each([
   expect((await work('ack', lease)).status).toBe(409);
 });
 
+it.each<[object, object]>([
+  [{ progress: 40, note: 'n'.repeat(600) }, { progress: { percent: 40, note: 'n'.repeat(500) } }],
+  [{ progress: 100.01 }, { progress: { percent: 100, note: null } }],
+  [{ note: { page: 2 } }, { progress: { percent: 10, note: '{ page: 2 }' } }],
+  [{ log: 'one line' }, { log: ['one line'] }],
+  [{ log: [...Array<string>(2000).fill('x'), 1, null] }, { log: [...Array<string>(18).fill('x'), '1', 'null'] }],
+  [
+    { lease_ms: null, progress: null, note: null, log: null },
+    { progress: { percent: 10 }, log: [] },
+  ],
+])('an odd report does not fail a heartbeat (%#)', async (report, expected) => {
+  await start();
+  const lease = await claimed();
+  await work('extend', { ...lease, progress: 10 });
+  expect((await work('extend', { ...lease, ...report })).body).toEqual({ status: 'held' });
+  expect(await queue.get('a')).toMatchObject(expected);
+});
+
+it.each([
+  [null, /^the worker reported a failure$/],
+  [{ code: 7 }, /^{"code":7}$/],
+  [`Traceback\n${'  File "a.py"\n'.repeat(500)}KeyError`, /^Traceback\n.*\nKeyError$/s],
+])('a nack with null options stores its message (%#)', async (message, expected) => {
+  await start();
+  await add('a');
+  const [job] = await claim({ queue: null, types: null, limit: null, key: null, worker: null });
+  await work('nack', { ...leaseOf(job!), message, dead: true, retry_in_ms: null });
+  expect((await queue.get('a'))!.error!.message).toMatch(expected);
+});
+
 it('a heartbeat succeeds while the storage is too slow to read the job', async () => {
   await start();
   const lease = await claimed();
@@ -232,7 +262,8 @@ it.each([
   ['claim', { types: ['not a type'] }, 'types'],
   ['claim', { lease: 5 }, 'lease'],
   ['claim', Array(33).fill({}), 'body'],
-  ['extend', { id: 'a', epoch: 1, note: 'n' }, 'note'],
+  ['extend', { id: 'a', epoch: null }, 'epoch'],
+  ['extend', { id: 'a', epoch: 1, nope: null }, 'nope'],
   ['ack', { id: 'a', epoch: '1' }, 'epoch'],
   ['nack', { id: 'a', epoch: 1, dead: true, retry_in_ms: 1 }, 'retry_in_ms'],
 ])('%s rejects invalid input (%#)', async (verb, body, field) => {

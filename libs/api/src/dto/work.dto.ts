@@ -1,5 +1,5 @@
 import { ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN, type ExtendOutcome } from '@orchd/storage';
-import { IsBoolean, IsDefined, IsInt, IsNumber, IsString, Length, Matches, Max, Min, Allow } from 'class-validator';
+import { IsBoolean, IsDefined, IsInt, Length, Matches, Max, Min, Allow } from 'class-validator';
 import { Satisfies } from '../validation/decorators.js';
 import type { Float } from './float.js';
 
@@ -7,15 +7,14 @@ const MAX_WAIT_MS = 30_000;
 const MAX_CLAIMED = 1000;
 const MIN_LEASE_MS = 100;
 const MAX_LEASE_MS = 86_400_000;
-const MAX_LOG_LINES = 1000;
 
-function Strings(minItems: number, maxItems: number, pattern?: RegExp): PropertyDecorator {
-  const isItem = (item: unknown): boolean => typeof item === 'string' && (pattern?.test(item) ?? true);
+function Strings(minItems: number, maxItems: number, pattern: RegExp): PropertyDecorator {
+  const isItem = (item: unknown): boolean => typeof item === 'string' && pattern.test(item);
   return Satisfies((value) => Array.isArray(value) && value.length >= minItems && value.length <= maxItems && value.every(isItem), {
     type: 'array',
     minItems,
     maxItems,
-    items: { type: 'string', pattern: pattern?.source },
+    items: { type: 'string', pattern: pattern.source },
   });
 }
 
@@ -23,37 +22,37 @@ function Strings(minItems: number, maxItems: number, pattern?: RegExp): Property
 export class ClaimRequestDto {
   /** Default: `default`. */
   @Matches(QUEUE_PATTERN)
-  readonly queue?: string;
+  readonly queue?: string | null;
 
   /** The job types that the worker can run. Default: all types. */
   @Strings(1, LIMITS.claimTypes, TYPE_PATTERN)
-  readonly types?: readonly string[];
+  readonly types?: readonly string[] | null;
 
   /** The largest number of jobs to return. Default: 1. */
   @IsInt()
   @Min(1)
   @Max(MAX_CLAIMED)
-  readonly limit?: number;
+  readonly limit?: number | null;
 
   /** How long to wait if no job is ready. Default: 0. */
   @IsInt()
   @Min(0)
   @Max(MAX_WAIT_MS)
-  readonly wait_ms?: number;
+  readonly wait_ms?: number | null;
 
   /** How long the worker keeps the jobs without extending their leases. Default: 30,000. */
   @IsInt()
   @Min(MIN_LEASE_MS)
   @Max(MAX_LEASE_MS)
-  readonly lease_ms?: number;
+  readonly lease_ms?: number | null;
 
   /** Makes the claim safe to repeat. Use a new random key for each claim. */
   @Length(1, 255)
-  readonly key?: string;
+  readonly key?: string | null;
 
   /** A name that is unique to the worker's process, such as its host and process id. */
   @Matches(/^[!-~]{1,128}$/)
-  readonly worker?: string;
+  readonly worker?: string | null;
 }
 
 /** Identifies one delivery of a job. */
@@ -76,21 +75,21 @@ export class ExtendRequestDto extends LeaseDto {
   @IsInt()
   @Min(MIN_LEASE_MS)
   @Max(MAX_LEASE_MS)
-  readonly lease_ms?: number;
+  readonly lease_ms?: number | null;
 
-  /** The percentage of the work that is done. */
-  @IsNumber()
-  @Min(0)
-  @Max(100)
-  readonly progress?: Float;
+  // The reports have no rules, because an odd value must not cost a worker its lease.
 
-  /** Describes the progress. It requires `progress`. */
-  @Length(0, LIMITS.logLine)
-  readonly note?: string;
+  /** The percentage of the work that is done. It is clamped to 0-100. */
+  @Allow()
+  readonly progress?: Float | null;
+
+  /** Describes the progress, and is truncated to 500 characters. Without `progress`, the job keeps its last percentage. */
+  @Allow()
+  readonly note?: string | null;
 
   /** Lines to append to the job's log, which keeps the last 20 lines of up to 500 characters. */
-  @Strings(0, MAX_LOG_LINES)
-  readonly log?: readonly string[];
+  @Allow()
+  readonly log?: readonly string[] | null;
 }
 
 /** Reports that a job is done. */
@@ -102,19 +101,19 @@ export class AckRequestDto extends LeaseDto {
 
 /** Reports a failed attempt. */
 export class NackRequestDto extends LeaseDto {
-  /** The error message. Its first 2,000 characters are stored. */
-  @IsString()
-  readonly message?: string;
+  /** The error message. If it has more than 2,000 characters, its start and its end are stored. */
+  @Allow()
+  readonly message?: string | null;
 
   /** The delay before the next attempt. Default: the job's backoff. */
   @IsInt()
   @Min(0)
   @Max(LIMITS.durationMs)
-  readonly retry_in_ms?: number;
+  readonly retry_in_ms?: number | null;
 
   /** Makes the job dead, even if it has attempts left. */
   @IsBoolean()
-  readonly dead?: boolean;
+  readonly dead?: boolean | null;
 }
 
 /** Returns a job to its queue without using an attempt. */
@@ -123,7 +122,7 @@ export class ReleaseRequestDto extends LeaseDto {
   @IsInt()
   @Min(0)
   @Max(LIMITS.durationMs)
-  readonly in_ms?: number;
+  readonly in_ms?: number | null;
 }
 
 /** A job that a worker has claimed. */

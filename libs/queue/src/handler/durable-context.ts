@@ -46,7 +46,7 @@ export interface DurableContext extends JobContext {
   outcomes<R = unknown>(this: void): ChildOutcomes<R>;
   /**
    * Sends a JSON value of up to 4 KiB to the watchers of this job or its queue, in any process. The message is not stored and can be
-   * lost. Throws `invalid_argument` for any other value.
+   * lost. Any other value is dropped with a warning, and never fails the job.
    */
   send(this: void, message: unknown): void;
 }

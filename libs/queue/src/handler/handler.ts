@@ -104,7 +104,7 @@ export interface JobContext {
    * `shutdown`, which a loop that never awaits would otherwise not see.
    */
   heartbeat(this: void): void;
-  /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second. */
+  /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second, with up to 500 characters of the note. */
   progress(this: void, percent: number, note?: string): void;
   /** Appends a line to the job's log and counts as a heartbeat. The last 20 lines are kept, each up to 500 characters. */
   log(this: void, line: string): void;

@@ -8,11 +8,12 @@ export function percentOf(reported: unknown, last: number): number {
 
 /** Converts any value to a line for the job's log. Never throws. */
 export function lineOf(value: unknown, maxLength: number): string {
-  const line = typeof value === 'string' ? value : describe(value);
-  return line.slice(0, maxLength).toWellFormed();
+  return textOf(value).slice(0, maxLength).toWellFormed();
 }
 
-function describe(value: unknown): string {
+/** Returns a string unchanged, and describes any other value. Never throws. */
+export function textOf(value: unknown): string {
+  if (typeof value === 'string') return value;
   try {
     return value instanceof Error ? String(value) : inspect(value, { breakLength: Infinity, compact: true });
   } catch {

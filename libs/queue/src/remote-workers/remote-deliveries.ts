@@ -1,13 +1,24 @@
 import { createHash } from 'node:crypto';
 import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage';
-import type { ExtendOutcome, ExtendRequest, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage';
+import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage';
+import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';
 import { ackJob, nackJob } from '../job/settle-job.js';
+import { shorten } from '../worker-pool/failure-text.js';
 import type { DeliveryOutcome, PoolSettings } from '../worker-pool/pool-options.js';
 import type { PoolCounters } from '../worker-pool/pool-snapshot.js';
+import { ProgressBuffer } from '../worker-pool/progress-buffer.js';
 import { LivePublisher } from '../live/live-publisher.js';
 import { isLastAttempt, Reporter } from '../worker-pool/reporter.js';
 import type { RemoteRoster } from './remote-roster.js';
+
+/** A remote worker's heartbeat. Its reports are converted like those of `ctx.progress` and `ctx.log`, so they cannot make it fail. */
+export interface RemoteHeartbeat {
+  readonly lease: Lease;
+  /** Without a numeric `percent`, the job keeps its last percentage. */
+  readonly progress?: { readonly percent?: unknown; readonly note?: unknown } | undefined;
+  readonly log?: readonly unknown[] | undefined;
+}
 
 /** A failure that a remote worker reports. */
 export interface RemoteFailure {
@@ -41,13 +52,19 @@ export class RemoteDeliveries {
   }
 
   /** Restarts a lease. If the job has exceeded its time limit, the attempt fails and the outcome is `lost`. */
-  async extend(request: ExtendRequest, leaseMs: number): Promise<ExtendOutcome> {
+  async extend({ lease, progress, log = [] }: RemoteHeartbeat, leaseMs: number): Promise<ExtendOutcome> {
+    const losses: string[] = [];
+    const reports = new ProgressBuffer(LIMITS, (loss) => losses.push(loss));
+    if (progress) reports.progress(await this.#percentOf(lease, progress.percent), progress.note);
+    for (const line of log.slice(-LIMITS.logLines)) reports.log(line);
+    const request = { lease, ...reports.take() };
     const [outcome] = await this.storage.extend([request], leaseMs);
     if (outcome === 'lost') return outcome;
     // A slow read must not cost the worker its job, and the next heartbeat checks the time limit again.
     const job = await this.storage.get(request.lease.id).catch(() => null);
     if (job === null || !isHeld(job, request.lease)) return outcome!;
     this.roster.holds(job.owner, job, leaseMs);
+    for (const loss of losses) this.#reporter.reportLoss(job, loss);
     if (request.progress) LivePublisher.of(this.storage).progress(job, request.progress);
     const timeoutMs = this.timeoutOf(job);
     if (timeoutMs === 0 || this.#ranMs(job) <= timeoutMs) return outcome!;
@@ -74,7 +91,7 @@ export class RemoteDeliveries {
 
   /** Records a failed attempt. Like `ack`, it also succeeds if the job no longer exists. */
   async nack(lease: Lease, failure: RemoteFailure): Promise<void> {
-    const error: JobError = { code: failure.dead ? 'discarded' : 'failed', message: failure.message.slice(0, LIMITS.errorMessage) };
+    const error: JobError = { code: failure.dead ? 'discarded' : 'failed', message: shorten(failure.message, LIMITS.errorMessage) };
     await this.#fenced(this.#fail(await this.storage.get(lease.id), lease, error, failure));
   }
 
@@ -83,6 +100,11 @@ export class RemoteDeliveries {
     const job = await this.storage.get(lease.id);
     await this.#fenced(this.storage.release(lease, { inMs }));
     if (job && isHeld(job, lease)) this.#delivered(job, 'snoozed');
+  }
+
+  async #percentOf({ id }: Lease, reported: unknown): Promise<number> {
+    const job = typeof reported === 'number' ? null : await this.storage.get(id).catch(() => null);
+    return percentOf(reported, job?.progress?.percent ?? 0);
   }
 
   async #fail(job: JobRecord | null, lease: Lease, error: JobError, { dead, retryInMs }: Partial<RemoteFailure>): Promise<void> {

@@ -12,6 +12,7 @@ export function contextCalls(settler: Settler, live: LivePublisher, log: Log, du
       if (isActive) live.message(job, json);
     },
     warn: async ({ job }, { message }) => jobLog(log, job).warn(`job ${job.id} (${job.type}): ${message}`),
+    reportLoss: async ({ job }, { loss }) => settler.reportLoss(job, loss),
     complete: async (delivery, completion) => {
       // The release of a waiting job may still be on its way, so the storage could accept this call.
       if (delivery.state === 'suspended') assertActive(delivery);

@@ -11,6 +11,8 @@ export interface ContextCalls extends DurableCalls {
   send: { argument: { json: string }; result: void };
   /** Logs a warning about the job. */
   warn: { argument: { message: string }; result: void };
+  /** Logs that a report was truncated or dropped. Every job of a type may do that, so these warnings are rate limited. */
+  reportLoss: { argument: { loss: string }; result: void };
 }
 
 export type ContextCall = <Name extends keyof ContextCalls>(
@@ -27,4 +29,9 @@ export interface ContextPort {
   reportProgress(percent: number, note?: string): void;
   log(line: string): void;
   readonly call: ContextCall;
+}
+
+/** Never throws, because reporting must not fail a job. */
+export function reportLoss(port: ContextPort, loss: string): void {
+  port.call('reportLoss', { loss }).catch(() => undefined);
 }

@@ -2,7 +2,7 @@ import { inCleanContext, LIMITS, type Clock, type JobProgress, type JobRecord } 
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import { DeliverySignals, type DeliverySignal } from './delivery-signals.js';
-import type { ContextCalls, ContextPort } from './context-port.js';
+import { reportLoss, type ContextCalls, type ContextPort } from './context-port.js';
 import { ProgressBuffer } from './progress-buffer.js';
 
 /**
@@ -158,7 +158,11 @@ export class Delivery implements ContextPort {
 
   /** The progress and log lines that have not been sent to the storage yet. */
   get progress(): ProgressBuffer {
-    return (this.#progress ??= new ProgressBuffer(LIMITS, (progress) => this.host.progressed(this, progress)));
+    return (this.#progress ??= new ProgressBuffer(
+      LIMITS,
+      (loss) => reportLoss(this, loss),
+      (progress) => this.host.progressed(this, progress),
+    ));
   }
 
   get hasProgress(): boolean {

@@ -1,4 +1,4 @@
-import { stackFrames, shortLocation } from './failure-text.js';
+import { errorFields, failureText, stackFrames, shortLocation } from './failure-text.js';
 
 function thrownWith(stack: string, message = 'no'): Error {
   return Object.assign(new Error(message), { stack });
@@ -14,6 +14,12 @@ it('the locations of a failure are those in the handler, not in Node or in this 
     'at send (file:///app/dist/mail.js:3:9)',
     'at SendMail.handle (/app/dist/send-mail.handler.js:12:5)',
   ]);
+});
+
+it('a long message keeps its start and its cause', () => {
+  const error = new Error(`start ${'x'.repeat(5000)} end`, { cause: new Error('disk full') });
+  expect(failureText(error, 50)).toBe(`start ${'x'.repeat(19)} [...] xxx end: disk full`);
+  expect(errorFields(error).message).toMatch(/^start x+ \[\.{3}] x+ end$/);
 });
 
 it('a message that looks like a stack frame is not treated as one', () => {

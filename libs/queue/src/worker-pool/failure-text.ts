@@ -22,13 +22,20 @@ const stringify = JSON.stringify.bind(JSON);
  */
 export function failureText(thrown: unknown, maxLength: number): string {
   const text = attempt(() => describe(thrown)) ?? 'threw a value that cannot be read';
-  return text.slice(0, maxLength).toWellFormed();
+  return shorten(text, maxLength);
+}
+
+/** Removes the middle of a long message, as the storage does. A sandbox cannot import the storage's function. */
+export function shorten(message: string, maxLength: number): string {
+  if (message.length <= maxLength) return message.toWellFormed();
+  const start = `${message.slice(0, maxLength / 2)} [...] `;
+  return (start + message.slice(start.length - maxLength)).toWellFormed();
 }
 
 /** Returns the parts of a thrown value that are saved with a failed step. Never throws. */
 export function errorFields(thrown: unknown): SavedFailure['error'] {
   const [name, message, code] = ['name', 'message', 'code'].map((part) => (isObject(thrown) ? field(thrown, part) : undefined));
-  const cut = (value: unknown): string | undefined => (typeof value === 'string' ? value.slice(0, MAX_FIELD) : undefined);
+  const cut = (value: unknown): string | undefined => (typeof value === 'string' ? shorten(value, MAX_FIELD) : undefined);
   return {
     name: cut(name) ?? 'Error',
     message: cut(message) ?? failureText(thrown, MAX_FIELD),

@@ -1,4 +1,4 @@
-import { lineOf, percentOf } from '../job/progress.js';
+import { lineOf, percentOf, textOf } from '../job/progress.js';
 
 /** A handler's latest progress and its most recent log lines. */
 export interface ProgressUpdate {
@@ -18,26 +18,34 @@ export interface ProgressLimits {
  */
 export class ProgressBuffer {
   #progress: ProgressUpdate['progress'];
-  #percent = 0;
+  #latest: ProgressUpdate['progress'];
   #lines: string[] = [];
+  #hasCut = false;
 
   constructor(
     private readonly limits: ProgressLimits,
+    /** Called for the first note or line that is too long. */
+    private readonly onLoss: (loss: string) => void,
     private readonly onProgress?: (progress: NonNullable<ProgressUpdate['progress']>) => void,
   ) {}
+
+  /** The last progress that was reported, even if it has been sent. */
+  get latest(): ProgressUpdate['progress'] {
+    return this.#latest;
+  }
 
   get isEmpty(): boolean {
     return this.#progress === undefined && this.#lines.length === 0;
   }
 
-  progress(percent: number, note?: string | null): void {
-    this.#percent = percentOf(percent, this.#percent);
-    this.#progress = { percent: this.#percent, note: note == null ? null : lineOf(note, this.limits.logLine) };
+  progress(percent: unknown, note?: unknown): void {
+    this.#latest = { percent: percentOf(percent, this.#latest?.percent ?? 0), note: note == null ? null : this.#lineOf(note) };
+    this.#progress = this.#latest;
     this.onProgress?.(this.#progress);
   }
 
-  log(line: string): void {
-    this.#lines.push(lineOf(line, this.limits.logLine));
+  log(line: unknown): void {
+    this.#lines.push(this.#lineOf(line));
     if (this.#lines.length > this.limits.logLines) this.#lines.shift();
   }
 
@@ -59,5 +67,15 @@ export class ProgressBuffer {
   putBack({ progress, log = [] }: ProgressUpdate): void {
     this.#progress ??= progress;
     this.#lines = [...log, ...this.#lines].slice(-this.limits.logLines);
+  }
+
+  #lineOf(value: unknown): string {
+    const { logLine } = this.limits;
+    const text = textOf(value);
+    if (text.length > logLine && !this.#hasCut) {
+      this.#hasCut = true;
+      this.onLoss(`a progress note or log line was truncated to ${logLine} characters`);
+    }
+    return lineOf(text, logLine);
   }
 }

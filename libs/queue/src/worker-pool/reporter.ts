@@ -117,6 +117,11 @@ export class Reporter {
     }
   }
 
+  /** Logs that a message, note or log line was truncated or dropped. The text before a colon is the kind of loss. */
+  reportLoss(job: JobRecord, loss: string): void {
+    jobLog(this.settings.log, job)[this.#mayWarn(loss.split(':', 1)[0]!, job) ? 'warn' : 'debug'](`${label(job)}: ${loss}`);
+  }
+
   #mayWarn(topic: string, { type }: JobRecord): boolean {
     const key = `${topic} ${type}`;
     const nowMs = this.settings.clock.monoMs();

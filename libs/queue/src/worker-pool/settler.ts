@@ -59,6 +59,10 @@ export class Settler {
     this.#reporter.started(job);
   }
 
+  reportLoss(job: JobRecord, loss: string): void {
+    this.#reporter.reportLoss(job, loss);
+  }
+
   settle(delivery: Delivery, outcome: Outcome): void {
     switch (outcome.kind) {
       case 'returned':

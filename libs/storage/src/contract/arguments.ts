@@ -81,8 +81,15 @@ export function checkNack(disposition: NackDisposition): void {
 /** Rejects an unknown code. The message is only read by people, so it is truncated and made well-formed instead of being rejected. */
 export function checkError(error: JobError): JobError {
   checkChoice('error.code', error.code, JOB_ERROR_CODES);
-  const message = String(error.message).slice(0, LIMITS.errorMessage).toWellFormed();
+  const message = shortenMessage(String(error.message)).toWellFormed();
   return error.place ? { code: error.code, message, place: shortenLocation(String(error.place)) } : { code: error.code, message };
+}
+
+/** Removes the middle of a long message, because the cause is often in its last line, as in a Python traceback. */
+function shortenMessage(message: string): string {
+  if (message.length <= LIMITS.errorMessage) return message;
+  const start = `${message.slice(0, LIMITS.errorMessage / 2)} [...] `;
+  return start + message.slice(start.length - LIMITS.errorMessage);
 }
 
 /** Returns a single line that fits the limit without splitting a character. */

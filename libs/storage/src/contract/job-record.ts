@@ -10,7 +10,7 @@ export type JobErrorCode = (typeof JOB_ERROR_CODES)[number];
 /** Describes why a delivery failed. */
 export interface JobError {
   readonly code: JobErrorCode;
-  /** A human-readable description, truncated to 2,000 characters. */
+  /** A human-readable description of up to 2,000 characters. A longer one keeps its start and its end. */
   readonly message: string;
   /**
    * The location of the failure, such as `mail.js:12 on web-1.4711`, truncated to 64 bytes. Only adapters with the `earlierErrors`

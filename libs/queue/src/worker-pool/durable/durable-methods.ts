@@ -2,7 +2,8 @@ import type { TransactionOption } from '@orchd/storage';
 import type { ChildOutcomes, DurableContext, StepContext } from '../../handler/durable-context.js';
 import type { JobContext } from '../../handler/handler.js';
 import { parsePayload } from '../../job/job.js';
-import type { ContextPort } from '../context-port.js';
+import { reportLoss, type ContextPort } from '../context-port.js';
+import { failureText } from '../failure-text.js';
 import type { WaitState } from './call-types.js';
 import { batchesOf, childOutcomes, type ChildRequests } from './children.js';
 import { invalidArgument, strictJson } from './errors.js';
@@ -13,6 +14,7 @@ const MAX_WAIT_MS = 3_155_760_000_000;
 const CURSOR = 'cursor';
 /** A message and the names of its job must fit in one broadcast. */
 const MAX_MESSAGE_BYTES = 4096;
+const MAX_REASON_LENGTH = 500;
 
 /** The methods that `DurableContext` adds, for one delivery. They run where the handler runs, and use the storage through the port. */
 export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
@@ -20,6 +22,7 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
   #isCursorInDoubt = false;
+  #hasDroppedMessage = false;
 
   constructor(private readonly port: ContextPort) {
     this.#log = new StepLog(port);
@@ -54,10 +57,13 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null);
 
   readonly send = (message: unknown): void => {
-    const json = strictJson(message, 'message') || 'null';
-    if (Buffer.byteLength(json) > MAX_MESSAGE_BYTES) throw invalidArgument('message', `must not exceed ${MAX_MESSAGE_BYTES} bytes of JSON`);
-    // A message is only a hint, so it is dropped if the delivery has finished.
-    this.port.call('send', { json }).catch(() => undefined);
+    try {
+      // A message is only a hint, so it is dropped if the delivery has finished.
+      this.port.call('send', { json: messageJson(message) }).catch(() => undefined);
+    } catch (error) {
+      if (!this.#hasDroppedMessage) reportLoss(this.port, `ctx.send dropped a message: ${failureText(error, MAX_REASON_LENGTH)}`);
+      this.#hasDroppedMessage = true;
+    }
   };
 
   /** Resolves with the JSON of the saved value. */
@@ -112,6 +118,12 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
     }
     return { count };
   }
+}
+
+function messageJson(message: unknown): string {
+  const json = strictJson(message, 'message') || 'null';
+  if (Buffer.byteLength(json) > MAX_MESSAGE_BYTES) throw invalidArgument('message', `must not exceed ${MAX_MESSAGE_BYTES} bytes of JSON`);
+  return json;
 }
 
 function valueOf(json: string | undefined): unknown {

@@ -165,8 +165,11 @@ export const badArguments: KitChapter = {
       title: 'truncates and repairs an error message instead of rejecting it',
       async run(bench) {
         const id = await bench.add({ maxAttempts: 2 });
-        await bench.adapter.nack(await bench.take(), { code: 'failed', message: 'm'.repeat(LIMITS.errorMessage + 1) }, { retryInMs: 0 });
-        assert.equal((await bench.get(id)).error?.message, 'm'.repeat(LIMITS.errorMessage));
+        const long = `start ${'m'.repeat(LIMITS.errorMessage)} end`;
+        await bench.adapter.nack(await bench.take(), { code: 'failed', message: long }, { retryInMs: 0 });
+        const { message } = (await bench.get(id)).error!;
+        assert.match(message, /^start m+ \[\.{3}] m+ end$/);
+        assert.equal(message.length, LIMITS.errorMessage);
         await bench.adapter.nack(await bench.take(), { code: 'failed', message: LONE }, { dead: true });
         assert.equal((await bench.get(id)).error?.message, 'half a pair \ufffd');
       },

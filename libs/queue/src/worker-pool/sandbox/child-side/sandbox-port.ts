@@ -1,5 +1,5 @@
 import { DeliverySignals } from '../../delivery-signals.js';
-import type { ContextCalls, ContextPort } from '../../context-port.js';
+import { reportLoss, type ContextCalls, type ContextPort } from '../../context-port.js';
 import { ProgressBuffer } from '../../progress-buffer.js';
 import { clearTimeout, nowMs, setTimeout } from './primordials.js';
 import type { CallAnswer, ParentChannel, TextLimits } from './protocol.js';
@@ -27,7 +27,7 @@ export class SandboxPort implements ContextPort {
     private readonly parent: ParentChannel,
     limits: TextLimits,
   ) {
-    this.#reports = new ProgressBuffer(limits);
+    this.#reports = new ProgressBuffer(limits, (loss) => reportLoss(this, loss));
   }
 
   heartbeat(): void {
