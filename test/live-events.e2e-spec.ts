@@ -89,6 +89,14 @@ describe('an event stream', () => {
     await waiting.closed;
   });
 
+  it('responds to HEAD without waiting for the job', async () => {
+    const service = await orchd.start();
+    const id = await new JobClient(service).accepted({ work_ms: 1, delay_ms: 3_600_000 });
+    const head = (job: string) => fetch(`${service.url}/jobs/${job}/events`, { method: 'HEAD' });
+    expect((await head(id)).headers.get('content-type')).toMatch(/^text\/event-stream/);
+    expect((await head('missing')).status).toBe(404);
+  });
+
   it('is closed if its client stops reading', async () => {
     const service = await orchd.start({ flags: ['--handlers', handlers()] });
     const id = await new JobClient(service).accepted({ type: 'chatty', payload: { file: join(orchd.folder(), 'never'), size: 4000 } });

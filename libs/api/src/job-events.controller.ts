@@ -34,7 +34,8 @@ export class JobEventsController implements OnModuleDestroy {
     const stream = this.#streams.create(reply);
     const stop = await this.queue.watch({ id: http.params.id }, (event) => {
       stream.send(event.kind, dataOf(event));
-      if (event.kind === 'state' && LAST_STATES.includes(event.state)) stream.end();
+      // Node sends the headers of a response to HEAD only when the response is finished.
+      if (http.method === 'HEAD' || (event.kind === 'state' && LAST_STATES.includes(event.state))) stream.end();
     });
     const finish = (): void => {
       stop();

@@ -168,10 +168,12 @@ export class QueueService {
     return this.#enqueueBatch(entries, within(options.transaction));
   }
 
-  /** Resolves with the job, or with null if it does not exist. */
+  /** Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report. */
   async get<P = unknown, R = unknown>(id: string): Promise<Job<P, R> | null> {
     const record = await this.storage.get(id);
-    return record && toJob<P, R>(record);
+    const job = record && toJob<P, R>(record);
+    const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
+    return job && progress ? { ...job, progress: { ...progress } } : job;
   }
 
   /** Resolves with the job of this type that holds a key of `unique` or `debounce`, or with null if the key is free. */

@@ -92,7 +92,12 @@ export class LiveWatches {
   }
 
   #jobOf(id: string): WatchedJob {
-    const job = this.#jobs.get(id) ?? new WatchedJob(() => this.get(id));
+    const job =
+      this.#jobs.get(id) ??
+      new WatchedJob(
+        () => this.get(id),
+        () => this.#receivesHints(),
+      );
     this.#jobs.set(id, job);
     return job;
   }
@@ -122,14 +127,18 @@ export class LiveWatches {
     }
   }
 
+  #receivesHints(): boolean {
+    const { shared, broadcasts } = this.storage.capabilities;
+    return !shared || (broadcasts === true && !this.storage.health().missesBroadcasts);
+  }
+
   #tick(): void {
     const nowMs = performance.now();
     if (nowMs - this.#renewedMs >= RENEW_MS) {
       this.#renewedMs = nowMs;
       this.#interest.renew();
     }
-    const { shared, broadcasts } = this.storage.capabilities;
-    const pollMs = shared && (!broadcasts || this.storage.health().missesBroadcasts) ? POLL_MS.without : POLL_MS.withBroadcasts;
+    const pollMs = this.#receivesHints() ? POLL_MS.withBroadcasts : POLL_MS.without;
     const due = [...this.#jobs.values()].filter(({ readMs }) => nowMs - readMs >= pollMs - TICK_MS / 2);
     for (const job of due.sort((a, b) => a.readMs - b.readMs).slice(0, READS_PER_TICK)) job.read().catch(() => undefined);
   }

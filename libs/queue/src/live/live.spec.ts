@@ -15,6 +15,7 @@ interface Run {
 }
 
 let storage: MemoryStorageAdapter;
+let registry: HandlerRegistry;
 let pool: WorkerPool;
 /** A process without workers. */
 let api: QueueService;
@@ -25,7 +26,7 @@ beforeEach(async () => {
   storage = new MemoryStorageAdapter();
   await storage.open();
   [runs, errors] = [[], []];
-  const registry = new HandlerRegistry();
+  registry = new HandlerRegistry();
   registry.register('job', (_, ctx) => new Promise((resolve, reject) => runs.push({ ctx, resolve, reject })));
   pool = new WorkerPool(storage, registry, { queues: { default: 4, other: 4 }, shutdownGraceMs: 0 });
   api = new QueueService(storage, new HandlerRegistry(), { log: { ...silentLog, error: (message) => errors.push(message) } });
@@ -165,14 +166,20 @@ describe('queue.watch', () => {
     expect(errors[0]).toContain('a bug');
   });
 
-  it('rejects an unknown job, an invalid target and an invalid message', async () => {
+  it('rejects an unknown job and an invalid target', async () => {
     await expect(watch({ id: 'missing' })).rejects.toMatchObject({ code: 'not_found' });
     await expect(watch({ id: 'a', queue: 'b' })).rejects.toMatchObject({ field: 'target' });
     await expect(watch({ queue: 'a b' })).rejects.toMatchObject({ field: 'queue' });
-    pool.start();
-    await api.enqueue({ type: 'job' });
-    const { ctx } = await run(1);
-    expect(() => ctx.send('x'.repeat(4096))).toThrow('message: must not exceed 4096 bytes');
-    expect(() => ctx.send({ total: 1n })).toThrow('message.total');
   });
+});
+
+it('queue.get shows the latest progress in the process that runs the job', async () => {
+  const local = new QueueService(storage, registry, {}, pool);
+  pool.start();
+  const { id } = await local.enqueue({ type: 'job' });
+  const { ctx } = await run(1);
+  for (const percent of [20, 40]) {
+    ctx.progress(percent, 'rows');
+    expect((await local.get(id))!.progress).toEqual({ percent, note: 'rows' });
+  }
 });

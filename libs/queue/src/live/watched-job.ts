@@ -1,7 +1,11 @@
+import { clearTimeout, setTimeout } from 'node:timers';
 import { isDeepStrictEqual } from 'node:util';
 import type { ChildCounts, JobProgress, JobState } from '@orchd/storage';
 import type { Job } from '../job/job.js';
 import { FINAL_STATES, type Hint, type LiveEvent, type LiveListener } from './live-event.js';
+
+/** How long a read waits for the hints that it has overtaken. They may have been lost, or never sent. */
+const OVERTAKEN_MS = 500;
 
 interface Seen extends Pick<Job, 'id' | 'queue' | 'type' | 'epoch'> {
   readonly state: JobState | 'deleted';
@@ -16,6 +20,9 @@ export class WatchedJob {
   readonly #newcomers = new Set<LiveListener>();
   /** Hints wait for a read that is in progress, so that the two can be ordered. */
   #work: Promise<unknown> = Promise.resolve();
+  /** The hints that are waiting for their turn. */
+  readonly #hints: Hint[] = [];
+  #onHint: ((hint: Hint) => void) | null = null;
   #nextRead: Promise<void> | null = null;
   #seen: Seen | null = null;
   #progress: JobProgress | null = null;
@@ -23,7 +30,10 @@ export class WatchedJob {
   /** Stored progress lags behind hints, so it is ignored during a delivery that sends them. */
   #hintedEpoch = -1;
 
-  constructor(private readonly get: () => Promise<Job | null>) {}
+  constructor(
+    private readonly get: () => Promise<Job | null>,
+    private readonly receivesHints: () => boolean,
+  ) {}
 
   get isUnused(): boolean {
     return this.listeners.size + this.#newcomers.size === 0;
@@ -47,9 +57,9 @@ export class WatchedJob {
       this.#nextRead = null;
       const newcomers = [...this.#newcomers];
       const job = await this.get();
+      if (this.#isAheadOfHints(job)) await this.#applyHintsBefore(job);
       if (job === null) return this.#seen ? this.#setState({ ...this.#seen, state: 'deleted' }) : undefined;
-      this.#setState(job, job);
-      if (job.progress && job.epoch !== this.#hintedEpoch) this.#setProgress(job.progress);
+      this.#applyRead(job);
       for (const listener of newcomers) {
         this.#newcomers.delete(listener);
         this.listeners.add(listener);
@@ -61,23 +71,63 @@ export class WatchedJob {
   }
 
   hint(hint: Hint): void {
+    this.#hints.push(hint);
+    this.#onHint?.(hint);
     void this.#inTurn(async () => {
-      const seen = this.#seen;
-      if (seen === null || hint.epoch < seen.epoch) return;
-      // The start of this delivery was missed.
-      if (hint.kind !== 'state' && hint.epoch > seen.epoch) this.#setState({ ...hint, state: 'active' });
-      if (hint.kind === 'message') return this.#emit({ ...this.#subject(), kind: 'message', message: hint.message });
-      const isSettled = hint.epoch === seen.epoch && seen.state !== 'active';
-      if (hint.kind === 'progress') {
-        this.#hintedEpoch = hint.epoch;
-        if (!isSettled) this.#setProgress(hint.progress);
-      } else if (FINAL_STATES.includes(hint.state)) {
-        const job = await this.get().catch(() => null);
-        // The hint can be ahead of the storage, but a job in any other state has changed since the hint.
-        if (job === null || job.state === 'active') this.#setState(hint);
-        else this.#setState(job, job);
-      } else if (!isSettled) this.#setState(hint);
+      // A read may have applied the hint in the meantime.
+      if (this.#hints[0] === hint) await this.#applyHint(this.#hints.shift()!);
     });
+  }
+
+  /** Whether a read shows that a delivery has started or finished, although no hint has reported that yet. */
+  #isAheadOfHints(job: Job | null): boolean {
+    const seen = this.#seen;
+    if (seen === null || !this.receivesHints()) return false;
+    if (job === null) return seen.state !== 'deleted' && !FINAL_STATES.includes(seen.state);
+    return job.epoch > seen.epoch || (seen.state === 'active' && job.state !== 'active');
+  }
+
+  /** Workers send hints in batches, so a read can overtake them. Listeners stop at a final state, and would miss the last messages. */
+  async #applyHintsBefore(job: Job | null): Promise<void> {
+    const isDue = (hint: Hint): boolean => catchesUp(hint, job);
+    if (!this.#hints.some(isDue)) {
+      let timer: NodeJS.Timeout | undefined;
+      await new Promise<void>((resolve) => {
+        timer = setTimeout(resolve, OVERTAKEN_MS).unref();
+        this.#onHint = (hint) => (isDue(hint) ? resolve() : undefined);
+      });
+      clearTimeout(timer);
+      this.#onHint = null;
+    }
+    // If the job has been removed, only the last hint shows how it finished.
+    while (this.#hints[0] && (job === null || !isDue(this.#hints[0]))) await this.#applyHint(this.#hints.shift()!);
+  }
+
+  async #applyHint(hint: Hint): Promise<void> {
+    const seen = this.#seen;
+    if (seen === null || hint.epoch < seen.epoch) return;
+    // The start of this delivery was missed.
+    if (hint.kind !== 'state' && hint.epoch > seen.epoch) this.#setState({ ...hint, state: 'active' });
+    if (hint.kind === 'message') return this.#emit({ ...this.#subject(), kind: 'message', message: hint.message });
+    const isSettled = hint.epoch === seen.epoch && seen.state !== 'active';
+    if (hint.kind === 'progress') {
+      this.#hintedEpoch = hint.epoch;
+      if (!isSettled) this.#setProgress(hint.progress);
+    } else if (FINAL_STATES.includes(hint.state)) {
+      const job = await this.get().catch(() => null);
+      // The hint can be ahead of the storage, but a job in any other state has changed since the hint.
+      if (job === null || job.state === 'active') this.#setState(hint);
+      else this.#applyRead(job);
+    } else if (!isSettled) this.#setState(hint);
+  }
+
+  #applyRead(job: Job): void {
+    const { state, epoch, progress } = job;
+    const hasFinished = this.#seen?.epoch === epoch && FINAL_STATES.includes(this.#seen.state);
+    // After a delivery, the stored progress is its last report, which was made before the state changed.
+    if (progress && state !== 'active' && !hasFinished) this.#setProgress(progress);
+    this.#setState(job, job);
+    if (progress && state === 'active' && epoch !== this.#hintedEpoch) this.#setProgress(progress);
   }
 
   #inTurn(action: () => Promise<void>): Promise<void> {
@@ -100,7 +150,7 @@ export class WatchedJob {
   #setProgress(progress: JobProgress): void {
     if (isDeepStrictEqual({ ...progress }, this.#progress)) return;
     this.#progress = { ...progress };
-    if (this.#seen!.state === 'active') this.#emit({ ...this.#subject(), kind: 'progress', progress });
+    if (this.#seen) this.#emit({ ...this.#subject(), kind: 'progress', progress });
   }
 
   #setChildCounts(childCounts: ChildCounts): void {
@@ -117,4 +167,11 @@ export class WatchedJob {
   #emit(event: LiveEvent): void {
     for (const listener of this.listeners) listener(event);
   }
+}
+
+/** Whether a hint is at least as recent as a read of its job, which is null if the job no longer exists. */
+function catchesUp(hint: Hint, job: Job | null): boolean {
+  if (job === null) return hint.kind === 'state' && FINAL_STATES.includes(hint.state);
+  if (hint.epoch !== job.epoch) return hint.epoch > job.epoch;
+  return job.state === 'active' || (hint.kind === 'state' && hint.state !== 'active');
 }

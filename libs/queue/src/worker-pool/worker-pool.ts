@@ -10,6 +10,8 @@ import {
   systemClock,
   type Clock,
   type StorageAdapter,
+  type JobProgress,
+  type Lease,
 } from '@orchd/storage';
 import { defaultClock } from '../maintenance/default-clock.js';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
@@ -193,6 +195,11 @@ export class WorkerPool {
   /** @internal `QueueService` calls this, so that `ctx.children` can enqueue jobs. */
   enqueueChildrenWith(enqueue: EnqueueChildren): void {
     this.#children.enqueue = enqueue;
+  }
+
+  /** @internal Returns the latest progress of a delivery that runs in this pool. The stored progress can be a second older. */
+  progressOf({ id, epoch }: Lease): JobProgress | undefined {
+    return this.#loop.active().find(({ job }) => job.id === id && job.epoch === epoch)?.progress.latest;
   }
 
   /** Returns the current state of the workers and the counters since the start. */
