@@ -2,5 +2,5 @@ import * as timers from 'node:timers';
 import * as promises from 'node:timers/promises';
 
 // These are captured when the module loads, because fake timers replace both the globals and the exports of Node's modules.
-export const { clearImmediate, clearInterval, setImmediate, setInterval } = timers;
+export const { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers;
 export const { setImmediate: nextTurn } = promises;

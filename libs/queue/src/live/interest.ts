@@ -1,8 +1,8 @@
 // Watching processes announce what they are interested in, so that workers broadcast no other events. An announcement expires unless it is
 // repeated, so nothing has to be stored or cleaned up.
 import { randomBytes } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import type { StorageAdapter } from '@orchd/storage';
+import { nextTurn } from '../real-timers.js';
 import { parseMessage, type WatchTarget } from './live-event.js';
 
 const CHANNEL = 'watch';
@@ -60,7 +60,7 @@ export class OwnInterest {
 
   /** The changes of one turn of the event loop are sent together. */
   #send(): Promise<void> {
-    this.#sending ??= setImmediate().then(async () => {
+    this.#sending ??= nextTurn().then(async () => {
       this.#sending = null;
       const changed = [...this.#changed];
       this.#changed.clear();

@@ -1,5 +1,5 @@
-import { setTimeout } from 'node:timers';
 import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { setTimeout } from '../real-timers.js';
 import { KnownInterest } from './interest.js';
 import { EVENT_CHANNEL, FINAL_STATES, type Hint, type ParentHint } from './live-event.js';
 

@@ -1,7 +1,7 @@
-import { clearTimeout, setTimeout } from 'node:timers';
 import { isDeepStrictEqual } from 'node:util';
 import type { ChildCounts, JobProgress, JobState } from '@orchd/storage';
 import type { Job } from '../job/job.js';
+import { clearTimeout, setTimeout } from '../real-timers.js';
 import { FINAL_STATES, type Hint, type LiveEvent, type LiveListener } from './live-event.js';
 
 /** How long a read waits for the hints that it has overtaken. They may have been lost, or never sent. */
@@ -169,7 +169,7 @@ export class WatchedJob {
   }
 }
 
-/** Whether a hint is at least as recent as a read of its job, which is null if the job no longer exists. */
+/** Whether a hint is at least as recent as a read. `job` is null if the read found no job. */
 function catchesUp(hint: Hint, job: Job | null): boolean {
   if (job === null) return hint.kind === 'state' && FINAL_STATES.includes(hint.state);
   if (hint.epoch !== job.epoch) return hint.epoch > job.epoch;
