@@ -4,7 +4,7 @@ const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(handler/(handler(-outcome)?|durable-context)|job/(job|progress|step-format|(json|result)-text)|worker-pool/(failure-text|handler-context|context-port|delivery-signals|progress-buffer|durable/(children|durable-methods|errors|step-(log|failures))))[.]ts$`;
+const LIGHT = `${QUEUE}/(real-timers|handler/(handler(-outcome)?|durable-context)|job/(job|progress|step-format|(json|result)-text)|worker-pool/(failure-text|handler-context|context-port|delivery-signals|progress-buffer|durable/(children|durable-methods|errors|step-(log|failures))))[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';
@@ -131,9 +131,9 @@ module.exports = {
     ),
     rule(
       'log-knows-bytes',
-      'The write-ahead log stores bytes and batches, not jobs. It imports only errors and the clock from the contract.',
+      'The write-ahead log stores bytes and batches, not jobs. It imports only errors, the clock and the timers from the contract.',
       { path: LOG, pathNot: SPEC },
-      { path: `${STORAGE}/(contract|job-table|local)/`, pathNot: `${STORAGE}/contract/(errors|clock)[.]ts$` },
+      { path: `${STORAGE}/(contract|job-table|local)/`, pathNot: `${STORAGE}/contract/(errors|clock|real-time)[.]ts$` },
     ),
     rule(
       'log-is-below-the-adapter',

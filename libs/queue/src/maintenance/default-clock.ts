@@ -7,3 +7,8 @@ import { realClock, systemClock, type Clock, type StorageAdapter } from '@orchd/
 export function defaultClock(storage: StorageAdapter): Clock {
   return storage.capabilities.shared ? realClock : systemClock;
 }
+
+/** Returns false for a clock that a test has supplied. */
+export function isBuiltInClock(clock: Clock): boolean {
+  return clock === realClock || clock === systemClock;
+}

@@ -1,24 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import {
-  inCleanContext,
-  leasesExpire,
-  InvalidArgumentError,
-  LIMITS,
-  MAX_TIMER_MS,
-  requireCapability,
-  realClock,
-  systemClock,
-  type Clock,
-  type StorageAdapter,
-  type JobProgress,
-  type Lease,
-} from '@orchd/storage';
-import { defaultClock } from '../maintenance/default-clock.js';
+import { inCleanContext, leasesExpire, InvalidArgumentError, LIMITS, MAX_TIMER_MS, requireCapability } from '@orchd/storage';
+import type { Clock, JobProgress, Lease, StorageAdapter } from '@orchd/storage';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import { FleetMember } from '../fleet/fleet-member.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { integerOption } from '../integer-option.js';
 import { DeathWatch } from '../maintenance/death-watch.js';
+import { defaultClock, isBuiltInClock } from '../maintenance/default-clock.js';
 import { Pruner } from '../maintenance/pruner.js';
 import type { PeriodicService } from '../maintenance/periodic-service.js';
 import { Reaper } from '../maintenance/reaper.js';
@@ -226,7 +214,7 @@ export class WorkerPool {
     this.#state = 'running';
     // Neither the clock's timers nor a long poll keep the process alive, so this interval does. Tests with a manual clock are exempt,
     // because a test that failed before closing its application would never exit.
-    if ([systemClock, realClock].includes(this.clock)) this.#keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
+    if (isBuiltInClock(this.clock)) this.#keepAlive = setInterval(() => undefined, MAX_TIMER_MS);
     const unsubscribes = [
       this.storage.subscribe((event) => {
         if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);
