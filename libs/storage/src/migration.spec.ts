@@ -341,9 +341,9 @@ describeRedis('Moving jobs from a WAL to Redis', () => {
 
   it('shows the password neither in the marker nor in the report', async () => {
     await server.do('ACL', 'SETUSER', 'mover', 'on', '>secret', '~*', '&*', '+@all');
-    const redisUrl = server.url.replace('//', '//mover:secret@');
+    const redisUrl = `${server.url.replace('//', '//mover:secret@')}?sentinelPassword=secret`;
     const { to } = await migrate({ from, to: { ...target(), redisUrl } });
-    expect(to).toBe(`${server.url} (prefix moved-${namespaces})`);
+    expect(to).toBe(`${server.url}?sentinelPassword=*** (prefix moved-${namespaces})`);
     expect(marker(from)).toMatchObject({ to });
   });
 

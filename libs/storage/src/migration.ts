@@ -259,7 +259,7 @@ function describeTarget({ storage, dataDir, redisUrl, redisPrefix, postgresUrl, 
 }
 
 function withoutPassword(url: string): string {
-  return url.replace(/^([a-z+]+:\/\/)[^/]*@/i, '$1').replace(/([?&]password=)[^&]*/gi, '$1***');
+  return url.replace(/^([a-z+]+:\/\/)[^/]*@/i, '$1').replace(/([?&]\w*password=)[^&]*/gi, '$1***');
 }
 
 function timestamp(): string {
