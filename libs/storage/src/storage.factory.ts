@@ -12,14 +12,14 @@ import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageS
  * no database client. Rejects with `invalid_argument` for a bad setting, and with `storage_unavailable` if the client is not installed.
  */
 export async function createStorage(settings: StorageSettings = {}): Promise<StorageAdapter> {
-  const { adapter, lockWaitMs, force, warn, onReplay, ...place } = settings;
+  const { adapter, lockWaitMs, force, clock, warn, onReplay, ...place } = settings;
   if (adapter !== undefined) return upgradeAdapter(adapter);
   const resolved = resolveStorageSettings(place);
   const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, outageWaitMs } = resolved;
   switch (storage) {
     case 'memory': {
       const { MemoryStorageAdapter } = await import('./adapters/memory/index.js');
-      return new MemoryStorageAdapter();
+      return new MemoryStorageAdapter({ clock });
     }
     case 'wal': {
       const options = { dir: dataDir, fsync, segmentBytes: walSegmentBytes, force, warn, onReplay };
@@ -28,7 +28,7 @@ export async function createStorage(settings: StorageSettings = {}): Promise<Sto
         return new SharedDirectoryAdapter({ ...options, outageWaitMs, lockWaitMs: resolveLockWait(lockWaitMs, Infinity) });
       }
       const { WalStorageAdapter } = await import('./adapters/wal/index.js');
-      return new WalStorageAdapter({ ...options, lockWaitMs: resolveLockWait(lockWaitMs, 0) });
+      return new WalStorageAdapter({ ...options, clock, lockWaitMs: resolveLockWait(lockWaitMs, 0) });
     }
     case 'remote': {
       const { RemoteStorageAdapter } = await import('./adapters/remote/index.js');

@@ -1,7 +1,9 @@
+import { jest } from '@jest/globals';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { ManualClock } from '@orchd/storage/testing';
 import { createQueue, DiscardJob, type CreateQueueOptions, type Job, type Queue } from './index.js';
 
 let dataDir: string;
@@ -32,6 +34,34 @@ afterEach(async () => {
 });
 
 describe('createQueue', () => {
+  it.each(['memory', 'wal'] as const)('makes delays follow the option clock on the %s storage', async (storage) => {
+    const clock = new ManualClock();
+    const queue = await create({ storage, clock, handlers: { remind: () => 'sent' } });
+    const { id } = await queue.enqueue({ type: 'remind', delayMs: 3_600_000 });
+    expect(await queue.get(id)).toMatchObject({ state: 'delayed', createdAt: clock.wallMs() });
+    clock.advance(3_600_000);
+    expect(await queue.result(id)).toBe('sent');
+  });
+
+  it('warns that a shared storage ignores the option clock', async () => {
+    await create({ shareDataDir: true, clock: new ManualClock() });
+    expect(logged).toEqual([expect.stringContaining('The option clock does not affect delays')]);
+  });
+
+  it("runs a delayed job on the WAL and closes while Jest's fake timers are on", async () => {
+    jest.useFakeTimers();
+    try {
+      const queue = await create({ handlers: { remind: () => 'sent' } });
+      expect(await run(queue, 'remind')).toMatchObject({ state: 'done' });
+      const { id } = await queue.enqueue({ type: 'remind', delayMs: 60_000 });
+      await jest.advanceTimersByTimeAsync(60_000);
+      expect(await queue.result(id)).toBe('sent');
+      await queue.close();
+    } finally {
+      jest.useRealTimers();
+    }
+  });
+
   it('runs functions, objects with options, class instances and modules', async () => {
     class Greeter {
       readonly greeting = 'hi';

@@ -1,5 +1,5 @@
 import { createStorage, inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage';
-import type { StorageAdapter, StorageSettings } from '@orchd/storage';
+import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { defaultLog, type Log } from '../maintenance/log.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
@@ -7,6 +7,8 @@ import { poolSettings, type WorkerPoolOptions } from '../worker-pool/pool-option
 import { WorkerPool } from '../worker-pool/worker-pool.js';
 import { registerAll, type HandlerDefinitions } from './handler-definitions.js';
 import { Queue } from './queue.js';
+
+const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a shared storage keeps its own time';
 
 /** The options of {@link createQueue}: the handlers, and all options of the storage, the queue and the worker pool. */
 export interface CreateQueueOptions extends StorageSettings, QueueOptions, WorkerPoolOptions {
@@ -19,10 +21,13 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
   readonly workers?: number;
   /** Receives the log messages. By default, warnings and errors are written to stderr. */
   readonly log?: Log;
+  /** Replaces the time of the workers, and of the `memory` storage or a WAL that is not shared, for tests. */
+  readonly clock?: Clock;
 }
 
 /**
- * Opens the storage and starts the workers, without Nest. The workers keep the process alive until {@link Queue.close} is called.
+ * Opens the storage and starts the workers, without Nest. The workers keep the process alive until {@link Queue.close} is called. A queue
+ * without workers does so only while a call is pending.
  *
  * Rejects with `invalid_argument` for an invalid or unknown option, with `storage_locked` if another process uses the data directory, and
  * with `storage_unavailable` if the database cannot be reached.
@@ -61,7 +66,7 @@ function splitOptions(options: CreateQueueOptions): { queue: QueueOptions; pool:
   return {
     queue: pick((name) => !(name in notOfQueue)),
     pool: pick((name) => !(name in notOfPool)),
-    storage: pick((name) => name in notOfQueue && name in notOfPool),
+    storage: pick((name) => name === 'clock' || (name in notOfQueue && name in notOfPool)),
   };
 }
 
@@ -73,6 +78,7 @@ async function createLoggingStorage(settings: StorageSettings, log: Log): Promis
     throw new InvalidArgumentError(error.field, 'is not an option of createQueue');
   });
   for (const message of unusedSettingWarnings(settings)) warn(message, {});
+  if (settings.clock && !settings.adapter && storage.capabilities.shared) warn(CLOCK_IS_NOT_SHARED, {});
   storage.subscribe((event) => {
     if (event.type === 'failed') log.error(`${event.error.message}; this process accepts no more jobs and must be restarted`);
   });
