@@ -27,8 +27,8 @@ export class StreamAudit {
     const needsLookup = name === 'deleteJob' && this.#running === 0;
     this.#running++;
     try {
-      const deleted = needsLookup ? await this.storage.get(args[0] as string).catch(() => null) : null;
-      const result = await run();
+      // The call must not wait for the lookup, or the client's later calls would overtake it.
+      const [deleted, result] = await Promise.all([needsLookup ? this.storage.get(args[0] as string).catch(() => null) : null, run()]);
       if (result !== false && result !== 0) await this.#record(name, args, deleted ?? result);
       return result;
     } catch (error) {
