@@ -11,7 +11,7 @@ export interface ContextCalls extends DurableCalls {
   send: { argument: { json: string }; result: void };
   /** Logs a warning about the job. */
   warn: { argument: { message: string }; result: void };
-  /** Logs that a report was truncated or dropped. Every job of a type may do that, so these warnings are rate limited. */
+  /** Logs that a report or an option was truncated or dropped. Every job of a type may do that, so these warnings are rate limited. */
   reportLoss: { argument: { loss: string }; result: void };
 }
 

@@ -117,7 +117,7 @@ export class Reporter {
     }
   }
 
-  /** Logs that a message, note or log line was truncated or dropped. The text before a colon is the kind of loss. */
+  /** Logs that a message, note, log line or option was truncated or dropped. The text before a colon is the kind of loss. */
   reportLoss(job: JobRecord, loss: string): void {
     jobLog(this.settings.log, job)[this.#mayWarn(loss.split(':', 1)[0]!, job) ? 'warn' : 'debug'](`${label(job)}: ${loss}`);
   }

@@ -28,10 +28,15 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
     this.#log = new StepLog(port);
   }
 
-  readonly step = <T>(name: string, run: (step: StepContext) => T | PromiseLike<T>): Promise<T> =>
-    handled(this.#log.step(name, () => this.#runStep(name, run)).then(valueOf) as Promise<T>);
+  readonly step = <T>(name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: unknown): Promise<T> => {
+    if (options !== undefined) reportLoss(this.port, "ctx.step takes no options: the job's own attempts and time limit apply");
+    return handled(this.#log.step(name, () => this.#runStep(name, run)).then(valueOf) as Promise<T>);
+  };
 
   readonly save = (cursor: unknown, options?: TransactionOption): Promise<void> => {
+    if (Object.keys(options ?? {}).some((name) => name !== 'transaction')) {
+      reportLoss(this.port, 'ctx.save ignored an option: it takes a cursor and { transaction }');
+    }
     const previous = this.#lastSave;
     const saving = this.#log.track(async () => {
       await previous;

@@ -61,6 +61,15 @@ describe('a durable handler', () => {
       expect(listed).toContainEqual({ name: names[3], kind: 'step', state: null, value: '\u0000\n', error: null });
     });
 
+    it('warns about options that have no effect', async () => {
+      const id = await run(async ({ step, save }) => {
+        await (step as (...args: unknown[]) => Promise<unknown>)('a', () => 1, { retries: 3 });
+        await save(1, { ttlMs: 5 } as never);
+      });
+      await f.inState(id, 'done');
+      expect(f.logged).toEqual([expect.stringContaining('ctx.step takes no options'), expect.stringContaining('ctx.save ignored')]);
+    });
+
     it('resumes from the last cursor', async () => {
       const starts: unknown[] = [];
       const id = await run(async (ctx) => {
