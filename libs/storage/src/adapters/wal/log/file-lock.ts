@@ -21,6 +21,7 @@ const LOCK_FLAGS: Partial<Record<NodeJS.Platform, Record<Sharing, number>>> = {
   win32: { exclusive: 0x10000000, shared: 0 },
 };
 const HELD_BY_ANOTHER = ['EAGAIN', 'EBUSY'];
+const OWN_DESCRIPTORS = '/proc/self/fd';
 
 /**
  * Opens and locks a file. The kernel holds the lock until the descriptor is closed or the process dies. An exclusive lock creates the file
@@ -46,12 +47,24 @@ export async function openLocked(file: string, sharing: Sharing): Promise<number
   return undefined;
 }
 
+/** Returns true if any thread of this process has the file open, and undefined if the system does not list open files in /proc. */
+export async function isOpenInThisProcess(file: string): Promise<boolean | undefined> {
+  const { readdir, readlink, realpath } = fs.promises;
+  try {
+    const links = (await readdir(OWN_DESCRIPTORS)).map((descriptor) => readlink(`${OWN_DESCRIPTORS}/${descriptor}`).catch(() => undefined));
+    return (await Promise.all(links)).includes(await realpath(file));
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Takes both locks that exist on Linux: the lock of orchd 0.1.0, if its addon loads, and flock(2), which all later versions take. The two
  * do not exclude each other, so a process must get both.
  */
 async function lock(descriptor: number, sharing: Sharing): Promise<boolean> {
-  const addon = await import('fs-native-extensions').catch(() => undefined);
+  // The addon calls a libuv function that Deno lacks, which kills the process instead of throwing.
+  const addon = 'deno' in process.versions ? undefined : await import('fs-native-extensions').catch(() => undefined);
   if (addon?.tryLock(descriptor, { shared: sharing === 'shared' }) === false) return false;
   try {
     return await flock(descriptor, sharing);

@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 import path from 'node:path';
 import { OrchdError } from '../../../contract/errors.js';
 import { unavailable } from './damage.js';
+import { isOpenInThisProcess } from './file-lock.js';
 import { LOCK_NAME } from './file-names.js';
 import { errorCode, isGone, writeAll, type FileSystem, type OpenFile } from './file-system.js';
 import type { LogOptions } from './log-options.js';
@@ -46,7 +47,7 @@ export class FolderLock {
     try {
       while (!(file = await fs.openLocked(lockPath, 'exclusive'))) {
         const holder = await holderIn(fs, folder);
-        if (!(await waits(holder))) throw lockedError(folder, holder);
+        if (!(await waits(holder))) throw await lockedError(folder, holder);
       }
       const { boot, segment, bytes } = await readText(file);
       // This line is only informational, so it does not matter if a full disk rejects it.
@@ -118,7 +119,7 @@ export async function lastSegmentIn(fs: FileSystem, folder: string): Promise<Las
 export async function lockWritersOut(fs: FileSystem, folder: string): Promise<() => Promise<void>> {
   try {
     const file = await fs.openLocked(path.join(folder, LOCK_NAME), 'shared');
-    if (file === undefined) throw lockedError(folder, await holderIn(fs, folder));
+    if (file === undefined) throw await lockedError(folder, await holderIn(fs, folder));
     return () => file.close();
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return async () => undefined;
@@ -126,7 +127,14 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
   }
 }
 
-function lockedError(folder: string, holder: string | undefined): OrchdError {
+async function lockedError(folder: string, holder: string | undefined): Promise<OrchdError> {
+  // The pid alone is no proof, because the containers of a pod share a host name and can have the same pid.
+  if (holder === `pid ${process.pid}` && (await isOpenInThisProcess(path.join(folder, LOCK_NAME))) !== false) {
+    return new OrchdError(
+      'storage_locked',
+      `${folder} is already open in this process (${holder}). Reuse the queue that opened it, or close that queue first. If a development server reloaded your code, see docs/bundlers.md.`,
+    );
+  }
   return new OrchdError(
     'storage_locked',
     `${folder} is in use by another orchd (${holder ?? 'pid unknown'}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.`,

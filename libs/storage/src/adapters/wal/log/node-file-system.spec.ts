@@ -80,7 +80,10 @@ describe('the log on a real file system', () => {
 
   it('cannot be opened twice in one process', async () => {
     const log = await open();
-    expect(await codeOf(open())).toBe('storage_locked');
+    await expect(open()).rejects.toMatchObject({
+      code: 'storage_locked',
+      message: expect.stringContaining('already open in this process'),
+    });
     await log.append('x\n').durable();
     await log.close();
     await (await open()).close();
@@ -94,6 +97,9 @@ describe('the log on a real file system', () => {
       const before = fs.readdirSync(dir).map((name) => [name, fs.readFileSync(path.join(dir, name)).toString('base64')]);
       expect(await codeOf(open())).toBe('storage_locked');
       expect(fs.readdirSync(dir).map((name) => [name, fs.readFileSync(path.join(dir, name)).toString('base64')])).toEqual(before);
+      // Another container of the same pod can have the pid and the host name of this process.
+      fs.appendFileSync(path.join(dir, 'LOCK'), `held since boot 1 by pid ${process.pid} on ${os.hostname()}\n`);
+      await expect(open()).rejects.toThrow(`in use by another orchd (pid ${process.pid})`);
     } finally {
       holder.kill('SIGKILL');
       await once(holder, 'exit');

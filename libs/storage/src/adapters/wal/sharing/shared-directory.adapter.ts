@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { resolve } from 'node:path';
 import { clearInterval, setInterval } from 'node:timers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, OrchdError, type Durability, type StorageCapabilities, type StorageHealth } from '../../../contract/index.js';
@@ -25,6 +26,11 @@ const RESTORE_MS = 2000;
 /** A wait is logged only after this long, because processes that start together always wait for the first one's replay. */
 const WARN_AFTER_MS = 2000;
 const WEAKEST_FIRST: readonly Durability[] = ['os', 'interval', 'fsync'];
+/** The directory of each open adapter. The map is global, because a development server may load a new copy of this module after an edit. */
+const openDirectories = ((globalThis as Record<symbol, Map<object, string> | undefined>)[Symbol.for('orchd.sharedDirectories')] ??= new Map<
+  object,
+  string
+>());
 
 /**
  * A WAL that several processes on one machine use together. The process that gets the directory's lock is the owner, and the others are its
@@ -69,6 +75,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     const id = randomBytes(8).toString('hex');
     this.#failure = this.#leaving = null;
     try {
+      this.#registerDirectory();
       await this.#listenAsPeer(id);
       const connection = await this.#untilJoined();
       if (connection === null) return;
@@ -92,6 +99,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   }
 
   async #leave(): Promise<void> {
+    openDirectories.delete(this);
     clearInterval(this.#restoreTimer);
     try {
       // Closing the WAL interrupts a replay that the client is waiting for.
@@ -108,6 +116,18 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   protected override forward(name: CallName, args: readonly unknown[]): Promise<unknown> {
     if (this.#failure) throw new OrchdError('storage_unavailable', this.#failure.message, { cause: this.#failure });
     return this.#isDirect ? invoke(this.#wal, name, args) : this.#client!.call(name, args);
+  }
+
+  /** A second queue in one process works, but it usually means that a reload has left the workers of the old code running. */
+  #registerDirectory(): void {
+    const { dir, warn } = this.#options;
+    if ([...openDirectories.values()].includes(resolve(dir))) {
+      warn?.(
+        'the data directory is already open in this process, and the workers of the earlier queue keep running jobs until it is closed. If a development server reloaded your code, see docs/bundlers.md',
+        { dir },
+      );
+    }
+    openDirectories.set(this, resolve(dir));
   }
 
   /** The owner connects to this socket to learn when this process dies. Without sockets, the process can only wait for the lock. */
@@ -187,7 +207,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   async #becomeOwner(sockets: DirectorySockets | null): Promise<void> {
     await this.#wal.open().catch((error: unknown) => {
       if (!hasCode(error, 'storage_locked')) throw error;
-      const [, holder = 'pid unknown'] = /another orchd \((.*?)\)\./.exec(error.message) ?? [];
+      const [, holder = 'pid unknown'] = / \((pid .*?)\)\. /.exec(error.message) ?? [];
       throw this.#waiting(`its owner (${holder}) is starting, is blocked or does not share it`);
     });
     // If `close` was called during the replay, the WAL is about to close and would reject the calls of other processes.

@@ -52,6 +52,19 @@ it('lets processes that start together share the jobs, and leaves no socket behi
   expect(sockets()).toEqual([]);
 });
 
+it('warns if this process already has the directory open, but not after it was closed', async () => {
+  const warnings: string[] = [];
+  const warn = (message: string): void => {
+    if (message.includes('already open in this process')) warnings.push(message);
+  };
+  await (await open({ warn })).close();
+  await open({ warn });
+  await open({ warn, dir: path.join(root, 'other') });
+  expect(warnings).toHaveLength(0);
+  await open({ warn, dir: path.relative('.', dir) });
+  expect(warnings).toHaveLength(1);
+});
+
 it('keeps the order of the calls of a process that takes over', async () => {
   const [owner, client] = [await open(), await open()];
   await owner.close();
