@@ -41,6 +41,7 @@ describe('the examples in the docs', () => {
     'libs/queue/README.md',
     'libs/api/README.md',
     'docs/access.md',
+    'docs/bundlers.md',
     'docs/children.md',
     'docs/from-pg-boss.md',
     'docs/groups.md',

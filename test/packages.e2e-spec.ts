@@ -5,9 +5,10 @@ import { mkdtemp } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describeWith } from './harness/index.js';
+import { describeWith, freePort } from './harness/index.js';
 import { InstalledApp, type Manifest } from './harness/installed-app.js';
 import { REDIS, RedisFixture } from './harness/redis.js';
+import { bundle } from './install/bundled-project.js';
 import { PLAIN_OUTPUT, PLAIN_SCRIPTS, PLAIN_TYPE_CHECK, writePlainProject } from './install/plain-project.js';
 
 const WORKSPACE = join(import.meta.dirname, '..');
@@ -125,6 +126,18 @@ describe('the root of the package', () => {
     });
   });
 
+  it('locks a data directory without the addon if the runtime is Deno', async () => {
+    const program = `
+      process.versions.deno = '2.0.0';
+      const open = () => require('orchd').createQueue({ dataDir: 'deno-data' });
+      open().then(async (queue) => {
+        const { code } = await open().catch((error) => error);
+        console.log(code, Object.keys(require.cache).some((file) => file.includes('fs-native-extensions')));
+        await queue.close();
+      });`;
+    expect(await app.run(['--eval', program])).toBe('storage_locked false\n');
+  });
+
   it('loads no Nest package even if it is installed, and shares its classes with the modules', async () => {
     const program = `
       const orchd = require('orchd');
@@ -132,6 +145,44 @@ describe('the root of the package', () => {
       const loaded = Object.keys(require.cache).filter((file) => /@nestjs|rxjs|reflect-metadata/.test(file));
       console.log(loaded, orchd.SnoozeJob === require('orchd/queue').SnoozeJob, orchd.OrchdError === require('orchd/storage').OrchdError);`;
     expect(await app.run(['--eval', program])).toBe('[] true true\n');
+  });
+});
+
+describe('a bundle that is deployed without node_modules', () => {
+  async function outputOf(program: string): Promise<string> {
+    const deployed = await mkdtemp(join(tmpdir(), 'orchd-bundle-'));
+    try {
+      await bundle(app.folder, program, join(deployed, 'out.cjs'));
+      return await app.run([join(deployed, 'out.cjs')], { NODE_PATH: '' });
+    } finally {
+      rmSync(deployed, { recursive: true });
+    }
+  }
+
+  describe.each([
+    ['postgres', 'pg'],
+    ['redis', 'ioredis'],
+  ])('on %s', (storage, client) => {
+    /** Nothing listens on the port, so a client that works reports a refused connection. */
+    async function errorOfOpening(): Promise<string> {
+      const options = { storage, [`${storage}Url`]: `${storage}://127.0.0.1:${await freePort()}`, lockWaitMs: 0 };
+      return outputOf(`require('orchd').createQueue(${JSON.stringify(options)}).catch((error) => console.log(error.message));`);
+    }
+
+    it(`uses the ${client} that it contains`, async () => {
+      expect(await errorOfOpening()).toContain('ECONNREFUSED');
+    });
+
+    it(`builds without ${client}, and reports what to install`, () =>
+      app.without(client, async () => expect(await errorOfOpening()).toContain(`npm install ${client}\n`)));
+  });
+
+  it.each(['thread', 'process'])('reports why it cannot start a %s', async (runIn) => {
+    const program = `
+      const log = { debug() {}, warn() {}, error: (message) => process.stdout.write(message, () => process.exit()) };
+      const handlers = { resize: { runIn: '${runIn}', module: new URL('file:///resize.js') } };
+      require('orchd').createQueue({ storage: 'memory', log, handlers }).then((queue) => queue.enqueue({ type: 'resize' }));`;
+    expect(await outputOf(program)).toContain('exclude orchd from the bundle');
   });
 });
 

@@ -8,6 +8,10 @@ import { root } from '../run.mjs';
 export const MODULES = ['storage', 'queue', 'health', 'api'];
 const { exports: EXPORTS } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const OWN_PEERS = { './storage/redis': ['ioredis'], './storage/postgres': ['pg'], './otel': ['@opentelemetry/api'] };
+/** The packages that the storage loads on demand, and that an application may therefore lack. */
+const ON_DEMAND = /\brequire\("(pg|ioredis|fs-native-extensions)"\)/g;
+/** A bundle in ES module format has no `__filename`. It must still load, although the files next to this one cannot be found from there. */
+const FILE_URL = "const fileUrl = require('node:url').pathToFileURL(typeof __filename === 'string' ? __filename : 'bundle').href;";
 
 export async function convertModules() {
   await Promise.all(MODULES.map(convert));
@@ -50,7 +54,16 @@ function requirementsCheck(file, name, peers) {
   if (entry === undefined) return '';
   // The root of the package, tracing, the storage adapters and the storage tools work without Nest.
   const packages = OWN_PEERS[entry] ?? (entry === '.' || entry.startsWith('./storage/') ? [] : peers);
-  return `require('${pathFrom(file, 'dist/needs.js')}')('orchd${entry.slice(1)}', ${JSON.stringify(packages)});\n`;
+  const loaders = packages.map((peer) => `'${peer}': ${loaderOf(peer)}`);
+  return `require('${pathFrom(file, 'dist/needs.js')}')('orchd${entry.slice(1)}', {${loaders.join(', ')}});\n`;
+}
+
+/**
+ * Returns the source of a function that loads a package. A bundler includes the package if it is installed, because its name is a literal.
+ * If it is missing, the `try` makes the bundler defer the error until the function is called, instead of failing the build.
+ */
+function loaderOf(name) {
+  return `() => { try { return require('${name}'); } catch (error) { throw error; } }`;
 }
 
 /**
@@ -72,7 +85,7 @@ async function transformed(text, keepNames) {
     // Jest rejects `import()`, so it is kept only for users' handler modules, which threads load by URL outside Jest.
     supported: { 'dynamic-import': /\bimport\((?!['"])/.test(text) },
     define: { 'import.meta.url': 'fileUrl' },
-    banner: text.includes('import.meta.url') ? "const fileUrl = require('node:url').pathToFileURL(__filename).href;" : '',
+    banner: text.includes('import.meta.url') ? FILE_URL : '',
   });
-  return code;
+  return code.replace(ON_DEMAND, (_, name) => `(${loaderOf(name)})()`);
 }

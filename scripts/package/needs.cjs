@@ -1,18 +1,18 @@
 // Published as dist/needs.js. Every entry point calls it first, because Node's own error would not say which package to install.
 const oldNode = require('./service/old-node.js');
 
-/** @param packages The peer dependencies of the entry point `name`. */
-module.exports = function needs(name, packages) {
+/** @param loaders For each peer dependency of the entry point `name`, a function that loads it. A bundler cannot follow a computed name. */
+module.exports = function needs(name, loaders) {
   if (oldNode) throw new Error(oldNode);
-  const missing = packages.filter(isMissing);
+  const missing = Object.keys(loaders).filter((peer) => isMissing(peer, loaders[peer]));
   if (missing.length === 0) return;
   const message = `${name} needs ${missing.join(' and ')}: npm install ${missing.map(versioned).join(' ')}`;
   throw Object.assign(new Error(message), { code: 'MODULE_NOT_FOUND' });
 };
 
-function isMissing(name) {
+function isMissing(name, load) {
   try {
-    require(name);
+    load();
     return false;
   } catch (error) {
     return error.code === 'MODULE_NOT_FOUND' && error.message.includes(`'${name}'`);

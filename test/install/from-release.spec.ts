@@ -1,16 +1,20 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { existsSync, symlinkSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { call, eventually, freePort } from '../harness/index.js';
+import { bundle, NEXT_PACKAGES, README_EXAMPLE, writeNextProject } from './bundled-project.js';
 import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { writeNestProject, type Template } from './nest-project.js';
 import { PLAIN_OUTPUT, PLAIN_SCRIPTS, PLAIN_TYPE_CHECK, writePlainProject } from './plain-project.js';
 import { PRISMA_OFFLINE, PRISMA_PACKAGES, writePrismaProject } from './prisma-project.js';
 import { rehearseRelease, type Release } from './rehearse-release.js';
 import { writeWebpackProject } from './webpack-project.js';
+
+const NEXT = 'node_modules/next/dist/bin/next';
 
 const install = new InstallFixture();
 const { repository } = install;
@@ -71,13 +75,63 @@ describe('npm install in an empty directory', () => {
   });
 });
 
-it('createQueue runs a job and type-checks in a project without Nest', async () => {
-  const cwd = install.emptyFolder('plain');
-  writePlainProject(cwd);
-  await run(cwd, 'npm', 'install', ...QUIET, release.tarball, 'typescript@5', '@types/node@20');
-  expect(existsSync(join(cwd, 'node_modules/@nestjs'))).toBe(false);
-  for (const script of PLAIN_SCRIPTS) expect(await run(cwd, process.execPath, script)).toBe(PLAIN_OUTPUT);
-  await run(cwd, 'npx', 'tsc', ...PLAIN_TYPE_CHECK);
+describe('a project without Nest, pg and ioredis', () => {
+  let cwd: string;
+
+  beforeAll(async () => {
+    cwd = install.emptyFolder('plain');
+    await run(cwd, 'npm', 'install', ...QUIET, release.tarball, 'typescript@5', '@types/node@20', ...NEXT_PACKAGES);
+    for (const name of ['@nestjs', 'pg', 'ioredis']) expect(existsSync(join(cwd, 'node_modules', name))).toBe(false);
+  });
+
+  /** Runs a Next.js server during `use`, which gets a function that requests the greeting. */
+  async function withNext(command: 'dev' | 'start', use: (greet: () => Promise<unknown>) => Promise<void>): Promise<void> {
+    const port = await freePort();
+    const server = execFile(process.execPath, [NEXT, command, '--hostname', '127.0.0.1', '--port', String(port)], { cwd, env });
+    const exited = once(server, 'close');
+    let printed = '';
+    for (const output of [server.stdout!, server.stderr!]) output.on('data', (text: string) => (printed += text));
+    try {
+      await eventually('Next.js to listen', () => printed.includes('Ready') || server.exitCode !== null);
+      await use(async () => {
+        const response = await fetch(`http://127.0.0.1:${port}/hello`, { method: 'POST', headers: { connection: 'close' } });
+        if (!response.ok) throw new Error(`Next.js answered ${response.status}:\n${printed}`);
+        return response.json();
+      });
+    } finally {
+      server.kill();
+      await exited;
+    }
+  }
+
+  it('runs a job with createQueue, and type-checks', async () => {
+    writePlainProject(cwd);
+    for (const script of PLAIN_SCRIPTS) expect(await run(cwd, process.execPath, script)).toBe(PLAIN_OUTPUT);
+    await run(cwd, 'npx', 'tsc', ...PLAIN_TYPE_CHECK);
+  });
+
+  it('runs the first example of the README as an esbuild bundle, without node_modules', async () => {
+    const deployed = install.emptyFolder('bundle');
+    await bundle(cwd, README_EXAMPLE, join(deployed, 'out.mjs'));
+    expect(await run(deployed, process.execPath, 'out.mjs')).toBe('Hello, Ada\n');
+  });
+
+  it('runs a job after next build', async () => {
+    writeNextProject(cwd);
+    await run(cwd, process.execPath, NEXT, 'build');
+    await withNext('start', async (greet) => expect(await greet()).toBe('Hello, Ada'));
+  });
+
+  it('runs only the edited handler after an edit in next dev', async () => {
+    writeNextProject(cwd);
+    const file = join(cwd, 'lib/queue.ts');
+    await withNext('dev', async (greet) => {
+      expect(await greet()).toBe('Hello, Ada');
+      writeFileSync(file, readFileSync(file, 'utf8').replace('Hello', 'Welcome'));
+      await eventually('the edited handler', async () => (await greet()) === 'Welcome, Ada');
+      expect(await Promise.all([greet(), greet(), greet()])).toEqual(Array(3).fill('Welcome, Ada'));
+    });
+  });
 });
 
 it('a thread handler runs after nest build --webpack', async () => {

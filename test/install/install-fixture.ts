@@ -10,9 +10,12 @@ const WORKSPACE = join(import.meta.dirname, '../..');
 const TEST_TIMEOUT_MS = 30 * 60_000;
 export const QUIET = ['--no-audit', '--no-fund', '--loglevel=error'];
 /** The environment without the variables of the outer npm and Jest, which would affect the inner ones. */
-export const env = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !/^(npm_|NODE_OPTIONS$|ORCHD_|INIT_CWD$|JEST_|GITHUB_|ACTIONS_)/i.test(name)),
-);
+export const env: NodeJS.ProcessEnv = {
+  ...Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(npm_|NODE_OPTIONS$|NODE_ENV$|ORCHD_|INIT_CWD$|JEST_|GITHUB_|ACTIONS_)/i.test(name)),
+  ),
+  NEXT_TELEMETRY_DISABLED: '1',
+};
 
 export async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
   const { stdout } = await promisify(execFile)(command, args, { cwd, env, maxBuffer: 1 << 26 });

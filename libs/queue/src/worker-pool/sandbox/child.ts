@@ -7,7 +7,7 @@ import { inWords } from '../../maintenance/log.js';
 import { PROCESS_ENTRY } from './entry-files.js';
 import { PIPE_FD, receiveLines, sendLine } from './child-side/json-lines.js';
 import type { SandboxSettings, ToSandbox } from './child-side/protocol.js';
-import { Sandbox, type SandboxListener } from './sandbox.js';
+import { existingEntry, Sandbox, type SandboxListener } from './sandbox.js';
 
 /** How long to wait for the last messages of a process that has exited. */
 const PIPE_DRAIN_MS = 100;
@@ -30,7 +30,7 @@ export class Child extends Sandbox {
     try {
       this.#child = spawn(
         process.execPath,
-        [...flags, fileURLToPath(PROCESS_ENTRY), JSON.stringify({ ...settings, parent: process.pid })],
+        [...flags, fileURLToPath(existingEntry(PROCESS_ENTRY)), JSON.stringify({ ...settings, parent: process.pid })],
         {
           detached: true,
           stdio: ['ignore', ...outputs, 'pipe'],

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import type { DeliverySignal } from '../delivery-signals.js';
 import type { ProgressUpdate } from '../progress-buffer.js';
@@ -129,4 +130,10 @@ export abstract class Sandbox {
     this.#current?.end(outcome);
     this.#current = null;
   }
+}
+
+/** Returns the entry file of a sandbox. Throws if it is missing, because Node's own error would not point to the bundler as the cause. */
+export function existingEntry(file: URL): URL {
+  if (existsSync(file)) return file;
+  throw new Error(`${file.href} is missing. If the application is bundled, exclude orchd from the bundle (see docs/bundlers.md)`);
 }

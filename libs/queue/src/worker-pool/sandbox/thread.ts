@@ -5,7 +5,7 @@ import type { DeliverySignal } from '../delivery-signals.js';
 import { THREAD_ENTRY } from './entry-files.js';
 import type { SandboxSettings, ToSandbox } from './child-side/protocol.js';
 import { ThreadCells } from './child-side/thread-cells.js';
-import { Sandbox, type SandboxListener } from './sandbox.js';
+import { existingEntry, Sandbox, type SandboxListener } from './sandbox.js';
 
 /** A worker thread. Heartbeats and signals also go through shared memory, because a loop that never awaits cannot receive messages. */
 export class Thread extends Sandbox {
@@ -15,7 +15,7 @@ export class Thread extends Sandbox {
 
   constructor(handler: RegisteredHandler, settings: SandboxSettings, listener: SandboxListener) {
     super(handler, listener);
-    this.#worker = new Worker(THREAD_ENTRY, {
+    this.#worker = new Worker(existingEntry(THREAD_ENTRY), {
       name: handler.type,
       workerData: { settings, memory: this.#cells.memory },
       resourceLimits: handler.options.resourceLimits,
