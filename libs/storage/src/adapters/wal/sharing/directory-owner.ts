@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClaimRequest, LeaseHolder } from '../../../contract/index.js';
+import { sleep } from '../../../contract/real-time.js';
 import type { CallName } from '../../../remote/protocol.js';
 import { StorageServer } from '../../../remote/storage-server.js';
 import type { WalStorageAdapter } from '../wal.adapter.js';

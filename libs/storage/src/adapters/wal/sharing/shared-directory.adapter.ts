@@ -1,9 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
-import { clearInterval, setInterval } from 'node:timers';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, OrchdError, type Durability, type StorageCapabilities, type StorageHealth } from '../../../contract/index.js';
+import { clearInterval, setInterval, sleep } from '../../../contract/real-time.js';
 import { Connection } from '../../../remote/connection.js';
 import { ForwardingAdapter } from '../../../remote/forwarding-adapter.js';
 import { invoke, type CallName } from '../../../remote/protocol.js';
