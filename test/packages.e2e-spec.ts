@@ -163,10 +163,12 @@ describe('a bundle that is deployed without node_modules', () => {
     ['postgres', 'pg'],
     ['redis', 'ioredis'],
   ])('on %s', (storage, client) => {
-    /** Nothing listens on the port, so a client that works reports a refused connection. */
+    /** Nothing listens on the port, so a client that works warns of a refused connection and keeps trying. */
     async function errorOfOpening(): Promise<string> {
-      const options = { storage, [`${storage}Url`]: `${storage}://127.0.0.1:${await freePort()}`, lockWaitMs: 0 };
-      return outputOf(`require('orchd').createQueue(${JSON.stringify(options)}).catch((error) => console.log(error.message));`);
+      const options = { storage, [`${storage}Url`]: `${storage}://127.0.0.1:${await freePort()}` };
+      return outputOf(`
+        const warn = (message, { reason }) => process.stdout.write(String(reason), () => process.exit());
+        require('orchd').createQueue({ ...${JSON.stringify(options)}, warn }).catch((error) => console.log(error.message));`);
     }
 
     it(`uses the ${client} that it contains`, async () => {
