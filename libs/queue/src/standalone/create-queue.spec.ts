@@ -57,6 +57,7 @@ describe('createQueue', () => {
       await jest.advanceTimersByTimeAsync(60_000);
       expect(await queue.result(id)).toBe('sent');
       await queue.close();
+      expect(logged.join()).not.toContain('"fdatasyncMs":0}');
     } finally {
       jest.useRealTimers();
     }

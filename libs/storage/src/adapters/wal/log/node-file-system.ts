@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { realClock } from '../../../contract/real-time.js';
 import { openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
 
@@ -96,9 +97,9 @@ class NodeFile implements OpenFile {
   }
 
   timeSync(): number {
-    const start = performance.now();
+    const start = realClock.monoMs();
     fs.fdatasyncSync(this.descriptor);
-    return performance.now() - start;
+    return realClock.monoMs() - start;
   }
 
   truncate(length: number): Promise<void> {
