@@ -77,7 +77,7 @@ export const compositionMutations: readonly Mutation[] = [
   {
     name: 'replace postpones a job without a limit',
     noticedBy: unique,
-    rule: 'postpone a waiting holder, but never make it earlier or later',
+    rule: 'postpone a waiting holder',
     walk: false,
     fault: requests(({ unique: key }) => (key?.replace ? { unique: { ...key, replace: { maxDelayMs: 2 ** 40 } } } : {})),
   },
