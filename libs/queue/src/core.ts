@@ -92,7 +92,8 @@ export type {
   NextHandler,
 } from './middleware/middleware.js';
 export type { HandlerClass, QueueOptions, RemoteHandler } from './queue-options.js';
-export { QueueService, type JobChange, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
+export type { JobChange, ProcessStats, QueueStats, RetryQuery } from './queue-types.js';
+export { QueueService } from './queue.service.js';
 export type { RemoteDeliveries, RemoteFailure, RemoteHeartbeat } from './remote-workers/remote-deliveries.js';
 export { assertRemoteTypes } from './remote-workers/remote-types.js';
 export { RemoteWorkers, type QueueLimits, type RemoteClaim, type RemoteWorkerOptions } from './remote-workers/remote-workers.js';

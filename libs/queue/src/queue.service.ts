@@ -6,7 +6,6 @@ import {
   systemClock,
   type EnqueueOptions,
   type EnqueueOutcome,
-  type JobCounts,
   type JobState,
   type ListQuery,
   type QueueCounts,
@@ -42,29 +41,12 @@ import { searchJobs, type JobSearch, type JobSearchResult } from './management/j
 import { countQueue } from './management/queue-counts.js';
 import { EnqueueChain } from './middleware/enqueue-chain.js';
 import type { QueueOptions } from './queue-options.js';
+import type { JobChange, ProcessStats, QueueStats, RetryQuery } from './queue-types.js';
 import { Schedules } from './schedule/schedules.js';
-import { isCalledByHolder } from './worker-pool/key-holder.js';
-import { NO_WORKERS, type PoolSnapshot } from './worker-pool/pool-snapshot.js';
+import { mergeWarning } from './worker-pool/key-holder.js';
+import { NO_WORKERS } from './worker-pool/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/unserved-jobs.js';
 import type { WorkerPool } from './worker-pool/worker-pool.js';
-
-/** The counters of this process. */
-export interface ProcessStats extends PoolSnapshot {
-  /** How many jobs this process has enqueued since it started. */
-  readonly submitted: number;
-}
-
-/** The counters of this process, together with the job counts of the storage. */
-export interface QueueStats extends ProcessStats {
-  /** The number of stored jobs in each state, across all processes. */
-  readonly counts: JobCounts;
-}
-
-/** Selects the dead jobs that {@link QueueService.retryMany} retries. */
-export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
-
-/** The fields that {@link QueueService.update} can change. Absent fields keep their values. */
-export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' | 'runAt'>;
 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs'];
 const WAIT_OPTIONS = ['timeoutMs', 'signal'];
@@ -396,17 +378,10 @@ export class QueueService {
   #count(requests: readonly JobRequest[], outcomes: EnqueueOutcome[]): EnqueueOutcome[] {
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.#submitted++;
-      else if (outcome.state === 'active') this.#warnIfOwnJob(requests[i]!, outcome);
+      const warning = !outcome.created && mergeWarning(requests[i]!, outcome, (id) => this.pool?.isRunning(id) === true);
+      if (warning) this.#ignored.warn(warning);
     });
     return outcomes;
-  }
-
-  /** A handler that enqueues its next round with its own key gets its own job back, and the chain stops. */
-  #warnIfOwnJob({ unique, delayMs = 0 }: JobRequest, { id, type }: EnqueueOutcome): void {
-    // The caller is known only for a unique key. A request that is merely sent twice rarely arrives after its own delay.
-    if (unique ? !isCalledByHolder(id) : !(delayMs > 0 && this.pool?.isRunning(id))) return;
-    const remedy = unique ? "Use unique: { key, until: 'started' }" : 'Give each round its own id or dedupeKey';
-    this.#ignored.warn(`a request for the next '${type}' job was merged into the job that is running, so no job was created. ${remedy}`);
   }
 
   #assertAccepting(): void {
