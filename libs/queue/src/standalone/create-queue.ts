@@ -30,7 +30,7 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
  * without workers does so only while a call is pending.
  *
  * Rejects with `invalid_argument` for an invalid or unknown option, with `storage_locked` if another process uses the data directory, and
- * with `storage_unavailable` if the database cannot be reached.
+ * with `storage_unavailable` if the database is unusable. It waits for a server that cannot be reached.
  */
 export function createQueue(options: CreateQueueOptions = {}): Promise<Queue> {
   // A serverless function or a development server opens its queue during the first request.
