@@ -2,7 +2,7 @@ import { beforeAll, describe, expect, it } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { eventually, ServiceFixture, statsOf, type ServiceProcess } from './harness/index.js';
+import { eventually, ServiceFixture, statsOf, type ServiceProcess, type JobView } from './harness/index.js';
 import { JobClient } from './harness/job-client.js';
 
 const WORKERS = 16;
@@ -106,7 +106,11 @@ describe('A cpu job', () => {
     const dataDir = orchd.folder();
     const first = await orchd.start({ dataDir });
     const id = await new JobClient(first).accepted(ENDLESS);
-    const seen = await eventually('its progress', async () => (await new JobClient(first).get(id)).progress);
+    // A list shows the stored progress, whereas a single job shows the latest report.
+    const seen = await eventually(
+      'its stored progress',
+      async () => (await first.call<{ jobs: JobView[] }>('GET', '/jobs')).body.jobs[0]!.progress,
+    );
     await first.kill();
     const after = new JobClient(await orchd.start({ dataDir, flags: ['--role', 'api'] }));
     const job = await after.get(id);
