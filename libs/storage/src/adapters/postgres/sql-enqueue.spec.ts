@@ -8,6 +8,7 @@ import { describePostgres, PostgresServer } from './postgres-server.fixture.js';
 import { PostgresStorageAdapter } from './postgres.adapter.js';
 import { ENQUEUE_FUNCTION } from './sql/enqueue-function.js';
 import { INSERT_FUNCTION, MAX_SAVEPOINTS } from './sql/insert-function.js';
+import { UPGRADE_TO_3 } from './sql/schema.js';
 import { inSchema } from './sql/statement.js';
 
 jest.setTimeout(60_000);
@@ -15,8 +16,10 @@ jest.setTimeout(60_000);
 const JOB: NewJob = { queue: 'default', type: 'noop', payload: 'null' };
 const CLAIM = { queue: 'default', limit: 10, owner: 'spec', leaseMs: 60_000 };
 
-it('keeps the text of the stored functions, because a database that already has them never gets a new text (ADR 0041)', () => {
-  expect(hash('sha1', INSERT_FUNCTION.sql + ENQUEUE_FUNCTION.sql)).toBe('8aa131e0e36e8d6d72c61c637c739bdd97ca136f');
+it('keeps the text of the stored functions, because a database gets a new text only with a new schema (ADR 0041)', () => {
+  expect(hash('sha1', ENQUEUE_FUNCTION.sql)).toBe('fc328366f28c93a7f22f401c421d51144e439465');
+  expect(hash('sha1', INSERT_FUNCTION.sql + ENQUEUE_FUNCTION.sql)).toBe('1eb9e628b422da5a678070d93c5bd81d02045e5f');
+  expect(UPGRADE_TO_3).toContain(INSERT_FUNCTION.sql);
 });
 
 describePostgres('enqueueing through the functions of a custom schema', () => {
