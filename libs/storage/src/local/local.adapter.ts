@@ -54,6 +54,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   #leases!: StoredLeases;
   /** Null until the journal is open. */
   #monoOffset: number | null = null;
+  #prunesFromMs = -Infinity;
 
   constructor(journal: Journal, options: LocalStorageOptions) {
     super(journal, options.clock ?? systemClock, options.random ?? Math.random);
@@ -79,6 +80,11 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   /** @internal Returns the leases that other processes hold. */
   storedLeases(): StoredLease[] {
     return this.#leases.all();
+  }
+
+  /** @internal Makes `prune` delete nothing for this long. orchd does not call it, but it is part of the released types. */
+  postponePruning(ms: number): void {
+    this.#prunesFromMs = this.#clock.monoMs() + ms;
   }
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
@@ -267,7 +273,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override doPrune(policy: PrunePolicy): Promise<number> {
-    return this.#operator.prune(policy);
+    return this.#clock.monoMs() < this.#prunesFromMs ? Promise.resolve(0) : this.#operator.prune(policy);
   }
 
   protected override doPause(queue: string, paused: boolean): Promise<void> {
