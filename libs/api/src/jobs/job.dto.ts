@@ -43,8 +43,10 @@ export type ListedJobDto = {
   progress: JobProgressDto | null;
   /** The most recent failure. It is kept even if the job succeeds later. */
   error: JobErrorDto | null;
-  /** Present if a delayed job waits for a slot in its group or for its children, rather than for its run time. */
-  waits_for?: 'group' | 'children';
+  /** Present if a delayed job waits for its group, its children or a signal, rather than for its run time. */
+  waits_for?: 'group' | 'children' | 'signal';
+  /** The name of the signal that the job is waiting for. */
+  awaited_signal?: string;
   /** Present if the job is in a group. */
   group?: JobGroupDto;
   /** Present if the job was enqueued with `unique` or `debounce`. It remains after the job has released the key. */
@@ -253,6 +255,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     progress: job.progress,
     error: job.error,
     ...(job.waitsFor && { waits_for: job.waitsFor }),
+    ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),
     ...(job.group && { group: job.group }),
     ...(job.unique && { unique: job.unique }),
     ...(job.parent && { parent: job.parent }),

@@ -71,6 +71,7 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     unique: record.unique,
     parent: record.parent,
     waitsFor: record.waitsFor,
+    awaitedSignal: record.awaitedSignal,
     childCounts: record.children,
     removeOnDone: record.removeOnDone,
     removeOnDead: record.removeOnDead,

@@ -7,7 +7,7 @@ import { checkMeta } from './new-job.js';
 import type { StorageCapabilities } from './storage-status.js';
 import { SAVED_KINDS } from './storage-types.js';
 import type { ClaimRequest, ExtendRequest, LeaseHolder, ListQuery, NackDisposition, PrunePolicy, SavedQuery } from './storage-types.js';
-import type { ScheduleChange, ScheduleQuery, Transaction } from './storage-types.js';
+import type { ReleaseOptions, ScheduleChange, ScheduleQuery, Transaction } from './storage-types.js';
 import { checkChoice, checkDuration, checkFlag, checkInteger, checkKey, checkLease, checkLimit, checkObject } from './value-checks.js';
 import { checkPattern, checkQueue, checkText, fitsUtf8, ID_PATTERN, NAME_PATTERN, QUEUE_PATTERN } from './value-checks.js';
 import { refuseUnknownOptions, SCHEDULE_PATTERN, TYPE_PATTERN } from './value-checks.js';
@@ -211,4 +211,18 @@ export function isExtendedSchedule({ name, next, isExtended = false }: ScheduleC
 /** Creates the error with which an adapter rejects a new schedule when the limit has been reached. */
 export function tooManySchedules(limit: number = LIMITS.schedules): InvalidArgumentError {
   return new InvalidArgumentError('name', `cannot be added, because the limit of ${limit} schedules has been reached`);
+}
+
+/** Returns how long the released job is delayed, or the timeout of its wait. */
+export function checkRelease(capabilities: StorageCapabilities, { inMs, forChildren, forSignal, holdGroup }: ReleaseOptions): number {
+  if (checkFlag('forChildren', forChildren)) requireCapability(capabilities, 'children', 'forChildren');
+  if (checkFlag('holdGroup', holdGroup)) requireCapability(capabilities, 'groupHolds', 'holdGroup');
+  if (forSignal !== undefined) {
+    checkObject('forSignal', forSignal);
+    requireCapability(capabilities, 'signals', 'forSignal');
+    if (forChildren) throw new InvalidArgumentError('forSignal', 'cannot be combined with forChildren');
+  }
+  const isWait = forChildren === true || forSignal !== undefined;
+  if (isWait && holdGroup) throw new InvalidArgumentError('holdGroup', 'cannot be combined with forChildren or forSignal');
+  return checkDuration('inMs', inMs ?? (isWait ? LIMITS.durationMs : 0));
 }

@@ -32,6 +32,8 @@ const MISSING = {
   meta: 'does not support metadata. Put the values in the payload',
   transactions: 'has none. Make this call after your commit, with an id or a dedupeKey',
   groups: 'does not support groups or maxActive',
+  groupHolds: 'cannot rate limit, pause or list a group',
+  signals: 'does not support signals',
   unique: 'does not support unique keys',
   children: 'does not support children',
   steps: 'does not support steps',
@@ -67,6 +69,7 @@ export function checkJobSupported(
 ): void {
   if (job.meta !== undefined) requireCapability(capabilities, 'meta', 'meta');
   if (job.group !== undefined) requireCapability(capabilities, 'groups', 'group');
+  if (job.group?.rate !== undefined) requireCapability(capabilities, 'groupHolds', 'group.rate');
   if (job.unique !== undefined) requireCapability(capabilities, 'unique', 'unique');
   if (job.parent !== undefined) requireCapability(capabilities, 'children', 'parent');
   if (job.forChildren) requireCapability(capabilities, 'children', 'forChildren');

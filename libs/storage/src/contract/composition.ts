@@ -1,4 +1,4 @@
-// The types of groups, unique keys and children. Their rules are R17-R25 in docs/reference/semantics.md.
+// The types of groups, unique keys and children. Their rules are R17-R25 and R36 in docs/reference/semantics.md.
 
 /** Limits how many related jobs of a queue run at the same time, across all processes (R17). */
 export interface JobGroup {
@@ -6,6 +6,55 @@ export interface JobGroup {
   readonly key: string;
   /** The job runs only while fewer than this many other jobs of its group hold a slot. An integer from 1 to 1,000. */
   readonly limit: number;
+  /** Limits how often the group starts a job (R36). It requires the `groupHolds` capability. */
+  readonly rate?: GroupRate;
+}
+
+/** A group can start `jobs` jobs at once after a quiet period, and then one every `perMs / jobs`. Retries count. */
+export interface GroupRate {
+  /** An integer from 1 to 10,000. */
+  readonly jobs: number;
+  /** From 1 ms to 1 day. */
+  readonly perMs: number;
+}
+
+/** Why a group admits no job for now: its rate is used up, one of its jobs was rate limited, or it was paused. */
+export type GroupHoldReason = 'rate' | 'rate_limited' | 'paused';
+
+/** The time before which a group admits no job (R36). */
+export interface GroupHold {
+  readonly reason: GroupHoldReason;
+  /** In epoch milliseconds. */
+  readonly until: number;
+}
+
+/** Selects the groups of a queue. */
+export interface GroupQuery {
+  /** Defaults to 20, and is at most 100. */
+  readonly limit?: number;
+  /** Selects only the group with this key. */
+  readonly key?: string;
+}
+
+/** A group that has jobs in its wait queue, or is paused. */
+export interface GroupStatus {
+  readonly key: string;
+  /** How many jobs are in the wait queue. */
+  readonly waiting: number;
+  /** How many jobs hold a slot. */
+  readonly slots: number;
+  /** When the job at the head of the wait queue became due, in epoch milliseconds. It is null if no job is waiting. */
+  readonly oldestAt: number | null;
+  /** Null if the group is waiting only for a free slot. */
+  readonly hold: GroupHold | null;
+}
+
+/** The largest groups of a queue. */
+export interface GroupList {
+  /** Sorted by the number of waiting jobs, highest first, and then by key. */
+  readonly groups: readonly GroupStatus[];
+  /** True if there was too much to examine. A larger group may then be missing, and the counts are lower bounds. */
+  readonly isPartial: boolean;
 }
 
 /** The start of the key of a debounce group. With a limit of 1, a job of such a group keeps its slot while it waits for children (R19). */
@@ -35,8 +84,8 @@ export interface UniqueRequest {
   readonly replace?: { readonly maxDelayMs: number };
 }
 
-/** What a delayed job is waiting for, other than its run time: a slot in its group, or its children. */
-export type WaitReason = 'group' | 'children';
+/** What a delayed job is waiting for, other than its run time: admission to its group, its children or a signal. */
+export type WaitReason = 'group' | 'children' | 'signal';
 
 /** The children of a job by state. A child is open until it is done, dead or cancelled. */
 export interface ChildCounts {

@@ -76,6 +76,8 @@ export interface JobRecord extends Lease {
   readonly parent?: string;
   /** What a `delayed` job is waiting for. Absent in other states, and if the job is only waiting for its run time. */
   readonly waitsFor?: WaitReason;
+  /** The name of the signal that the job is waiting for. It is present exactly when `waitsFor` is `'signal'`. */
+  readonly awaitedSignal?: string;
   /** How many children the job has in each state. Only `get` returns this field, and only for a job that has children. */
   readonly children?: ChildCounts;
   /** Present if the job is removed when it is done. */
@@ -105,7 +107,7 @@ export interface JobRecord extends Lease {
   /** True if the job was cancelled while it was active. */
   readonly cancelRequested: boolean;
   readonly createdAt: number;
-  /** When the job becomes due, or when it became due. For a job that waits for its children, this is when the wait times out. */
+  /** When the job becomes due, or when it became due. For a job that waits for its children or a signal, this is when the wait times out. */
   readonly runAt: number;
   /** When the latest delivery started. */
   readonly startedAt: number | null;
@@ -158,8 +160,16 @@ export const LIMITS = {
   /** The number of characters in a group key, a unique key or the name of a saved value. */
   key: 255,
   groupLimit: 1000,
+  /** One day. */
+  groupRatePerMs: 86_400_000,
+  /** The number of groups in one list. */
+  groups: 100,
+  /** The number of signals that one job can receive. */
+  signals: 1000,
+  /** The number of characters in the note of a saved value. */
+  savedNote: 64,
   maxActive: 100_000,
-  /** The size of a saved value, as UTF-8. */
+  /** The size of a saved value or a signal, as UTF-8. */
   savedBytes: 64 * 1024,
   /** The size of a shared record, as UTF-8. */
   recordBytes: 64 * 1024,

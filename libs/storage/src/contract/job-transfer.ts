@@ -1,4 +1,6 @@
+import type { GroupHold } from './composition.js';
 import type { JobRecord } from './job-record.js';
+import type { StoredSignal } from './signals.js';
 import type { StorageAdapter } from './storage-adapter.js';
 import type { SavedValue } from './storage-types.js';
 
@@ -17,6 +19,16 @@ export interface MovedJob extends JobRecord {
   readonly parentCreatedAt?: number;
   /** The job's steps (their `state` is null) and the outcomes of its children. Absent if there are none. */
   readonly saved?: readonly SavedValue[];
+  /** The job's signals, in order. They keep their `seq`, because steps refer to it. Absent if there are none. */
+  readonly signals?: readonly StoredSignal[];
+}
+
+/** The stored time of a group that is being moved to another storage (R36). */
+export interface MovedGroupHold extends GroupHold {
+  readonly queue: string;
+  readonly key: string;
+  /** When the time no longer matters, in epoch milliseconds. For a rate, this is later than `until`. */
+  readonly expiresAt: number;
 }
 
 /** A snapshot of everything in a storage. */
@@ -34,6 +46,8 @@ export interface JobExport {
   readonly pausedQueues: readonly string[];
   /** The names of the schedules that were stored with `isExtended`. */
   readonly extendedSchedules?: ReadonlySet<string>;
+  /** Import these before the jobs, so that a held group admits none of them. */
+  readonly groupHolds?: readonly MovedGroupHold[];
 }
 
 /**
@@ -58,6 +72,8 @@ export interface JobImporter {
    * durable. Repeating a call changes nothing. Rejects with `invalid_argument` if a job is active, and with the same errors as `enqueue`.
    */
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]>;
+  /** Stores the times of groups, without shortening an existing one. An importer with the `groupHolds` capability must implement it. */
+  importGroupHolds?(holds: readonly MovedGroupHold[]): Promise<void>;
 }
 
 export function isJobExporter(adapter: StorageAdapter): adapter is StorageAdapter & JobExporter {

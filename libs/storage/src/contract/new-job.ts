@@ -111,7 +111,11 @@ function checkBackoff(backoff: BackoffBounds): BackoffBounds {
 
 function checkGroup(group: JobGroup): JobGroup {
   checkObject('group', group);
-  return { key: checkKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
+  const checked = { key: checkKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
+  if (group.rate === undefined) return checked;
+  checkObject('group.rate', group.rate);
+  const jobs = checkInteger('group.rate.jobs', group.rate.jobs, 1, LIMITS.rateJobs);
+  return { ...checked, rate: { jobs, perMs: checkInteger('group.rate.perMs', group.rate.perMs, 1, LIMITS.groupRatePerMs) } };
 }
 
 function checkUnique(job: NewJob): CheckedJob['unique'] {

@@ -1,18 +1,22 @@
 import { checkClaim, checkDelete, checkError, checkExtend, checkList, checkNack, checkPrune, checkRemove, checkSave } from './arguments.js';
-import { checkSavedQuery, checkTransaction, checkUpdate } from './arguments.js';
+import { checkRelease, checkSavedQuery, checkTransaction, checkUpdate } from './arguments.js';
 import { requireCapability } from './capabilities.js';
+import type { GroupList, GroupQuery } from './composition.js';
 import type { Backlog, QueueStates } from './counts.js';
 import { hasCode } from './errors.js';
 import { hasFilters, matchesFilters, type DeleteOptions, type JobUpdate, type RemoveOption } from './job-management.js';
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
 import { checkEnqueue } from './new-job.js';
 import { scanPending, type PendingJobs } from './pending-jobs.js';
+import { checkSignal, checkSignalQuery, checkSignalWait, type SignalOptions, type SignalQuery, type StoredSignal } from './signals.js';
 import { StorageCoordination } from './storage-coordination.js';
 import type { ClaimRequest, EnqueueOptions, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, NewJob, PauseOptions, PrunePolicy, QueueCounts, ReleaseOptions } from './storage-types.js';
-import type { RequeueReason, SavedPage, SavedQuery, TransactionOption } from './storage-types.js';
-import { checkChoice, checkDuration, checkFlag, checkId, checkInteger, checkKey, checkLease, checkLimit } from './value-checks.js';
+import type { RequeueReason, SavedPage, SavedQuery, SaveOptions, TransactionOption } from './storage-types.js';
+import { checkChoice, checkDuration, checkId, checkInteger, checkKey, checkLease, checkLimit } from './value-checks.js';
 import { checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
+
+const NOTE_PATTERN = new RegExp(`^[ -~]{1,${LIMITS.savedNote}}$`);
 
 /**
  * The contract that every storage implements, and its injection token. Each method validates its arguments and then calls the adapter's
@@ -99,9 +103,10 @@ export abstract class StorageAdapter extends StorageCoordination {
   release(lease: Lease, options: ReleaseOptions = {}): Promise<void> {
     return this.call(() => {
       checkLease(lease);
-      if (!checkFlag('forChildren', options.forChildren)) return this.doRelease(lease, checkDuration('inMs', options.inMs ?? 0));
-      requireCapability(this.capabilities, 'children', 'forChildren');
-      return this.doWaitForChildren(lease, checkDuration('inMs', options.inMs ?? LIMITS.durationMs));
+      const inMs = checkRelease(this.capabilities, options);
+      if (options.forSignal) return this.doWaitForSignal(lease, checkSignalWait(options.forSignal), inMs);
+      if (options.forChildren) return this.doWaitForChildren(lease, inMs);
+      return options.holdGroup ? this.doHoldGroup(lease, inMs) : this.doRelease(lease, inMs);
     });
   }
 
@@ -273,7 +278,7 @@ export abstract class StorageAdapter extends StorageCoordination {
     });
   }
 
-  // Level 3, composition: optional rules for unique keys, children and steps. Groups need no method of their own.
+  // Level 3, composition: optional rules for groups, unique keys, children, steps and signals.
 
   /** Returns the job that holds a unique key, or null if the key is free. Like `get`, it returns only durable state. */
   getByKey(type: string, key: string): Promise<JobRecord | null> {
@@ -289,13 +294,14 @@ export abstract class StorageAdapter extends StorageCoordination {
    *
    * With a `transaction`, the value exists once the transaction commits, and no other process can claim the job in the meantime.
    */
-  save(lease: Lease, name: string, text: string, { transaction }: TransactionOption = {}): Promise<void> {
+  save(lease: Lease, name: string, text: string, { transaction, note }: SaveOptions = {}): Promise<void> {
     return this.call(() => {
       requireCapability(this.capabilities, 'steps', 'name');
       checkTransaction(this.capabilities, transaction);
       checkLease(lease);
       checkSave(name, text);
-      return this.doSave(lease, name, text, transaction);
+      if (note !== undefined) checkPattern('note', note, NOTE_PATTERN);
+      return this.doSave(lease, name, text, transaction, note);
     }, transaction);
   }
 
@@ -304,6 +310,56 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => {
       checkId('id', id);
       return this.doSaved(id, checkSavedQuery(query));
+    });
+  }
+
+  /**
+   * Stops a group from admitting jobs for `forMs`, or until it is resumed (R36). Jobs that already have a slot can still start. It never
+   * shortens an existing hold, and resolves when the pause is durable. It requires the `groupHolds` capability.
+   */
+  pauseGroup(queue: string, key: string, { forMs = LIMITS.durationMs }: PauseOptions = {}): Promise<void> {
+    return this.call(() => {
+      checkQueue(queue);
+      return this.doPauseGroup(queue, checkKey('key', key), checkInteger('forMs', forMs, 1, LIMITS.durationMs));
+    });
+  }
+
+  /** Clears the hold of a group, whatever its reason. Resolves when that is durable, even if the group was not held. */
+  resumeGroup(queue: string, key: string): Promise<void> {
+    return this.call(() => {
+      checkQueue(queue);
+      return this.doPauseGroup(queue, checkKey('key', key), null);
+    });
+  }
+
+  /** Returns the groups of a queue that have the most waiting jobs. It may examine only part of a large queue, and never waits for the disk. */
+  groups(queue: string, { limit = 20, key }: GroupQuery = {}): Promise<GroupList> {
+    return this.call(() => {
+      checkQueue(queue);
+      return this.doGroups(queue, checkLimit('limit', limit, LIMITS.groups), key === undefined ? undefined : checkKey('key', key));
+    });
+  }
+
+  /**
+   * Stores a signal with a job, and wakes the job if it is waiting for one of that name (R37). Resolves with true when the signal is durable,
+   * or with false if it repeats a key. Rejects with `not_found`, with `already_finished` if the job is done, cancelled or emptied, and with
+   * `conflict` if the job already has 1,000 signals.
+   *
+   * With a `transaction`, the signal exists once the transaction commits. The transaction remains usable if the call is rejected.
+   */
+  signal(id: string, name: string, text: string, options: SignalOptions = {}): Promise<boolean> {
+    return this.call(() => {
+      checkTransaction(this.capabilities, options.transaction);
+      checkId('id', id);
+      return this.doSignal(id, checkSignal(name, text, options), options.transaction);
+    }, options.transaction);
+  }
+
+  /** Returns the durable signals of a job in the order of their `seq`. The array is empty if the job does not exist. */
+  signals(id: string, query: SignalQuery = {}): Promise<StoredSignal[]> {
+    return this.call(() => {
+      checkId('id', id);
+      return this.doSignals(id, checkSignalQuery(query));
     });
   }
 }

@@ -1,6 +1,7 @@
 import { unsupported } from './capabilities.js';
 import { inCleanContext } from './clean-context.js';
 import { MAX_TIMER_MS, systemClock } from './clock.js';
+import type { GroupList } from './composition.js';
 import { sumBacklogs, sumQueueStates, type Backlog, type QueueStates } from './counts.js';
 import { hasCode, OrchdError } from './errors.js';
 import { jobIsRunning, type JobUpdate } from './job-management.js';
@@ -8,6 +9,7 @@ import { JOB_STATES, LIMITS, type JobError, type JobRecord, type JobState, type 
 import { clearInterval, setInterval } from './real-time.js';
 import { BroadcastListeners, DEATH_NOTICES, deathNotice, RecordTable } from './shared-records.js';
 import type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
+import type { CheckedSignalQuery, NewSignal, SignalWait, StoredSignal } from './signals.js';
 import type { StorageCapabilities, StorageEvent, StorageHealth, StorageState } from './storage-status.js';
 import type { CheckedJob, ClaimRequest, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, PrunePolicy, QueueCounts, RequeueReason, SavedPage, SavedQuery } from './storage-types.js';
@@ -188,7 +190,7 @@ export abstract class StorageBackend {
     return inProcess(this).listeners.add(channel, listener);
   }
 
-  // Level 3, composition: optional (R17-R26). The defaults reject the call.
+  // Level 3, composition: optional (R17-R26, R36-R38). The defaults reject the call.
 
   /** Override this for the `unique` capability. */
   protected doGetByKey(_type: string, _key: string): Promise<JobRecord | null> {
@@ -201,13 +203,43 @@ export abstract class StorageBackend {
   }
 
   /** Override this for the `steps` capability. */
-  protected doSave(_lease: Lease, _name: string, _text: string, _transaction?: Transaction): Promise<void> {
+  protected doSave(_lease: Lease, _name: string, _text: string, _transaction?: Transaction, _note?: string): Promise<void> {
     return Promise.reject(unsupported(this.capabilities, 'steps', 'name'));
   }
 
   /** Override this for the `steps` and `children` capabilities. An empty `prefix` or `cursor` means that there is none. */
   protected doSaved(_id: string, query: Required<SavedQuery>): Promise<SavedPage> {
     return Promise.reject(unsupported(this.capabilities, query.of === 'steps' ? 'steps' : 'children', 'of'));
+  }
+
+  /** Implements `release` with `holdGroup`. Override this for the `groupHolds` capability. */
+  protected doHoldGroup(_lease: Lease, _forMs: number): Promise<void> {
+    return Promise.reject(unsupported(this.capabilities, 'groupHolds', 'holdGroup'));
+  }
+
+  /** Implements `pauseGroup`, and `resumeGroup` if `forMs` is null. Override this for the `groupHolds` capability. */
+  protected doPauseGroup(_queue: string, _key: string, _forMs: number | null): Promise<void> {
+    return Promise.reject(unsupported(this.capabilities, 'groupHolds', 'key'));
+  }
+
+  /** Override this for the `groupHolds` capability. */
+  protected doGroups(_queue: string, _limit: number, _key?: string): Promise<GroupList> {
+    return Promise.reject(unsupported(this.capabilities, 'groupHolds', 'queue'));
+  }
+
+  /** Override this for the `signals` capability. */
+  protected doSignal(_id: string, _signal: NewSignal, _transaction?: Transaction): Promise<boolean> {
+    return Promise.reject(unsupported(this.capabilities, 'signals', 'name'));
+  }
+
+  /** Override this for the `signals` capability. */
+  protected doSignals(_id: string, _query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    return Promise.reject(unsupported(this.capabilities, 'signals', 'id'));
+  }
+
+  /** Implements `release` with `forSignal`. Override this for the `signals` capability. */
+  protected doWaitForSignal(_lease: Lease, _wait: SignalWait, _timeoutMs: number): Promise<void> {
+    return Promise.reject(unsupported(this.capabilities, 'signals', 'forSignal'));
   }
 
   // An adapter calls the remaining members, and does not override them.

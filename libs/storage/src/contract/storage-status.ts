@@ -52,6 +52,12 @@ export interface StorageCapabilities {
   readonly unique?: boolean;
   /** An active job can save values (R26). */
   readonly steps?: boolean;
+  /** A saved value keeps its `note`. */
+  readonly savedNotes?: boolean;
+  /** A group can have a rate, and can be held, paused and listed (R36). */
+  readonly groupHolds?: boolean;
+  /** A job can receive signals and wait for them (R37, R38). */
+  readonly signals?: boolean;
   /** A job can be removed in the write that finishes it, and `prune` can limit the number of dead jobs (R16, R27). */
   readonly retention?: boolean;
   /** `prune` can apply separate limits to some queues (R16). */

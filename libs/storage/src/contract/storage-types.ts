@@ -1,6 +1,7 @@
 import type { JobGroup, UniqueKey, UniqueRequest } from './composition.js';
 import type { JobFilters } from './job-management.js';
 import type { BackoffBounds, JobError, JobMeta, JobProgress, JobRecord, JobState, Lease } from './job-record.js';
+import type { SignalWait } from './signals.js';
 
 /**
  * A database connection on which the application has started a transaction. A `pg` client can be used as it is, and an ORM needs a wrapper of
@@ -157,10 +158,25 @@ export type NackDisposition = { readonly retryInMs: number } | { readonly dead: 
 export type RequeueReason = 'hung' | 'lease_expired';
 
 export interface ReleaseOptions {
-  /** How long the job is delayed. Defaults to 0, or to 100 years with `forChildren`. */
+  /** How long the job is delayed. Defaults to 0, or to 100 years with `forChildren` or `forSignal`. */
   readonly inMs?: number;
   /** Makes the job wait until none of its children is open, with `inMs` as the timeout (R22). It requires the `children` capability. */
   readonly forChildren?: boolean;
+  /** Makes the job wait for a signal, with `inMs` as the timeout (R38). It requires the `signals` capability. */
+  readonly forSignal?: SignalWait;
+  /**
+   * Holds the job's group for `inMs`, and puts the job at the front of its priority in the group's wait queue (R36). A job without a group is
+   * delayed as usual. It requires the `groupHolds` capability.
+   */
+  readonly holdGroup?: boolean;
+}
+
+export interface SaveOptions extends TransactionOption {
+  /**
+   * Up to 64 printable ASCII characters that are stored with the value in the same write. A later save under the same name replaces or
+   * removes the note. An adapter without the `savedNotes` capability ignores it.
+   */
+  readonly note?: string;
 }
 
 export interface PauseOptions {
@@ -288,6 +304,8 @@ export interface SavedValue {
   readonly text: string | null;
   /** True if `text` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
   readonly omitted?: true;
+  /** The note that a step was saved with. */
+  readonly note?: string;
 }
 
 /** A page of saved values. A page can be shorter than the limit, and the last page can be empty. */

@@ -54,6 +54,8 @@ const JOB_FIELDS = {
   parentEpoch: 'derived',
   parentCreatedAt: 'derived',
   waitsFor: 'derived',
+  awaitedSignal: 'derived',
+  signals: 'derived',
   children: 'derived',
   saved: 'derived',
   finishedForMs: 'derived',

@@ -64,7 +64,7 @@ function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
     // A job that has reused the id of a deleted parent can have been created in the same millisecond, and must not adopt its children.
     parentCreatedAt: keys?.parentLink?.isDeleted ? 0 : keys?.parentLink?.createdAt,
     saved: values.length === 0 ? undefined : values.map(({ value }) => ({ ...value })),
-  } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord>, unknown>;
+  } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord | 'signals'>, unknown>;
   return { ...entry.toRecord(), ...required, ...(parentCreatedAt !== undefined && { parentCreatedAt }), ...(saved && { saved }) };
 }
 

@@ -70,7 +70,7 @@ const OPTIONAL_FIELDS = Object.entries({
   ...COMPOSED_FIELDS,
   ...REMOVAL_FIELDS,
   ...VERSION_2_STATE,
-} satisfies Record<Exclude<OptionalName, 'children'>, unknown>);
+} satisfies Record<Exclude<OptionalName, 'children' | 'awaitedSignal'>, unknown>);
 
 /** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */
 export function decodeJob(row: JobRow): JobRecord {

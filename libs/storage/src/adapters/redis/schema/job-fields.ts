@@ -44,7 +44,7 @@ type FieldTable<Job, Name extends keyof Job> = {
 type Placement = keyof JobOptions | 'id' | 'hasNewId' | 'state' | 'createdAt' | 'runAt' | 'delayMs' | 'finishedForMs';
 
 /** The fields that are stored outside of the hash, in the keys of saved values and children. */
-type OwnKeys = 'children' | 'saved';
+type OwnKeys = 'awaitedSignal' | 'signals' | 'children' | 'saved';
 
 /**
  * The fields that a job is enqueued with. Enqueue, import and reading all use this table, so a new job option needs only an entry here.
