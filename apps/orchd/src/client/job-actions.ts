@@ -15,6 +15,7 @@ const CONCURRENT_REQUESTS = 16;
 const STILL_WAITING = {
   group: 'is due, but must wait for a slot in its group',
   children: 'waits for its children; pass --stop-waiting to run it without their results',
+  signal: 'waits for a signal; send it, or pass --stop-waiting to let the wait time out',
 };
 
 type Selection = JobFilter & Pick<BulkQueryDto, 'state' | 'older_than_ms'>;

@@ -13,7 +13,7 @@ const REJECTIONS: Readonly<Record<string, string>> = {
   already_finished: 'already finished',
   conflict: 'whose payload was removed',
 };
-const WAITS = { group: 'waiting for a slot in a group', children: 'waiting for children' };
+const WAITS = { group: 'waiting for a slot in a group', children: 'waiting for children', signal: 'waiting for a signal' };
 
 /** How many jobs an action leaves unchanged, by the description of the reason. */
 export type Skipped = Map<string, number>;

@@ -27,6 +27,8 @@ type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]>
 
 /** The fields that need version 2 of the schema. `children` is counted on request, and the import statement stores `saved` separately. */
 type Version2 =
+  | 'awaitedSignal'
+  | 'signals'
   | keyof typeof COMPOSED_FIELDS
   | keyof typeof REMOVAL_FIELDS
   | keyof typeof VERSION_2_STATE
