@@ -10,6 +10,7 @@ import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, WaitRequest } from '../run/context-port.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
+import { StepTimes } from './step-times.js';
 
 /** The ways in which a call can finish its delivery. `WorkerLoop` implements them. */
 interface Loop extends Pick<DeliveryHost, 'abandon'> {
@@ -19,9 +20,14 @@ interface Loop extends Pick<DeliveryHost, 'abandon'> {
 
 /** Answers the `DurableCalls` in the main thread. */
 export class DurableCallHandler {
+  readonly #times: StepTimes;
+
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
-    confirmLease: (delivery) => this.#confirmLease(delivery),
+    confirmLease: (delivery, { starting }) => {
+      if (starting !== undefined) this.#times.start(delivery, starting);
+      return this.#confirmLease(delivery);
+    },
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
       return { text: first?.name === key ? first.text : null };
@@ -31,7 +37,7 @@ export class DurableCallHandler {
       if (transaction === undefined) return this.#save(delivery, key, text);
       // An error may have aborted the transaction, so this call is not repeated.
       assertActive(delivery);
-      return this.storage.save(delivery.job, key, text, { transaction });
+      return this.storage.save(delivery.job, key, text, { transaction, note: this.#times.note(delivery, key) });
     },
     wait: (delivery, request) => this.#wait(delivery, request),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
@@ -44,7 +50,9 @@ export class DurableCallHandler {
     private readonly settings: PoolSettings,
     private readonly children: ChildStore,
     private readonly loop: Loop,
-  ) {}
+  ) {
+    this.#times = new StepTimes(settings.clock);
+  }
 
   async #listSteps(delivery: Delivery, cursor: string): Promise<SavedPage> {
     requireCapability(this.storage.capabilities, 'steps', 'step');
@@ -53,6 +61,7 @@ export class DurableCallHandler {
     // The page is empty if another worker has finished and removed the job in the meantime.
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => ['sleep', 'children'].includes(readStep(name, '').kind)).length;
+    this.#times.load(delivery, page.values);
     return page;
   }
 
@@ -75,8 +84,9 @@ export class DurableCallHandler {
   }
 
   async #save(delivery: Delivery, key: string, text: string): Promise<void> {
+    const note = this.#times.note(delivery, key);
     try {
-      await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text));
+      await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
     } catch (error) {
       // This is not the handler's failure. Its signal fires, and nothing more is stored for this delivery.
       if (hasCode(error, 'lease_lost') && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
@@ -86,6 +96,7 @@ export class DurableCallHandler {
 
   async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<void> {
     requireCapability(this.storage.capabilities, 'children', 'children');
+    this.#times.startOnce(delivery, stepKey('children', batch.name));
     await this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
       await this.#renewLease(delivery);
@@ -98,8 +109,7 @@ export class DurableCallHandler {
     const { job } = delivery;
     const forChildren = kind === 'children';
     const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
-    // This is the storage's time, so the clock of this process does not matter.
-    const now = job.startedAt! + Math.floor(delivery.ranMs(this.settings.clock.monoMs()) ?? 0);
+    const now = this.#times.now(delivery);
     const { count, until = now + ms } = state;
     const isOver = isSatisfied || until <= now;
     if (isOver && state.until !== undefined) return false;
@@ -112,7 +122,8 @@ export class DurableCallHandler {
     }
     assertActive(delivery);
     const text = stepText(name, stringify({ count, until, starts: job.starts, releases: job.releases }));
-    this.loop.suspend(delivery, { key, text, release: { inMs: Math.min(until - now, LIMITS.durationMs), forChildren } });
+    const note = this.#times.note(delivery, key);
+    this.loop.suspend(delivery, { key, text, note, release: { inMs: Math.min(until - now, LIMITS.durationMs), forChildren } });
     return true;
   }
 

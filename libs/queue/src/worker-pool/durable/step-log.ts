@@ -45,7 +45,7 @@ export class StepLog {
   step(name: string, work: () => Promise<string>): Promise<string> {
     return this.named('step', name, async (saved) => {
       if (saved !== undefined) return saved;
-      await this.port.call('confirmLease', {});
+      await this.port.call('confirmLease', { starting: stepKey('step', name) });
       const failure = await this.get('failure', name);
       this.port.signals.signal.throwIfAborted();
       return this.#failures.run(name, failure ? (parseStored(failure) as SavedFailure) : undefined, work);

@@ -34,8 +34,8 @@ export interface ChildBatch {
 /** The requests behind the methods of `DurableContext`. */
 export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: SavedPage };
-  /** Rejects if another worker may have run the job since this delivery read its steps. */
-  confirmLease: { argument: object; result: void };
+  /** Rejects if another worker may have run the job since this delivery read its steps. `starting` is the key of the step that runs next. */
+  confirmLease: { argument: { starting?: string }; result: void };
   readStep: { argument: { key: string }; result: { text: string | null } };
   saveStep: { argument: { key: string; text: string; transaction?: Transaction }; result: void };
   /** The result is true if the job is now waiting, and false if the handler can continue. */

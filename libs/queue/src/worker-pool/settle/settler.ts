@@ -22,6 +22,7 @@ import type { PendingSettles, Settle } from './pending-settles.js';
 export interface Wait {
   readonly key: string;
   readonly text: string;
+  readonly note: string;
   readonly release: ReleaseOptions;
 }
 
@@ -79,14 +80,14 @@ export class Settler {
   }
 
   /** Implements `ctx.sleep` and `ctx.children`. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
-  wait(delivery: Delivery, { key, text, release }: Wait): void {
+  wait(delivery: Delivery, { key, text, note, release }: Wait): void {
     const { job, cancelRequested: cancelled } = delivery;
     this.#saveProgress(delivery);
     this.#refusals.clear(job.id);
     let isSaved = false;
     const send = async (): Promise<void> => {
       // Unlike the release, the save cannot be repeated once the job is waiting.
-      if (!isSaved) await this.storage.save(job, key, text);
+      if (!isSaved) await this.storage.save(job, key, text, { note });
       isSaved = true;
       await this.storage.release(job, release);
     };

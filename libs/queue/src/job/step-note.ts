@@ -1,0 +1,30 @@
+// The times of a step are stored in the note of its saved value. They need no write of their own, and version 0.3.0 does not see them.
+
+/** When a step or a wait happened. Timestamps are in epoch milliseconds, by the storage's clock. */
+export interface StepNote {
+  /** When the delivery that started the step was claimed. */
+  readonly claimedAt: number;
+  /** How long the job had been due by then. */
+  readonly queuedMs: number;
+  readonly attempt: number;
+  /** Orders the steps that start in the same millisecond. */
+  readonly order: number;
+  readonly startedAt: number;
+  readonly savedAt: number;
+}
+
+const RADIX = 36;
+const NOTE = /^[0-9a-z]{1,10}( [0-9a-z]{1,10}){5}/;
+
+/** Writes six numbers in base 36. A later version can append more. */
+export function noteText({ claimedAt, queuedMs, attempt, order, startedAt, savedAt }: StepNote): string {
+  const numbers = [claimedAt, queuedMs, attempt, order, startedAt - claimedAt, savedAt - startedAt];
+  return numbers.map((number) => Math.max(0, Math.floor(number)).toString(RADIX)).join(' ');
+}
+
+/** Returns undefined for a value that was saved without times. */
+export function readNote(text: string | undefined): StepNote | undefined {
+  if (text === undefined || !NOTE.test(text)) return undefined;
+  const [claimedAt = 0, queuedMs = 0, attempt = 0, order = 0, offset = 0, ms = 0] = text.split(' ').map((part) => parseInt(part, RADIX));
+  return { claimedAt, queuedMs, attempt, order, startedAt: claimedAt + offset, savedAt: claimedAt + offset + ms };
+}
