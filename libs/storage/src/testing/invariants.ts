@@ -18,6 +18,7 @@ export function assertSound(job: JobRecord): void {
     assert.ok(job.state === 'active' || job.state === 'cancelled', `${of}: only an active or cancelled job has cancelRequested`);
   if (job.state !== 'done') assert.equal(job.result, null, `${of}: only ack sets a result`);
   if (job.waitsFor !== undefined) assert.equal(job.state, 'delayed', `${of}: only a delayed job has waitsFor`);
+  assert.equal(job.awaitedSignal !== undefined, job.waitsFor === 'signal', `${of}: only a job that waits for a signal has awaitedSignal`);
   if (job.state === 'dead') {
     assert.ok(job.error !== null, `${of}: a dead job has an error`);
     // A job can be dead before it reaches its limits ({dead: true}), but it cannot stay alive beyond them.
@@ -32,13 +33,17 @@ export function holdsSlot(
   { state, waitsFor, startedAt }: Pick<JobRecord, 'state' | 'waitsFor' | 'startedAt'>,
   { key, limit }: JobGroup,
 ): boolean {
-  const keepsSlot = waitsFor === undefined || (waitsFor === 'children' && key.startsWith(DEBOUNCE_GROUP_PREFIX));
+  const keepsSlot = waitsFor === undefined || waitsFor === 'signal' || (waitsFor === 'children' && key.startsWith(DEBOUNCE_GROUP_PREFIX));
   if (state === 'delayed') return limit === 1 && keepsSlot && startedAt !== null;
   return state === 'ready' || state === 'active';
 }
 
-/** Asserts that no group exceeds its limit, that no job waits in vain and that no unique key has two holders (R17, R18, R22, R24). */
-export function assertComposed(jobs: readonly JobRecord[]): void {
+/**
+ * Asserts that no group exceeds its limit, that no job waits in vain and that no unique key has two holders (R17, R18, R22, R24).
+ *
+ * @param heldGroups The groups that admit no job (R36), each as its queue and its key with a space between them.
+ */
+export function assertComposed(jobs: readonly JobRecord[], heldGroups: ReadonlySet<string> = new Set()): void {
   const unfinished = jobs.filter(({ finishedAt }) => finishedAt === null);
   const groups = new Map<string, JobRecord[]>();
   for (const job of unfinished) {
@@ -52,7 +57,7 @@ export function assertComposed(jobs: readonly JobRecord[]): void {
     const parked = members.filter(({ waitsFor }) => waitsFor === 'group');
     const fits = (job: JobRecord): boolean => job.group!.limit >= holders.length;
     assert.ok(holders.length === 0 || holders.some(fits), `group ${name} stays within its limit; ${holders.length} jobs hold a slot`);
-    const isBlocked = (job: JobRecord): boolean => job.group!.limit <= holders.length;
+    const isBlocked = (job: JobRecord): boolean => job.group!.limit <= holders.length || heldGroups.has(name);
     assert.ok(parked.length === 0 || parked.some(isBlocked), `no job of group ${name} waits while it could take a slot`);
   }
 

@@ -112,7 +112,7 @@ export class Workbench {
     return this.adapter.nack(lease, { code: 'failed', message: 'it failed' }, retryInMs === undefined ? { dead: true } : { retryInMs });
   }
 
-  /** Asserts the state of each given job. For a job that waits for its `group` or its `children`, that reason replaces the state. */
+  /** Asserts the state of each given job. For a job that has `waitsFor`, that reason replaces the state. */
   async assertStates(expected: Readonly<Record<string, string>>, message?: string): Promise<void> {
     const jobs = await Promise.all(Object.keys(expected).map((id) => this.get(id)));
     assert.deepEqual(Object.fromEntries(jobs.map(({ id, state, waitsFor }) => [id, waitsFor ?? state])), expected, message);
@@ -150,8 +150,18 @@ export class Workbench {
       assertSound(job);
       recount[job.state]++;
     }
-    assertComposed(jobs);
+    assertComposed(jobs, await this.#heldGroups(jobs));
     assert.deepEqual(await this.adapter.counts(), recount, 'counts() equals a recount of list()');
+  }
+
+  async #heldGroups(jobs: readonly JobRecord[]): Promise<Set<string>> {
+    const held = new Set<string>();
+    if (!this.capabilities.groupHolds) return held;
+    for (const queue of new Set(jobs.filter(({ waitsFor }) => waitsFor === 'group').map((job) => job.queue))) {
+      const { groups } = await this.adapter.groups(queue, { limit: LIMITS.groups });
+      for (const { key, hold } of groups) if (hold !== null) held.add(`${queue} ${key}`);
+    }
+    return held;
   }
 
   #required<K extends 'jumpWall' | 'reopen' | 'crash' | 'second'>(name: K, because: string): NonNullable<StorageFixture[K]> {

@@ -16,6 +16,7 @@ import { events } from './events.js';
 import { extend } from './extend.js';
 import { filters } from './filters.js';
 import { forget } from './forget.js';
+import { groupHolds } from './group-holds.js';
 import { groups } from './groups.js';
 import { lease } from './lease.js';
 import { lifecycle } from './lifecycle.js';
@@ -42,6 +43,7 @@ import { restart } from './restart.js';
 import { retention } from './retention.js';
 import { schedules } from './schedules.js';
 import { settle } from './settle.js';
+import { signals, signalWaits } from './signals.js';
 import { steps } from './steps.js';
 import { storedLeases } from './stored-leases.js';
 import { timedPause } from './timed-pause.js';
@@ -93,6 +95,9 @@ export const chapters: readonly KitChapter[] = [
   unique,
   children,
   outcomes,
+  groupHolds,
+  signals,
+  signalWaits,
   movingComposed,
   composedWalk,
   retention,

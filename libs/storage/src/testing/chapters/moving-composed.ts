@@ -1,4 +1,4 @@
-import { DEBOUNCE_GROUP_PREFIX, type MovedJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, isJobImporter, type MovedGroupHold, type MovedJob } from '../../contract/index.js';
 import assert from '../assert.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
@@ -83,6 +83,54 @@ export const movingComposed: KitChapter = {
         await bench.assertStates({ parent: 'ready', orphan: 'ready' });
         assert.deepEqual(await bench.saved('parent', { of: 'steps' }), [step]);
         assert.deepEqual(await bench.saved('parent', { of: 'outcomes' }), [...pruned, { name: 'child', state: 'done', text: 'new' }]);
+      },
+    },
+    {
+      title: 'keep the notes of their steps',
+      only: ['importer', 'steps', 'savedNotes'],
+      async run(bench) {
+        const saved = [{ name: 'step', state: null, text: '1', note: 'note' }];
+        await importEach(bench, [await movedJob(bench, { id: 'a', saved })]);
+        assert.deepEqual(await bench.saved('a', { of: 'steps' }), saved);
+      },
+    },
+    {
+      title: 'keep their signals with the same seq, and continue to wait for the next one',
+      only: ['importer', 'signals', 'groups'],
+      async run(bench) {
+        const base = await movedJob(bench, { id: 'b', state: 'delayed', waitsFor: 'group', group: { key: 'acme', limit: 1 } });
+        const started = { epoch: 1, starts: 1, releases: 1, startedAt: base.createdAt, runAt: base.runAt + 2 * HOUR_MS };
+        const signals = [
+          { seq: 7, name: 'go', text: '\0é', key: 'key', at: base.createdAt },
+          { seq: 2 ** 40, name: 'other', text: '', key: null, at: base.createdAt + 1 },
+        ];
+        await importEach(bench, [{ ...base, ...started, id: 'a', waitsFor: 'signal', awaitedSignal: 'go', signals }, base]);
+        assert.equal(await bench.adapter.signal('a', 'go', '', { key: 'key' }), false);
+        assert.deepEqual([await bench.claimIds(), (await bench.get('a')).awaitedSignal], [[], 'go']);
+        await bench.adapter.signal('a', 'go', 'new');
+        assert.deepEqual(await bench.claimIds(), ['a']);
+        const stored = await bench.adapter.signals('a');
+        assert.deepEqual([stored.slice(0, 2), stored[2]?.text], [signals, 'new']);
+      },
+    },
+    {
+      title: 'keep their rates and the times of their groups, and a ready job needs no new admission',
+      only: ['importer', 'groupHolds'],
+      async run(bench) {
+        const { adapter } = bench;
+        assert.ok(isJobImporter(adapter) && adapter.importGroupHolds !== undefined, 'an importer with groupHolds has importGroupHolds');
+        const group = { key: 'acme', limit: 5, rate: { jobs: 1, perMs: HOUR_MS } };
+        const ready = await movedJob(bench, { id: 'ready', group });
+        const until = ready.createdAt + 2 * HOUR_MS;
+        const hold: MovedGroupHold = { queue: 'default', key: 'acme', reason: 'rate_limited', until, expiresAt: until + HOUR_MS };
+        await adapter.importGroupHolds([hold, { ...hold, key: 'expired', reason: 'paused', until: 1, expiresAt: 1 }]);
+        await adapter.importGroupHolds([{ ...hold, reason: 'paused', until: until - 1000 }]);
+        await importEach(bench, [ready, ...['z', 'a'].map((id): MovedJob => ({ ...ready, id, state: 'delayed', waitsFor: 'group' }))]);
+        assert.deepEqual(await bench.claimIds(), ['ready']);
+        const holds = (await bench.adapter.groups('default')).groups.map((status) => status.hold);
+        assert.deepEqual(holds, [{ reason: 'rate_limited', until }]);
+        await bench.adapter.resumeGroup('default', 'acme');
+        assert.deepEqual([await bench.claimIds(), (await bench.get('a')).group], [['z'], group]);
       },
     },
   ],

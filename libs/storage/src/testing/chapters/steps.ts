@@ -110,6 +110,37 @@ export const steps: KitChapter = {
       },
     },
     {
+      title: 'keep their notes, until a later save replaces or removes them',
+      only: ['steps', 'savedNotes'],
+      async run(bench) {
+        const id = await bench.add();
+        const job = await bench.take();
+        const note = ' "\\:~'.padEnd(LIMITS.savedNote, 'x');
+        for (const name of ['kept', 'removed', 'replaced']) await bench.adapter.save(job, name, '1', { note });
+        await bench.adapter.save(job, 'removed', '2');
+        await bench.adapter.save(job, 'replaced', LARGEST, { note: 'new' });
+        await rejects(bench.adapter.save({ id, epoch: job.epoch + 1 }, 'kept', '3', { note: 'stale' }), 'lease_lost');
+        const expected = [{ ...step('kept', '1'), note }, step('removed', '2'), { ...step('replaced', LARGEST), note: 'new' }];
+        assert.deepEqual(await bench.saved(id, { of: 'steps', limit: 2 }), expected);
+        if (bench.capabilities.persistent) await bench.crash();
+        assert.deepEqual(await stepsOf(bench, id), expected);
+      },
+    },
+    {
+      title: 'are saved with a note even if the storage ignores it, and leave no note to a later job with the same id',
+      only: ['steps'],
+      async run(bench) {
+        for (const note of ['old', undefined]) {
+          await bench.add({ id: 'a' });
+          const job = await bench.take();
+          await bench.adapter.save(job, 'step', '1', { note });
+          assert.deepEqual(await stepsOf(bench, 'a'), [{ ...step('step', '1'), ...(note && bench.capabilities.savedNotes && { note }) }]);
+          await bench.adapter.ack(job);
+          await bench.adapter.forget('a');
+        }
+      },
+    },
+    {
       title: 'are rejected by name if they are invalid, or if the storage does not support them',
       async run(bench) {
         await bench.add();
@@ -117,6 +148,8 @@ export const steps: KitChapter = {
         if (!bench.capabilities.steps) return rejectsField(bench.adapter.save(job, 'step', ''), 'name');
         for (const name of ['', 'é', 'a\n', 'x'.repeat(LIMITS.key + 1)]) await rejectsField(bench.adapter.save(job, name, ''), 'name');
         for (const text of [`${LARGEST}x`, '\ud800']) await rejectsField(bench.adapter.save(job, 'step', text), 'text');
+        for (const note of ['', 'é', 'x'.repeat(LIMITS.savedNote + 1)])
+          await rejectsField(bench.adapter.save(job, 'step', '', { note }), 'note');
         await rejectsField(bench.adapter.saved(job.id, { of: 'other' as 'steps' }), 'of');
         await rejectsField(bench.adapter.saved(job.id, { of: 'steps', limit: 0 }), 'limit');
         assert.deepEqual(await stepsOf(bench, job.id), []);
