@@ -16,6 +16,7 @@ export type {
   BatchRequestDto,
   DebounceDto,
   GroupDto,
+  GroupRateDto,
   JobChangeDto,
   JobRequestDto,
   ReplaceDto,

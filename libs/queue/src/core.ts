@@ -11,6 +11,12 @@ export {
   type EnqueueOutcome,
   type ExtendOutcome,
   type ExtendRequest,
+  type GroupHold,
+  type GroupHoldReason,
+  type GroupList,
+  type GroupQuery,
+  type GroupRate,
+  type GroupStatus,
   type JobCounts,
   type JobErrorCode,
   type JobGroup,
@@ -68,6 +74,7 @@ export {
   type TransactionalContext,
   type RunIn,
 } from './handler/handler.js';
+export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
 export type { JobEventFilter, JobEventName, JobEvents, JobListener } from './handler/job-events.js';
 export { DiscardJob, RateLimited, SnoozeJob } from './handler/thrown-outcomes.js';

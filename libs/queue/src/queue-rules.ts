@@ -5,7 +5,7 @@ import { REQUEST_DEFAULTS } from './handler/handler-options.js';
 import type { RequestDefaults } from './job/job-request.js';
 
 /** The options of a queue's jobs. They apply if neither the request nor the job's definition or handler sets a value. */
-export type QueueDefaults = Omit<RequestDefaults, 'queue' | 'groupLimit'>;
+export type QueueDefaults = Omit<RequestDefaults, 'queue' | 'groupLimit' | 'groupRate'>;
 
 /**
  * How many finished jobs a queue keeps, and for how long. A queue that sets any of these limits no longer counts toward the global ones. An
@@ -35,7 +35,7 @@ export const RETENTION_OPTIONS: OptionChecks<QueueRetention> = {
   keepDead: is.integer(0),
 };
 
-const { queue: _queue, groupLimit: _groupLimit, ...JOB_DEFAULTS } = REQUEST_DEFAULTS;
+const { queue: _queue, groupLimit: _groupLimit, groupRate: _groupRate, ...JOB_DEFAULTS } = REQUEST_DEFAULTS;
 
 /** A queue's backoff is stored with each job, so it has only the two bounds. */
 export const QUEUE_DEFAULTS: OptionChecks<QueueDefaults> = {

@@ -8,6 +8,8 @@ import {
   systemClock,
   type EnqueueOptions,
   type EnqueueOutcome,
+  type GroupList,
+  type GroupQuery,
   type JobCounts,
   type JobRecord,
   type JobState,
@@ -29,7 +31,7 @@ import { expiryOf, renewIfOverdue } from './job/expiry.js';
 import { JobFactory } from './job/job-factory.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
-import { storedKey } from './job/composition.js';
+import { searchedKey, storedKey } from './job/composition.js';
 import { JobPoller } from './job/job-poller.js';
 import { payloadText, type BatchEntry, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf } from './job/job-types.js';
@@ -421,6 +423,26 @@ export class QueueService {
   /** Resumes a paused queue. Does nothing if the queue is not paused. */
   resume(queue: string): Promise<void> {
     return this.storage.resume(queue);
+  }
+
+  /** Lists the groups of a queue that have the most waiting jobs, and why they wait. In a very large queue the list can be partial. */
+  async groups(queue: string, query: GroupQuery = {}): Promise<GroupList> {
+    const { limit, key } = checkOptions('groups', query, { limit: is.anything, key: is.anything });
+    return this.storage.groups(queue, { limit, key: key === undefined ? key : searchedKey('key', key) });
+  }
+
+  /**
+   * Stops a group from starting jobs in any process until it is resumed, even across restarts. Jobs that already have a slot can still start.
+   *
+   * @param options.forMs resumes the group after this many milliseconds. It never shortens an existing hold.
+   */
+  async pauseGroup(queue: string, key: string, options: { forMs?: number } = {}): Promise<void> {
+    return this.storage.pauseGroup(queue, searchedKey('key', key), checkOptions('pauseGroup', options, { forMs: is.anything }));
+  }
+
+  /** Lets a group start jobs again, whether it was paused, rate limited or had used up its rate. Does nothing if the group is not held. */
+  async resumeGroup(queue: string, key: string): Promise<void> {
+    return this.storage.resumeGroup(queue, searchedKey('key', key));
   }
 
   /** Resolves with the job counts of the storage and the counters of this process. */

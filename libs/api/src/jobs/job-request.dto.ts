@@ -1,4 +1,4 @@
-import type { JobRequest } from '@orchd/queue';
+import type { JobGroup, JobRequest } from '@orchd/queue';
 import { DEDUPE_KEY_MAX, ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '@orchd/storage';
 import {
   Allow,
@@ -44,6 +44,17 @@ export class BackoffDto {
   readonly cap_ms?: number;
 }
 
+/** A group can start `jobs` jobs at once after a quiet period, and then one every `per_ms / jobs`. Retries count. */
+export class GroupRateDto {
+  @IsDefined()
+  @IsInteger(1, LIMITS.rateJobs)
+  readonly jobs!: number;
+
+  @IsDefined()
+  @IsInteger(1, LIMITS.groupRatePerMs)
+  readonly per_ms!: number;
+}
+
 /** Limits how many related jobs of a queue run at the same time, across all processes. */
 export class GroupDto {
   /** Identifies the group within the job's queue, for example by a tenant's id. */
@@ -55,6 +66,11 @@ export class GroupDto {
   @IsDefined()
   @IsInteger(1, LIMITS.groupLimit)
   readonly limit!: number;
+
+  /** How often the group may start a job. It is ignored when requests are compared. Default: the handler's `groupRate`, or no limit. */
+  @IsObject()
+  @Nested(() => GroupRateDto)
+  readonly rate?: GroupRateDto;
 }
 
 /** Gives a repeat's payload and meta to a key holder that has not started, and postpones the holder to the repeat's run time. */
@@ -238,9 +254,17 @@ export class JobChangeDto {
   readonly run_at?: number | string;
 }
 
+function toJobGroup({ key, limit, rate }: GroupDto): JobGroup {
+  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, perMs: rate.per_ms } }) };
+}
+
+export function toGroupDto({ key, limit, rate }: JobGroup): GroupDto {
+  return { key, limit, ...(rate && { rate: { jobs: rate.jobs, per_ms: rate.perMs } }) };
+}
+
 /** The caller adds the children, after validating each of them. */
 export function toJobRequest(job: JobRequestDto): JobRequest {
-  const { unique, debounce } = job;
+  const { group, unique, debounce } = job;
   return {
     id: job.id,
     type: job.type,
@@ -257,7 +281,7 @@ export function toJobRequest(job: JobRequestDto): JobRequest {
     meta: job.meta,
     removeOnDone: job.remove_on_done,
     removeOnDead: job.remove_on_dead,
-    group: job.group,
+    group: typeof group === 'object' ? toJobGroup(group) : group,
     unique: unique && { key: unique.key, until: unique.until, replace: unique.replace && { maxDelayMs: unique.replace.max_delay_ms } },
     debounce: debounce && { key: debounce.key, ms: debounce.ms, maxMs: debounce.max_ms },
     childrenTimeoutMs: job.children_timeout_ms,

@@ -2,6 +2,7 @@
 import type { Job, SavedEntry, SkipReason } from '@orchd/queue';
 import type { JobErrorCode, JobState } from '@orchd/storage';
 import type { Float } from '../http/operation.js';
+import { toGroupDto, type GroupRateDto } from './job-request.dto.js';
 
 /** A job as it appears in a list, without its payload, result and log. */
 export type ListedJobDto = {
@@ -87,6 +88,8 @@ export interface JobGroupDto {
   /** Keys that start with `orchd:` are derived, either for `debounce` or from a key that was too long to store. */
   readonly key: string;
   readonly limit: number;
+  /** Present if the group may start only `jobs` jobs per `per_ms`. */
+  readonly rate?: GroupRateDto;
 }
 
 /** The unique key of a job. */
@@ -256,7 +259,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     error: job.error,
     ...(job.waitsFor && { waits_for: job.waitsFor }),
     ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),
-    ...(job.group && { group: job.group }),
+    ...(job.group && { group: toGroupDto(job.group) }),
     ...(job.unique && { unique: job.unique }),
     ...(job.parent && { parent: job.parent }),
     ...(job.meta && { meta: job.meta }),

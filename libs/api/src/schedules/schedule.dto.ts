@@ -3,7 +3,7 @@ import type { Schedule, ScheduleRequest, ScheduleTiming } from '@orchd/queue';
 import { ID_PATTERN, LIMITS, TYPE_PATTERN, type JobState } from '@orchd/storage';
 import { Allow, IsDefined, isIn, IsIn, IsString, isInt, Length, Matches, max, min } from 'class-validator';
 import { invalidField } from '../http/http-problem.js';
-import { IsTimestamp, JobOption, toJobRequest, type BackoffDto, type GroupDto } from '../jobs/job-request.dto.js';
+import { IsTimestamp, JobOption, toGroupDto, toJobRequest, type BackoffDto, type GroupDto } from '../jobs/job-request.dto.js';
 import { IsInteger, Satisfies } from '../validation/dto-check.js';
 
 const MISSED_POLICIES = ['one', 'none'];
@@ -249,7 +249,7 @@ export function toListedScheduleDto(schedule: Schedule): ListedScheduleDto {
     max_requeues: schedule.maxRequeues,
     timeout_ms: schedule.timeoutMs,
     backoff: schedule.backoff && { base_ms: schedule.backoff.baseMs, cap_ms: schedule.backoff.capMs },
-    group: schedule.group,
+    group: typeof schedule.group === 'object' ? toGroupDto(schedule.group) : schedule.group,
     remove_on_done: schedule.removeOnDone,
     remove_on_dead: schedule.removeOnDead,
     paused: schedule.paused,

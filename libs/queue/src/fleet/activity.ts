@@ -28,6 +28,8 @@ export interface FleetActivity {
   readonly types: TypeFigures[];
   /** How many jobs of each queue were done or died per minute, since the start of the previous minute. It is null if that is unknown. */
   readonly finishedPerMinute: ReadonlyMap<string, number> | null;
+  /** The sum of the waits that handlers requested with `RateLimited`, by queue. Waits that overlap are all counted. */
+  readonly rateLimitedMs?: ReadonlyMap<string, number>;
 }
 
 /** Reads within this time share one result. Together with the writers' delay, figures are at most about 6 seconds old. */
@@ -74,6 +76,7 @@ function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string 
   const [known, done, died, longestWaitMs] = [series(false), series(0), series(0), series(0)];
   const byType = new Map<string, FigureRow[]>();
   const finished = new Map<string, number>();
+  const rateLimitedMs = new Map<string, number>();
   for (const { minute, hasWorkers, rows } of parts) {
     // The clock of another host can be slightly ahead.
     const i = minute - first === MINUTES ? MINUTES - 1 : minute - first;
@@ -85,6 +88,7 @@ function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string 
       died[i]! += row.died;
       longestWaitMs[i] = Math.max(longestWaitMs[i]!, row.longestWaitMs);
       if (i >= MINUTES - 2) finished.set(row.queue, (finished.get(row.queue) ?? 0) + row.done + row.died);
+      if (row.rateLimitedMs) rateLimitedMs.set(row.queue, (rateLimitedMs.get(row.queue) ?? 0) + row.rateLimitedMs);
       if (row.done + row.failed > 0)
         byType
           .set(row.type, byType.get(row.type) ?? [])
@@ -95,7 +99,7 @@ function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string 
   const types = Array.from(byType, ([type, rows]) => typeFigures(type, rows)).sort((a, b) => b.runs - a.runs);
   const minutes = 1 + (now % MINUTE_MS) / MINUTE_MS;
   const finishedPerMinute = known[MINUTES - 2] ? new Map(Array.from(finished, ([queue, jobs]) => [queue, jobs / minutes])) : null;
-  return { from: first * MINUTE_MS, known, done, died, longestWaitMs, types, finishedPerMinute };
+  return { from: first * MINUTE_MS, known, done, died, longestWaitMs, types, finishedPerMinute, rateLimitedMs };
 }
 
 function typeFigures(type: string, rows: readonly FigureRow[]): TypeFigures {

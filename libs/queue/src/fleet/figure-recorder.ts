@@ -22,6 +22,8 @@ export interface FigureRow {
   failed: number;
   died: number;
   longestWaitMs: number;
+  /** The sum of the waits that handlers requested with `RateLimited`. It is absent if there were none. */
+  rateLimitedMs?: number;
   /** How many runs fell into each bucket of run times, by the index of the bucket. */
   readonly runs: Record<number, number>;
 }
@@ -73,6 +75,11 @@ export class FigureRecorder {
 
   died(job: Kind): void {
     this.#rowOf(job).died++;
+  }
+
+  rateLimited(job: Kind, forMs: number): void {
+    const row = this.#rowOf(job);
+    row.rateLimitedMs = (row.rateLimitedMs ?? 0) + forMs;
   }
 
   /** Records that a job of the queue has waited this long and has not started yet. */

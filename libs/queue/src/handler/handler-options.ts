@@ -1,6 +1,7 @@
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage';
 import { checkDuration, checkOptions, is, rephrased, shownValue, type OptionChecks } from '@orchd/storage/internal';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
+import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
 import { isSchema, validate, type Schema } from '../job/schema.js';
 import { Recurrence } from '../schedule/job-schedule.js';
@@ -17,6 +18,7 @@ export const REQUEST_DEFAULTS: OptionChecks<RequestDefaults> = {
   timeoutMs: is.duration(),
   backoff: checkBackoff,
   groupLimit: is.integer(1, LIMITS.groupLimit),
+  groupRate: checkGroupRate,
   removeOnDone: is.boolean,
   removeOnDead: is.boolean,
 };
@@ -43,11 +45,11 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
 /** Throws `invalid_argument` for the first option that is invalid or unknown. */
 export function checkHandlerOptions(type: string, options: HandlerOptions): void {
   const invalid = (field: string, problem: string): Error => new InvalidArgumentError(field, `of '${type}' ${problem}`);
-  const { atMostOnce, maxAttempts = 1, schedules = {}, groupLimit } = options;
+  const { atMostOnce, maxAttempts = 1, schedules = {} } = options;
   rephrased(() => checkOptions('a handler', options, HANDLER_OPTIONS, { queue: 'default', backoff: {} }), invalid);
   if (atMostOnce && maxAttempts > 1) throw invalid('maxAttempts', 'cannot be combined with atMostOnce');
   for (const [name, schedule] of Object.entries(schedules)) {
-    const { job } = new Recurrence(type, name, schedule, groupLimit);
+    const { job } = new Recurrence(type, name, schedule, options);
     if (!options.payload) continue;
     const checked = validate(options.payload, JSON.parse(payloadText(job.payload)), `schedules.${name}.payload`, invalid);
     // An asynchronous schema answers too late for this check. It rejects the payload when the job runs.

@@ -1,9 +1,12 @@
 /** Used instead of `instanceof`, because it also works across threads and with two copies of this package in one process. */
 export const HANDLER_OUTCOME = Symbol.for('orchd.verdict');
 
+/** Which jobs wait after `RateLimited`: those of the job's queue, or only those of its group. */
+export type RateLimitScope = 'queue' | 'group';
+
 export type HandlerOutcome =
   | { readonly verb: 'discard' }
-  | { readonly verb: 'rateLimit'; readonly inMs: number }
+  | { readonly verb: 'rateLimit'; readonly inMs: number; readonly scope?: RateLimitScope }
   /** `isInterrupted` means that a shutdown has stopped the handler, which did not choose to wait. */
   | { readonly verb: 'snooze'; readonly inMs: number; readonly isInterrupted?: boolean };
 

@@ -1,4 +1,4 @@
-import type { Transaction } from '@orchd/storage';
+import type { GroupRate, Transaction } from '@orchd/storage';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
@@ -77,6 +77,11 @@ export interface HandlerOptions {
   readonly result?: Schema;
   /** The limit, from 1 to 1,000, for jobs whose `group` is a string. The enqueueing process must know this handler. */
   readonly groupLimit?: number;
+  /**
+   * How often each group can start a job, for jobs whose `group` has no `rate`. It has no effect on jobs without a group. The enqueueing
+   * process must know this handler.
+   */
+  readonly groupRate?: GroupRate;
   /** Deletes each job of this type in the write that makes it done, whichever process enqueued it. Defaults to false. */
   readonly removeOnDone?: boolean;
   /**

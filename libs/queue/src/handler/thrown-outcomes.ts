@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage';
 import { retryAfterMs, type ResponseWithHeaders } from '../backoff/retry-after.js';
-import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
+import { HANDLER_OUTCOME, type HandlerOutcome, type RateLimitScope } from './handler-outcome.js';
 
 /** Throw this from a handler if another attempt would not help. The job becomes dead immediately, with the error code `discarded`. */
 export class DiscardJob extends Error {
@@ -35,9 +35,9 @@ export class SnoozeJob extends Error {
 }
 
 /**
- * Throw this from a handler when an external service reports that its rate limit is exceeded. The job's whole queue is paused in every
- * process for the given time, and the job then runs again without using an attempt. From its fifth refusal in a row, the job waits
- * longer than the pause, so that other jobs can run.
+ * Throw this from a handler when an external service reports that its rate limit is exceeded. The job's whole queue, or only its
+ * group, is paused in every process for the given time, and the job then runs again without using an attempt. From its fifth refusal in a
+ * row, the job waits longer than the pause, so that other jobs can run.
  */
 export class RateLimited extends Error {
   override readonly name = 'RateLimited';
@@ -47,12 +47,18 @@ export class RateLimited extends Error {
    * @param msOrResponse the delay in milliseconds, or an HTTP response with a `Retry-After` or `X-RateLimit-Reset` header. Throws
    * `invalid_argument` for any other value.
    * @param options.defaultMs the delay if the response specifies none. Defaults to 10,000.
+   * @param options.scope `'group'` holds only the job's group, for a quota per customer. If the job has no group, or the storage cannot
+   * hold one, only the job waits. Defaults to `'queue'`.
    */
-  constructor(msOrResponse: number | ResponseWithHeaders, { defaultMs = 10_000 }: { readonly defaultMs?: number } = {}) {
+  constructor(
+    msOrResponse: number | ResponseWithHeaders,
+    { defaultMs = 10_000, scope = 'queue' }: { readonly defaultMs?: number; readonly scope?: RateLimitScope } = {},
+  ) {
+    if (scope !== 'queue' && scope !== 'group') throw new InvalidArgumentError('scope', "of RateLimited must be 'queue' or 'group'");
     const fallbackMs = delayOf('RateLimited', 'defaultMs', defaultMs);
     const inMs = hasHeaders(msOrResponse) ? (retryAfterMs(msOrResponse) ?? fallbackMs) : delayOf('RateLimited', 'ms', msOrResponse);
     super(`rate limited for ${inMs} ms`);
-    this[HANDLER_OUTCOME] = { verb: 'rateLimit', inMs };
+    this[HANDLER_OUTCOME] = { verb: 'rateLimit', inMs, scope };
   }
 }
 

@@ -1,19 +1,21 @@
 import { DEBOUNCE_GROUP_PREFIX, InvalidArgumentError, LIMITS, requireCapability } from '@orchd/storage';
-import type { JobGroup, NewJob, StorageCapabilities, UniqueRequest } from '@orchd/storage';
+import type { GroupRate, JobGroup, NewJob, StorageCapabilities, UniqueRequest } from '@orchd/storage';
 import { checkDuration, checkInteger } from '@orchd/storage/internal';
 import { hash } from 'node:crypto';
-import type { Debounce, JobRequest } from './job-request.js';
+import type { Debounce, JobRequest, RequestDefaults } from './job-request.js';
 
 type Composition = { -readonly [Field in 'group' | 'unique' | 'delayMs' | 'forChildren']?: NewJob[Field] };
+
+export type GroupDefaults = Pick<RequestDefaults, 'groupLimit' | 'groupRate'>;
 
 export function isComposed({ group, unique, debounce, children, childrenTimeoutMs }: JobRequest): boolean {
   return group !== undefined || unique !== undefined || debounce !== undefined || children !== undefined || childrenTimeoutMs !== undefined;
 }
 
 /** Translates the composition options into the fields of a stored job. `JobBatch` adds the children themselves. */
-export function compositionOf(request: JobRequest, groupLimit: number | undefined, capabilities: StorageCapabilities): Composition {
+export function compositionOf(request: JobRequest, defaults: GroupDefaults, capabilities: StorageCapabilities): Composition {
   const fields: Composition = {};
-  if (request.group !== undefined) fields.group = groupOf(request.group, request.type, groupLimit);
+  if (request.group !== undefined) fields.group = groupOf(request.group, request.type, defaults);
   if (request.unique !== undefined) {
     rejectCombination(request, 'unique', ['id', 'dedupeKey', 'children']);
     fields.unique = uniqueOf(request.unique);
@@ -29,9 +31,23 @@ export function compositionOf(request: JobRequest, groupLimit: number | undefine
   return fields;
 }
 
-export function groupOf(group: JobGroup | string, type: string, groupLimit: number | undefined): JobGroup {
+export function groupOf(group: JobGroup | string, type: string, { groupLimit, groupRate }: GroupDefaults): JobGroup {
+  const limited = keyAndLimitOf(group, type, groupLimit);
+  const rate = typeof group === 'string' || group.rate === undefined ? groupRate : group.rate;
+  return rate === undefined ? limited : { ...limited, rate: checkGroupRate('group.rate', rate) };
+}
+
+export function checkGroupRate(field: string, rate: GroupRate): GroupRate {
+  checkMembers(field, rate, ['jobs', 'perMs']);
+  return {
+    jobs: checkInteger(`${field}.jobs`, rate.jobs, 1, LIMITS.rateJobs),
+    perMs: checkInteger(`${field}.perMs`, rate.perMs, 1, LIMITS.groupRatePerMs),
+  };
+}
+
+function keyAndLimitOf(group: JobGroup | string, type: string, groupLimit: number | undefined): JobGroup {
   if (typeof group !== 'string') {
-    checkMembers('group', group, ['key', 'limit']);
+    checkMembers('group', group, ['key', 'limit', 'rate']);
     return { key: storedKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
   }
   if (groupLimit === undefined) {

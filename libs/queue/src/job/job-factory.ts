@@ -74,7 +74,7 @@ export class JobFactory {
     if (defaults != null && !Object.hasOwn(defaults, PAYLOAD_SCHEMA)) checkDefaults('defaults', defaults as never);
     const options = this.optionsOf(request);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs);
-    if (isComposed(request)) Object.assign(job, compositionOf(request, options.groupLimit, this.storage.capabilities));
+    if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
     if (AWAITED in request) Object.assign(job, awaitedFields(job, this.storage.capabilities));
     this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
     if (request.backoff && options.backoff?.delayMs !== undefined) {

@@ -1,4 +1,5 @@
-import { InvalidArgumentError, type BackoffBounds, type JobGroup, type JobMeta, type NewJob, type UniqueRequest } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage';
+import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage';
 import { hash } from 'node:crypto';
 import { timestampMs, type Instant } from './instant.js';
 import { jsonText } from './json-text.js';
@@ -43,7 +44,8 @@ export interface JobRequest<P = unknown> {
   readonly removeOnDead?: boolean;
   /**
    * At most `limit` jobs of the queue with this `key` run at a time, across all processes. With a limit of 1 they run in order. A string is
-   * a key whose limit is the handler's `groupLimit`.
+   * a key whose limit is the handler's `groupLimit`. `rate` also limits how often they start, and defaults to the handler's `groupRate`. It
+   * is ignored when requests are compared.
    */
   readonly group?: JobGroup | string;
   /**
@@ -74,6 +76,8 @@ export interface RequestDefaults extends Pick<
 > {
   /** The limit for a `group` that is a string. */
   readonly groupLimit?: number;
+  /** The rate for a `group` that has none. */
+  readonly groupRate?: GroupRate;
 }
 
 /** Combines a burst of requests into one job, which gets the last payload. */
@@ -165,11 +169,14 @@ export function requestFingerprint(request: JobRequest, sentAs: unknown): string
   return request.id === undefined && request.dedupeKey === undefined ? undefined : fingerprintOf(comparedPart(sentAs, request));
 }
 
-/** A repeated request may carry a new request id or trace in `meta`, and the `defaults` of a changed definition. */
-function comparedPart(sentAs: unknown, { meta, children }: JobRequest): unknown {
+/** A repeated request may carry a new request id or trace in `meta`, a changed quota, and the `defaults` of a changed definition. */
+function comparedPart(sentAs: unknown, { meta, group, children }: JobRequest): unknown {
   if (typeof sentAs !== 'object' || sentAs === null) return sentAs;
   let own: object = sentAs;
   if (meta !== undefined && 'meta' in own) own = { ...own, meta: undefined };
+  if (typeof group === 'object' && group?.rate !== undefined && 'group' in own && typeof own.group === 'object') {
+    own = { ...own, group: { ...own.group, rate: undefined } };
+  }
   if ('defaults' in own) own = { ...own, defaults: undefined };
   if (children === undefined || !('children' in own) || !Array.isArray(own.children)) return own;
   return { ...own, children: own.children.map((child: unknown, i) => (children[i] ? comparedPart(child, children[i]) : child)) };

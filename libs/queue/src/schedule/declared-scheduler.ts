@@ -69,7 +69,7 @@ export class DeclaredScheduler extends PeriodicService {
     const { queue = 'default', schedules = {} } = options;
     if (!this.serves(queue)) return;
     for (const [name, schedule] of Object.entries(schedules)) {
-      const recurrence = new Recurrence(type, name, schedule, options.groupLimit);
+      const recurrence = new Recurrence(type, name, schedule, options);
       for (const { problem } of findAmbiguities(schedule)) this.log.warn(`schedule '${type}:${name}': ${problem}`);
       this.#plans.push({
         recurrence,

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage';
 import type { JobRecord, JobState, ListQuery } from '@orchd/storage';
 import { problemOf } from '@orchd/storage/internal';
-import { groupOf } from '../job/composition.js';
+import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
 import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
 
@@ -77,7 +77,7 @@ export class Recurrence {
     readonly type: string,
     private readonly name: string,
     schedule: JobSchedule,
-    groupLimit?: number,
+    groupDefaults: GroupDefaults = {},
   ) {
     const invalid = (problem: string, field?: string) =>
       new InvalidArgumentError(['schedules', name, ...(field === undefined ? [] : [field])].join('.'), `of '${type}' ${problem}`);
@@ -92,7 +92,7 @@ export class Recurrence {
     try {
       checkOverlap(schedule.overlap);
       checkNewJob(toNewJob(this.job, {}, ANY_DEFAULTS, null));
-      if (this.job.group !== undefined) groupOf(this.job.group, type, groupLimit);
+      if (this.job.group !== undefined) groupOf(this.job.group, type, groupDefaults);
     } catch (error) {
       if (!(error instanceof InvalidArgumentError)) throw error;
       throw invalid(problemOf(error), error.field);

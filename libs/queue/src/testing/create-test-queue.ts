@@ -16,8 +16,8 @@ export interface TestQueue extends Queue, Pick<OrchdTesting, 'clock' | 'drain' |
 }
 
 /**
- * Creates a queue that runs real workers on an in-memory storage with a manual clock, so delays take no time. Retries have no jitter, rate
- * limits are ignored, and finished jobs are kept. Rejects with `invalid_argument` for an invalid or unknown option.
+ * Creates a queue that runs real workers on an in-memory storage with a manual clock, so delays take no time. Retries have no jitter, the
+ * rates of queues are ignored, and finished jobs are kept. Rejects with `invalid_argument` for an invalid or unknown option.
  */
 export async function createTestQueue(options: TestQueueOptions = {}): Promise<TestQueue> {
   checkObject('options', options);

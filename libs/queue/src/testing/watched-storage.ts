@@ -70,6 +70,10 @@ export class WatchedStorage extends MemoryStorageAdapter {
     return this.#notifyAfter(super.doWaitForChildren(lease, timeoutMs));
   }
 
+  protected override doHoldGroup(lease: Lease, forMs: number): Promise<void> {
+    return this.#notifyAfter(super.doHoldGroup(lease, forMs));
+  }
+
   protected override doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
     return this.#notifyAfter(super.doRequeue(lease, reason, message));
   }

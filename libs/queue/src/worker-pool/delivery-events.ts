@@ -1,4 +1,5 @@
 import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@orchd/storage';
+import type { RateLimitScope } from '../handler/handler-outcome.js';
 import { jobLabel } from '../logging/log.js';
 
 /** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
@@ -41,6 +42,8 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     | { readonly kind: 'message'; readonly json: string }
     /** A problem that every job of a type may have. The warnings of each topic are rate limited. */
     | { readonly kind: 'warning'; readonly topic: string; readonly message: string }
+    /** The handler has thrown `RateLimited`. */
+    | { readonly kind: 'rateLimited'; readonly scope: RateLimitScope; readonly forMs: number }
     /** The delivery has finished. The storage may not have recorded its outcome yet. */
     | { readonly kind: 'delivered'; readonly report: DeliveryReport }
     /** The storage has recorded the result. */

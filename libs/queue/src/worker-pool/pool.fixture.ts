@@ -34,6 +34,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
     persistent: false,
     types: true,
     groups: true,
+    groupHolds: true,
     unique: true,
     children: true,
     steps: true,

@@ -1,7 +1,7 @@
 import { backoffDelayMs, InvalidArgumentError, LIMITS } from '@orchd/storage';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
-import { outcomeOf } from '../../handler/handler-outcome.js';
+import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
 import type { Completion, DeliveryEndReason } from '../../handler/handler.js';
 import { errorOf } from '../../handler/job-events.js';
 import { expireJob } from '../../job/expiry.js';
@@ -126,7 +126,7 @@ export class Settler {
     if (thrown instanceof HandlerUnavailable) return this.releaseUnrunnable(delivery.job);
     if (thrown instanceof HandlerCrashed) return this.#fail(delivery, { code: 'crashed', message: thrown.message });
     const requested = outcomeOf(thrown);
-    if (requested?.verb === 'rateLimit') return this.#rateLimit(delivery, requested.inMs);
+    if (requested?.verb === 'rateLimit') return this.#rateLimit(delivery, requested.inMs, requested.scope);
     if (requested?.verb === 'snooze' && requested.isInterrupted) return this.#interrupted(delivery);
     if (requested?.verb === 'snooze') return this.#snooze(delivery, requested.inMs);
     const message = failureText(thrown, LIMITS.errorMessage);
@@ -195,17 +195,26 @@ export class Settler {
     this.#delivered(delivery, 'snoozed');
   }
 
-  #rateLimit(delivery: Delivery, requestedMs: number): void {
+  #rateLimit(delivery: Delivery, requestedMs: number, scope: RateLimitScope = 'queue'): void {
     const { job, cancelRequested: cancelled } = delivery;
     const forMs = Math.max(1, this.#throttled(delivery, requestedMs));
     this.#saveProgress(delivery);
-    const paused = this.holds.add(job.queue, forMs);
     const extraMs = this.#refusals.add(delivery, forMs);
-    const delayMs = Math.min(forMs + extraMs, LIMITS.durationMs);
-    // In a paused queue the job normally needs no delay of its own, so it runs as soon as an operator resumes the queue.
-    this.#send({ job, cancelled, send: async () => this.storage.release(job, { inMs: (await paused) && extraMs === 0 ? 0 : delayMs }) });
-    const message = `${jobLabel(job)} is rate limited, so the queue '${job.queue}' is paused for ${forMs} ms`;
-    this.#events.emit({ kind: 'warning', job, topic: 'rate limit', message });
+    const inMs = Math.min(forMs + extraMs, LIMITS.durationMs);
+    let effect: string;
+    if (scope === 'queue') {
+      const paused = this.holds.add(job.queue, forMs);
+      // In a paused queue the job normally needs no delay of its own, so it runs as soon as an operator resumes the queue.
+      this.#send({ job, cancelled, send: async () => this.storage.release(job, { inMs: (await paused) && extraMs === 0 ? 0 : inMs }) });
+      effect = `the queue '${job.queue}' is paused for ${forMs} ms`;
+    } else {
+      // A hold puts the job first in its group, so a job that is refused every time would block the others for ever.
+      const holdGroup = extraMs === 0 && job.group !== undefined && this.storage.capabilities.groupHolds === true;
+      this.#send({ job, cancelled, send: () => this.storage.release(job, holdGroup ? { inMs, holdGroup } : { inMs }) });
+      effect = `${holdGroup ? 'its group' : 'it'} waits for ${inMs} ms`;
+    }
+    this.#events.emit({ kind: 'warning', job, topic: 'rate limit', message: `${jobLabel(job)} is rate limited, so ${effect}` });
+    this.#events.emit({ kind: 'rateLimited', job, scope, forMs });
     this.#delivered(delivery, 'snoozed');
   }
 
