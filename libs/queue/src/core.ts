@@ -59,6 +59,7 @@ export {
   type DurableContext,
   type HandlerContext,
   type HandlerFunction,
+  type SignalOutcome,
   type StepContext,
 } from './handler/durable-context.js';
 export {

@@ -19,7 +19,7 @@ import {
   type Transaction,
   type TransactionOption,
 } from '@orchd/storage';
-import { checkDuration, checkFlag, checkOptions, is } from '@orchd/storage/internal';
+import { checkDuration, checkFlag, checkObject, checkOptions, is } from '@orchd/storage/internal';
 import { FigureRecorder } from './fleet/figure-recorder.js';
 import { Fleet } from './fleet/fleet.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
@@ -33,7 +33,7 @@ import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import { JobPoller } from './job/job-poller.js';
-import { payloadText, type BatchEntry, type JobRequest } from './job/job-request.js';
+import { payloadText, signalText, type BatchEntry, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { RemovedJobs } from './job/removed-jobs.js';
@@ -90,7 +90,8 @@ export class ResultTimeoutError extends OrchdError {
   constructor(readonly job: Job) {
     const lastError = job.error ? `. Its last error was: ${job.error.message}` : '';
     const advice = job.state === 'ready' && job.starts === 0 ? `. Does a process run '${job.type}' jobs in the queue '${job.queue}'?` : '';
-    super('not_finished', `job ${job.id} did not finish in time, and is still ${job.state}${lastError || advice}`);
+    const state = job.awaitedSignal === undefined ? job.state : `waiting for the signal '${job.awaitedSignal}'`;
+    super('not_finished', `job ${job.id} did not finish in time, and is still ${state}${lastError || advice}`);
   }
 }
 
@@ -296,8 +297,9 @@ export class QueueService {
   }
 
   /**
-   * Resolves when no job is running, ready or due, in any process. It also waits for retries, sleeps and children that continue within a
-   * minute, but not for other delayed jobs, for schedules or for the waiting jobs of a paused queue. Dead jobs do not make it reject.
+   * Resolves when no job is running, ready or due, in any process. It also waits for retries, sleeps, children and timeouts of signals
+   * that are due within a minute, but not for other delayed jobs, for schedules or for the waiting jobs of a paused queue. Dead jobs do not
+   * make it reject.
    *
    * Rejects with `not_finished` after `timeoutMs` or if no process runs the remaining jobs, with the reason of `signal`, and with `draining`.
    */
@@ -342,6 +344,27 @@ export class QueueService {
     if (job) await this.#jobs.validate({ type: job.type, payload });
     const write = (final: unknown) => this.storage.updateJob(id, { ...change, payload: payloadText(final) });
     return toJob(await this.#middleware.update(this.storage, id, payload, write));
+  }
+
+  /**
+   * Stores a signal with a job for `ctx.waitForSignal`, and resolves when it is durable. The job need not be waiting yet, and a dead job keeps
+   * the signal for its retry. Rejects with `not_found`, with `already_finished` if the job is done or cancelled, and with `conflict` if the
+   * job already has 1,000 signals.
+   *
+   * @param name up to 128 letters, digits and the characters `_.:-`, starting with a letter or a digit
+   * @param value a JSON value of up to 64 KiB
+   * @param options.key makes the call safe to repeat. A repeat with the same name and key stores nothing, and `created` is then false.
+   * @param options.transaction an open PostgreSQL transaction. The signal exists only if it commits.
+   */
+  async signal(
+    id: string,
+    name: string,
+    value?: unknown,
+    options: { key?: string } & TransactionOption = {},
+  ): Promise<{ created: boolean }> {
+    checkObject('options', options);
+    checkOptions('signal', options, { key: is.anything, transaction: is.anything });
+    return { created: await this.storage.signal(id, name, signalText(value), options) };
   }
 
   /**

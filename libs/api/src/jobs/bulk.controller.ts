@@ -16,6 +16,7 @@ const SKIP_DESCRIPTIONS: Readonly<Record<SkipReason, string>> = {
   payload_removed: 'whose payload was removed',
   waits_for_group: 'waiting for a slot in a group',
   waits_for_children: 'waiting for children',
+  waits_for_signal: 'waiting for a signal',
   sleeping: 'sleeping in a handler',
   already_stopping: 'already asked to stop',
   not_due: 'not due yet',

@@ -8,9 +8,9 @@ import type { JobContext, TransactionalContext } from './handler.js';
  * The second argument of every handler, whether it runs inline, in a thread or in a process. It connects one delivery of a job to the worker
  * pool. Its functions can be destructured.
  *
- * After a wait or a failure, the handler starts again from its first line, and the `step`, `sleep` and `children` calls that have finished
- * return immediately. Calls are identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can
- * have 1,000 names.
+ * After a wait or a failure, the handler starts again from its first line, and the steps and waits that have finished return
+ * immediately. Calls are identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can have
+ * 1,000 names.
  */
 export interface HandlerContext extends DurableContext, TransactionalContext {}
 
@@ -27,7 +27,7 @@ export interface DefinitionContext extends HandlerContext {
     HandlerContext['children'];
 }
 
-/** The part of {@link HandlerContext} that adds steps, sleeps, children and live messages to {@link JobContext}. */
+/** The part of {@link HandlerContext} that adds steps, sleeps, children, signals and live messages to {@link JobContext}. */
 export interface DurableContext extends JobContext {
   /**
    * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
@@ -62,6 +62,24 @@ export interface DurableContext extends JobContext {
     requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
     options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
   ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
+  /**
+   * Waits like {@link sleep} for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
+   * has taken, even one that arrived before the job first ran. `T` is the type of the value, which is not validated.
+   *
+   * @param name identifies the wait, like the name of a step
+   * @param options.timeoutMs stops waiting after this many milliseconds, or when the job is run now. Defaults to no limit.
+   * @param options.signal the name of the signal, which several waits can share. Defaults to `name`. It is not an `AbortSignal`.
+   */
+  waitForSignal<T = unknown>(
+    this: void,
+    name: string,
+    options?: { readonly timeoutMs?: undefined; readonly signal?: string },
+  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
+  waitForSignal<T = unknown>(
+    this: void,
+    name: string,
+    options?: { readonly timeoutMs?: number; readonly signal?: string },
+  ): Promise<SignalOutcome<T>>;
   /** The outcomes of the children that this job was enqueued with. `R` is the type of their results. */
   outcomes<R = unknown>(this: void): ChildOutcomes<R>;
   /**
@@ -87,6 +105,9 @@ export interface StepContext {
   complete(this: void, completion: { readonly transaction: Transaction; readonly result?: unknown }): Promise<void>;
 }
 
+/** How a wait for a signal finished. `value` is undefined if the signal was sent without one. */
+export type SignalOutcome<T = unknown> = { readonly timedOut: false; readonly value: T } | { readonly timedOut: true };
+
 /** What became of one child. */
 export interface ChildOutcome<R = unknown> {
   /** The child's id. */
@@ -107,7 +128,10 @@ export interface ChildOutcomes<R = unknown> extends AsyncIterable<ChildOutcome<R
   results(): Promise<R[]>;
 }
 
-/** `ctx.sleep` and `ctx.children` throw this to leave the handler. The job is already waiting by then, so catching it changes nothing. */
+/**
+ * `ctx.sleep`, `ctx.children` and `ctx.waitForSignal` throw this to leave the handler. The job is already waiting by then, so catching it
+ * changes nothing.
+ */
 export class JobSuspended extends Error {
   override readonly name = 'JobSuspended';
 

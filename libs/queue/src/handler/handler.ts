@@ -57,7 +57,7 @@ export interface HandlerOptions {
   readonly backoff?: BackoffOptions;
   /**
    * Never repeats a job that has been started: after a failure, a crash or an interruption by a shutdown, the job is dead. A job still
-   * continues after `SnoozeJob`, `RateLimited`, `ctx.sleep` and `ctx.children`, and an operator can retry it. Defaults to false.
+   * continues after `SnoozeJob`, `RateLimited` and waits such as `ctx.sleep`, and an operator can retry it. Defaults to false.
    */
   readonly atMostOnce?: boolean;
   /**

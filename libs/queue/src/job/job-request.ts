@@ -187,6 +187,11 @@ export function payloadText(payload: unknown, field = 'payload'): string {
   return jsonText(payload, field, rejectValue) ?? 'null';
 }
 
+/** Like `payloadText`, but a signal can have no value, which is stored as an empty string. */
+export function signalText(value: unknown): string {
+  return jsonText(value, 'value', rejectValue) ?? '';
+}
+
 function rejectValue(path: string, found: string): never {
   throw new InvalidArgumentError(path, `must be a JSON value, not ${found}`);
 }

@@ -4,7 +4,7 @@ import { parseStored } from './job.js';
 import { stringify } from './json-text.js';
 
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
-export type StepKind = 'step' | 'sleep' | 'children' | 'cursor';
+export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';
 
 /** Version 0.3.0 takes a `failure` for a step that no handler asks for. */
 export type StoredKind = StepKind | 'failure';
@@ -16,6 +16,27 @@ export interface SavedFailure {
   readonly calls: number;
 }
 
+/** The value of a `ctx.waitForSignal` call. The wait has finished once it has `seq` or `timedOut`. */
+export interface SignalState {
+  /** The name of the awaited signal. */
+  readonly signal: string;
+  /** When the wait times out, by the storage's clock. It is absent without a timeout, and once a signal was taken. */
+  readonly until?: number;
+  /** How many signals of that name other waits had taken when the job started to wait. */
+  readonly seen?: number;
+  /** The job's counters in the delivery that started to wait. */
+  readonly starts?: number;
+  readonly releases?: number;
+  readonly timedOut?: true;
+  /** Identifies the signal that the wait took. */
+  readonly seq?: number;
+  /** When that signal was stored. */
+  readonly at?: number;
+  readonly value?: unknown;
+  /** True if the value is large, and has to be read from the signal. */
+  readonly omitted?: true;
+}
+
 export interface Step {
   readonly kind: StoredKind;
   readonly name: string;
@@ -25,7 +46,7 @@ export interface Step {
 
 /** A storage accepts names of up to 255 printable ASCII characters, which must also hold the kind. */
 const PLAIN_NAME = /^[ -~]{1,240}$/;
-const KEY = /^(step|sleep|children|cursor|failure)([:#])(.*)$/;
+const KEY = /^(step|sleep|children|signal|cursor|failure)([:#])(.*)$/;
 
 /** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */
 export function stepKey(kind: StoredKind, name: string): string {

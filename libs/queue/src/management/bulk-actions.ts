@@ -67,7 +67,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     skipReason: async (job, context) => {
       if (job.waitsFor === 'group') return 'waits_for_group';
       if (context.stopWaiting) return null;
-      if (job.waitsFor === 'children') return 'waits_for_children';
+      if (job.waitsFor !== undefined) return `waits_for_${job.waitsFor}`;
       return (await isAsleep(job, context)) ? 'sleeping' : null;
     },
     apply: (id, { host }) => host.runNow(id),
@@ -117,7 +117,7 @@ async function* failedChildren(jobs: readonly JobRecord[], { host: { storage } }
 async function whyStillNeeded(job: JobRecord, context: PageContext, remains: (parent: JobRecord) => boolean): Promise<SkipReason | null> {
   if (!context.selectsByAge || !isOpen(job)) return null;
   if (!context.listsDelayed && job.state === 'delayed' && job.waitsFor !== 'group' && job.runAt > context.now) {
-    return job.waitsFor === 'children' ? 'waits_for_children' : 'not_due';
+    return job.waitsFor === undefined ? 'not_due' : `waits_for_${job.waitsFor}`;
   }
   const parent = await context.parentOf(job);
   return parent !== null && remains(parent) && !(await context.selects(parent)) ? 'parent_remains' : null;

@@ -34,7 +34,7 @@ export interface BulkOptions {
   readonly signal?: AbortSignal;
   /** For `cancel`: also cancels the open descendants of each job. They are not counted. */
   readonly children?: boolean;
-  /** For `run`: also runs jobs that are in `ctx.sleep` or are waiting for their children. They are skipped by default. */
+  /** For `run`: also runs jobs that are in `ctx.sleep` or are waiting for their children or a signal. They are skipped by default. */
   readonly stopWaiting?: boolean;
   /** Called after each page. If it is present, the jobs are counted first to obtain `total`. */
   readonly onProgress?: (progress: BulkReport & { readonly total: number }) => void;
@@ -48,6 +48,7 @@ export interface BulkOptions {
  * - `payload_removed`: the job cannot be retried without its payload.
  * - `waits_for_group`: it is already due, and waits for a slot in its group.
  * - `waits_for_children`: it waits for its children.
+ * - `waits_for_signal`: it waits for a signal.
  * - `sleeping`: it is in `ctx.sleep`.
  * - `already_stopping`: it is running and has already been asked to stop.
  * - `not_due`: it is old enough for `olderThanMs`, but is scheduled for later.
@@ -55,7 +56,15 @@ export interface BulkOptions {
  * - `changed`: it was changed or deleted while the action was running.
  */
 export type SkipReason =
-  'payload_removed' | 'waits_for_group' | 'waits_for_children' | 'sleeping' | 'already_stopping' | 'not_due' | 'parent_remains' | 'changed';
+  | 'payload_removed'
+  | 'waits_for_group'
+  | 'waits_for_children'
+  | 'waits_for_signal'
+  | 'sleeping'
+  | 'already_stopping'
+  | 'not_due'
+  | 'parent_remains'
+  | 'changed';
 
 /** What a bulk action has done. */
 export interface BulkReport {

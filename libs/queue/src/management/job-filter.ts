@@ -43,7 +43,7 @@ export interface SplitFilter {
 
 /** The API groups errors by this many characters of their first line. */
 const ERROR_LENGTH = 300;
-const WAIT_REASONS = ['time', 'group', 'children'];
+const WAIT_REASONS = ['time', 'group', 'children', 'signal'];
 
 /** Throws `invalid_argument` for an unknown or invalid field. The storage validates its own part. */
 export function splitFilter(filter: JobFilter): SplitFilter {

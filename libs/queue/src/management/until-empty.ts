@@ -9,7 +9,7 @@ import type { WorkerPool } from '../worker-pool/worker-pool.js';
 export interface UntilEmptyOptions {
   /** Waits only for the jobs of this queue or these queues. Default: all queues. */
   readonly queue?: string | readonly string[];
-  /** A retry, a sleep or a delayed child is waited for if it is due within this many milliseconds. Default: 60,000. */
+  /** A retry, a sleep, a delayed child or the timeout of a signal is waited for if it is due within this many milliseconds. Default: 60,000. */
   readonly withinMs?: number;
   /** Rejects with `not_finished` after this many milliseconds. Default: no limit. */
   readonly timeoutMs?: number;

@@ -62,7 +62,7 @@ function endOnAbort(span: Span, signal: AbortSignal): void {
   });
 }
 
-/** A snooze, a rate limit, a sleep and a wait for children are thrown, but they are not failures. */
+/** A snooze, a rate limit, a sleep and a wait for children or a signal are thrown, but they are not failures. */
 function isWait(thrown: unknown): boolean {
   const outcome = outcomeOf(thrown);
   if (outcome !== null) return outcome.verb !== 'discard';

@@ -17,7 +17,7 @@ const PATIENCE_TURNS = 1000;
 /** A schedule that is due enqueues its job within this many turns. */
 const QUIET_TURNS = 3;
 const BATCH_POLL_MS = 2;
-/** A parent without a timeout is due 100 years after it started to wait. The clock never advances to such a time. */
+/** A wait without a timeout is due 100 years after it started. The clock never advances to such a time. */
 const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
 
 /**
@@ -37,8 +37,8 @@ export class OrchdTesting {
    * Resolves with the job counts when no job is ready, due or running. If a batch is not full, it advances the clock until the
    * batch runs. Rejects if no worker takes a ready job.
    *
-   * @param options.delayed also advances the clock past delays, backoffs, sleeps, timed pauses and the timeouts of parents. It does not wait
-   * for the next run of a schedule, because there is always another one.
+   * @param options.delayed also advances the clock past delays, backoffs, sleeps, timed pauses and the timeouts of waits for children or
+   * signals. It does not wait for the next run of a schedule, because there is always another one.
    */
   async drain({ delayed = false } = {}): Promise<JobCounts> {
     do await this.#settle();
@@ -61,7 +61,8 @@ export class OrchdTesting {
 
   /**
    * Resolves with the job when it is done, dead or cancelled. It advances the clock past the job's delays, backoffs and sleeps, and past those
-   * of other jobs while it waits for its children or its group. Rejects if the job does not exist or no worker takes it.
+   * of other jobs while it waits for its children, its group or a signal. A wait for a signal therefore times out. Rejects if the job does
+   * not exist, if no worker takes it, or if only a signal can make it continue.
    */
   async waitFor<P = unknown>(jobId: string): Promise<Job<P>> {
     const isOver = (job: Job | null): boolean => job === null || FINAL.includes(job.state);
@@ -71,7 +72,7 @@ export class OrchdTesting {
       if (job === null) throw new Error(`job ${jobId} does not exist`);
       if (isOver(job)) return job;
       const dueAt = job.state === 'delayed' && job.waitsFor === undefined ? job.runAt : await this.#nextDelayAt();
-      if (!this.#moveTo(Math.min(dueAt, this.#nextBatchAt()))) throw notTaken(`job ${jobId}`);
+      if (!this.#moveTo(Math.min(dueAt, this.#nextBatchAt()))) throw await this.#whyBlocked(job);
     }
   }
 
@@ -86,6 +87,14 @@ export class OrchdTesting {
   enqueued(filter?: string | { readonly type: string }): EnqueuedJob[] {
     const type = typeof filter === 'string' ? filter : filter?.type;
     return this.storage.enqueued.filter((job) => filter === undefined || job.type === type);
+  }
+
+  /** A job can also be blocked by a child or a member of its group that waits for a signal. */
+  async #whyBlocked(job: Job): Promise<Error> {
+    const mayWaitForOthers = job.waitsFor !== undefined && job.waitsFor !== 'signal' && (await this.storage.counts()).ready === 0;
+    const [blocker] = mayWaitForOthers ? (await this.queue.search({ waitsFor: ['signal'], limit: 1 })).jobs : [job];
+    if (blocker?.awaitedSignal === undefined) return notTaken(`job ${job.id}`);
+    return new Error(`job ${blocker.id} is waiting for the signal '${blocker.awaitedSignal}'. Send it with queue.signal first`);
   }
 
   /** Lets the workers run until nothing more can happen at the current time, or until `isOver` returns true. */
@@ -151,7 +160,7 @@ export class OrchdTesting {
     for (let cursor: string | undefined; ;) {
       const page: JobPage = await this.storage.list({ state: 'delayed', limit: 1000, cursor });
       for (const { runAt, waitsFor } of page.jobs.filter(matches)) {
-        if (waitsFor === undefined || (waitsFor === 'children' && runAt < never)) dueAt = Math.min(dueAt, runAt);
+        if (waitsFor === undefined || (waitsFor !== 'group' && runAt < never)) dueAt = Math.min(dueAt, runAt);
       }
       if (page.nextCursor === null) return dueAt;
       cursor = page.nextCursor;

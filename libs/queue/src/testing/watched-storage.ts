@@ -6,7 +6,9 @@ import type {
   JobRecord,
   Lease,
   NackDisposition,
+  NewSignal,
   RequeueReason,
+  SignalWait,
   StorageCapabilities,
 } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
@@ -35,7 +37,7 @@ export class WatchedStorage extends MemoryStorageAdapter {
     this.capabilities = { ...(this as MemoryStorageAdapter).capabilities, transactions: true };
   }
 
-  /** Resolves the next time that a job is enqueued, settled or cancelled. */
+  /** Resolves the next time that a job is enqueued, settled, signalled or cancelled. */
   change(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
@@ -72,6 +74,14 @@ export class WatchedStorage extends MemoryStorageAdapter {
 
   protected override doHoldGroup(lease: Lease, forMs: number): Promise<void> {
     return this.#notifyAfter(super.doHoldGroup(lease, forMs));
+  }
+
+  protected override doWaitForSignal(lease: Lease, wait: SignalWait, timeoutMs: number): Promise<void> {
+    return this.#notifyAfter(super.doWaitForSignal(lease, wait, timeoutMs));
+  }
+
+  protected override doSignal(id: string, signal: NewSignal): Promise<boolean> {
+    return this.#notifyAfter(super.doSignal(id, signal));
   }
 
   protected override doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {

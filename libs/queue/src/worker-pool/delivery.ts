@@ -11,7 +11,7 @@ import { ProgressBuffer } from './run/progress-buffer.js';
  * - `waiting`: the job has a worker, but its handler has not started because it needs a thread or process.
  * - `running`: the handler has started.
  * - `finished`: the handler has returned or thrown, or could not be started.
- * - `suspended`: the job is sleeping or waiting for its children, and the handler has yet to unwind.
+ * - `suspended`: the job is sleeping or waiting for its children or a signal, and the handler has yet to unwind.
  * - `abandoned`: the pool has taken the job away, and the handler may still be running.
  * - `late`: the handler of an abandoned delivery has returned, thrown or been terminated.
  */
@@ -54,7 +54,7 @@ export class Delivery implements ContextPort {
   cancelRequested = false;
   /** Whether `ctx.complete` has succeeded. Only the storage knows whether that transaction was committed. */
   isCompleted = false;
-  /** How many of the job's releases were sleeps or waits for children. It is known once the handler has read its steps. */
+  /** How many of the job's releases were sleeps or waits for children or signals. It is known once the handler has read its steps. */
   earlierWaits = 0;
   /** The name and value that the handler saved last, or null if it has saved nothing. */
   lastSaved: { readonly key: string; readonly text: string } | null = null;

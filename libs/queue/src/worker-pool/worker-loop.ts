@@ -179,7 +179,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.onChange();
   }
 
-  /** Releases the job of an active delivery for a sleep or for its children. What the handler returns or throws afterwards is ignored. */
+  /** Releases the job of an active delivery for a sleep or another wait. What the handler returns or throws afterwards is ignored. */
   suspend(delivery: Delivery, wait: Wait): void {
     delivery.suspend(POLICY.sandbox.unwindMs, () => this.runners.terminate(delivery));
     this.#free(delivery);

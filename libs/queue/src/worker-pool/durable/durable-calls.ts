@@ -1,16 +1,23 @@
-import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability } from '@orchd/storage';
-import type { Lease, SavedPage, StorageAdapter } from '@orchd/storage';
+import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability, SIGNAL_NAME_PATTERN } from '@orchd/storage';
+import type { JobRecord, Lease, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage';
+import { is } from '@orchd/storage/internal';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
+import { parseStored } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import { firstSaved } from '../../job/saved-values.js';
-import { readStep, stepKey, stepText } from '../../job/step-format.js';
+import { readStep, stepKey, stepText, type SignalState, type StepKind } from '../../job/step-format.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { ChildBatch, DurableCalls, WaitRequest } from '../run/context-port.js';
+import type { ChildBatch, DurableCalls, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
+import { waitCall } from './errors.js';
 import { StepTimes } from './step-times.js';
+
+const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal'];
+/** Every delivery loads all steps, so a step copies the value of its signal only up to this many characters. */
+const MAX_COPIED_SIGNAL = 1024;
 
 /** The ways in which a call can finish its delivery. `WorkerLoop` implements them. */
 interface Loop extends Pick<DeliveryHost, 'abandon'> {
@@ -40,6 +47,8 @@ export class DurableCallHandler {
       return this.storage.save(delivery.job, key, text, { transaction, note: this.#times.note(delivery, key) });
     },
     wait: (delivery, request) => this.#wait(delivery, request),
+    waitForSignal: async (delivery, request) => ({ outcome: await this.#waitForSignal(delivery, request) }),
+    readSignal: (delivery, { seq }) => this.#readSignal(delivery, seq),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
     listChildren: (delivery, { name, cursor }) => this.#retrying(delivery, () => this.children.list(delivery.job, name, cursor)),
     readResult: async (delivery, { id }) => ({ text: await this.#retrying(delivery, () => this.children.result(delivery.job, id)) }),
@@ -60,7 +69,7 @@ export class DurableCallHandler {
     const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
     // The page is empty if another worker has finished and removed the job in the meantime.
     await this.#confirmLease(delivery);
-    delivery.earlierWaits += page.values.filter(({ name }) => ['sleep', 'children'].includes(readStep(name, '').kind)).length;
+    delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
     this.#times.load(delivery, page.values);
     return page;
   }
@@ -105,7 +114,7 @@ export class DurableCallHandler {
   }
 
   async #wait(delivery: Delivery, { kind, name, ms, state }: WaitRequest): Promise<boolean> {
-    if (delivery.isCompleted) throw new InvalidArgumentError('name', `ctx.${kind}('${name}') cannot be called after ctx.complete`);
+    assertCanWait(delivery, kind, name);
     const { job } = delivery;
     const forChildren = kind === 'children';
     const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
@@ -114,17 +123,57 @@ export class DurableCallHandler {
     const isOver = isSatisfied || until <= now;
     if (isOver && state.until !== undefined) return false;
     const key = stepKey(kind, name);
-    // If the previous delivery was released for this wait, an operator has run the job now. After a crash, the job has to wait again.
-    const wasRunNow = job.starts - 1 === state.starts && job.releases - 1 === state.releases;
-    if (isOver || wasRunNow) {
+    // A job that was released for this wait and is back early has been run now.
+    if (isOver || wasReleasedFor(state, job)) {
       await this.#save(delivery, key, stepText(name, stringify({ count, until: isOver ? until : now })));
       return false;
     }
-    assertActive(delivery);
-    const text = stepText(name, stringify({ count, until, starts: job.starts, releases: job.releases }));
-    const note = this.#times.note(delivery, key);
-    this.loop.suspend(delivery, { key, text, note, release: { inMs: Math.min(until - now, LIMITS.durationMs), forChildren } });
+    this.#suspend(delivery, kind, name, { count, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
     return true;
+  }
+
+  /** Resolves with the outcome once it is saved, or with null if the job is now waiting. */
+  async #waitForSignal(delivery: Delivery, { name, signal, timeoutMs, state, taken }: SignalRequest): Promise<SignalState | null> {
+    requireCapability(this.storage.capabilities, 'signals', 'waitForSignal');
+    assertCanWait(delivery, 'signal', name);
+    is.matching(SIGNAL_NAME_PATTERN)(signal === name ? 'name' : 'signal', signal as never);
+    const { job } = delivery;
+    // The time is taken before the read, so that a wait cannot time out although a signal was stored in time.
+    const now = this.#times.now(delivery);
+    const [oldest] = await this.#retrying(delivery, () => this.storage.signals(job.id, { name: signal, except: taken, limit: 1 }));
+    const savedUntil = timeoutMs === undefined ? undefined : state?.until;
+    const until = timeoutMs === undefined ? undefined : (savedUntil ?? now + timeoutMs);
+    // If a concurrent wait has taken a signal in the meantime, then that signal has woken the job.
+    const wasRunNow = state?.signal === signal && state.seen === taken.length && wasReleasedFor(state, job);
+
+    let outcome: SignalState;
+    if (oldest && oldest.at <= (savedUntil ?? Infinity)) outcome = receivedState(oldest);
+    else if (until !== undefined && (oldest || until <= now || wasRunNow))
+      outcome = { signal, until: Math.min(until, now), timedOut: true };
+    else {
+      const seen = taken.length;
+      const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
+      this.#suspend(delivery, 'signal', name, { signal, until, seen }, { inMs, forSignal: { name: signal, seen } });
+      return null;
+    }
+    await this.#save(delivery, stepKey('signal', name), stepText(name, stringify(outcome)));
+    return outcome;
+  }
+
+  async #readSignal(delivery: Delivery, seq: number): Promise<StoredSignal> {
+    const [signal] = await this.#retrying(delivery, () => this.storage.signals(delivery.job.id, { seq }));
+    // Signals are deleted only with their job, so another worker has finished it.
+    if (signal === undefined) throw new OrchdError('lease_lost', `job ${delivery.job.id} has been removed`);
+    return signal;
+  }
+
+  /** Saves the state of a wait together with the job's counters, and releases the job. */
+  #suspend(delivery: Delivery, kind: StepKind, name: string, state: WaitState | SignalState, release: ReleaseOptions): void {
+    assertActive(delivery);
+    const { starts, releases } = delivery.job;
+    const key = stepKey(kind, name);
+    const text = stepText(name, stringify({ ...state, starts, releases }));
+    this.loop.suspend(delivery, { key, text, note: this.#times.note(delivery, key), release });
   }
 
   /** Repeats a call after transient errors for as long as the delivery lasts, because failing would repeat a step that has already run. */
@@ -142,6 +191,20 @@ export class DurableCallHandler {
       await new Promise<void>((resolve) => clock.setTimer(storageRetryMs(failures, random), resolve));
     }
   }
+}
+
+/** Whether the previous delivery released the job for this wait. That is not so after a crash, and the job then has to wait again. */
+function wasReleasedFor({ starts, releases }: WaitState, job: JobRecord): boolean {
+  return job.starts - 1 === starts && job.releases - 1 === releases;
+}
+
+function receivedState({ name: signal, seq, at, text }: StoredSignal): SignalState {
+  if (text.length > MAX_COPIED_SIGNAL) return { signal, seq, at, omitted: true };
+  return { signal, seq, at, value: text === '' ? undefined : parseStored(text) };
+}
+
+function assertCanWait({ isCompleted }: Delivery, kind: StepKind, name: string): void {
+  if (isCompleted) throw new InvalidArgumentError('name', `${waitCall(kind, name)} cannot be called after ctx.complete`);
 }
 
 export function assertActive({ isActive, job }: Delivery): void {

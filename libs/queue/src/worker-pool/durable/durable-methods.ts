@@ -1,11 +1,12 @@
 import type { TransactionOption } from '@orchd/storage';
-import type { ChildOutcomes, DurableContext, StepContext } from '../../handler/durable-context.js';
+import type { ChildOutcomes, DurableContext, SignalOutcome, StepContext } from '../../handler/durable-context.js';
 import type { JobContext } from '../../handler/handler.js';
 import { parsePayload } from '../../job/job.js';
 import { reportLoss, type ContextPort, type WaitState } from '../run/context-port.js';
 import { failureText } from '../settle/failure-text.js';
 import { batchesOf, childOutcomes, type ChildRequests } from './children.js';
 import { invalidArgument, strictJson } from './errors.js';
+import { SignalWaits } from './signal-waits.js';
 import { handled, StepLog } from './step-log.js';
 
 /** This is `LIMITS.durationMs` (100 years), which a sandbox cannot import. */
@@ -16,10 +17,12 @@ const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
 
 type ChildrenOptions = NonNullable<Parameters<DurableContext['children']>[2]>;
+type SignalOptions = NonNullable<Parameters<DurableContext['waitForSignal']>[1]>;
 
 /** The methods that `DurableContext` adds, for one delivery. They run where the handler runs, and use the storage through the port. */
 export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   readonly #log: StepLog;
+  readonly #signals: SignalWaits;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
   #isCursorInDoubt = false;
@@ -27,6 +30,7 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
 
   constructor(private readonly port: ContextPort) {
     this.#log = new StepLog(port);
+    this.#signals = new SignalWaits(port, this.#log);
   }
 
   readonly step = <T>(name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: unknown): Promise<T> => {
@@ -59,6 +63,9 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
     const outcomes = handled(this.#children(name, requests, options ?? {}));
     return Object.assign(outcomes, { results: () => handled(outcomes.then((children) => children.results())) });
   }) as DurableContext['children'];
+
+  readonly waitForSignal = ((name: string, options?: SignalOptions) =>
+    handled(this.#waitForSignal(name, options ?? {}))) as DurableContext['waitForSignal'];
 
   readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null);
 
@@ -99,7 +106,16 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   async #sleep(name: string, requestedMs: number): Promise<void> {
     const ms = durationOf('ms', requestedMs);
     const state = await this.#log.named('sleep', name, (saved) => Promise.resolve(stateOf(saved)));
-    await this.#log.wait({ kind: 'sleep', name, ms, state });
+    await this.#log.wait(name, () => this.port.call('wait', { kind: 'sleep', name, ms, state }));
+  }
+
+  async #waitForSignal(name: string, options: SignalOptions): Promise<SignalOutcome> {
+    if (typeof options !== 'object') throw invalidArgument('options', 'must be { timeoutMs, signal }');
+    const { timeoutMs, signal = name, ...others } = options;
+    for (const option in others) throw invalidArgument(option, 'is not an option of ctx.waitForSignal');
+    if (signal !== name && typeof signal !== 'string')
+      throw invalidArgument('signal', 'must be the name of a signal, not an AbortSignal or another value');
+    return this.#signals.wait(name, signal, timeoutMs === undefined ? undefined : durationOf('timeoutMs', timeoutMs));
   }
 
   async #children(name: string, requests: ChildRequests, options: ChildrenOptions): Promise<ChildOutcomes> {
@@ -109,7 +125,7 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
     if (typeof inheritMeta !== 'boolean') throw invalidArgument('inheritMeta', 'must be true or false');
     const ms = durationOf('timeoutMs', timeoutMs);
     const state = await this.#log.named('children', name, (saved) => this.#enqueue(name, requests, stateOf(saved), inheritMeta));
-    await this.#log.wait({ kind: 'children', name, ms, state });
+    await this.#log.wait(name, () => this.port.call('wait', { kind: 'children', name, ms, state }));
     return childOutcomes(this.port, name);
   }
 

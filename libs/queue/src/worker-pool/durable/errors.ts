@@ -1,7 +1,7 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
 import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { jsonText } from '../../job/json-text.js';
-import type { SavedFailure } from '../../job/step-format.js';
+import type { SavedFailure, StepKind } from '../../job/step-format.js';
 import { causesOf, errorFields } from '../settle/failure-text.js';
 
 const DISCARD: HandlerOutcome = { verb: 'discard' };
@@ -10,6 +10,11 @@ const RUN_AGAIN: HandlerOutcome = { verb: 'snooze', inMs: 0 };
 /** `instanceof InvalidArgumentError` accepts the result, because it checks these properties. */
 export function invalidArgument(field: string, problem: string): Error {
   return Object.assign(new Error(`${field}: ${problem}`), { name: 'OrchdError', code: 'invalid_argument', field, problem });
+}
+
+/** Describes a wait as the handler has written it. */
+export function waitCall(kind: StepKind, name: string): string {
+  return `ctx.${kind === 'signal' ? 'waitForSignal' : kind}('${name}')`;
 }
 
 /** Marks an error so that it makes the job dead, like `DiscardJob`. */

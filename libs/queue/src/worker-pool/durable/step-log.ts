@@ -4,8 +4,8 @@ import { JobSuspended } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
 import { readStep, stepKey, stepText, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
 import { nextTurn } from '../../real-timers.js';
-import type { ContextPort, WaitRequest } from '../run/context-port.js';
-import { fatal, invalidArgument, StepFailures, strictJson } from './errors.js';
+import type { ContextPort } from '../run/context-port.js';
+import { fatal, invalidArgument, StepFailures, strictJson, waitCall } from './errors.js';
 
 const MAX_NAMES = 1000;
 const MAX_NAME_LENGTH = 255;
@@ -76,7 +76,7 @@ export class StepLog {
       if (typeof name !== 'string' || name === '' || name.length > MAX_NAME_LENGTH) {
         throw invalidArgument('name', `must be a string of 1..${MAX_NAME_LENGTH} characters`);
       }
-      if (isNested && kind !== 'step') throw invalidArgument('name', `ctx.${kind}('${name}') cannot be called inside a step`);
+      if (isNested && kind !== 'step') throw invalidArgument('name', `${waitCall(kind, name)} cannot be called inside a step`);
       if (this.#usedNames.has(name))
         throw invalidArgument('name', `'${name}' is used twice. In a loop, add the index or an id to the name`);
       this.#usedNames.add(name);
@@ -95,6 +95,11 @@ export class StepLog {
   /** The JSON that this delivery last saved or read under the name. */
   async get(kind: StoredKind, name: string): Promise<string | undefined> {
     return (await this.#load()).get(stepKey(kind, name));
+  }
+
+  /** The JSON of every value of one kind that this delivery has saved or read. */
+  async all(kind: StepKind): Promise<string[]> {
+    return [...(await this.#load())].filter(([key]) => key.startsWith(kind)).map(([, json]) => json);
   }
 
   /** Asks the storage, because only it knows whether a transaction was committed. */
@@ -120,28 +125,32 @@ export class StepLog {
     return json;
   }
 
-  /** Lets running steps save their values first. Resolves if the handler can continue, and otherwise throws `JobSuspended`. */
-  async wait(request: WaitRequest): Promise<void> {
+  /**
+   * Lets running steps save their values first. Resolves if the handler can continue, and otherwise throws `JobSuspended`.
+   *
+   * @param ask resolves with whether the job is now waiting. No step and no other wait runs in the meantime.
+   */
+  async wait(name: string, ask: () => Promise<boolean>): Promise<void> {
     do {
       await Promise.allSettled(this.#running);
       await this.#gate;
       // If one of those steps has failed, this lets the handler throw before the job starts to wait.
       await nextTurn();
     } while (this.#running.size > 0 || this.#gate);
-    this.#gate = this.#ask(request);
+    this.#gate = this.#ask(name, ask);
     await this.#gate;
   }
 
-  async #ask(request: WaitRequest): Promise<void> {
+  async #ask(name: string, ask: () => Promise<boolean>): Promise<void> {
     let isWaiting = false;
     try {
       // A step that ran next to this wait may have failed since the wait was called.
-      await this.#failures.saveBefore(request.name);
-      isWaiting = await this.port.call('wait', request);
+      await this.#failures.saveBefore(name);
+      isWaiting = await ask();
     } finally {
       if (!isWaiting) this.#gate = null;
     }
-    if (isWaiting) throw new JobSuspended(request.name);
+    if (isWaiting) throw new JobSuspended(name);
   }
 
   async #reserve(kind: StepKind, name: string): Promise<string | undefined> {

@@ -2,6 +2,7 @@ import type { SavedPage, Transaction } from '@orchd/storage';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
 import type { SavedList } from '../../job/saved-values.js';
+import type { SignalState } from '../../job/step-format.js';
 
 /** The saved value of a sleep or of a `ctx.children` call. */
 export interface WaitState {
@@ -22,6 +23,16 @@ export interface WaitRequest {
   readonly state: WaitState;
 }
 
+export interface SignalRequest {
+  readonly name: string;
+  readonly signal: string;
+  readonly timeoutMs?: number;
+  /** What an earlier delivery saved when it started this wait. */
+  readonly state?: SignalState;
+  /** The `seq` of each signal of that name that another wait has taken. */
+  readonly taken: readonly number[];
+}
+
 export interface ChildBatch {
   readonly name: string;
   /** The index of the first request among all requests of the `ctx.children` call. */
@@ -40,6 +51,9 @@ export interface DurableCalls {
   saveStep: { argument: { key: string; text: string; transaction?: Transaction }; result: void };
   /** The result is true if the job is now waiting, and false if the handler can continue. */
   wait: { argument: WaitRequest; result: boolean };
+  /** The outcome has been saved. It is null if the job is now waiting. */
+  waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null } };
+  readSignal: { argument: { seq: number }; result: { text: string } };
   addChildren: { argument: ChildBatch; result: void };
   /** A null `name` selects the children that the job was enqueued with. */
   listChildren: { argument: { name: string | null; cursor: string }; result: SavedList };

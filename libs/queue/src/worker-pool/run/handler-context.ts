@@ -44,6 +44,10 @@ export class DeliveryContext implements HandlerContext {
     return this.#durable.children;
   }
 
+  get waitForSignal(): HandlerContext['waitForSignal'] {
+    return this.#durable.waitForSignal;
+  }
+
   get outcomes(): HandlerContext['outcomes'] {
     return this.#durable.outcomes;
   }

@@ -79,7 +79,7 @@ export class Settler {
     this.#send({ job, cancelled, send: () => this.storage.release(job, { inMs }) });
   }
 
-  /** Implements `ctx.sleep` and `ctx.children`. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
+  /** Implements `ctx.sleep` and the other waits. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
   wait(delivery: Delivery, { key, text, note, release }: Wait): void {
     const { job, cancelRequested: cancelled } = delivery;
     this.#saveProgress(delivery);
