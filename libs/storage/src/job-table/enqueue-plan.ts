@@ -68,6 +68,7 @@ export class EnqueuePlanner {
       if (entry.waitsFor === 'group') entry.turn = states.groups.nextPosition();
       if (job.parent !== undefined) families.link(entry, { id: job.parent, createdAt: job.parentCreatedAt ?? 0 });
       for (const value of job.saved ?? []) families.ensure(entry).save({ ...value });
+      for (const signal of job.signals ?? []) families.ensure(entry).addSignal({ ...signal });
       requests.reserve(entry, false);
       fresh.push(entry);
       return 'imported';

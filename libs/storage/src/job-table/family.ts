@@ -1,7 +1,8 @@
-import type { ChildCounts, SavedPage, SavedQuery, SavedValue } from '../contract/index.js';
+import type { ChildCounts, SavedPage, SavedQuery, SavedValue, StoredSignal } from '../contract/index.js';
 import { IdIndex } from './id-index.js';
 import { sizeOf, type JobEntry, type ParentLink } from './job-entry.js';
 import type { SaveEvent, StandaloneEntry } from './job-event.js';
+import { SignalBox, SignalEntry } from './signal-box.js';
 import { isFinal } from './transitions.js';
 
 /** The approximate size of a saved value without its strings, and of a family that has saved values. */
@@ -9,7 +10,7 @@ const VALUE_BYTES = 200;
 const FAMILY_BYTES = 700;
 
 /** One saved value. The same object represents it until its job is deleted, even if it is overwritten. */
-export class SavedEntry implements StandaloneEntry {
+class SavedEntry implements StandaloneEntry {
   segment = 0;
   recordBytes = 0;
   isDeleted = false;
@@ -28,13 +29,14 @@ export class SavedEntry implements StandaloneEntry {
   }
 }
 
-/** What belongs to one job apart from its own fields: its steps, its open children and the outcomes of its finished children. */
+/** What belongs to one job apart from its own fields: its steps, its signals, its open children and the outcomes of its finished children. */
 export class Family implements ParentLink {
   isDeleted = false;
   /** How many jobs in any state refer to this family as their parent's. */
   references = 0;
-  /** The approximate memory that the saved values use. */
+  /** The approximate memory that the saved values and signals use. */
   bytes = 0;
+  signals: SignalBox | null = null;
   #steps = new IdIndex<SavedEntry>();
   #outcomes = new IdIndex<SavedEntry>();
   #open = new IdIndex<JobEntry>();
@@ -80,6 +82,20 @@ export class Family implements ParentLink {
     if (isOutcome) this.#countOutcome(value.name, 1);
   }
 
+  /** Does nothing if the job has the signal already, as it does when a replay reaches a copy. */
+  addSignal(signal: StoredSignal): void {
+    this.signals ??= new SignalBox();
+    if (this.signals.get(signal.seq) !== undefined) return;
+    this.signals.add(new SignalEntry(this, signal));
+    if (this.bytes === 0) this.bytes = FAMILY_BYTES;
+    this.bytes += VALUE_BYTES + signal.name.length + sizeOf(signal.key) + sizeOf(signal.text);
+  }
+
+  /** Returns the saved values and the signals. */
+  entries(): (SavedEntry | SignalEntry)[] {
+    return [...this.values(), ...(this.signals?.entries ?? [])];
+  }
+
   /** Returns the steps and then the outcomes, each ordered by name. */
   values(): SavedEntry[] {
     const entries: SavedEntry[] = [];
@@ -102,10 +118,11 @@ export class Family implements ParentLink {
     return { values, nextCursor };
   }
 
-  /** Removes the saved values and returns them. */
-  takeValues(): SavedEntry[] {
-    const entries = this.values();
+  /** Removes the saved values and the signals, and returns them. */
+  takeValues(): StandaloneEntry[] {
+    const entries = this.entries();
     for (const entry of entries) entry.isDeleted = true;
+    this.signals = null;
     this.#steps = new IdIndex();
     this.#outcomes = new IdIndex();
     this.#counts = { open: this.#counts.open, done: 0, dead: 0, cancelled: 0 };
@@ -126,8 +143,8 @@ export class Family implements ParentLink {
   }
 }
 
-function sizeOfValue({ name, text }: SavedValue): number {
-  return VALUE_BYTES + name.length + sizeOf(text);
+function sizeOfValue({ name, text, note }: SavedValue): number {
+  return VALUE_BYTES + name.length + sizeOf(text) + sizeOf(note);
 }
 
 /** Returns a string that sorts below `prefix` and above every lower name. Names are printable ASCII, which is below 0x7f. */
@@ -146,8 +163,8 @@ export class FamilyIndex {
   readonly parentsToCheck = new Set<string>();
   /** Finished children whose outcome may not be saved yet. */
   readonly finishedChildren = new Set<JobEntry>();
-  /** Called for every saved value that is deleted. */
-  onDelete: (entry: SavedEntry) => void = () => undefined;
+  /** Called for every saved value and signal that is deleted. */
+  onDelete: (entry: StandaloneEntry) => void = () => undefined;
   /** An id has several families only if children of different jobs with that id were imported. */
   readonly #byId = new Map<string, Family[]>();
 

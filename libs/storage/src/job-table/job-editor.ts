@@ -66,7 +66,7 @@ export class JobEditor {
 
   #delay(entry: JobEntry, runAt: number, now: Now, forChildren = entry.waitsFor === 'children'): void {
     this.jobs.states.remove(entry);
-    entry.setTimer(runAt, runAt - now.wall, true, forChildren);
+    entry.setTimer(runAt, runAt - now.wall, true, forChildren, entry.timer?.awaitedSignal);
     entry.state = 'delayed';
     entry.runAt = runAt;
     this.jobs.states.add(entry);
@@ -74,7 +74,8 @@ export class JobEditor {
 
   #runNow(entry: JobEntry, now: Now): void {
     entry.runAt = now.wall;
-    if (needsSlot(entry)) this.reconciler.wake(entry, now);
-    else this.jobs.states.move(entry, 'ready');
+    if (needsSlot(entry)) return this.reconciler.wake(entry, now);
+    this.jobs.states.move(entry, 'ready');
+    this.reconciler.readmit(entry, now);
   }
 }

@@ -1,4 +1,5 @@
-import type { BackoffBounds, CheckedJob, JobRecord, JobState, LeaseHolder, RecordedError, WaitReason } from '../contract/index.js';
+import type { BackoffBounds, CheckedJob, GroupRate, JobGroup, JobRecord, JobState } from '../contract/index.js';
+import type { LeaseHolder, RecordedError, WaitReason } from '../contract/index.js';
 import { copyExtras, EXTRA_FIELDS, hasExtras, type FieldsIn, type JobExtras } from './job-fields.js';
 
 /** The settings that many jobs have in common. Those jobs share one object, which keeps a waiting job small. */
@@ -19,8 +20,24 @@ export interface JobKeys extends Required<Pick<CheckedJob, FieldsIn<'keys'>>>, J
 
 export function keysOf(job: JobKeys): JobKeys | null {
   const { dedupeKey, fingerprint } = job;
-  if (hasExtras(job)) return copyExtras(job, { dedupeKey, fingerprint });
-  return dedupeKey === null && fingerprint === null ? null : { dedupeKey, fingerprint };
+  if (!hasExtras(job)) return dedupeKey === null && fingerprint === null ? null : { dedupeKey, fingerprint };
+  const keys = copyExtras(job, { dedupeKey, fingerprint });
+  if (job.group?.rate !== undefined) keys.group = withSharedRate(job.group, job.group.rate);
+  return keys;
+}
+
+const MAX_RATES = 1000;
+const knownRates = new Map<string, GroupRate>();
+
+/** Jobs with equal rates share one frozen object. */
+function withSharedRate({ key, limit }: JobGroup, { jobs, perMs }: GroupRate): JobGroup {
+  const name = `${jobs}/${perMs}`;
+  let rate = knownRates.get(name);
+  if (rate === undefined) {
+    if (knownRates.size === MAX_RATES) knownRates.clear();
+    knownRates.set(name, (rate = Object.freeze({ jobs, perMs })));
+  }
+  return Object.freeze({ key, limit, rate });
 }
 
 export type SettleVerb = 'ack' | 'nack' | 'release' | 'requeue';
@@ -60,6 +77,8 @@ export interface JobTimer {
   index: number;
   /** Set if the job is waiting for its children, in which case the timer is the timeout. */
   forChildren?: true;
+  /** Set if the job is waiting for a signal of this name, in which case the timer is the timeout. */
+  awaitedSignal?: string;
 }
 
 /** The size of a waiting job without its strings (measured: 285 bytes), and of the parts that can be added to it. */
@@ -139,6 +158,7 @@ export class JobEntry {
   get waitsFor(): WaitReason | undefined {
     if (this.state !== 'delayed') return undefined;
     if (this.timer === null) return 'group';
+    if (this.timer.awaitedSignal !== undefined) return 'signal';
     return this.timer.forChildren ? 'children' : undefined;
   }
 
@@ -146,9 +166,10 @@ export class JobEntry {
     return this.detail !== null && this.detail.startedAt !== null;
   }
 
-  setTimer(dueAt: number, delayMs: number, isInstant: boolean, forChildren = false): void {
+  setTimer(dueAt: number, delayMs: number, isInstant: boolean, forChildren = false, awaitedSignal?: string): void {
     this.timer = { entry: this, dueAt, isInstant, delayMs, order: 0, index: 0 };
     if (forChildren) this.timer.forChildren = true;
+    if (awaitedSignal !== undefined) this.timer.awaitedSignal = awaitedSignal;
   }
 
   /** Takes the payload, metadata and due time of a changed copy (R25). If the time changes, the job must not be in a timer heap. */
@@ -210,6 +231,7 @@ export class JobEntry {
     if (detail.earlierErrors !== null) record.earlierErrors = detail.earlierErrors;
     if (detail.owner !== null) record.owner = detail.owner;
     if (this.waitsFor !== undefined) record.waitsFor = this.waitsFor;
+    if (record.waitsFor === 'signal') record.awaitedSignal = this.timer!.awaitedSignal;
     return record;
   }
 }

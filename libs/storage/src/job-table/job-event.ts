@@ -1,4 +1,5 @@
-import type { JobError, JobProgress, JobState, Lease, LeaseHolder, SavedValue, ScheduleChange } from '../contract/index.js';
+import type { GroupHoldReason, JobError, JobProgress, JobState, Lease, LeaseHolder } from '../contract/index.js';
+import type { SavedValue, ScheduleChange, StoredSignal } from '../contract/index.js';
 import type { JobEntry, SettleVerb } from './job-entry.js';
 
 /**
@@ -26,9 +27,11 @@ export type JobEvent =
   | ProgressEvent
   | WakeEvent
   | SaveEvent
+  | SignalEvent
   | ClearEvent
   | PruneEvent
   | PauseEvent
+  | GroupTimeEvent
   | ScheduleEvent
   | ClockEvent;
 
@@ -86,17 +89,19 @@ export interface SettleEvent {
   readonly turn: number;
   /** Set if the job now waits for its children, with `delayMs` as the timeout. */
   forChildren?: true;
+  /** Set if the job now waits for a signal of this name, with `delayMs` as the timeout. */
+  awaitedSignal?: string;
 }
 
-/** A job stopped waiting for its children, or needs a slot. A job with a group joins the wait queue, and any other job becomes ready. */
+/** A job stopped waiting for its children or a signal, or needs an admission. It joins its group's wait queue or becomes ready. */
 export interface WakeEvent {
   readonly kind: 'wake';
   readonly id: string;
   readonly epoch: number;
   readonly at: number;
-  /** The job's position in the ready queue, or 0 if it has a group. */
+  /** The job's position in the ready queue, or 0 if it joins the wait queue. */
   readonly turn: number;
-  /** The job's position in the wait queue, or 0 if it has no group. */
+  /** The job's position in the wait queue, or 0 if it becomes ready. A position at the front is negative. */
   readonly position: number;
 }
 
@@ -108,7 +113,15 @@ export interface SaveEvent {
   readonly value: SavedValue;
 }
 
-/** Deletes the saved values of the job with this `id` and `createdAt`, because the job is being emptied (R27). */
+/** Adds a signal to the job with this `id` and `createdAt`. */
+export interface SignalEvent {
+  readonly kind: 'signal';
+  readonly id: string;
+  readonly createdAt: number;
+  readonly signal: StoredSignal;
+}
+
+/** Deletes the saved values and signals of the job with this `id` and `createdAt`, because the job is being emptied (R27). */
 export interface ClearEvent {
   readonly kind: 'clear';
   readonly id: string;
@@ -155,6 +168,25 @@ export interface PauseEvent {
   readonly timed?: readonly TimedPause[];
 }
 
+/** A group's time is kept as an offset, because a timestamp is too large to hold the fraction of a millisecond that a rate can add. */
+export interface StoredGroupTime {
+  readonly reason: GroupHoldReason;
+  /** When the time was set, in epoch milliseconds. */
+  readonly at: number;
+  /** How long after `at` the group admits jobs again. It is negative if a rate allows more jobs at once. */
+  readonly restMs: number;
+  /** How long the time still matters once it has passed. */
+  readonly keepMs: number;
+}
+
+/** Replaces or deletes the time of a group (R36). A time that expires needs no event. */
+export interface GroupTimeEvent {
+  readonly kind: 'groupTime';
+  readonly queue: string;
+  readonly key: string;
+  readonly time: StoredGroupTime | null;
+}
+
 /** Replaces or deletes a schedule. */
 export interface ScheduleEvent extends Omit<ScheduleChange, 'expected'> {
   readonly kind: 'schedule';
@@ -169,7 +201,7 @@ export interface ClockEvent {
   readonly floor: number;
 }
 
-/** A schedule or a saved value. Each has a record of its own, which a journal can write again at any time. */
+/** A schedule, saved value, signal or group time. Each has a record of its own, which a journal can write again at any time. */
 export interface StandaloneEntry {
   /** The journal maintains these two fields, as it does for a `JobEntry`. */
   segment: number;

@@ -16,10 +16,11 @@ export class JobList {
     this.length++;
   }
 
-  /** Keeps the list ordered by turn. The search starts at the end, where nearly every job belongs. */
+  /** Keeps the list ordered by turn. Nearly every job belongs at the end or the front, and needs no search. */
   insertByTurn(entry: JobEntry): void {
     let next = this.last;
     if (next === null || next.turn <= entry.turn) return this.push(entry);
+    if (entry.turn < this.first!.turn) next = this.first!;
     while (next.previous !== null && next.previous.turn > entry.turn) next = next.previous;
     entry.previous = next.previous;
     entry.next = next;

@@ -3,11 +3,12 @@ import { FamilyIndex } from './family.js';
 import { IdIndex } from './id-index.js';
 import { IdempotencyIndex } from './idempotency.js';
 import type { JobEntry, ParentLink } from './job-entry.js';
-import type { ClaimEvent, EventOfJob, JobEvent, PutEvent, RedriveEvent, SaveEvent, WakeEvent } from './job-event.js';
+import type { ClaimEvent, EventOfJob, JobEvent, PutEvent, RedriveEvent, SaveEvent, SignalEvent, WakeEvent } from './job-event.js';
 import { PauseTable } from './pause-table.js';
 import { ScheduleTable } from './schedule-table.js';
 import { StateIndex } from './state-index.js';
-import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart, awaitsRemoval, isFinal, isPrunable } from './transitions.js';
+import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart } from './transitions.js';
+import { awaitsRemoval, isFinal, isPrunable, isWaiting } from './transitions.js';
 
 /** Holds all jobs, indexed by id, state and request. It applies both new and replayed events. JobTable decides what the events are. */
 export class JobStore {
@@ -122,9 +123,11 @@ export class JobStore {
     this.states.move(entry, 'ready', turn);
   }
 
-  /** Applies the event and returns it. Saved values count toward the memory of their job. */
-  save(event: SaveEvent): SaveEvent {
-    this.families.ensure(event).save(event.value);
+  /** Applies the event and returns it. Saved values and signals count toward the memory of their job. */
+  save<T extends SaveEvent | SignalEvent>(event: T): T {
+    const family = this.families.ensure(event);
+    if (event.kind === 'save') family.save(event.value);
+    else family.addSignal(event.signal);
     const owner = this.find(event);
     if (owner === undefined) return event;
     if (isPrunable(owner)) this.#finishedBytes -= owner.memoryBytes;
@@ -168,6 +171,7 @@ export class JobStore {
         }
         return;
       case 'save':
+      case 'signal':
         this.save(event);
         return;
       case 'clear':
@@ -175,6 +179,8 @@ export class JobStore {
         return this.families.dropValues(event);
       case 'pause':
         return this.pauses.apply(event);
+      case 'groupTime':
+        return this.states.groups.replayTime(event);
       case 'schedule':
         return this.schedules.apply(event);
       case 'clock':
@@ -219,8 +225,8 @@ export class JobStore {
 
   #wake(entry: JobEntry, { at, turn, position }: WakeEvent): void {
     if (entry.state !== 'delayed' && entry.state !== 'ready') return;
-    if (entry.waitsFor === 'children') entry.runAt = Math.min(entry.runAt, at);
-    if (position > 0) this.states.park(entry, position);
+    if (isWaiting(entry)) entry.runAt = Math.min(entry.runAt, at);
+    if (position !== 0) this.states.park(entry, position);
     else this.states.move(entry, 'ready', turn);
   }
 

@@ -1,4 +1,12 @@
-import { backoffDelayMs, LIMITS, OrchdError } from '../contract/index.js';
+import {
+  backoffDelayMs,
+  jobTakesNoSignals,
+  LIMITS,
+  OrchdError,
+  tooManySignals,
+  type NewSignal,
+  type SignalWait,
+} from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
 import type { JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../contract/index.js';
 import { REQUEUE_MESSAGES } from '../contract/retries.js';
@@ -11,7 +19,7 @@ import type * as Events from './job-event.js';
 import { JobStore } from './job-store.js';
 import { needsSlot, Reconciler } from './reconciler.js';
 import { Retention } from './retention.js';
-import { applyStart, isFinal, mergeLog, restartDelay, waiting } from './transitions.js';
+import { applyStart, isFinal, isPrunable, isWaiting, mergeLog, restartDelay, waiting } from './transitions.js';
 
 /**
  * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/reference/semantics.md.
@@ -61,12 +69,14 @@ export class JobTable {
     const leases: Lease[] = [];
     const turn = this.#states.lastTurn + 1;
     let count = 0;
+    this.#states.groups.advance(now);
     for (let entry = this.#states.nextDue(now); entry !== null; entry = this.#states.nextDue(now)) {
       if (needsSlot(entry)) {
         this.reconciler.wake(entry, now);
       } else {
         this.#states.move(entry, 'ready');
         leases.push({ id: entry.id, epoch: entry.epoch });
+        this.reconciler.readmit(entry, now);
       }
       if (++count === LIMITS.promote) break;
     }
@@ -98,9 +108,10 @@ export class JobTable {
     return this.#states.queues.get(queue)?.counts.active ?? 0;
   }
 
-  /** Returns the ms until the next delayed job is due on the monotonic clock and on the wall clock, or Infinity if there is none. */
+  /** Returns the ms until the next delayed job or group is due on the monotonic clock and on the wall clock, or Infinity if there is none. */
   untilDue(now: Now): { readonly duration: number; readonly instant: number } {
-    return this.#states.untilDue(now);
+    const { duration, instant } = this.#states.untilDue(now);
+    return { duration: Math.min(duration, this.#states.groups.untilDue(now)), instant };
   }
 
   // Settling. These methods throw `lease_lost`, and return null if the same call was made before (R4).
@@ -133,6 +144,24 @@ export class JobTable {
     const digest = argumentDigest(`${timeoutMs} children`);
     const entry = this.#leased(lease, 'release', digest);
     return entry && this.#settle(entry, 'release', waiting(timeoutMs), now, { digest, delayMs: timeoutMs, forChildren: true });
+  }
+
+  waitForSignal(lease: Lease, { name, seen }: SignalWait, timeoutMs: number, now: Now): SettleEvent | null {
+    const digest = argumentDigest(`${timeoutMs} signal ${name} ${seen}`);
+    const entry = this.#leased(lease, 'release', digest);
+    if (entry === null) return null;
+    const event = this.#settle(entry, 'release', waiting(timeoutMs), now, { digest, delayMs: timeoutMs, awaitedSignal: name });
+    const received = this.jobs.families.find(entry)?.signals?.count(name) ?? 0;
+    if (entry.waitsFor === 'signal' && received > seen) this.reconciler.wake(entry, now);
+    return event;
+  }
+
+  holdGroup(lease: Lease, forMs: number, now: Now): SettleEvent | null {
+    const digest = argumentDigest(`${forMs} group`);
+    const entry = this.#leased(lease, 'release', digest);
+    if (entry === null) return null;
+    if (entry.keys?.group === undefined) return this.#settle(entry, 'release', waiting(forMs), now, { digest, delayMs: forMs });
+    return this.#settle(entry, 'release', 'ready', now, { digest, holdMs: forMs });
   }
 
   requeue(lease: Lease, reason: RequeueReason, now: Now, message?: string): SettleEvent | null {
@@ -169,10 +198,29 @@ export class JobTable {
   }
 
   /** Saves the result of a durable step under `name`. Throws `lease_lost`. */
-  save(lease: Lease, name: string, text: string): Events.SaveEvent {
+  save(lease: Lease, name: string, text: string, note?: string): Events.SaveEvent {
     this.#assertHeld(lease);
     const { id, createdAt } = this.jobs.get(lease.id)!;
-    return this.jobs.save({ kind: 'save', id, createdAt, value: { name, state: null, text } });
+    return this.jobs.save({ kind: 'save', id, createdAt, value: { name, state: null, text, ...(note !== undefined && { note }) } });
+  }
+
+  // Signals -------------------------------------------------------------------------------------------------------------------------
+
+  /** Checks a signal without storing it. Returns null if it repeats a key. Throws `not_found`, `already_finished` or `conflict` (R37). */
+  prepareSignal(id: string, signal: NewSignal, now: Now): Events.SignalEvent | null {
+    const entry = this.#existing(id);
+    const box = this.jobs.families.find(entry)?.signals;
+    if (box?.isRepeat(signal)) return null;
+    if (isPrunable(entry) || entry.keys?.emptied) throw jobTakesNoSignals(entry);
+    if (box && box.entries.length >= LIMITS.signals) throw tooManySignals(id);
+    return { kind: 'signal', id, createdAt: entry.createdAt, signal: { ...signal, seq: box?.nextSeq ?? 1, at: now.wall } };
+  }
+
+  /** Stores a prepared signal, and wakes its job if the job is waiting for it (R38). */
+  commitSignal(event: Events.SignalEvent, now: Now): Events.SignalEvent {
+    const entry = this.#existing(event.id);
+    if (entry.timer?.awaitedSignal === event.signal.name) this.reconciler.wake(entry, now);
+    return this.jobs.save(event);
   }
 
   // Operators -----------------------------------------------------------------------------------------------------------------------
@@ -193,12 +241,13 @@ export class JobTable {
     const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
     if (entry.state !== 'delayed' || entry.waitsFor === 'group') return null;
-    if (entry.waitsFor === 'children' || needsSlot(entry)) {
+    if (isWaiting(entry) || needsSlot(entry)) {
       this.reconciler.wake(entry, now);
       return null;
     }
     const turn = this.#states.lastTurn + 1;
     this.#states.move(entry, 'ready');
+    this.reconciler.readmit(entry, now);
     return { kind: 'promote', leases: [{ id, epoch: entry.epoch }], turn };
   }
 
@@ -262,6 +311,7 @@ export class JobTable {
   endReplay(now: Now): Events.JobEvent[] {
     const { families, pauses } = this.jobs;
     pauses.endReplay(now);
+    this.#states.groups.endReplay(now);
     this.reconciler.skipEmptiedParents();
     // A log that was recovered with `wal salvage` can contain saved values, such as steps, of a job whose own record was lost.
     for (const family of families.all()) if (this.jobs.find(family) === undefined) families.dropValues(family);
@@ -337,7 +387,12 @@ export class JobTable {
       turn: to === 'ready' ? this.#states.lastTurn + 1 : 0,
     };
     if (rest.forChildren && to === 'delayed') event.forChildren = true;
-    return this.jobs.decided(entry, event);
+    if (rest.awaitedSignal !== undefined && to === 'delayed') event.awaitedSignal = rest.awaitedSignal;
+    this.jobs.decided(entry, event);
+    if (to !== 'ready') return event;
+    if (rest.holdMs === undefined) this.reconciler.readmit(entry, now);
+    else this.reconciler.holdGroup(entry, rest.holdMs, now);
+    return event;
   }
 
   #deleteEach(next: () => JobEntry | null): Events.PruneEvent | null {
@@ -350,7 +405,11 @@ export class JobTable {
   }
 }
 
-type SettleArguments = Pick<SettleEvent, 'digest'> & Partial<Pick<SettleEvent, 'delayMs' | 'result' | 'error' | 'forChildren'>>;
+interface SettleArguments extends Partial<Pick<SettleEvent, 'delayMs' | 'result' | 'error' | 'forChildren' | 'awaitedSignal'>> {
+  readonly digest: number | null;
+  /** Holds the job's group for this long. */
+  readonly holdMs?: number;
+}
 
 function leaseLost({ id, epoch }: Lease): OrchdError {
   return new OrchdError('lease_lost', `the lease of job ${id} with epoch ${epoch} has ended`);

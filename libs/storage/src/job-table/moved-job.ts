@@ -1,5 +1,6 @@
-import type { JobExport, JobRecord, MovedJob } from '../contract/index.js';
+import type { JobExport, JobRecord, MovedGroupHold, MovedJob } from '../contract/index.js';
 import { parentFamilyOf } from './family.js';
+import type { GroupTime } from './group-time.js';
 import { JobEntry, keysOf, type JobDetail, type JobOptions } from './job-entry.js';
 import type { Now } from './job-event.js';
 import type { JobStore } from './job-store.js';
@@ -9,7 +10,7 @@ import { restartDelay } from './transitions.js';
 /** Returns all jobs for another storage, in the order that {@link JobExport} requires. */
 export function exportJobs(jobs: JobStore, now: Now): JobExport {
   const { ready, delayed, parked, finished } = inOrder(jobs.all());
-  const timed = delayed.filter(({ waitsFor }) => waitsFor === undefined);
+  const timed = delayed.filter(({ waitsFor }) => waitsFor !== 'children');
   const parents = delayed.filter(({ waitsFor }) => waitsFor === 'children');
   const entries = [...ready, ...timed, ...finished, ...parked, ...childrenFirst(parents, jobs)];
   // Jobs are converted one at a time, because a million at once would use too much memory.
@@ -18,7 +19,13 @@ export function exportJobs(jobs: JobStore, now: Now): JobExport {
   }
   const pausedQueues = [...jobs.pauses.current(now)].flatMap(([queue, untilAt]) => (untilAt === undefined ? [queue] : []));
   const extendedSchedules = new Set(jobs.schedules.all().flatMap(({ id, isExtended }) => (isExtended ? [id] : [])));
-  return { total: entries.length, jobs: convert(), epochFloor: jobs.epochFloor, pausedQueues, extendedSchedules };
+  const groupHolds = jobs.states.groups.times().flatMap((time) => (time.expiresMono > now.mono ? [toMovedHold(time)] : []));
+  return { total: entries.length, jobs: convert(), epochFloor: jobs.epochFloor, pausedQueues, extendedSchedules, groupHolds };
+}
+
+function toMovedHold(time: GroupTime): MovedGroupHold {
+  const hold = time.toHold();
+  return { queue: time.queue, key: time.key, ...hold, expiresAt: hold.until + time.stored.keepMs };
 }
 
 /** Creates the entry of a moved job. The caller gives it a position, links it to its parent and stores its saved values. */
@@ -27,7 +34,7 @@ export function fromMovedJob(job: MovedJob, options: JobOptions, now: Now): JobE
   const entry = new JobEntry(job.id, options, job.payload, job.createdAt, job.runAt, keysOf(job));
   Object.assign(entry, { state, epoch });
   if (state === 'delayed' && job.waitsFor !== 'group') {
-    entry.setTimer(0, delayMs ?? Math.max(0, job.runAt - now.wall), delayMs === null, job.waitsFor === 'children');
+    entry.setTimer(0, delayMs ?? Math.max(0, job.runAt - now.wall), delayMs === null, job.waitsFor === 'children', job.awaitedSignal);
     restartDelay(entry, now);
   }
   if (job.startedAt === null && job.finishedAt === null) return entry;
@@ -56,16 +63,24 @@ export function fromMovedJob(job: MovedJob, options: JobOptions, now: Now): JobE
 
 function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
   const { keys, timer, detail } = entry;
-  const values = jobs.families.find(entry)?.values() ?? [];
-  const { parentCreatedAt, saved, ...required } = {
+  const family = jobs.families.find(entry);
+  const values = family?.values() ?? [];
+  const { parentCreatedAt, saved, signals, ...required } = {
     fingerprint: keys?.fingerprint ?? null,
     delayMs: timer === null || timer.isInstant ? null : timer.delayMs,
     finishedForMs: detail?.finishedAt == null ? null : now.mono - detail.finishedMono,
     // A job that has reused the id of a deleted parent can have been created in the same millisecond, and must not adopt its children.
     parentCreatedAt: keys?.parentLink?.isDeleted ? 0 : keys?.parentLink?.createdAt,
     saved: values.length === 0 ? undefined : values.map(({ value }) => ({ ...value })),
-  } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord | 'signals'>, unknown>;
-  return { ...entry.toRecord(), ...required, ...(parentCreatedAt !== undefined && { parentCreatedAt }), ...(saved && { saved }) };
+    signals: family?.signals?.entries.map(({ signal }) => ({ ...signal })),
+  } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord>, unknown>;
+  return {
+    ...entry.toRecord(),
+    ...required,
+    ...(parentCreatedAt !== undefined && { parentCreatedAt }),
+    ...(saved && { saved }),
+    ...(signals && { signals }),
+  };
 }
 
 /** Sorts the jobs so that each follows those of its children that are in the list. */

@@ -4,14 +4,15 @@ import { holdsSlot } from './group-index.js';
 import type { JobEntry } from './job-entry.js';
 import type { JobEvent, Now } from './job-event.js';
 import type { JobStore } from './job-store.js';
-import { applyEmptying, isFinal } from './transitions.js';
+import { applyEmptying, isFinal, isWaiting } from './transitions.js';
 
 /**
  * Decides what follows from a change: it saves the outcomes of finished children, removes finished jobs, wakes parents and fills free slots
- * (R18, R22, R23, R27).
+ * (R18, R22, R23, R27, R36).
  *
  * Each decision is an event of its own, so a replay makes no decisions. Each also depends only on the current state. If a crash loses the
- * event, the first run after the replay therefore makes the decision again.
+ * event, the first run after the replay therefore makes the decision again. A wake by a signal and the hold of a group are exceptions,
+ * which the caller must write atomically with their cause.
  */
 export class Reconciler {
   /** The events that have been applied, but not yet returned by `run`. */
@@ -31,9 +32,26 @@ export class Reconciler {
   /** Moves a job to the end of its group's wait queue, or makes it ready if it has no group or has kept its slot while waiting. */
   wake(entry: JobEntry, now: Now): void {
     const { states } = this.jobs;
-    const isReady = entry.keys?.group === undefined || (entry.waitsFor === 'children' && holdsSlot(entry));
-    const [turn, position] = isReady ? [states.lastTurn + 1, 0] : [0, states.groups.nextPosition()];
-    this.#events.push(this.jobs.decided(entry, { kind: 'wake', id: entry.id, epoch: entry.epoch, at: now.wall, turn, position }));
+    const isReady = entry.keys?.group === undefined || (isWaiting(entry) && holdsSlot(entry));
+    if (!isReady) return this.#move(entry, now, 0, states.groups.nextPosition());
+    this.#move(entry, now, states.lastTurn + 1, 0);
+    this.readmit(entry, now);
+  }
+
+  /** Call this when a job has become ready without passing the wait queue. If it has a group, it still needs an admission (R36). */
+  readmit(entry: JobEntry, now: Now): void {
+    if (entry.keys?.group === undefined) return;
+    const { groups } = this.jobs.states;
+    if (groups.admits(entry, now)) this.#add(groups.charge(entry, now));
+    else this.#move(entry, now, 0, groups.frontPosition());
+  }
+
+  /** Holds the group of a job that was just released, and parks the job at the front of its priority (R36). */
+  holdGroup(entry: JobEntry, forMs: number, now: Now): void {
+    const { groups } = this.jobs.states;
+    const { key, rate } = entry.keys!.group!;
+    this.#add(groups.hold(entry.queue, key, { reason: 'rate_limited', restMs: forMs, keepMs: rate?.perMs ?? 0 }, now));
+    this.#move(entry, now, 0, groups.frontPosition());
   }
 
   /**
@@ -59,8 +77,16 @@ export class Reconciler {
     this.#saveOutcomes();
     this.#removeFinished();
     this.#wakeParents(now);
-    this.#fillSlots();
+    this.#fillSlots(now);
     return this.#events.splice(0);
+  }
+
+  #add(event: JobEvent | null): void {
+    if (event !== null) this.#events.push(event);
+  }
+
+  #move(entry: JobEntry, now: Now, turn: number, position: number): void {
+    this.#events.push(this.jobs.decided(entry, { kind: 'wake', id: entry.id, epoch: entry.epoch, at: now.wall, turn, position }));
   }
 
   #saveOutcomes(): void {
@@ -103,12 +129,12 @@ export class Reconciler {
     families.parentsToCheck.clear();
   }
 
-  #fillSlots(): void {
+  #fillSlots(now: Now): void {
     const { states } = this.jobs;
     if (!states.groups.hasChanged) return;
     const turn = states.lastTurn + 1;
     const leases: Lease[] = [];
-    states.groups.fillSlots((entry) => {
+    states.groups.fillSlots(now, this.#events, (entry) => {
       states.move(entry, 'ready');
       leases.push({ id: entry.id, epoch: entry.epoch });
     });

@@ -125,6 +125,7 @@ export class StateIndex {
         if (dueAt <= time || isInProgress) parts.push({ queue: entry.queue, active: 0, waiting: 1 });
       }
     }
+    for (const queue of this.groups.queuesAdmittingBy(now.mono + withinMs)) parts.push({ queue, active: 0, waiting: 1 });
     return sumPending(parts);
   }
 

@@ -34,7 +34,7 @@ export function applySettle(entry: JobEntry, event: SettleEvent): void {
   if (isFinal(event.to)) applyFinish(entry, event);
   if (event.to === 'delayed') {
     entry.runAt = event.at + event.delayMs;
-    entry.setTimer(event.mono + event.delayMs, event.delayMs, false, event.forChildren);
+    entry.setTimer(event.mono + event.delayMs, event.delayMs, false, event.forChildren, event.awaitedSignal);
   }
 }
 
@@ -90,6 +90,11 @@ export function waiting(delayMs: number): JobState {
 
 export function isFinal(state: JobState): boolean {
   return state === 'done' || state === 'dead' || state === 'cancelled';
+}
+
+/** Checks whether the job's timer is the timeout of a wait for its children or for a signal. */
+export function isWaiting({ waitsFor }: JobEntry): boolean {
+  return waitsFor === 'children' || waitsFor === 'signal';
 }
 
 export function isPrunable({ state }: JobEntry): boolean {

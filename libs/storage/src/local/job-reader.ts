@@ -1,5 +1,6 @@
 import { OrchdError } from '../contract/index.js';
 import type { Clock, JobPage, JobRecord, ListQuery, SavedPage, SavedQuery, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
+import type { CheckedSignalQuery, StoredSignal } from '../contract/index.js';
 import { nextTurn } from '../contract/real-time.js';
 import { scanJobs, type JobTable } from '../job-table/index.js';
 import type { Journal } from './journal.js';
@@ -32,6 +33,11 @@ export class JobReader {
   async saved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
     const entry = this.table.jobs.get(id);
     return this.whenDurable((entry && this.table.jobs.families.find(entry)?.page(query)) ?? { values: [], nextCursor: null });
+  }
+
+  async signals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    const entry = this.table.jobs.get(id);
+    return this.whenDurable((entry && this.table.jobs.families.find(entry)?.signals?.find(query)) ?? []);
   }
 
   async list(query: ListQuery): Promise<JobPage> {

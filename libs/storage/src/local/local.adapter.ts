@@ -5,7 +5,8 @@ import type { ExtendRequest, ImportOutcome, JobCounts, JobError, JobExport, JobE
 import type { JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJob, NackDisposition } from '../contract/index.js';
 import type { PrunePolicy, QueueCounts, QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage } from '../contract/index.js';
 import type { SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord, SharedRecord } from '../contract/index.js';
-import type { PendingJobs, StorageCapabilities, StorageHealth } from '../contract/index.js';
+import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, PendingJobs, SignalWait } from '../contract/index.js';
+import type { StorageCapabilities, StorageHealth, StoredSignal, Transaction } from '../contract/index.js';
 import { exportJobs, JobTable, type Now, type SettleEvent } from '../job-table/index.js';
 import { DeprecatedHooks } from '../compat/deprecated-hooks.js';
 import { Enqueuer } from './enqueuer.js';
@@ -92,6 +93,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
       this.#journal.assertAccepts('enqueue');
       return this.#enqueuer.import(jobs, epochFloor);
     });
+  }
+
+  importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
+    return this.call(() => this.#operator.importGroupHolds(holds));
   }
 
   protected override async doOpen(): Promise<void> {
@@ -196,6 +201,15 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     await this.#settle(lease, (now) => this.#table.waitForChildren(lease, timeoutMs, now)).handedBack?.();
   }
 
+  protected override async doWaitForSignal(lease: Lease, wait: SignalWait, timeoutMs: number): Promise<void> {
+    const decide = (now: Now): SettleEvent | null => this.#table.waitForSignal(lease, wait, timeoutMs, now);
+    await this.#journal.atomically(() => this.#settle(lease, decide)).handedBack?.();
+  }
+
+  protected override async doHoldGroup(lease: Lease, forMs: number): Promise<void> {
+    await this.#journal.atomically(() => this.#settle(lease, (now) => this.#table.holdGroup(lease, forMs, now))).handedBack?.();
+  }
+
   protected override async doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
     await this.#settle(lease, (now) => this.#table.requeue(lease, reason, now, message)).handedBack?.();
   }
@@ -212,16 +226,28 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#reader.getByKey(type, key);
   }
 
-  protected override async doSave(lease: Lease, name: string, text: string): Promise<void> {
+  protected override async doSave(lease: Lease, name: string, text: string, _transaction?: Transaction, note?: string): Promise<void> {
     // Like a result, a step records work that has been done, so it may use the last space on a disk.
     this.#journal.assertAccepts('settle');
-    const receipt = this.#journal.append(this.#table.save(lease, name, text));
+    const receipt = this.#journal.append(this.#table.save(lease, name, text, note));
     this.#enqueuer.shrinkTo();
     await receipt.durable();
   }
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
     return this.#reader.saved(id, query);
+  }
+
+  protected override doSignal(id: string, signal: NewSignal): Promise<boolean> {
+    return this.#operator.signal(id, signal);
+  }
+
+  protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    return this.#reader.signals(id, query);
+  }
+
+  protected override async doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
+    return this.#table.jobs.states.groups.list(queue, limit, key, this.now());
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -286,6 +312,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
 
   protected override doPauseFor(queue: string, forMs: number): Promise<void> {
     return this.#operator.pause(queue, forMs);
+  }
+
+  protected override doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
+    return this.#operator.pauseGroup(queue, key, forMs);
   }
 
   protected override doSchedules(query: ScheduleQuery): Promise<ScheduleRecord[]> {

@@ -1,5 +1,14 @@
 import { jobIsRunning } from '../contract/index.js';
-import type { JobRecord, JobState, JobUpdate, PrunePolicy, ScheduleChange, StorageEvent } from '../contract/index.js';
+import type {
+  JobRecord,
+  JobState,
+  JobUpdate,
+  MovedGroupHold,
+  NewSignal,
+  PrunePolicy,
+  ScheduleChange,
+  StorageEvent,
+} from '../contract/index.js';
 import type { JobEvent, JobTable, Now } from '../job-table/index.js';
 import type { Journal, WriteReceipt } from './journal.js';
 
@@ -86,8 +95,11 @@ export class Operator {
   }
 
   async prune(policy: PrunePolicy): Promise<number> {
-    const { table, journal, now } = this.#options;
+    const { table, journal, now, reconcile } = this.#options;
     journal.assertAccepts('settle');
+    // Claims do this too, but a storage without workers must also drop the expired times of groups.
+    table.jobs.states.groups.advance(now());
+    reconcile();
     const event = table.prune(policy, now());
     if (event === null) return 0;
     journal.append(event);
@@ -102,6 +114,39 @@ export class Operator {
     const event = forMs > 0 ? table.jobs.pauses.pause(queue, forMs, now()) : table.jobs.pauses.resume(queue);
     if (forMs === 0) wake();
     await (event === null ? journal.flushed() : journal.append(event).durable());
+  }
+
+  /** @param forMs Null resumes the group. */
+  async pauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
+    const { table, journal, now, wake } = this.#options;
+    const { groups } = table.jobs.states;
+    journal.assertAccepts(forMs === null ? 'settle' : 'enqueue');
+    const event =
+      forMs === null ? groups.resume(queue, key) : groups.hold(queue, key, { reason: 'paused', restMs: forMs, keepMs: 0 }, now());
+    wake();
+    await (event === null ? journal.flushed() : this.#append(event).durable());
+  }
+
+  async importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
+    const { table, journal, wake } = this.#options;
+    journal.assertAccepts('enqueue');
+    const now = this.#options.now();
+    for (const { queue, key, reason, until, expiresAt } of holds) {
+      const event = table.jobs.states.groups.hold(queue, key, { reason, restMs: until - now.wall, keepMs: expiresAt - until }, now);
+      if (event !== null) this.#append(event);
+    }
+    wake();
+    await journal.flushed();
+  }
+
+  async signal(id: string, signal: NewSignal): Promise<boolean> {
+    const { table, journal, now, makeRoom, whenDurable } = this.#options;
+    journal.assertAccepts('enqueue');
+    const event = table.prepareSignal(id, signal, now());
+    if (event === null) return whenDurable(false);
+    makeRoom(signal.text.length);
+    await journal.atomically(() => this.#append(table.commitSignal(event, now()))).durable();
+    return true;
   }
 
   async changeSchedule(change: ScheduleChange): Promise<boolean> {

@@ -4,7 +4,7 @@ import type { LogExtent, WriteReceipt } from './log/write-ahead-log.js';
 import { encodeEvent } from './record-codec.js';
 import { setImmediate } from '../../contract/real-time.js';
 
-/** A job, schedule or saved value. Each knows the location and size of its latest full record. */
+/** A job or a standalone entry, such as a saved value. Each knows the location and size of its latest full record. */
 type LiveRecord = JobEntry | StandaloneEntry;
 
 /** The part of the log that the compactor uses. */
@@ -29,7 +29,7 @@ const STEP_SCAN = 2000;
 
 /**
  * Keeps the size of the log proportional to its jobs. It copies the live jobs of the oldest segment to the end of the log, a few at a time,
- * and then deletes that segment. Schedules and saved values are handled in the same way.
+ * and then deletes that segment. Standalone entries are handled in the same way.
  *
  * Nothing is lost, because a segment is deleted only after the copies are durable and no job has its latest full record there. Segments are
  * deleted oldest first, so the record that deletes a job outlives the job's other records. A cursor cycles through the jobs by id. Ids
@@ -40,7 +40,7 @@ export class Compactor {
   readonly #log: CompactedLog;
   /** How many latest full records each segment holds. */
   readonly #live = new Map<number, number>();
-  /** The schedules and saved values among them. Jobs are found with the cursor instead, which needs no memory per job. */
+  /** The standalone entries among them. Jobs are found with the cursor instead, which needs no memory per job. */
   readonly #standalone = new Map<number, Set<StandaloneEntry>>();
   /** The id of the last job examined, or null to start from the first. */
   #cursor: string | null = null;
@@ -163,7 +163,7 @@ export class Compactor {
     await Promise.all(copies);
   }
 
-  /** Copies one step of schedules and saved values. Returns null if the segment has none left. */
+  /** Copies one step of standalone entries. Returns null if the segment has none left. */
   #copyStandalone(segment: number): Promise<void> | null {
     const copied: StandaloneEntry[] = [];
     const records: string[] = [];

@@ -1,4 +1,4 @@
-import { DEFAULT_BACKOFF, type JobMeta, type JobState, type WaitReason } from '../../contract/index.js';
+import { DEFAULT_BACKOFF, type GroupRate, type JobMeta, type JobState, type WaitReason } from '../../contract/index.js';
 import { JobEntry, keysOf, type JobDetail, type JobKeys, type JobOptions, type KnownOptions } from '../../job-table/job-entry.js';
 import { copyExtras, EXTRA_FIELDS, type JobExtras } from '../../job-table/job-fields.js';
 import { copied, IN_JSON, PAYLOAD_SEPARATOR, PLAIN, round, unreadable } from './record-line.js';
@@ -6,12 +6,16 @@ import { copied, IN_JSON, PAYLOAD_SEPARATOR, PLAIN, round, unreadable } from './
 /** The fields that are newer than the `j` record. A `J` record stores them by name. */
 interface NamedFields extends Omit<JobExtras, 'meta'> {
   waitsFor?: WaitReason;
+  awaitedSignal?: string;
+  /** It is stored outside of `group`, where 0.3.0 would ignore it and run the job without its rate. */
+  groupRate?: GroupRate;
   parentCreatedAt?: number;
   parentDeleted?: true;
 }
 
 const NAMED_EXTRAS = EXTRA_FIELDS.filter((field) => field !== 'meta');
-const NAMED_FIELDS = new Set<string>([...NAMED_EXTRAS, 'waitsFor', 'parentCreatedAt', 'parentDeleted'] satisfies (keyof NamedFields)[]);
+const OTHER_NAMES = ['waitsFor', 'awaitedSignal', 'groupRate', 'parentCreatedAt', 'parentDeleted'] satisfies (keyof NamedFields)[];
+const NAMED_FIELDS = new Set<string>([...NAMED_EXTRAS, ...OTHER_NAMES]);
 
 type Keys = [dedupeKey: string | null, fingerprint: string | null, meta?: JobMeta];
 type Counters = [epoch: number, starts: number, attempts: number, requeues: number, releases: number, turn: number];
@@ -106,12 +110,17 @@ function encodeHistory(entry: JobEntry): string {
 }
 
 /** Returns undefined if a `j` record can hold the job, which keeps the log readable for older versions. */
-function namedFieldsOf({ keys, waitsFor }: JobEntry): NamedFields | undefined {
+function namedFieldsOf({ keys, waitsFor, timer }: JobEntry): NamedFields | undefined {
   if (waitsFor === undefined && NAMED_EXTRAS.every((field) => keys?.[field] === undefined)) return undefined;
   const named: JobExtras & NamedFields = copyExtras(keys ?? {}, { waitsFor });
   named.meta = undefined;
   named.parentCreatedAt = keys?.parentLink?.createdAt;
   if (keys?.parentLink?.isDeleted) named.parentDeleted = true;
+  if (waitsFor === 'signal') named.awaitedSignal = timer!.awaitedSignal;
+  if (named.group?.rate !== undefined) {
+    named.groupRate = named.group.rate;
+    named.group = { key: named.group.key, limit: named.group.limit };
+  }
   return named;
 }
 
@@ -136,7 +145,9 @@ export function decodeJob(fields: unknown[], knownOptions: KnownOptions): JobEnt
   const options = knownOptions.of({ queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff });
   const entry = new JobEntry(id, options, payload, createdAt, runAt, keys || named ? decodeKeys(keys, named) : null);
   entry.state = state;
-  if (state === 'delayed' && named?.waitsFor !== 'group') entry.setTimer(0, delayMs, instant === 1, named?.waitsFor === 'children');
+  if (state === 'delayed' && named?.waitsFor !== 'group') {
+    entry.setTimer(0, delayMs, instant === 1, named?.waitsFor === 'children', named?.awaitedSignal);
+  }
   if (history) restoreHistory(entry, history);
   return entry;
 }
@@ -147,6 +158,7 @@ function decodeKeys(positional: Keys | 0 | undefined, named: NamedFields = {}): 
     throw unreadable('the job has an unknown field: a newer orchd may have written it');
   }
   const [dedupeKey = null, fingerprint = null, meta] = positional === 0 ? [] : (positional ?? []);
+  if (named.groupRate !== undefined) named.group = { ...named.group!, rate: named.groupRate };
   const keys = keysOf({ dedupeKey, fingerprint, meta: Object.freeze(meta), ...named });
   if (named.parent !== undefined) {
     keys!.parentLink = { id: named.parent, createdAt: named.parentCreatedAt!, isDeleted: named.parentDeleted === true };

@@ -114,10 +114,11 @@ export class FolderJournal implements Journal {
     table.jobs.raiseEpochFloor(log.epochFloor);
     const compactor = new Compactor(table, log);
     const { jobs } = table;
-    for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.values())]) {
+    const { groups } = jobs.states;
+    for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.entries()), groups.times()]) {
       for (const entry of entries) compactor.add(entry, entry.segment, entry.recordBytes);
     }
-    jobs.schedules.onDelete = jobs.families.onDelete = (entry: StandaloneEntry) => compactor.remove(entry);
+    jobs.schedules.onDelete = jobs.families.onDelete = groups.onDelete = (entry: StandaloneEntry) => compactor.remove(entry);
     jobs.onForget = (entry) => {
       compactor.remove(entry);
       deletions.add(entry);
@@ -144,7 +145,13 @@ export class FolderJournal implements Journal {
     const batch = this.#open.append(record);
     const entry = wholeEntryOf(this.#table, event);
     if (entry === undefined) return batch;
-    const receipt = afterDurable(batch, () => this.#register(entry, batch.segment, Buffer.byteLength(record)));
+    const register = (): void => this.#register(entry, batch.segment, Buffer.byteLength(record));
+    if (event.kind === 'groupTime') {
+      // An admission must not cause a sync. The previous record is safe, because the log syncs before it removes a segment.
+      batch.written().then(register, () => undefined);
+      return batch;
+    }
+    const receipt = afterDurable(batch, register);
     // No caller waits for an outcome that follows a requeue, and the log reports its own failures.
     receipt.durable().catch(() => undefined);
     return receipt;
@@ -166,7 +173,7 @@ export class FolderJournal implements Journal {
       else others.push([holder, entry.recordBytes]);
       const family = jobs.families.find(entry);
       if (family === undefined) continue;
-      for (const value of family.values()) {
+      for (const value of family.entries()) {
         const valueRecord = encodeEvent(value.toEvent());
         const size = Buffer.byteLength(valueRecord);
         records.push(valueRecord);
@@ -332,10 +339,12 @@ function afterDurable(batch: WriteReceipt, callback: () => void): WriteReceipt {
   return { written: () => batch.written(), durable: () => durable };
 }
 
-/** Returns the job, schedule or saved value of which an applied event is the latest full record. */
+/** Returns the job or standalone entry of which an applied event is the latest full record. */
 function wholeEntryOf({ jobs }: JobTable, event: JobEvent): JobEntry | StandaloneEntry | undefined {
   if (event.kind === 'put') return event.entry;
   if (event.kind === 'schedule') return jobs.schedules.get(event.name);
+  if (event.kind === 'groupTime') return jobs.states.groups.timeOf(event.queue, event.key);
+  if (event.kind === 'signal') return jobs.families.find(event)?.signals?.get(event.signal.seq);
   return event.kind === 'save' ? jobs.families.find(event)?.find(event.value) : undefined;
 }
 

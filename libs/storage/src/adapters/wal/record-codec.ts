@@ -1,6 +1,7 @@
-import { DEFAULT_BACKOFF, type JobErrorCode, type JobProgress, type JobState, type Lease, type LeaseHolder } from '../../contract/index.js';
+import { DEFAULT_BACKOFF } from '../../contract/index.js';
+import type { GroupHoldReason, JobErrorCode, JobProgress, JobState, Lease, LeaseHolder } from '../../contract/index.js';
 import { JobEntry, KnownOptions, type SettleVerb } from '../../job-table/job-entry.js';
-import type { JobEvent, SaveEvent, SettleEvent, TimedPause } from '../../job-table/job-event.js';
+import type { GroupTimeEvent, JobEvent, SaveEvent, SettleEvent, SignalEvent, TimedPause } from '../../job-table/job-event.js';
 import { decodeJob, encodeJob } from './job-codec.js';
 import { fieldsOf, round, unreadable } from './record-line.js';
 
@@ -26,9 +27,13 @@ export function encodeEvent(event: JobEvent): string {
     case 'note':
       return `["n","${event.id}",${event.epoch},${JSON.stringify(event.progress)},${JSON.stringify(event.log)}]\n`;
     case 'wake':
-      return `["w","${event.id}",${event.epoch},${event.at},${event.turn},${event.position}]\n`;
+      return `["${event.position < 0 ? 'W' : 'w'}","${event.id}",${event.epoch},${event.at},${event.turn},${event.position}]\n`;
     case 'save':
       return encodeSave(event);
+    case 'signal':
+      return encodeSignal(event);
+    case 'groupTime':
+      return encodeGroupTime(event);
     case 'clear':
       return `["e","${event.id}",${event.createdAt}]\n`;
     case 'prune':
@@ -46,8 +51,18 @@ function encodeLeases(leases: readonly Lease[]): string {
   return `[${leases.map((lease) => `"${lease.id}",${lease.epoch}`).join(',')}]`;
 }
 
-function encodeSave({ id, createdAt, value: { name, state, text, omitted } }: SaveEvent): string {
+function encodeSave({ id, createdAt, value: { name, state, text, omitted, note } }: SaveEvent): string {
+  if (note !== undefined) return `${JSON.stringify(['v', id, createdAt, name, state, text, 0, note])}\n`;
   return `${JSON.stringify(omitted ? ['v', id, createdAt, name, state, text, 1] : ['v', id, createdAt, name, state, text])}\n`;
+}
+
+function encodeSignal({ id, createdAt, signal: { seq, at, name, key, text } }: SignalEvent): string {
+  return `${JSON.stringify(['i', id, createdAt, seq, at, name, key, text])}\n`;
+}
+
+function encodeGroupTime({ queue, key, time }: GroupTimeEvent): string {
+  const fields = time === null ? '' : `,"${time.reason}",${time.at},${time.restMs},${time.keepMs}`;
+  return `["g","${queue}",${JSON.stringify(key)}${fields}]\n`;
 }
 
 function encodeSettle(event: SettleEvent): string {
@@ -58,7 +73,8 @@ function encodeSettle(event: SettleEvent): string {
   }
   const reason = error === null ? '' : `,"${error.code}",${JSON.stringify(error.message)}`;
   const place = error?.place === undefined ? '' : `,${JSON.stringify(error.place)}`;
-  return `["${event.forChildren ? 'S' : 's'}","${verb}","${id}",${epoch},${nextEpoch},"${to}",${at},${mono},${delayMs},${digest},${turn}${reason}${place}]\n`;
+  const kind = event.awaitedSignal === undefined ? `"${event.forChildren ? 'S' : 's'}"` : `"I","${event.awaitedSignal}"`;
+  return `[${kind},"${verb}","${id}",${epoch},${nextEpoch},"${to}",${at},${mono},${delayMs},${digest},${turn}${reason}${place}]\n`;
 }
 
 /** Throws `storage_damaged` for a line that it cannot decode. */
@@ -92,12 +108,19 @@ export class RecordDecoder {
         return settleEvent(fields);
       case 'S':
         return { ...settleEvent(fields), forChildren: true };
-      case 'w': {
+      case 'I':
+        return { ...settleEvent(fields.slice(1)), awaitedSignal: fields[1] as string };
+      case 'w':
+      case 'W': {
         const [, id, epoch, at, turn, position] = fields as [string, string, number, number, number, number];
         return { kind: 'wake', id, epoch, at, turn, position };
       }
       case 'v':
         return saveEvent(fields);
+      case 'i':
+        return signalEvent(fields);
+      case 'g':
+        return groupTimeEvent(fields);
       case 'e':
         return { kind: 'clear', id: fields[1] as string, createdAt: fields[2] as number };
       case 'd':
@@ -174,8 +197,28 @@ function settleEvent(fields: unknown[]): SettleEvent {
 }
 
 function saveEvent(fields: unknown[]): SaveEvent {
-  const [, id, createdAt, name, state, text, omitted] = fields as [string, string, number, string, JobState | null, string | null, 1?];
+  const [, id, createdAt, name, state, text, omitted] = fields as [string, string, number, string, JobState | null, string | null, number?];
+  const note = fields[7] as string | undefined;
+  if (note !== undefined) return { kind: 'save', id, createdAt, value: { name, state, text, note } };
   return { kind: 'save', id, createdAt, value: omitted ? { name, state, text, omitted: true } : { name, state, text } };
+}
+
+function signalEvent(fields: unknown[]): SignalEvent {
+  const [, id, createdAt, seq, at, name, key, text] = fields as [string, string, number, number, number, string, string | null, string];
+  return { kind: 'signal', id, createdAt, signal: { name, text, key, seq, at } };
+}
+
+function groupTimeEvent(fields: unknown[]): GroupTimeEvent {
+  const [, queue, key, reason, at, restMs, keepMs] = fields as [
+    string,
+    string,
+    string,
+    GroupHoldReason | undefined,
+    number,
+    number,
+    number,
+  ];
+  return { kind: 'groupTime', queue, key, time: reason === undefined ? null : { reason, at, restMs, keepMs } };
 }
 
 function leases(pairs: (string | number)[]): Lease[] {
