@@ -47,7 +47,11 @@ const interruptions = Object.entries(INTERRUPTIONS).map(([how, interrupt]): KitC
 /** The ways in which an active job is deleted. */
 const DELETIONS: Readonly<Record<string, (bench: Workbench, job: JobRecord) => Promise<unknown>>> = {
   forgotten: (bench, job) => bench.adapter.ack(job).then(() => bench.adapter.forget('a')),
-  pruned: (bench, job) => bench.adapter.ack(job).then(() => bench.adapter.prune({ keepFinished: 0, keepFinishedMs: 1, keepDeadMs: 1 })),
+  async pruned(bench, job) {
+    await bench.adapter.ack(job);
+    await bench.advance(10);
+    await bench.adapter.prune({ keepFinished: 0, keepFinishedMs: 1, keepDeadMs: 1 });
+  },
   removed: (bench, job) => bench.adapter.ack(job, null, { remove: true }),
   'deleted while it waits': (bench, job) => wait(bench, job, 1).then(() => bench.adapter.deleteJob('a')),
 };
@@ -61,6 +65,8 @@ const deletions = Object.entries(DELETIONS).map(([how, remove]): KitCase => ({
     await remove(bench, job);
     await rejects(bench.adapter.signal('a', 'go', 'old', { key: 'key' }), 'not_found');
     await wait(bench, await start(bench));
+    // A release is durable only once a read has shown it (R14).
+    await bench.assertStates({ a: 'delayed' });
     if (bench.capabilities.persistent) await bench.crash();
     assert.deepEqual([await texts(bench), await bench.claimIds()], [[], []]);
     assert.equal(await bench.adapter.signal('a', 'go', 'new', { key: 'key' }), true);
