@@ -66,7 +66,7 @@ const deletions = Object.entries(DELETIONS).map(([how, remove]): KitCase => ({
     await rejects(bench.adapter.signal('a', 'go', 'old', { key: 'key' }), 'not_found');
     await wait(bench, await start(bench));
     // A release is durable only once a read has shown it (R14).
-    await bench.assertStates({ a: 'delayed' });
+    await bench.assertStates({ a: 'signal' });
     if (bench.capabilities.persistent) await bench.crash();
     assert.deepEqual([await texts(bench), await bench.claimIds()], [[], []]);
     assert.equal(await bench.adapter.signal('a', 'go', 'new', { key: 'key' }), true);
