@@ -156,6 +156,34 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await storage.listRecords('queue-retention')).toMatchObject([{ name: 'brief' }]);
   });
 
+  it('moves rates, holds of groups, signals, waits for a signal and notes, or rejects what would be lost', async () => {
+    const source = await opened({ storage: 'wal', dataDir: from });
+    const job = { queue: 'tenants', type: 't', payload: '{}' };
+    const claim = { ...LEASE, queue: 'tenants', limit: 10 };
+    const group = { key: 'rated', limit: 5, rate: { jobs: 1, perMs: 3_600_000 } };
+    await source.enqueue(['waiter', 'rated'].map((id) => ({ ...job, id, group })));
+    await source.pauseGroup('tenants', 'paused');
+    await source.enqueue([{ ...job, id: 'paused', group: { key: 'paused', limit: 1 } }]);
+    const [lease] = await source.claim(claim);
+    await source.save(lease!, 'step', 'value', { note: 'a note' });
+    await source.signal('waiter', 'other', 'value', { key: 'key' });
+    await source.release(lease!, { forSignal: { name: 'go', seen: 0 } });
+    const signals = await source.signals('waiter');
+    await source.close();
+    const { capabilities } = await createStorage(target());
+    if (!capabilities.groupHolds || !capabilities.signals || !capabilities.savedNotes) {
+      return expect(migrate({ from, to: target() })).rejects.toMatchObject({ code: 'invalid_argument' });
+    }
+    await migrate({ from, to: target() });
+    const storage = await opened(target());
+    expect(await storage.claim(claim)).toEqual([]);
+    expect((await storage.groups('tenants')).groups).toMatchObject([{ hold: { reason: 'paused' } }, { hold: { reason: 'rate' } }]);
+    expect(await storage.get('waiter')).toMatchObject({ waitsFor: 'signal', awaitedSignal: 'go', group });
+    expect(await storage.saved('waiter', { of: 'steps' })).toMatchObject({ values: [{ note: 'a note' }] });
+    expect(await storage.signal('waiter', 'other', 'again', { key: 'key' })).toBe(false);
+    expect(await storage.signals('waiter')).toEqual(signals);
+  });
+
   it('moves stored schedules, and does not restore one that was deleted in the target', async () => {
     const next = { text: 'every night', dueAt: 1000 };
     const source = await opened({ storage: 'wal', dataDir: from });
@@ -257,7 +285,7 @@ function describeMoves(target: () => PlaceSettings): void {
 describe('Moving jobs from one WAL to another', () => {
   describeMoves(() => ({ storage: 'wal', dataDir: join(root, 'to') }));
 
-  describe('with groups, unique keys, children and steps', () => {
+  describe('with groups, unique keys, children, steps and signals', () => {
     const to = () => ({ storage: 'wal', dataDir: join(root, 'to') }) as const;
 
     beforeEach(async () => {
@@ -265,7 +293,9 @@ describe('Moving jobs from one WAL to another', () => {
       const job = { queue: 'composed', type: 't', payload: '{}' };
       await source.enqueue([{ ...job, id: 'parent' }]);
       const [lease] = await source.claim({ ...LEASE, queue: 'composed', limit: 1 });
-      await source.save(lease!, 'step', 'value');
+      await source.save(lease!, 'step', 'value', { note: 'a note' });
+      await source.signal('parent', 'go', 'value');
+      await source.pauseGroup('composed', 'another');
       const children = ['one', 'two', 'three'].map((id) => ({ ...job, id, parent: 'parent', group: { key: 'g', limit: 1 } }));
       await source.enqueue([...children, { ...job, unique: { key: 'k' } }], { lease });
       await source.release(lease!, { forChildren: true });
@@ -289,6 +319,9 @@ describe('Moving jobs from one WAL to another', () => {
       ['unique', 'unique'],
       ['children', 'parent'],
       ['steps', 'steps'],
+      ['savedNotes', 'note'],
+      ['signals', 'signals'],
+      ['groupHolds', 'groupHolds'],
     ])('rejects a target without %s before anything is moved or marked', async (capability, field) => {
       const { open } = WalStorageAdapter.prototype;
       jest.spyOn(WalStorageAdapter.prototype, 'open').mockImplementation(function (this: WalStorageAdapter) {

@@ -86,7 +86,7 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
       );
     // A write-ahead log gets as long as its replay needs.
     await (settings.storage === 'wal' ? target.open() : openWithTimeout(target));
-    assertSupported(source.exportJobs().jobs, target.capabilities);
+    assertSupported(source.exportJobs(), target.capabilities);
     const begunAt = timestamp();
     const exported = source.exportJobs();
     const schedules = await schedulesFor(target, source, exported);
@@ -96,8 +96,9 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
     // A finished migration stays marked as finished while it is checked again.
     const ended = marked?.to === place && marked.finishedAt !== null;
     if (!ended) await writeMarker(from, { to: place, begunAt, finishedAt: null });
-    // The target's workers must know a queue's limits before its jobs arrive.
+    // The target's workers must know the limits of a queue and the holds of a group before the jobs arrive.
     if (!ended) await copySettings(source, target, warn);
+    if (!ended) await copyGroupHolds(exported, target);
     const report = await copy(exported, target, held, onProgress);
     // After a finished migration, a schedule that was since deleted from the target must stay deleted.
     if (!ended) await copySchedules(schedules, target, warn);
@@ -110,15 +111,18 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
 }
 
 /** Throws `invalid_argument` for the first field that the target would lose. */
-function assertSupported(jobs: Iterable<MovedJob>, capabilities: StorageCapabilities): void {
+function assertSupported({ jobs, groupHolds = [] }: JobExport, capabilities: StorageCapabilities): void {
   for (const job of jobs) {
     checkJobSupported(capabilities, { ...job, forChildren: job.waitsFor === 'children' });
     if (job.emptied) requireCapability(capabilities, 'retention', 'emptied');
-    for (const { state } of job.saved ?? []) {
+    if (job.signals !== undefined || job.waitsFor === 'signal') requireCapability(capabilities, 'signals', 'signals');
+    for (const { state, note } of job.saved ?? []) {
       const feature = state === null ? 'steps' : 'children';
       requireCapability(capabilities, feature, feature);
+      if (note !== undefined) requireCapability(capabilities, 'savedNotes', 'note');
     }
   }
+  if (groupHolds.length > 0) requireCapability(capabilities, 'groupHolds', 'groupHolds');
 }
 
 /** The queues that are paused in the source. A queue that was resumed in the target is paused again only if more of its jobs arrive. */
@@ -209,6 +213,10 @@ async function copySchedules(changes: readonly ScheduleChange[], target: Storage
   for (let at = 0; at < changes.length; at += STEP_JOBS) await Promise.all(changes.slice(at, at + STEP_JOBS).map(move));
 }
 
+async function copyGroupHolds({ groupHolds = [] }: JobExport, target: JobImporter): Promise<void> {
+  for (let at = 0; at < groupHolds.length; at += STEP_JOBS) await target.importGroupHolds!(groupHolds.slice(at, at + STEP_JOBS));
+}
+
 /** Copies the settings of queues and the rest of each timed pause. */
 async function copySettings(source: StorageAdapter, target: StorageAdapter, warn: Migration['warn']): Promise<void> {
   for (const [kind, what] of Object.entries(MOVED_RECORDS)) {
@@ -234,7 +242,7 @@ function* steps(jobs: Iterable<MovedJob>): Generator<MovedJob[]> {
   for (const job of jobs) {
     step.push(job);
     characters += job.payload.length + (job.result?.length ?? 0);
-    for (const { name, text } of job.saved ?? []) characters += name.length + (text?.length ?? 0);
+    for (const { name, text } of [...(job.saved ?? []), ...(job.signals ?? [])]) characters += name.length + (text?.length ?? 0);
     if (step.length < STEP_JOBS && characters < STEP_CHARACTERS) continue;
     yield step;
     step = [];

@@ -33,6 +33,7 @@ const MISSING = {
   transactions: 'has none. Make this call after your commit, with an id or a dedupeKey',
   groups: 'does not support groups or maxActive',
   groupHolds: 'cannot rate limit, pause or list a group',
+  savedNotes: 'cannot store the notes of saved values',
   signals: 'does not support signals',
   unique: 'does not support unique keys',
   children: 'does not support children',

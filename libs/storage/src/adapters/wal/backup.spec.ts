@@ -63,6 +63,16 @@ describe('a backup of a running log', () => {
     expect(await restored(to, (copy) => copy.listRecords('queue-settings'))).toMatchObject([{ name: 'mail', text: '{}' }]);
   });
 
+  it('has signals and the holds of groups', async () => {
+    await churn();
+    await source.signal(kept[0]!, 'go', 'value');
+    await source.pauseGroup('default', 'tenant');
+    const to = join(root, 'copy');
+    await backup(dir, to);
+    const copied = await restored(to, (copy) => Promise.all([copy.signals(kept[0]!), copy.groups('default')]));
+    expect(copied).toMatchObject([[{ text: 'value' }], { groups: [{ key: 'tenant', hold: { reason: 'paused' } }] }]);
+  });
+
   it('has every job that was acknowledged before it started, while the log is written and compacted', async () => {
     let isDone = false;
     const writers = Array.from({ length: 4 }, () => churnUntil(() => isDone));

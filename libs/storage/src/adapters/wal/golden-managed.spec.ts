@@ -2,9 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { NewJob } from '../../contract/index.js';
 import { jobsWithValues } from './golden-composed.fixture.js';
-import { GoldenMachine, readGolden, writeGolden } from './golden.fixture.js';
+import { GoldenMachine, readGolden, recordsIn, writeGolden } from './golden.fixture.js';
 import type { WalStorageAdapter } from './index.js';
-import { findingsOf } from './log/recovery/inspection.js';
 import { settled } from './log/log.fixture.js';
 
 /*
@@ -57,12 +56,6 @@ async function contentOf(machine: GoldenMachine): Promise<object> {
   const records = await adapter.listRecords('queue-settings');
   await adapter.close();
   return { jobs, queues, schedules, records };
-}
-
-async function recordsIn(machine: GoldenMachine): Promise<string[]> {
-  const records: string[] = [];
-  for await (const finding of findingsOf(machine.fs, '/data')) if (finding.kind === 'batch') records.push(...finding.lines);
-  return records;
 }
 
 const goldenMachine = () => new GoldenMachine(readGolden(NAME));

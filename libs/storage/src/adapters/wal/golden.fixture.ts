@@ -5,6 +5,7 @@ import { ManualClock } from '../../testing/index.js';
 import { settled } from './log/log.fixture.js';
 import { MemoryDisk } from './log/disk/memory-disk.fixture.js';
 import { MemoryFileSystem } from './log/disk/memory-file-system.fixture.js';
+import { findingsOf } from './log/recovery/inspection.js';
 import { WalStorageAdapter, type WalStorageOptions } from './index.js';
 
 /** The segments of a log and its LOCK, by file name. Spares are left out, because they contain only zeroes. */
@@ -47,6 +48,12 @@ export class GoldenMachine {
     const bytes = (name: string) => this.disk.names.get(`${DIR}/${name}`)!.cache;
     return new Map(names.sort().map((name) => [name, name === 'LOCK' ? anonymous(bytes(name)) : bytes(name)]));
   }
+}
+
+export async function recordsIn(machine: GoldenMachine): Promise<string[]> {
+  const records: string[] = [];
+  for await (const finding of findingsOf(machine.fs, DIR)) if (finding.kind === 'batch') records.push(...finding.lines);
+  return records;
 }
 
 /** Reads the committed files in `golden/NAME`. */

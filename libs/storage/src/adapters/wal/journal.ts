@@ -171,7 +171,8 @@ export class FolderJournal implements Journal {
       const holder = entry.keys?.unique === undefined ? undefined : jobs.get(entry.id);
       if (holder === undefined) fresh.push(entry);
       else others.push([holder, entry.recordBytes]);
-      const family = jobs.families.find(entry);
+      // The saved values and signals of a replaced job are in the log already.
+      const family = holder === undefined ? jobs.families.find(entry) : undefined;
       if (family === undefined) continue;
       for (const value of family.entries()) {
         const valueRecord = encodeEvent(value.toEvent());
