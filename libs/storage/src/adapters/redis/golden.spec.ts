@@ -15,7 +15,7 @@ interface StoredKey {
   readonly stream?: Pairs;
 }
 
-/** A namespace in format 5 as version 0.3.0 writes it, and its jobs. Every later version must read it, so these files must never change. */
+/** A namespace as a released version writes it, and its jobs. Every later version must read it, so these files must never change. */
 interface Golden {
   readonly keys: Record<string, StoredKey>;
   readonly jobs: JobRecord[];
@@ -87,5 +87,33 @@ describeRedis('a namespace with removal flags, a timed pause and shared records'
     expect(await adapter.listRecords('setting', { prefix: 'mail' })).toMatchObject([{ name: 'mail', text: '{"workers": 2}' }]);
     expect(await drain(adapter)).toEqual(['removable']);
     expect(await adapter.get('removable')).toBeNull();
+  });
+});
+
+describeRedis('a namespace that version 0.4.0 wrote in format 6', () => {
+  const redis = useRedis();
+  const golden = readGolden('format-6');
+
+  it('has the same jobs, holds, signals and notes', async () => {
+    const adapter = await restore(redis, golden);
+    expect((await adapter.list()).jobs).toEqual(golden.jobs);
+    expect((await adapter.groups('default')).groups).toMatchObject([
+      { key: 'acme', waiting: 3, slots: 0, hold: { reason: 'rate_limited', until: Date.UTC(2100, 0) } },
+      { key: 'idle tenant', waiting: 0, slots: 0, hold: { reason: 'paused', until: Date.UTC(2100, 0) } },
+    ]);
+    expect(await adapter.signals('waiting')).toMatchObject([
+      { seq: 1, name: 'approval', key: 'first try', text: '{"by":"Ann"}' },
+      { seq: 2, name: 'comment', key: null, text: '' },
+    ]);
+    expect((await adapter.saved('waiting', { of: 'steps' })).values).toEqual([{ name: 'read', state: null, text: '7', note: 'a note' }]);
+  });
+
+  it('continues its groups at their rate, and wakes the job that waits for a signal', async () => {
+    const adapter = await restore(redis, golden);
+    expect(await adapter.signal('waiting', 'approval', '', { key: 'first try' })).toBe(false);
+    expect(await drain(adapter)).toEqual([]);
+    await adapter.signal('waiting', 'approval', '');
+    await adapter.resumeGroup('default', 'acme');
+    expect(await drain(adapter)).toEqual(['waiting', 'limited', 'z']);
   });
 });

@@ -16,6 +16,8 @@ import type {
 } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth } from '../../contract/index.js';
+import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
+import type { Transaction } from '../../contract/index.js';
 import { setImmediate } from '../../contract/real-time.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
@@ -24,15 +26,16 @@ import { replyCode } from './connection/reply-errors.js';
 import { claimAll, createClaims, type ClaimStep, type ClaimStepReply } from './delivery/claim-calls.js';
 import { deliver } from './delivery/deliver.lua.js';
 import { ackAndRemoveOp, ackOp, DeliveryReply, extendOp, leaseLost, nackOp, progressOp, releaseOp } from './delivery/delivery-ops.js';
-import { requeueOp, saveOp, waitForChildrenOp, weighOp } from './delivery/delivery-ops.js';
+import { holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp, weighOp } from './delivery/delivery-ops.js';
 import type { DeliveryOp } from './delivery/delivery-ops.js';
 import { HeldLeases } from './delivery/held-leases.js';
 import { JobNotifier } from './delivery/job-notifier.js';
 import { Reaper } from './delivery/reaper.js';
 import { decodeReply, enqueueAll, weighCall, type EnqueueCall, type EnqueueReply } from './enqueue/enqueue-calls.js';
-import { importAll } from './enqueue/import-calls.js';
+import { importAll, importAllHolds } from './enqueue/import-calls.js';
 import { MAX_WEIGHT, type ScriptRunner } from './lua/script.js';
 import { applyRecordChange, applyScheduleChange, findRecords, findSchedules } from './management/coordination-calls.js';
+import { pauseGroup } from './management/groups.lua.js';
 import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
 import { pause } from './management/pause.lua.js';
@@ -83,7 +86,16 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #queues: LastKnown<QueueCounts[]>;
   readonly #backlog: LastKnown<Backlog[]>;
   /** It is kept, because the worker pool reads it for each job. */
-  #capabilities: StorageCapabilities = { kind: 'redis', durability: 'unknown', shared: true, persistent: true, ...BUILT_IN_CAPABILITIES };
+  #capabilities: StorageCapabilities = {
+    kind: 'redis',
+    durability: 'unknown',
+    shared: true,
+    persistent: true,
+    ...BUILT_IN_CAPABILITIES,
+    savedNotes: true,
+    groupHolds: true,
+    signals: true,
+  };
 
   constructor(options: RedisStorageOptions = {}) {
     super();
@@ -191,6 +203,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.call(() => importAll(this.#runner, jobs, epochFloor));
   }
 
+  importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
+    return this.call(() => importAllHolds(this.#runner, holds));
+  }
+
   /** Closes the storage. If `open()` is still waiting for Redis, it rejects. */
   override close(): Promise<void> {
     this.#connections.stopWaiting();
@@ -268,8 +284,16 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#settle(lease, waitForChildrenOp(lease, timeoutMs));
   }
 
-  protected override async doSave(lease: Lease, name: string, text: string): Promise<void> {
-    const reply = await this.#outage.urgently(() => this.#deliveries.push(saveOp(lease, name, text)));
+  protected override doWaitForSignal(lease: Lease, wait: SignalWait, timeoutMs: number): Promise<void> {
+    return this.#settle(lease, waitForSignalOp(lease, wait, timeoutMs));
+  }
+
+  protected override doHoldGroup(lease: Lease, forMs: number): Promise<void> {
+    return this.#settle(lease, holdGroupOp(lease, forMs));
+  }
+
+  protected override async doSave(lease: Lease, name: string, text: string, _transaction?: Transaction, note?: string): Promise<void> {
+    const reply = await this.#outage.urgently(() => this.#deliveries.push(saveOp(lease, name, text, note)));
     if (reply === DeliveryReply.lost) throw leaseLost(lease);
   }
 
@@ -292,6 +316,22 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
     return this.#outage.read(() => this.#largeReads.saved(id, query));
+  }
+
+  protected override doSignal(id: string, signal: NewSignal): Promise<boolean> {
+    return this.#outage.inOrder(() => this.#actions.signal(id, signal));
+  }
+
+  protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    return this.#outage.read(() => this.#largeReads.signals(id, query));
+  }
+
+  protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
+    return this.#outage.read(() => this.#largeReads.groups(queue, limit, key));
+  }
+
+  protected override async doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
+    await this.#outage.inOrder(() => this.#runner.run(pauseGroup, [queue, key, String(forMs ?? '')]));
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {

@@ -13,15 +13,15 @@ const BROKEN_STREAM_RETRY_MS = 10_000;
 const MAX_ACTIVE_POLL_MS = 100;
 
 /** A claim needs the general transitions only for a job that has a group, a parent or children. */
-const TRANSITIONS_ON_DEMAND = lazyModule('transitions', ['make_due', 'reconcile'], TRANSITION_RULES.join(''));
+const TRANSITIONS_ON_DEMAND = lazyModule('transitions', ['make_due', 'groups', 'reconcile'], TRANSITION_RULES.join(''));
 
 /**
  * Serves several claims, in order. The stream entry and the hash of a job change in the same script, so they always agree.
  *
  * - Arguments: the process id, then the arguments of each claim (see `encodeClaims` in claim-calls.ts).
- * - Reads: `paused`, `paused-until`, `lanes` (the priorities that each queue uses), `delayed`, the streams and the job hashes.
- * - Writes: the job hashes, the streams, `delayed`, `lease`, the groups of due jobs, `begun:...` (recent start times, for rate limits)
- *   and `past:...` (how far a claim for specific types has scanned a stream).
+ * - Reads: `paused`, `paused-until`, `lanes` (the priorities that each queue uses), `delayed`, `held`, the streams and the job hashes.
+ * - Writes: the job hashes, the streams, `delayed`, `lease`, due groups and those of due jobs, `begun:...` (recent start times, for
+ *   rate limits) and `past:...` (how far a claim for specific types has scanned a stream).
  * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim.
  */
 export const claim = script(
@@ -32,6 +32,23 @@ export const claim = script(
 -- Records the combinations of queue and types that an earlier claim of this call has drained.
 local drained = {}
 local may_have_due_jobs = true
+local earliest_timer = nil
+
+local function first_score(key) return tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2] or math.huge) end
+
+-- Returns the earliest time at which a held group can admit a job. Only a transition can change it.
+local function next_timer()
+  if not earliest_timer or transitions_loaded then earliest_timer = first_score(NS .. 'held') end
+  return earliest_timer
+end
+
+-- Admits jobs in the groups whose time has passed (R36).
+local function admit_due()
+  if next_timer() > now then return end
+  transitions().groups().mark_due_groups()
+  transitions().reconcile()
+  drained = {}
+end
 
 -- Makes due jobs ready, in order of their due time (rule R10 in docs/reference/semantics.md).
 local function promote_due()
@@ -94,8 +111,8 @@ local function count_active(queue)
 end
 
 local function ms_until_due()
-  local head = redis.call('ZRANGE', DELAYED, 0, 0, 'WITHSCORES')
-  return head[2] and int(head[2] - now) or ''
+  local due = math.min(first_score(DELAYED), next_timer())
+  return due < math.huge and int(due - now) or ''
 end
 
 local function last_entries(queue)
@@ -112,7 +129,10 @@ local function serve_claim(queue)
   local rate_jobs, rate_per_ms, max_active, type_names = tonumber(next_arg()), tonumber(next_arg()), tonumber(next_arg()), next_arg()
   if reply_bytes_left <= 0 or type_names ~= '' and scans_left <= 0 then return false end
 
-  if promotes then promote_due() end
+  if promotes then
+    promote_due()
+    admit_due()
+  end
   local is_paused = redis.pcall('SISMEMBER', PAUSED, queue) == 1
   local ms_until_allowed = nil
   if rate_per_ms > 0 then

@@ -4,6 +4,7 @@ import { script } from '../lua/script.js';
 import { STATE_MACHINE } from '../lua/parts.js';
 import { ARGUMENTS, EPOCHS } from '../lua/prelude.lua.js';
 import { REMOVALS } from '../lua/removal.lua.js';
+import { SIGNALS } from '../lua/signals.lua.js';
 import { FAILURES } from '../lua/transitions.lua.js';
 
 /**
@@ -19,7 +20,7 @@ import { FAILURES } from '../lua/transitions.lua.js';
 export const deliver = script(
   'deliver',
   'drain',
-  [...STATE_MACHINE, ARGUMENTS, EPOCHS, FAILURES, REMOVALS],
+  [...STATE_MACHINE, ARGUMENTS, EPOCHS, FAILURES, REMOVALS, SIGNALS],
   `
 local LOST, HELD, CANCEL_REQUESTED = ${DeliveryReply.lost}, ${DeliveryReply.held}, ${DeliveryReply.cancelRequested}
 -- The field "mark" records how the last delivery was settled: one of these letters, followed by a digest of the arguments.
@@ -129,19 +130,38 @@ function operations.nack(id, epoch) return nack(id, epoch, false) end
 
 function operations.nack_remove(id, epoch) return nack(id, epoch, true) end
 
-local function release(id, epoch, for_children)
+local function release(id, epoch, reschedule)
   local digest, delay_ms = next_arg(), tonumber(next_arg())
   return settle(RELEASED, id, epoch, digest, function(job, fields)
     end_delivery(id, job.options, job.entry)
     if job.cancel then return finish(job, fields, 'cancelled') end
     failures().increment(job, fields, 'releases')
-    run_again(job, fields, delay_ms, for_children)
+    reschedule(job, fields, delay_ms)
   end)
 end
 
-function operations.release(id, epoch) return release(id, epoch, false) end
+function operations.release(id, epoch) return release(id, epoch, run_again) end
 
-function operations.wait_for_children(id, epoch) return release(id, epoch, true) end
+function operations.wait_for_children(id, epoch)
+  return release(id, epoch, function(job, fields, timeout_ms) run_again(job, fields, timeout_ms, 'children') end)
+end
+
+function operations.wait_for_signal(id, epoch)
+  local name, seen = next_arg(), next_arg()
+  return release(id, epoch, function(job, fields, timeout_ms)
+    signals().hide_from_older_workers(job, fields)
+    put(fields, 'signal', name)
+    put(fields, 'seen', seen)
+    local has_arrived = signals().count_named(signals().signals_of(owner_of(job)), name) > tonumber(seen)
+    run_again(job, fields, has_arrived and 0 or timeout_ms, 'signal')
+  end)
+end
+
+function operations.hold_group(id, epoch)
+  return release(id, epoch, function(job, fields, for_ms)
+    if job.limit then groups().hold_and_park(job, fields, for_ms) else run_again(job, fields, for_ms) end
+  end)
+end
 
 function operations.requeue(id, epoch)
   local digest, reason, random, message = next_arg(), next_arg(), next_arg(), next_arg()
@@ -177,11 +197,11 @@ function operations.progress(id, epoch)
 end
 
 function operations.save(id, epoch)
-  local name, value = next_arg(), next_arg()
+  local name, note, value = next_arg(), next_arg(), next_arg()
   local job = read_leased(id, epoch)
   if not job then return LOST end
   raise_format()
-  children().save_value('steps', owner_of(job), name, value)
+  children().save_value('steps', owner_of(job), name, value, note)
   return HELD
 end
 

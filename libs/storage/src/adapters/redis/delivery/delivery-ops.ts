@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { LIMITS, OrchdError } from '../../../contract/index.js';
-import type { ExtendRequest, JobError, Lease, NackDisposition, RequeueReason } from '../../../contract/index.js';
+import type { ExtendRequest, JobError, Lease, NackDisposition, RequeueReason, SignalWait } from '../../../contract/index.js';
 import { weightOf } from '../lua/script.js';
 
 /** The functions of the table `operations` in deliver.lua.ts. */
@@ -12,6 +12,8 @@ type Operation =
   | 'nack_remove'
   | 'release'
   | 'wait_for_children'
+  | 'wait_for_signal'
+  | 'hold_group'
   | 'requeue'
   | 'extend'
   | 'progress'
@@ -77,8 +79,17 @@ export function waitForChildrenOp(lease: Lease, timeoutMs: number): DeliveryOp {
   return ['wait_for_children', lease.id, String(lease.epoch), digest(`children ${timeoutMs}`), String(timeoutMs)];
 }
 
-export function saveOp(lease: Lease, name: string, text: string): DeliveryOp {
-  return ['save', lease.id, String(lease.epoch), name, text];
+export function waitForSignalOp(lease: Lease, { name, seen }: SignalWait, timeoutMs: number): DeliveryOp {
+  const mark = digest(`signal ${name} ${seen} ${timeoutMs}`);
+  return ['wait_for_signal', lease.id, String(lease.epoch), name, String(seen), mark, String(timeoutMs)];
+}
+
+export function holdGroupOp(lease: Lease, forMs: number): DeliveryOp {
+  return ['hold_group', lease.id, String(lease.epoch), digest(`hold ${forMs}`), String(forMs)];
+}
+
+export function saveOp(lease: Lease, name: string, text: string, note = ''): DeliveryOp {
+  return ['save', lease.id, String(lease.epoch), name, note, text];
 }
 
 /**

@@ -1,4 +1,4 @@
-import { PIECE_BYTES } from '../schema/format.js';
+import { HOLDS_FORMAT_VERSION, PIECE_BYTES } from '../schema/format.js';
 
 /** From this many leases on, forcing the skip list encoding saves more than its two extra commands cost. */
 const SKIP_LIST_FROM = 16;
@@ -28,7 +28,8 @@ local has_parked_a_job = false
 local types, types_digest, wanted_by_options = nil, nil, {}
 local function select_types(names)
   if names == types then return end
-  types, types_digest, wanted_by_options = names, names and redis.sha1hex(names), {}
+  -- Older versions scan past jobs that are hidden from them, so their positions must not be shared.
+  types, types_digest, wanted_by_options = names, names and redis.sha1hex('${HOLDS_FORMAT_VERSION}' .. names), {}
 end
 
 local function is_wanted(options)

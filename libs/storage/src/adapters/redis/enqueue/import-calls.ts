@@ -1,5 +1,6 @@
-import { InvalidArgumentError, type ImportOutcome, type MovedJob } from '../../../contract/index.js';
+import { InvalidArgumentError, type ImportOutcome, type MovedGroupHold, type MovedJob } from '../../../contract/index.js';
 import type { ScriptRunner } from '../lua/script.js';
+import { importHolds } from '../management/groups.lua.js';
 import { encodeOptions } from '../schema/format.js';
 import { writeAllFields } from '../schema/job-fields.js';
 import { encodeSaved } from '../schema/record-codec.js';
@@ -15,6 +16,15 @@ export async function importAll(runner: ScriptRunner, jobs: readonly MovedJob[],
   return (await runner.run(importJobs, args)) as ImportOutcome[];
 }
 
+/** Implements `JobImporter.importGroupHolds`. */
+export async function importAllHolds(runner: ScriptRunner, holds: readonly MovedGroupHold[]): Promise<void> {
+  for (let at = 0; at < holds.length; at += STAGING_STEP.values) {
+    const step = holds.slice(at, at + STAGING_STEP.values);
+    const args = step.flatMap(({ queue, key, reason, until, expiresAt }) => [queue, key, reason, String(until), String(expiresAt)]);
+    await runner.run(importHolds, args);
+  }
+}
+
 /**
  * Returns the arguments of the import script: the epoch floor, followed by the jobs. A job is its id, creation time, state, run time, whole
  * delay and time since it finished (both empty if they do not apply), its options, 1 if it has staged saved values, a list of hash fields,
@@ -28,7 +38,7 @@ function encodeImport(jobs: readonly MovedJob[], epochFloor: number): string[] {
     const fields: string[] = [];
     writeAllFields(job, (name, value) => fields.push(name, value));
     args.push(id, String(createdAt), state, String(runAt), rounded(delayMs), rounded(finishedForMs), encodeOptions(job));
-    args.push(job.saved === undefined ? '0' : '1');
+    args.push((job.saved ?? job.signals) === undefined ? '0' : '1');
     for (const list of [fields, log]) args.push(String(list.length), ...list);
   }
   return args;
@@ -39,14 +49,18 @@ function rounded(ms: number | null): string {
 }
 
 /** Yields the arguments of the `stageSaved` calls that a job needs, if any. */
-function* encodeStaging({ id, createdAt, saved = [] }: MovedJob): Generator<string[]> {
-  for (let next = 0; next < saved.length;) {
+function* encodeStaging({ id, createdAt, saved = [], signals = [] }: MovedJob): Generator<string[]> {
+  const values = [
+    ...saved.map((value) => [value.state ?? '', value.name, value.note ?? '', encodeSaved(value)]),
+    ...signals.map(({ seq, at, name, key, text }) => ['signal', String(seq), rounded(at), name, key ?? '', text]),
+  ];
+  for (let next = 0; next < values.length;) {
     const args = [id, String(createdAt)];
-    const end = Math.min(saved.length, next + STAGING_STEP.values);
+    const end = Math.min(values.length, next + STAGING_STEP.values);
     for (let characters = 0; next < end && characters < STAGING_STEP.characters; next++) {
-      const value = saved[next]!;
-      args.push(value.state ?? '', value.name, encodeSaved(value));
-      characters += value.text?.length ?? 0;
+      const value = values[next]!;
+      args.push(...value);
+      characters += value.at(-1)!.length;
     }
     yield args;
   }

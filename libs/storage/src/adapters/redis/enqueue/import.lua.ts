@@ -4,6 +4,7 @@ import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
 import { DELAY_IN_ORDER } from '../lua/index-writes.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
 import { ARGUMENTS } from '../lua/prelude.lua.js';
+import { SIGNALS } from '../lua/signals.lua.js';
 
 /**
  * Imports jobs from another storage, each after the existing jobs in its state. An existing job is never changed.
@@ -72,7 +73,7 @@ local function import_job(job)
     redis.call('UNLINK', saved_keys(owner_of(job)))
     return 'taken'
   end
-  if needs_format_5(job) then raise_format() end
+  if needs_format_5(job) then raise_format(job.options.needs_format_6) end
   if job.has_saved then
     for _, key in ipairs({ saved_keys(owner_of(job)) }) do redis.call('PERSIST', key) end
   end
@@ -101,26 +102,37 @@ return replies
 const STAGED_TTL_MS = 86_400_000;
 
 /**
- * Stages some of the saved values of a job that is about to be imported. A job can have too many for one script, and it must never be
- * visible without them.
+ * Stages some of the saved values and signals of a job that is about to be imported. A job can have too many for one script, and it must
+ * never be visible without them.
  *
- * - Arguments: the job's id and creation time, then the state (empty for a step), name and encoded value of each saved value.
+ * - Arguments: the job's id and creation time, then the state (empty for a step), name, note and encoded value of each saved value. A
+ *   signal is `signal`, followed by its sequence number, time, name, key and text.
  * - Reads: whether the job exists, in which case nothing is written.
  * - Writes: the job's saved values, which expire until `importJobs` adds the job.
  */
 export const stageSaved = script(
   'stage-saved',
   'write',
-  [...STATE_MACHINE, ARGUMENTS, SAVED_KEYS],
+  [...STATE_MACHINE, ARGUMENTS, SAVED_KEYS, SIGNALS],
   `
 local job = { id = next_arg(), at = next_arg() }
 if redis.call('EXISTS', JOB .. job.id) == 1 then return end
 raise_format()
 local owner = owner_of(job)
-for state in next_arg do
-  local name, value = next_arg(), next_arg()
-  children().save_value(state == '' and 'steps' or 'outcomes', owner, name, value)
+
+local function stage_signal()
+  local signal = { seq = next_arg(), at = next_arg(), name = next_arg(), key = next_arg() }
+  signals().store_signal(owner, signal, next_arg())
+end
+
+local function stage_value(state)
+  local name, note, value = next_arg(), next_arg(), next_arg()
+  children().save_value(state == '' and 'steps' or 'outcomes', owner, name, value, note)
   if state ~= '' and not redis.call('ZSCORE', composed_key('open', owner), name) then children().tally_outcome(owner, name, state) end
+end
+
+for state in next_arg do
+  if state == 'signal' then stage_signal() else stage_value(state) end
 end
 for _, key in ipairs({ saved_keys(owner) }) do redis.call('PEXPIRE', key, ${STAGED_TTL_MS}) end
 `,

@@ -19,10 +19,13 @@ export const CHILDREN = lazyModule(
   `
 local parents, parents_to_check = {}, {}
 
--- The kind is "steps" or "outcomes". A sorted set of the names allows reading the values page by page.
-local function save_value(kind, owner, name, value)
-  redis.call('HSET', composed_key(kind, owner), name, value)
-  redis.call('ZADD', composed_key(kind .. '-names', owner), 0, name)
+-- The kind is "steps" or "outcomes". A sorted set of the names allows reading the values page by page. A note is in the same
+-- hash but not among the names, so older versions delete it with the job and never read it.
+local function save_value(kind, owner, name, value, note)
+  local key, has_note = composed_key(kind, owner), note and note ~= ''
+  if has_note then redis.call('HSET', key, name, value, '\\n' .. name, note) else redis.call('HSET', key, name, value) end
+  local is_replaced = redis.call('ZADD', composed_key(kind .. '-names', owner), 0, name) == 0
+  if is_replaced and not has_note then redis.call('HDEL', key, '\\n' .. name) end
 end
 
 -- The tally holds the finished children by state. Unlike a counter, it can be updated twice without harm.

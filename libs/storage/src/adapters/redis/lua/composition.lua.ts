@@ -1,4 +1,4 @@
-import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../schema/format.js';
+import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
 import { lazyModule } from './script.js';
 
 /** The keys of groups, unique keys, children and saved values, which KEYS.md describes. */
@@ -9,28 +9,31 @@ local function composed_key(kind, name) return NS .. 'c:' .. kind .. ':' .. name
 local function owner_of(job) return job.id .. ' ' .. (created_at(job) or '') end
 `;
 
-/** Lists the keys that hold a job's steps and the outcomes of its children. */
+/** Lists the keys that hold a job's steps, its signals and the outcomes of its children. */
 export const SAVED_KEYS = `
 local function saved_keys(owner)
   local prefix, suffix = NS .. 'c:', ':' .. owner
   return prefix .. 'steps' .. suffix, prefix .. 'steps-names' .. suffix, prefix .. 'outcomes' .. suffix,
-    prefix .. 'outcomes-names' .. suffix, prefix .. 'tally' .. suffix
+    prefix .. 'outcomes-names' .. suffix, prefix .. 'tally' .. suffix, prefix .. 'signals' .. suffix, prefix .. 'signal-heads' .. suffix
 end
 `;
 
 /** Raises the format version, which stops older processes. A script must do this before it stores anything that they would misread. */
 export const RAISE_FORMAT = `
-local is_format_raised = false
-local function raise_format()
-  if is_format_raised then return end
-  is_format_raised = true
+local raised_to = ${FORMAT_VERSION}
+local function raise_format(needs_format_6)
+  local version = needs_format_6 and ${HOLDS_FORMAT_VERSION} or ${COMPOSED_FORMAT_VERSION}
+  if raised_to >= version then return end
+  raised_to = version
   local format = redis.call('HMGET', FORMAT, 'version', 'probed')
-  if format[1] and format[1] ~= '${FORMAT_VERSION}' then return end
-  redis.call('HSET', FORMAT, 'version', '${COMPOSED_FORMAT_VERSION}', 'probed5', format[2] or '')
+  local stored = tonumber(format[1] or ${FORMAT_VERSION}) or math.huge
+  if stored < version then redis.call('HSET', FORMAT, 'version', version) end
+  if stored == ${FORMAT_VERSION} then redis.call('HSET', FORMAT, 'probed5', format[2] or '') end
 end
 
 local function needs_format_5(job)
   return job.limit or job.parent_at or job.unique_until or job.waits or job.rm_done or job.rm_dead or job.emptied
+    or job.options.needs_format_6
 end
 `;
 

@@ -1,4 +1,5 @@
-import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, LIMITS } from '../../../contract/index.js';
+import { HOLDS } from './holds.lua.js';
 import { lazyModule } from './script.js';
 
 /** The first millisecond of the year 10000. */
@@ -16,7 +17,7 @@ end
 `;
 
 /**
- * Groups (R17-R19). A script parks jobs and releases slots as it goes, and `fill_slots` then admits jobs in every group that changed. The
+ * Groups (R17-R19, R36). A script parks jobs and releases slots as it goes, and `fill_slots` then admits jobs in every group that changed. The
  * work per group is bounded by its limit, however long its wait queue is. The hash fields `waits`, `turn` and `slot` are the source of
  * truth for both indexes.
  */
@@ -33,17 +34,24 @@ export const GROUPS = lazyModule(
     'keeps_slot',
     'take_slot',
     'release_slot',
+    'charge_rate',
+    'readmit',
+    'hold_and_park',
+    'move_time',
+    'clear_time',
+    'restore_hold',
+    'mark_due_groups',
     'fill_slots',
     'flush',
   ],
-  `${PARKED_SCORE}
+  `${PARKED_SCORE}${HOLDS}
 local groups_by_name, changed_groups, parked_scores = {}, {}, {}
 local last_turn, is_turn_unsaved = nil, false
 
 local function group_named(name)
   local group = groups_by_name[name]
   if not group then
-    group = { wait_queue = composed_key('wait', name), slots = composed_key('slots', name), is_changed = false, holders = nil }
+    group = { name = name, wait_queue = composed_key('wait', name), slots = composed_key('slots', name), is_changed = false, holders = nil }
     groups_by_name[name] = group
   end
   return group
@@ -64,13 +72,13 @@ local function touch_parked(queue)
 end
 
 -- Appends a job to its wait queue. A job that is already parked keeps its turn. If the caller knows that the group is too full for the
--- job, parking it cannot make any job eligible, so the group is not checked again.
-local function park(job, fields, is_full)
+-- job, parking it cannot make any job eligible, so the group is not checked again. A job at the front has a negative turn.
+local function park(job, fields, is_full, at_front)
   local group = group_of(job)
   if not is_full then mark_changed(group) end
   last_turn = last_turn or tonumber(redis.call('HGET', FORMAT, 'turn') or 0)
-  local turn = job.waits == 'group' and tonumber(job.turn) or last_turn + 1
-  if turn > last_turn then last_turn, is_turn_unsaved = turn, true end
+  local turn = job.waits == 'group' and tonumber(job.turn) or (last_turn + 1) * (at_front and -1 or 1)
+  if math.abs(turn) > last_turn then last_turn, is_turn_unsaved = math.abs(turn), true end
   change_field(job, fields, 'is', 'delayed')
   change_field(job, fields, 'waits', 'group')
   change_field(job, fields, 'turn', int(turn))
@@ -90,6 +98,7 @@ end
 -- Returns whether a job can take a slot without joining the wait queue, and whether the group is too full for it.
 local function has_free_slot(job)
   local group = group_of(job)
+  if is_held(group) then return false, false end
   group.holders = group.holders or redis.call('SCARD', group.slots)
   if group.holders >= tonumber(job.limit) then return false, true end
   return not group.is_changed and redis.call('EXISTS', group.wait_queue) == 0, false
@@ -114,36 +123,75 @@ local function release_slot(job, fields)
   redis.call('SREM', mark_changed(group_of(job)).slots, job.id)
 end
 
+local function park_at_front(job, fields)
+  release_slot(job, fields)
+  park(job, fields, false, true)
+end
+
+-- Admits a job that has kept its slot. Returns false if the group is held, in which case the job is parked.
+local function readmit(job, fields)
+  local group = group_of(job)
+  if is_held(group) then
+    park_at_front(job, fields)
+    return false
+  end
+  if job.rate then charge_rate(mark_changed(group), job.rate) end
+  return true
+end
+
+local function hold_and_park(job, fields, for_ms)
+  move_time(group_of(job), for_ms, 'rate_limited', job.rate and parse_rate(job.rate) or 0)
+  park_at_front(job, fields)
+end
+
+-- Stores a group's time again, which restores the format version and the indexes that depend on it.
+local function restore_hold(name)
+  local group = mark_changed(group_named(name))
+  may_have_holds, group.hold = true, nil
+  if hold_of(group).reason then move_time(group, -math.huge, nil, 0) end
+end
+
+local function mark_due_groups()
+  may_have_holds = true
+  for _, name in ipairs(redis.call('ZRANGEBYSCORE', NS .. 'held', '-inf', NOW, 'LIMIT', 0, ${LIMITS.promote})) do
+    mark_changed(group_named(name))
+  end
+end
+
 -- Returns false if the job is not parked, which means that it was deleted manually or changed by an older process.
-local function admit(id)
+local function admit(group, id)
   local key = JOB .. id
-  local found = redis.call('HMGET', key, 'is', 'waits', 'new')
+  local found = redis.call('HMGET', key, 'is', 'waits', 'new', 'rate')
   local options = found[1] == 'delayed' and found[2] == 'group' and options_of(key, found[3])
   if not options then return false end
   redis.call('HSET', key, 'is', 'ready', 'waits', '', 'slot', '1', 'entry', push_ready(options, id))
   remove_delayed(id)
   touch_parked(options.queue)
+  if found[4] then charge_rate(group, found[4]) end
   made_ready[id] = true
   return true
 end
 
 local stale_members = 0
+-- Returns the group's time if only that keeps the next job from taking a slot.
 local function fill_group(group)
   local window, holders = 2, nil
   while stale_members < ${MAX_STALE} do
     local members = redis.call('ZRANGE', group.wait_queue, 0, window - 1)
     if #members == 0 then return end
     holders = holders or redis.call('SCARD', group.slots)
-    local removed, admitted = 0, {}
+    local removed, admitted, timer = 0, {}, nil
     for _, member in ipairs(members) do
       local limit, id = string.match(member, '^(%d+) (.+)$')
       if holders + #admitted >= tonumber(limit) then break end
+      timer = is_held(group)
+      if timer then break end
       removed = removed + 1
-      if admit(id) then admitted[#admitted + 1] = id else stale_members = stale_members + 1 end
+      if admit(group, id) then admitted[#admitted + 1] = id else stale_members = stale_members + 1 end
     end
     if removed > 0 then redis.call('ZREMRANGEBYRANK', group.wait_queue, 0, removed - 1) end
     call_in_slices('SADD', group.slots, admitted)
-    if removed < window then return end
+    if removed < window then return timer end
     window, holders = math.min(2 * window, ${MAX_WINDOW}), holders + #admitted
   end
   -- The index repair removes the remaining stale members and then fills the group.
@@ -152,13 +200,15 @@ end
 
 local function fill_slots()
   for index, group in ipairs(changed_groups) do
-    fill_group(group)
+    local timer = fill_group(group)
+    if may_have_holds then timer_changes[group.name] = timer or false end
     group.is_changed, changed_groups[index] = false, nil
   end
 end
 
 -- Must run after flush_indexes, because it reads "delayed".
 local function flush()
+  flush_holds()
   if is_turn_unsaved then redis.call('HSET', FORMAT, 'turn', int(last_turn)) end
   for queue, score in pairs(parked_scores) do
     local has_parked = #redis.call('ZRANGEBYSCORE', DELAYED, score, score, 'LIMIT', 0, 1) > 0

@@ -21,12 +21,13 @@ local NEW_PIECES = { 'new', 'new2', 'new3', 'new4', 'new5' }
 -- Many jobs have the same options (see encodeOptions in format.ts), so each distinct string is parsed once per script.
 local known_options = {}
 local function parse_options(text)
-  local queue, plus, type_name, rest = string.match(text, '^(%S+) (%+?)(%S+) ?(.*)$')
+  local queue, plus, type_name, rest = string.match(text, '^(%S+) (%+*)(%S+) ?(.*)$')
   if not queue then return nil end
   local numbers = {}
   for number in string.gmatch(rest, '%d+') do numbers[#numbers + 1] = tonumber(number) end
   local options = {
-    queue = queue, type = type_name, has_group_or_parent = plus == '+', priority = string.format('%d', numbers[1] or ${IMPLIED.priority}),
+    queue = queue, type = type_name, has_group_or_parent = plus ~= '', needs_format_6 = plus == '++',
+    priority = string.format('%d', numbers[1] or ${IMPLIED.priority}),
     max_attempts = numbers[2] or ${IMPLIED.maxAttempts}, max_requeues = numbers[3] or ${IMPLIED.maxRequeues},
     backoff_base = numbers[5] or ${IMPLIED.baseMs}, backoff_cap = numbers[6] or ${IMPLIED.capMs},
   }

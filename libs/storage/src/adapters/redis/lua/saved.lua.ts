@@ -51,7 +51,7 @@ return holder and job_reply(holder.id)
  *
  * - Arguments: the job id, the kind (`steps`, `outcomes` or `open`), the range of names as for ZRANGEBYLEX, and the page size.
  * - Reads: the job and its saved values, or its open children and their hashes.
- * - Reply: each name with its encoded value, and 1 if there may be more. The page is shorter if the values are large.
+ * - Reply: each name with its encoded value and its note, and 1 if there may be more. The page is shorter if the values are large.
  */
 export const saved = script(
   'saved',
@@ -72,8 +72,8 @@ end
 local page = {}
 for index, name in ipairs(redis.call('ZRANGEBYLEX', names_key, min_name, max_name, 'LIMIT', 0, limit + 1)) do
   if index > limit or reply_bytes_left <= 0 then return { page, 1 } end
-  local value = value_of(name)
-  if value then page[#page + 1] = charge_reply({ name, value }) end
+  local value, note = value_of(name), kind == 'steps' and redis.call('HGET', key, '\\n' .. name) or ''
+  if value then page[#page + 1] = charge_reply({ name, value, note }) end
 end
 return { page, 0 }
 `,

@@ -39,7 +39,7 @@ describe('the scripts', () => {
 
   it('are rejected by a full Redis only if they add work', () => {
     const refused = SCRIPTS.filter(({ mode }) => mode === 'write').map(({ name }) => name);
-    expect(refused.sort()).toEqual(['enqueue', 'enqueue-plain', 'import', 'probe', 'revise', 'stage-saved']);
+    expect(refused.sort()).toEqual(['enqueue', 'enqueue-plain', 'import', 'import-holds', 'probe', 'revise', 'stage-saved']);
     for (const { mode, source } of SCRIPTS) expect(source.startsWith('#!lua flags=allow-oom\n')).toBe(mode === 'drain');
   });
 

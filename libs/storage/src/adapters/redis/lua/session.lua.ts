@@ -1,4 +1,4 @@
-import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../schema/format.js';
+import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
 import { script } from './script.js';
 import { CLOCK, NAMES } from './prelude.lua.js';
 
@@ -43,7 +43,7 @@ export const probe = script(
   [NAMES, CLOCK],
   `
 local format = redis.call('HMGET', FORMAT, 'version', 'probed', 'probed5')
-if format[1] == '${COMPOSED_FORMAT_VERSION}' then
+if format[1] == '${COMPOSED_FORMAT_VERSION}' or format[1] == '${HOLDS_FORMAT_VERSION}' then
   -- An older process writes only "probed". It stops after that probe, but may have changed jobs without updating their groups or parents.
   if (format[2] or '') ~= format[3] then redis.call('HDEL', FORMAT, 'audited') end
   redis.call('HSET', FORMAT, 'probed5', NOW)

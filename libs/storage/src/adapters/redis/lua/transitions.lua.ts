@@ -23,24 +23,28 @@ local function finish(job, fields, state, text)
   if job.parent_at then children().close_child(job, state, text) end
 end
 
--- Appends a job to the ready queue, or to the wait queue of its group if it needs a slot (R17).
+-- Appends a job to the ready queue, or to the wait queue of its group if it needs a slot (R17) or the group is held (R36).
 local function make_due(job, fields)
   if job.limit and job.slot ~= '1' then return groups().park(job, fields) end
+  if job.limit and job.is ~= 'ready' and not groups().readmit(job, fields) then return end
   if job.waits then change_field(job, fields, 'waits', '') end
   put(fields, 'is', 'ready')
   put(fields, 'entry', push_ready(job.options, job.id))
 end
 
-local function run_again(job, fields, delay_ms, for_children)
+-- If waits is "children" or "signal", the delay is the timeout of that wait.
+local function run_again(job, fields, delay_ms, waits)
   if delay_ms <= 0 then return make_due(job, fields) end
   add_delayed(job.id, now + delay_ms)
   put(fields, 'is', 'delayed')
   put(fields, 'due', int(now + delay_ms))
-  if job.limit and not groups().keeps_slot(job, for_children) then groups().release_slot(job, fields) end
-  if for_children then
+  if job.limit and not groups().keeps_slot(job, waits == 'children') then groups().release_slot(job, fields) end
+  if waits == 'children' then
     raise_format()
     put(fields, 'waits', 'children')
     children().check_children_of(job.id)
+  elseif waits == 'signal' then
+    put(fields, 'waits', 'signal')
   elseif job.waits then
     change_field(job, fields, 'waits', '')
   end

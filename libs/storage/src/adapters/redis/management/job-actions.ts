@@ -1,6 +1,14 @@
 import { CommandBatcher, type ConcurrencyLimiter } from '../../../batching/command-batcher.js';
-import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, LIMITS, OrchdError } from '../../../contract/index.js';
-import type { JobRecord, JobState, JobUpdate, PrunePolicy } from '../../../contract/index.js';
+import {
+  jobIsEmptied,
+  jobIsRunning,
+  jobTakesNoSignals,
+  jobWaitsForSlot,
+  LIMITS,
+  OrchdError,
+  tooManySignals,
+} from '../../../contract/index.js';
+import type { JobRecord, JobState, JobUpdate, NewSignal, PrunePolicy } from '../../../contract/index.js';
 import { retentionRules } from '../../../contract/retention-rules.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
@@ -11,13 +19,13 @@ import { prune } from './prune.lua.js';
 type JobAction = 'cancel' | 'forget' | 'promote' | 'redrive' | 'update';
 
 interface Action {
-  readonly name: JobAction | 'delete';
+  readonly name: JobAction | 'delete' | 'signal';
   readonly id: string;
   readonly args: readonly string[];
 }
 
 /** The job, its state if that state does not allow the action, or another outcome. */
-type ActionReply = JobReply | JobState | 'missing' | 'emptied' | 'waits_for_slot' | 'deleted';
+type ActionReply = JobReply | JobState | 'missing' | 'emptied' | 'waits_for_slot' | 'deleted' | 'stored' | 'repeated' | 'too_many';
 
 /** The number of jobs that one script call prunes. */
 const PRUNE_STEP = 250;
@@ -68,6 +76,13 @@ export class JobActions {
     const reply = await this.#send({ name: 'delete', id, args: [states.join(' ')] });
     if (reply === 'active') throw jobIsRunning(id);
     return reply === 'deleted';
+  }
+
+  async signal(id: string, { name, key, text }: NewSignal): Promise<boolean> {
+    const reply = await this.#send({ name: 'signal', id, args: [name, key ?? '', text] });
+    if (reply === 'stored' || reply === 'repeated') return reply === 'stored';
+    if (reply === 'missing') throw new OrchdError('not_found', `there is no job ${id}`);
+    throw reply === 'too_many' ? tooManySignals(id) : jobTakesNoSignals({ id, state: reply as JobState });
   }
 
   /** Resolves when every action has received its reply. */

@@ -1,9 +1,11 @@
+import { LIMITS } from '../../../contract/index.js';
 import { IMPLIED } from '../schema/format.js';
 import { script } from '../lua/script.js';
 import { REPLY_BUDGET } from '../lua/job.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
 import { ARGUMENTS } from '../lua/prelude.lua.js';
 import { REMOVALS } from '../lua/removal.lua.js';
+import { SIGNALS } from '../lua/signals.lua.js';
 import { LEAVE_FINISHED } from './prune.lua.js';
 
 const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED];
@@ -97,23 +99,24 @@ end`),
 );
 
 /**
- * Promotes, redrives and updates jobs. Unlike `retire`, it adds work, so a full Redis rejects it.
+ * Promotes, redrives, updates and signals jobs. Unlike `retire`, it adds work, so a full Redis rejects it.
  *
  * - Arguments: as for `retire`. Those of `update` are the priority and the run time (empty to keep them), and the payload if it changes.
+ *   Those of `signal` are the name, the key (empty for none) and the text.
  * - Reads: the jobs.
- * - Writes: the job hashes and payloads, the streams, `delayed`, `dead`, `cancelled`, and the jobs' groups, unique keys and parents.
+ * - Writes: the job hashes, payloads and signals, the streams, `delayed`, `dead`, `cancelled`, and the jobs' groups, unique keys and parents.
  * - Reply: as for `retire`.
  */
 export const revise = script(
   'revise',
   'write',
-  PARTS,
+  [...PARTS, SIGNALS],
   forEachAction(`
 function actions.promote(job, fields)
   if is_finished(job.is) then return job.is end
   if job.is == 'delayed' and job.waits ~= 'group' then
     remove_delayed(job.id)
-    if job.waits == 'children' then put(fields, 'due', NOW) end
+    if job.waits == 'children' or job.waits == 'signal' then put(fields, 'due', NOW) end
     make_due(job, fields)
     commit(job, fields)
   end
@@ -135,13 +138,35 @@ function actions.redrive(job, fields)
   -- A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
   local rest_ms = tonumber(job.due or now) - now
   if not job.run and rest_ms > 0 and redis.call('EXISTS', composed_key('open', owner_of(job))) == 1 then
-    run_again(job, fields, rest_ms, true)
+    run_again(job, fields, rest_ms, 'children')
   else
     put(fields, 'due', NOW)
     make_due(job, fields)
   end
   commit(job, fields)
   return reply_with(job)
+end
+
+-- Stores a signal (R37), and wakes the job if it is waiting for that signal (R38).
+function actions.signal(job, fields, args)
+  local owner, name, key, text = owner_of(job), args[1], args[2], args[3]
+  local received = signals().signals_of(owner)
+  for _, signal in ipairs(received) do
+    if key ~= '' and signal.key == key and signal.name == name then return 'repeated' end
+  end
+  if job.is == 'done' or job.is == 'cancelled' or job.emptied then return job.is end
+  if #received >= ${LIMITS.signals} then return 'too_many' end
+  local seq = #received == 0 and 1 or received[#received].seq + 1
+  signals().store_signal(owner, { seq = int(seq), at = NOW, name = name, key = key }, text)
+  signals().hide_from_older_workers(job, fields)
+  local is_awaited = job.is == 'delayed' and job.waits == 'signal' and job.signal == name
+  if is_awaited and signals().count_named(received, name) + 1 > tonumber(job.seen or 0) then
+    remove_delayed(job.id)
+    put(fields, 'due', int(math.min(now, tonumber(job.due))))
+    make_due(job, fields)
+  end
+  commit(job, fields)
+  return 'stored'
 end
 
 local function set_priority(job, fields, priority)
@@ -179,7 +204,7 @@ function actions.update(job, fields, args)
     if run_at and job.lasts then redis.call('HDEL', job.key, 'lasts') end
     -- Only a job that has started keeps the slot of an ordered group while it is delayed.
     if delay_ms > 0 and job.limit and not job.run then groups().release_slot(job, fields) end
-    run_again(job, fields, delay_ms, job.waits == 'children')
+    run_again(job, fields, delay_ms, job.waits)
   end
   commit(job, fields)
   return reply_with(job)

@@ -1,9 +1,12 @@
 import { hasCode, matchesFilters, sumBacklogs, sumPending, sumQueueStates } from '../../../contract/index.js';
 import type { Backlog, Clock, JobCounts, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
 import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery, StateCount } from '../../../contract/index.js';
+import type { CheckedSignalQuery, GroupHoldReason, GroupList, StoredSignal } from '../../../contract/index.js';
 import { getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
 import type { ScriptRunner } from '../lua/script.js';
+import { readSignals } from '../lua/signals.lua.js';
 import { decodeRecord, decodeSaved, nameRange, type JobReply } from '../schema/record-codec.js';
+import { largestGroups } from './groups.lua.js';
 import { backlog, byQueue, counts, get, idOfDedupeKey, idsInState, list, pending, queues, wallTime } from './read.lua.js';
 
 /** Bounds the work for a backlog: the number of queues, the script calls per queue, and the entries per call. */
@@ -14,6 +17,8 @@ const BY_QUEUE = { jobs: 10_000, stepSize: 1000 };
 const PENDING_JOBS = 2000;
 
 type BacklogPart = readonly [type: string, ready: number, oldestAt: string];
+type GroupReply = readonly [key: string, waiting: number, slots: number, oldestAt: number | null, until: number | null, GroupHoldReason];
+type SignalReply = readonly [seq: string, at: string, name: string, key: string, text: string];
 type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][]];
 
 export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patienceMs'> {
@@ -53,9 +58,29 @@ export class ReadCalls {
 
   async saved(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
     const args = [id, of, ...nameRange(prefix, cursor), String(limit)];
-    const [page, hasMore] = (await this.#runner.run(saved, args)) as [[name: string, stored: string][], number];
-    const values = page.map(([name, stored]) => decodeSaved(of, name, stored));
+    const [page, hasMore] = (await this.#runner.run(saved, args)) as [[name: string, stored: string, note: string][], number];
+    const values = page.map(([name, stored, note]) => decodeSaved(of, name, stored, note));
     return { values, nextCursor: hasMore === 1 ? (values.at(-1)?.name ?? null) : null };
+  }
+
+  /** Large signals take several script calls. */
+  async signals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    const found: StoredSignal[] = [];
+    for (;;) {
+      const position = [found.at(-1)?.seq ?? 0, query.limit - found.length];
+      const args = [id, query.name ?? '', query.seq ?? '', ...position, query.brief ? 1 : 0, ...query.except];
+      const [page, hasMore] = (await this.#runner.run(readSignals, args.map(String))) as [SignalReply[], number];
+      for (const [seq, at, name, key, text] of page) found.push({ seq: Number(seq), at: Number(at), name, key: key || null, text });
+      if (hasMore === 0) return found;
+    }
+  }
+
+  async groups(queue: string, limit: number, onlyKey = ''): Promise<GroupList> {
+    const [found, isPartial] = (await this.#runner.run(largestGroups, [queue, onlyKey, String(limit)])) as [GroupReply[], number];
+    const groups = found.map(([key, waiting, slots, oldestAt, until, reason]) => {
+      return { key, waiting, slots, oldestAt, hold: until === null ? null : { reason, until } };
+    });
+    return { groups, isPartial: isPartial === 1 };
   }
 
   async list({ cursor, limit, budget, state, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {

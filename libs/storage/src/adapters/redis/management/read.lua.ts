@@ -111,7 +111,7 @@ return { queues, paused, parked }
  * Counts the jobs that are running or will run soon (R35).
  *
  * - Arguments: the time within which a job in progress must continue, and the maximum number of delayed jobs to examine.
- * - Reads: `lanes`, the streams, the start of `delayed`, and the hashes of those jobs.
+ * - Reads: `lanes`, the streams, the start of `delayed` and `held`, and the hashes of those jobs.
  * - Reply: entries of a queue with its waiting and active jobs, and 1 if the maximum was reached. A queue can have several entries.
  */
 export const pending = script(
@@ -130,8 +130,13 @@ for rank, id in ipairs(ids) do
   local options = (rank <= due or job[2] or job[3] or job[4] == 'children') and options_of(JOB .. id, job[1])
   if options then delayed[options.queue] = (delayed[options.queue] or 0) + 1 end
 end
+local held = redis.call('ZRANGEBYSCORE', NS .. 'held', '-inf', int(now + ARGV[1]), 'LIMIT', 0, ARGV[2])
+for _, group in ipairs(held) do
+  local queue = string.match(group, '^%S*')
+  delayed[queue] = (delayed[queue] or 0) + 1
+end
 for queue, jobs in pairs(delayed) do found[#found + 1] = { queue, jobs, 0 } end
-return { found, #ids == tonumber(ARGV[2]) and 1 or 0 }
+return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
 `,
 );
 

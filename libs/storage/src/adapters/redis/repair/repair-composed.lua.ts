@@ -36,7 +36,7 @@ local function repair_child(job)
 end
 
 local function repair_composed(job)
-  raise_format()
+  raise_format(job.options.needs_format_6)
   local fields = {}
   if job.limit then repair_group(job, fields) end
   if #fields > 0 then write_job(job.key, fields) end
@@ -109,6 +109,8 @@ function sweeps.wait(key, name)
   sweep_members(key, false, function(member) return read_member(group, string.match(member, '%S*$')).waits == 'group' end)
 end
 
+function sweeps.hold(_, name) groups().restore_hold(name) end
+
 function sweeps.open(key, owner)
   children().check_children_of(string.match(owner, '^%S*'))
   sweep_members(key, false, function(id)
@@ -128,7 +130,9 @@ local function sweep_saved(key, owner)
   local job = read_job(string.match(owner, '^%S*'))
   if (not job or owner_of(job) ~= owner) and redis.call('PTTL', key) == -1 then redis.call('UNLINK', key) end
 end
-for _, kind in ipairs({ 'steps', 'steps-names', 'outcomes', 'outcomes-names', 'tally' }) do sweeps[kind] = sweep_saved end
+for _, kind in ipairs({ 'steps', 'steps-names', 'outcomes', 'outcomes-names', 'tally', 'signals', 'signal-heads' }) do
+  sweeps[kind] = sweep_saved
+end
 
 local finished = 0
 while budget > 0 and ARGV[finished + 3] do

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type {
   CheckedJob,
   JobErrorCode,
+  JobGroup,
   JobMeta,
   JobRecord,
   MovedJob,
@@ -43,8 +44,8 @@ type FieldTable<Job, Name extends keyof Job> = {
 /** The fields that decide where a job is placed. The scripts receive them as named arguments. */
 type Placement = keyof JobOptions | 'id' | 'hasNewId' | 'state' | 'createdAt' | 'runAt' | 'delayMs' | 'finishedForMs';
 
-/** The fields that are stored outside of the hash, in the keys of saved values and children. */
-type OwnKeys = 'awaitedSignal' | 'signals' | 'children' | 'saved';
+/** The fields that are stored outside of the hash, in the keys of signals, children and saved values. */
+type OwnKeys = 'signals' | 'children' | 'saved';
 
 /**
  * The fields that a job is enqueued with. Enqueue, import and reading all use this table, so a new job option needs only an entry here.
@@ -56,11 +57,12 @@ const REQUEST_FIELDS: FieldTable<CheckedJob, Exclude<keyof CheckedJob, Placement
   meta: json<JobMeta>('m'),
   payload: text('p'),
   group: {
-    write({ key, limit }, put) {
+    write({ key, limit, rate }, put) {
       put('group', key);
       put('limit', String(limit));
+      if (rate !== undefined) put('rate', `${rate.jobs} ${rate.perMs}`);
     },
-    read: (hash) => parsed(hash.get('limit'), (limit) => ({ key: hash.text('group') ?? '', limit: Number(limit) })),
+    read: readGroup,
   },
   unique: {
     write({ key, until, replace }, put) {
@@ -96,6 +98,10 @@ const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof Checked
   waitsFor: {
     write: (reason, put) => put('waits', reason),
     read: (hash) => (hash.get('is') === 'delayed' && hash.get('waits') ? (hash.get('waits') as WaitReason) : undefined),
+  },
+  awaitedSignal: {
+    write: (name, put) => put('signal', name),
+    read: (hash) => (hash.get('waits') === 'signal' && hash.get('is') === 'delayed' ? hash.get('signal') : undefined),
   },
   startedAt: {
     // The process and the worker of a delivery in another storage are unknown.
@@ -194,6 +200,14 @@ function counter(name: string): Codec<number> {
 function shortFingerprint(fingerprint: string): string {
   const fits = fingerprint.length <= PIECE_BYTES && Buffer.byteLength(fingerprint) <= PIECE_BYTES;
   return fits && !fingerprint.startsWith('#') ? fingerprint : `#${createHash('sha256').update(fingerprint).digest('base64url')}`;
+}
+
+function readGroup(hash: JobHash): JobGroup | undefined {
+  const limit = hash.get('limit');
+  if (limit === undefined) return undefined;
+  const group = { key: hash.text('group') ?? '', limit: Number(limit) };
+  const rate = hash.get('rate')?.split(' ');
+  return rate === undefined ? group : { ...group, rate: { jobs: Number(rate[0]), perMs: Number(rate[1]) } };
 }
 
 function writeLastError({ code, at, message, place }: RecordedError, put: PutField): void {

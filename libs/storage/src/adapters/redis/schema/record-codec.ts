@@ -137,8 +137,8 @@ export function encodeSaved({ state, text, omitted }: SavedValue): string {
   return text === null ? state : `${state}:${text}`;
 }
 
-export function decodeSaved(kind: SavedKind, name: string, stored: string): SavedValue {
-  if (kind === 'steps') return { name, state: null, text: stored };
+export function decodeSaved(kind: SavedKind, name: string, stored: string, note?: string): SavedValue {
+  if (kind === 'steps') return { name, state: null, text: stored, ...(note && { note }) };
   const end = stored.search(/[:!]|$/);
   const state = stored.slice(0, end) as JobState;
   if (stored[end] === '!') return { name, state, text: null, omitted: true };

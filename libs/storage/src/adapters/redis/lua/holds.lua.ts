@@ -1,0 +1,95 @@
+import { LIMITS } from '../../../contract/index.js';
+import { HOLDS_FORMAT_VERSION } from '../schema/format.js';
+
+/** The interval of a rate is a fraction, so a time that is this close to now is a rounding error. */
+const ROUNDING_MS = 0.001;
+/** A pause until the group is resumed has no expiry, because a full Redis with a `volatile-*` policy evicts keys that have one. */
+const INDEFINITE_MS = LIMITS.durationMs / 2;
+
+/** Reads the stored time of a group (R36). A script keeps it relative to now, which is more precise than a timestamp. */
+export const READ_HOLD = `
+local function parse_hold(text)
+  local time, keep_ms, reason = string.match(text or '', '^(%S+) (%d+) (%S+)$')
+  return { ahead_ms = time and time - now or -math.huge, keep_ms = tonumber(keep_ms or 0), reason = reason }
+end
+
+-- Returns false if the group admits jobs now.
+local function held_until(hold) return hold.ahead_ms > ${ROUNDING_MS} and now + math.ceil(hold.ahead_ms - ${ROUNDING_MS}) end
+`;
+
+/**
+ * The part of the `groups` module that changes the times of groups. A group has a timer in `held` while only its time keeps the head of its
+ * wait queue from taking a slot. Claims sleep until the earliest timer, so a held group costs nothing before then.
+ */
+export const HOLDS = `${READ_HOLD}
+local may_have_holds = redis.call('HGET', FORMAT, 'version') == '${HOLDS_FORMAT_VERSION}'
+-- Both are keyed by the name of the group. A timer of false is removed.
+local unsaved_holds, timer_changes = {}, {}
+
+local function hold_of(group)
+  group.hold = group.hold or parse_hold(may_have_holds and redis.call('GET', composed_key('hold', group.name)))
+  return group.hold
+end
+
+local function is_held(group) return may_have_holds and held_until(hold_of(group)) end
+
+-- Never moves the time back. The time is kept for keep_ms after it has passed, because a rate continues from it.
+local function move_time(group, ahead_ms, reason, keep_ms)
+  local hold = hold_of(group)
+  raise_format(true)
+  if ahead_ms > hold.ahead_ms then hold.ahead_ms, hold.reason = ahead_ms, reason end
+  hold.keep_ms = math.max(hold.keep_ms, keep_ms)
+  may_have_holds, unsaved_holds[group.name] = true, hold
+end
+
+local function parse_rate(rate)
+  local jobs, per_ms = string.match(rate, '^(%d+) (%d+)$')
+  return tonumber(per_ms), per_ms / jobs
+end
+
+local function charge_rate(group, rate)
+  local per_ms, interval_ms = parse_rate(rate)
+  move_time(group, math.max(hold_of(group).ahead_ms, interval_ms - per_ms) + interval_ms, 'rate', per_ms)
+end
+
+-- A paused group is listed even if it has no jobs. The index expires with its last pause.
+local function index_pause(name, paused_until)
+  local key = composed_key('paused', string.match(name, '^%S*'))
+  redis.call('ZADD', key, int(paused_until), name)
+  redis.call('ZREMRANGEBYSCORE', key, '-inf', NOW)
+  local last = redis.call('ZRANGE', key, -1, -1, 'WITHSCORES')[2]
+  if last then redis.call('PEXPIREAT', key, int(last)) end
+end
+
+local function clear_time(group)
+  group.hold, unsaved_holds[group.name] = nil, nil
+  redis.call('DEL', composed_key('hold', group.name))
+  index_pause(group.name, now)
+end
+
+local function flush_timers()
+  local added, removed, earliest = {}, {}, math.huge
+  for name, time in pairs(timer_changes) do
+    if time then put(added, int(time), name) else removed[#removed + 1] = name end
+    earliest = math.min(earliest, time or earliest)
+  end
+  -- Waiting claims poll at the earliest timer that was stored before this script, so they must only learn about an earlier one.
+  if #added > 0 and earliest < tonumber(redis.call('ZRANGE', NS .. 'held', 0, 0, 'WITHSCORES')[2] or math.huge) then
+    notify('due', int(earliest))
+  end
+  call_in_slices('ZADD', NS .. 'held', added)
+  call_in_slices('ZREM', NS .. 'held', removed)
+end
+
+local function flush_holds()
+  if not may_have_holds then return end
+  for name, hold in pairs(unsaved_holds) do
+    local key, time = composed_key('hold', name), now + hold.ahead_ms
+    local text, expires_at = string.format('%.4f %d %s', time, hold.keep_ms, hold.reason), int(math.ceil(time) + hold.keep_ms)
+    if hold.ahead_ms < ${INDEFINITE_MS} then redis.call('SET', key, text, 'PXAT', expires_at) else redis.call('SET', key, text) end
+    if hold.reason == 'paused' then index_pause(name, time) end
+  end
+  flush_timers()
+  unsaved_holds, timer_changes = {}, {}
+end
+`;

@@ -1,0 +1,80 @@
+import { COMPOSED_KEYS } from './composition.lua.js';
+import { FIELDS, READ_JOB, REPLY_BUDGET } from './job.lua.js';
+import { ARGUMENTS, NAMES } from './prelude.lua.js';
+import { lazyModule, script } from './script.js';
+
+/** A signal's head is everything except its text. A job has at most 1,000 signals, so their heads are searched without an index. */
+const READ_SIGNALS = `
+-- Returns the job's signals without their texts, in order. The key is empty if a signal has none.
+local function signals_of(owner)
+  local found = {}
+  for index, head in ipairs(redis.call('ZRANGE', composed_key('signal-heads', owner), 0, -1)) do
+    local seq, at, name, key = string.match(head, '^(%d+) (%d+) (%S+) (.*)$')
+    found[index] = { seq = seq, at = at, name = name, key = key }
+  end
+  return found
+end
+`;
+
+/** Signals (R37, R38). */
+export const SIGNALS = lazyModule(
+  'signals',
+  ['signals_of', 'count_named', 'store_signal', 'hide_from_older_workers'],
+  `${READ_SIGNALS}
+local function count_named(received, name)
+  local count = 0
+  for _, signal in ipairs(received) do
+    if signal.name == name then count = count + 1 end
+  end
+  return count
+end
+
+local function store_signal(owner, signal, text)
+  raise_format(true)
+  redis.call('HSET', composed_key('signals', owner), signal.seq, text)
+  redis.call('ZADD', composed_key('signal-heads', owner), signal.seq, table.concat({ signal.seq, signal.at, signal.name, signal.key }, ' '))
+end
+
+-- Prefixes the job's type with "++" (see encodeOptions in format.ts).
+local function hide_from_older_workers(job, fields)
+  raise_format(true)
+  if job.options.needs_format_6 then return end
+  local new = ''
+  for _, piece in ipairs(NEW_PIECES) do new = new .. (job[piece] or '') end
+  local queue, rest = string.match(new, '^%S+ (%S+) %+?(.*)$')
+  put_new(fields, job.origin, queue .. ' ++' .. rest, #fields)
+end
+`,
+);
+
+/**
+ * Reads a page of a job's signals.
+ *
+ * - Arguments: the job id, the name and the sequence number (empty for any), the number to continue after, the page size, 1 to omit the
+ *   texts, and the sequence numbers to leave out.
+ * - Reads: the job and its signals.
+ * - Reply: the number, time, name, key and text of each signal, and 1 if the page was cut short because the texts are large.
+ */
+export const readSignals = script(
+  'read-signals',
+  'read',
+  [NAMES, ARGUMENTS, FIELDS, READ_JOB, REPLY_BUDGET, COMPOSED_KEYS, READ_SIGNALS],
+  `
+local job, name, seq = read_job(next_arg()), next_arg(), next_arg()
+local after, limit, brief = tonumber(next_arg()), tonumber(next_arg()), next_arg() == '1'
+if not job then return { {}, 0 } end
+local owner, left_out, page = owner_of(job), {}, {}
+for number in next_arg do left_out[number] = true end
+
+for _, signal in ipairs(signals_of(owner)) do
+  local is_selected = (name == '' or signal.name == name) and (seq == '' or signal.seq == seq)
+  if is_selected and tonumber(signal.seq) > after and not left_out[signal.seq] then
+    if reply_bytes_left <= 0 then return { page, 1 } end
+    local text = not brief and redis.call('HGET', composed_key('signals', owner), signal.seq) or ''
+    page[#page + 1] = charge_reply({ signal.seq, signal.at, signal.name, signal.key, text })
+    if #page == limit then break end
+  end
+end
+return { page, 0 }
+`,
+);

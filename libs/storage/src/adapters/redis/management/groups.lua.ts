@@ -1,0 +1,124 @@
+import { COMPOSED_KEYS } from '../lua/composition.lua.js';
+import { PARKED_SCORE } from '../lua/groups.lua.js';
+import { READ_HOLD } from '../lua/holds.lua.js';
+import { FIELDS, READ_JOB } from '../lua/job.lua.js';
+import { STATE_MACHINE } from '../lua/parts.js';
+import { ARGUMENTS, CLOCK, NAMES } from '../lua/prelude.lua.js';
+import { script } from '../lua/script.js';
+
+/** How many parked jobs, and how many paused groups, a listing examines. */
+const MAX_EXAMINED = 1000;
+
+/**
+ * Pauses or resumes a group (R36).
+ *
+ * - Arguments: the queue, the key, and the duration of the pause (empty to resume).
+ * - Reads and writes: the keys of the group, and whatever `reconcile` writes.
+ */
+export const pauseGroup = script(
+  'pause-group',
+  'drain',
+  STATE_MACHINE,
+  `
+local group, for_ms = groups().mark_changed(groups().group_named(ARGV[1] .. ' ' .. ARGV[2])), tonumber(ARGV[3])
+if for_ms then groups().move_time(group, for_ms, 'paused', 0) else groups().clear_time(group) end
+reconcile()
+`,
+);
+
+/**
+ * Imports the times of groups from another storage. It never shortens a stored time.
+ *
+ * - Arguments: for each group, the queue, the key, the reason, the time and its expiry.
+ * - Reads and writes: as for `pauseGroup`.
+ */
+export const importHolds = script(
+  'import-holds',
+  'write',
+  [...STATE_MACHINE, ARGUMENTS],
+  `
+for queue in next_arg do
+  local key, reason, time, expires_at = next_arg(), next_arg(), tonumber(next_arg()), tonumber(next_arg())
+  if expires_at > now then
+    local group = groups().mark_changed(groups().group_named(queue .. ' ' .. key))
+    groups().move_time(group, time - now, reason, math.ceil(math.max(0, expires_at - time)))
+  end
+end
+reconcile()
+`,
+);
+
+/**
+ * Finds the largest groups of a queue. An index of their sizes would slow down every job of a group, and older versions would not maintain
+ * it. The script samples the queue's parked jobs instead, so the larger a group is, the more likely it is found. Its counts are exact.
+ *
+ * - Arguments: the queue, the key (empty for any), and the number of groups.
+ * - Reads: `delayed`, the hashes of the sampled jobs, and the keys of their groups and of the paused groups.
+ * - Reply: a `GroupReply` for each group, largest first, and 1 if a group may be missing.
+ */
+export const largestGroups = script(
+  'largest-groups',
+  'read',
+  [NAMES, CLOCK, FIELDS, READ_JOB, COMPOSED_KEYS, PARKED_SCORE, READ_HOLD],
+  `
+local queue, only_key, limit = ARGV[1], ARGV[2], tonumber(ARGV[3])
+local found, is_known, found_jobs = {}, {}, 0
+
+local function hold_of(name) return parse_hold(redis.call('GET', composed_key('hold', name))) end
+
+local function examine(name)
+  if is_known[name] then return end
+  is_known[name] = true
+  local waiting = redis.call('ZCARD', composed_key('wait', name))
+  local hold = waiting == 0 and hold_of(name)
+  if hold and not (hold.reason == 'paused' and held_until(hold)) then return end
+  found[#found + 1], found_jobs = { name = name, waiting = waiting }, found_jobs + waiting
+end
+
+local function examine_group_of(id)
+  local stored = redis.call('HMGET', JOB .. id, 'group1', 'group2', 'group3', 'group4', 'group')
+  local key = stored[5] and redis.call('GET', text_key('group', id))
+    or stored[1] and stored[1] .. (stored[2] or '') .. (stored[3] or '') .. (stored[4] or '')
+  if key then examine(queue .. ' ' .. key) end
+end
+
+-- Returns whether all groups were found.
+local function examine_queue()
+  local paused = redis.call('ZRANGEBYSCORE', composed_key('paused', queue), '(' .. NOW, '+inf', 'LIMIT', 0, ${MAX_EXAMINED + 1})
+  for _, name in ipairs(paused) do examine(name) end
+  local score = parked_score(queue)
+  local first_rank, parked = redis.call('ZCOUNT', DELAYED, '-inf', '(' .. score), redis.call('ZCOUNT', DELAYED, score, score)
+  local samples = math.min(parked, ${MAX_EXAMINED})
+  for sample = 0, samples - 1 do
+    if found_jobs >= parked then break end
+    -- A fixed stride would miss groups whose jobs were enqueued in turns.
+    local offset = math.random(math.floor(sample * parked / samples), math.floor((sample + 1) * parked / samples) - 1)
+    examine_group_of(redis.call('ZRANGE', DELAYED, first_rank + offset, first_rank + offset)[1])
+  end
+  return #paused <= ${MAX_EXAMINED} and (samples == parked or found_jobs >= parked)
+end
+
+-- The operator < would compare by the server's locale.
+local function precedes(left, right)
+  if left.waiting ~= right.waiting then return left.waiting > right.waiting end
+  local at = #queue + 2
+  while at <= #left.name and string.byte(left.name, at) == string.byte(right.name, at) do at = at + 1 end
+  return (string.byte(left.name, at) or -1) < (string.byte(right.name, at) or -1)
+end
+
+local function describe(group)
+  local head = redis.call('ZRANGE', composed_key('wait', group.name), 0, 0)[1]
+  local job, hold = head and read_job(string.match(head, '%S*$')), hold_of(group.name)
+  local oldest_at = job and math.min(now, tonumber(job.due or created_at(job) or now))
+  local slots = redis.call('SCARD', composed_key('slots', group.name))
+  return { string.sub(group.name, #queue + 2), group.waiting, slots, oldest_at or false, held_until(hold), hold.reason or false }
+end
+
+local is_complete = true
+if only_key == '' then is_complete = examine_queue() else examine(queue .. ' ' .. only_key) end
+table.sort(found, precedes)
+local largest = {}
+for index = 1, math.min(limit, #found) do largest[index] = describe(found[index]) end
+return { largest, is_complete and 0 or 1 }
+`,
+);
