@@ -309,6 +309,7 @@ describe('the probes and the OpenAPI document', () => {
       'post /jobs/{id}/redrive',
       'post /jobs/{id}/retry',
       'post /jobs/{id}/run',
+      'post /jobs/{id}/start-over',
       'post /processes/{process}/resume',
       'post /processes/{process}/stop',
       'post /queues/{queue}/pause',

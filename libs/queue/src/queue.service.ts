@@ -46,6 +46,7 @@ import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './manageme
 import { retryPage, runBulk } from './management/bulk.js';
 import { checkChoices } from './management/job-filter.js';
 import { searchJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
+import { startOver } from './management/start-over.js';
 import { EmptyWait, type UntilEmptyOptions } from './management/until-empty.js';
 import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
@@ -399,6 +400,24 @@ export class QueueService {
   retry(id: string, extra?: unknown): Promise<Job> {
     this.#ignored.none('retry', extra);
     return this.redrive(id);
+  }
+
+  /**
+   * Enqueues a copy of a dead or cancelled job, with its options, group and metadata, but without its steps, children and signals. The
+   * original does not change, and a repeated call returns the same copy. Rejects with `not_found`, `not_dead`, or `conflict` if the job is a
+   * child, was enqueued with children, or has no payload any more.
+   *
+   * @param change.payload replaces the payload, and is checked as in {@link update}
+   */
+  async startOver(id: string, change: Pick<JobChange, 'payload'> = {}): Promise<EnqueueOutcome> {
+    this.#assertAccepting();
+    const { payload } = checkOptions('startOver', change, { payload: is.anything });
+    const outcome = await startOver(this.storage, id, payload, async ({ type }, write) => {
+      await this.#jobs.validate({ type, payload });
+      return this.#middleware.update(this.storage, id, payload, write);
+    });
+    if (outcome.created) this.#submitted++;
+    return outcome;
   }
 
   /** Makes a delayed job ready now, including one that is waiting for its next attempt. Rejects with `not_found` or `already_finished`. */

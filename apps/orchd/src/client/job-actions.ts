@@ -7,6 +7,7 @@ import { EXIT } from '../life-cycle/exit-codes.js';
 import type { ClientContext } from './client-command.js';
 import { FILTER_FLAGS, type JobFilter } from './job-selection.js';
 import { stateName } from './job-text.js';
+import { hintAtDeadParents } from './repair-hints.js';
 import { pathOf, ServiceRejection, type Query, type ServiceClient } from './service-client.js';
 import { duration, requestFields, word, type RequestFlags } from './values.js';
 
@@ -64,6 +65,7 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
     throw error;
   }
   if (!flags.dryRun) printOutcome(action, context, outcome);
+  if (action.verb === 'Retry' && !context.isJson) await hintAtDeadParents(context.service, outcome.changed);
   if (outcome.refused.length > 0) process.exitCode = EXIT.incomplete;
 }
 

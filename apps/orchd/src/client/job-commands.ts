@@ -1,4 +1,4 @@
-import type { JobChangeDto, JobDto, JobPageDto, JobResultDto, ListedJobDto, SavedPageDto } from '@orchd/api';
+import type { AcceptedJobDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, ListedJobDto, SavedPageDto } from '@orchd/api';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { plain } from '../cli/text.js';
@@ -8,6 +8,7 @@ import { runJobAction, SELECTION_FLAGS, type ActionFlags, type JobAction } from 
 import { FILTER_FLAGS, listJobs, type JobFilter } from './job-selection.js';
 import { describeJob, FINAL_STATES, jobTable, stateName } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
+import { hintAtSavedWork } from './repair-hints.js';
 import { pathOf, ServiceRejection, type ServiceClient } from './service-client.js';
 import { addFlags, duration, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
@@ -75,6 +76,8 @@ export function addJobCommands(program: Command): void {
     .argument('[payload]', PAYLOAD_HELP)
     .description('change a waiting, dead or cancelled job');
   clientCommand(addFlags(updateCommand, CHANGE_FLAGS), update);
+  const startOverCommand = jobs.command('start-over <id>').argument('[payload]', PAYLOAD_HELP);
+  clientCommand(startOverCommand.description('enqueue a copy of a dead or cancelled job, without its steps and children'), startOver);
 
   addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts').option(
     '--resume',
@@ -146,9 +149,16 @@ async function result({ flags, service, answer }: ClientContext<{ timeout?: stri
   }
 }
 
-async function update({ flags, service, answer }: ClientContext, id: string, payload: string | undefined): Promise<void> {
+async function update({ flags, service, answer, isJson }: ClientContext, id: string, payload: string | undefined): Promise<void> {
   const fields = requestFields(CHANGE_FLAGS, flags);
   if (payload === undefined && Object.keys(fields).length === 0) throw new UsageError('specify a payload, --priority or --at');
   const { body: job } = await service.request<JobDto>('PATCH', pathOf('jobs', id), {}, { ...fields, payload: await readPayload(payload) });
   answer(job, () => describeJob(job));
+  if (payload !== undefined && !isJson) await hintAtSavedWork(service, job);
+}
+
+async function startOver({ service, answer }: ClientContext, id: string, payload: string | undefined): Promise<void> {
+  const path = `${pathOf('jobs', id)}/start-over`;
+  const { body: copy } = await service.request<AcceptedJobDto>('POST', path, {}, { payload: await readPayload(payload) });
+  answer(copy, () => `${plain(copy.id)}\n`);
 }

@@ -1,7 +1,8 @@
+import type { JobDto } from '@orchd/api';
 import { skippedText, type Skipped } from '../views/bulk.js';
 import { html, nothing, render, type TemplateResult } from './elements.js';
 import { VERB_LABELS, type Verb } from './states.js';
-import { children, count, jobs, duration } from './format.js';
+import { children, count, jobs, duration, shortId } from './format.js';
 
 /** What the user is asked to confirm. */
 export interface Question {
@@ -68,6 +69,36 @@ export async function askToStopWaiting(open: number): Promise<boolean> {
       <div class="row">
         <button class="b risk" value="stop">Stop waiting</button>
         <button class="b" value="" autofocus>Go back</button>
+      </div>
+    </form>`,
+  );
+  return answer !== '';
+}
+
+/**
+ * @param stillDead how many other children of these parents are dead
+ * @param needsPage whether the page has to wait for the children, because a parent would not
+ */
+export async function askToRetryParents(parents: readonly JobDto[], stillDead: number, needsPage: boolean): Promise<boolean> {
+  const isOne = parents.length === 1;
+  const answer = await show(
+    html`<form method="dialog">
+      <h1 id="ask-h">Retry ${isOne ? 'the dead parent' : `${count(parents.length)} dead parents`} too?</h1>
+      <dl class="facts">
+        ${parents.map(
+          ({ id, type }) =>
+            html`<dt><bdi>${type}</bdi></dt>
+              <dd><code>${shortId(id)}</code></dd>`,
+        )}
+      </dl>
+      <p>
+        A dead parent does not continue by itself. If you retry it, it keeps its saved steps and continues when its children have finished.
+        ${needsPage ? 'Keep this page open until then.' : nothing}
+      </p>
+      ${stillDead > 0 ? html`<p><b>${children(stillDead, 'dead')} would remain, so a parent may die again.</b></p>` : nothing}
+      <div class="row">
+        <button class="b main" value="retry">Retry ${isOne ? 'the parent' : 'the parents'}</button>
+        <button class="b" value="" autofocus>Not now</button>
       </div>
     </form>`,
   );

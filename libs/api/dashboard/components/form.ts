@@ -23,6 +23,8 @@ interface Form<Name extends string> {
   readonly submitLabel: string;
   /** The form closes when this resolves. It stays open and shows the error if this rejects. */
   readonly submit: (values: Readonly<Record<Name, string>>) => Promise<void> | void;
+  /** A second button, which submits the same fields in another way. */
+  readonly alternative?: { readonly label: string; readonly submit: Form<Name>['submit'] };
 }
 
 /** Returns an error that a form shows next to one field. */
@@ -31,7 +33,7 @@ export function invalidField(name: string, problem: string): ApiError {
 }
 
 /** Opens a form in the dialog, and resolves when it is closed. */
-export function openForm<Name extends string>({ title, text, fields, submitLabel, submit }: Form<Name>): Promise<void> {
+export function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
   const dialog = dialogElement();
   const masked = new Set(fields.filter((field) => field.masked !== undefined));
   const control = (name: string) => dialog.querySelector<HTMLInputElement>(`[name=${name}]`)!;
@@ -50,13 +52,13 @@ export function openForm<Name extends string>({ title, text, fields, submitLabel
     control(field.name).value = field.value;
     control(field.name).focus();
   };
-  const onSubmit = async (event: Event) => {
+  const onSubmit = async (event: Event, send = submit) => {
     event.preventDefault();
     if (isBusy) return;
     isBusy = true;
     const values = fields.map((field) => [field.name, masked.has(field) ? field.value : control(field.name).value.trim()]);
     try {
-      await submit(Object.fromEntries(values) as Record<Name, string>);
+      await send(Object.fromEntries(values) as Record<Name, string>);
       if (!isClosed) dialog.close();
     } catch (error) {
       failure = error instanceof ApiError ? error : new ApiError(0, '', 'orchd is not responding. It is safe to try again.');
@@ -74,7 +76,11 @@ export function openForm<Name extends string>({ title, text, fields, submitLabel
         ${text ? html`<p>${text}</p>` : nothing}
         ${fields.map((field) => fieldOf(field, problemOf(field.name), masked.has(field) ? () => reveal(field) : null))}
         ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}</p>` : nothing}
-        <div class="row"><button class="b main">${submitLabel}</button> ${button('Close', () => dialog.close())}</div>
+        <div class="row">
+          <button class="b main">${submitLabel}</button>
+          ${alternative ? html`<button type="button" class="b" @click=${(event: Event) => onSubmit(event, alternative.submit)}>${alternative.label}</button>` : nothing}
+          ${button('Close', () => dialog.close())}
+        </div>
       </form>`,
       dialog,
     );

@@ -12,6 +12,7 @@ const STEP_PARAMETERS = new Set(['as_of', 'cursor', 'patience_ms', 'limit']);
 const WORDINGS: readonly (readonly [RegExp, string])[] = [
   [/^POST .*\/bulk\/(\w+)$/, '$1 all matching jobs'],
   [/^POST .*\/jobs\/([^/]+)\/(retry|run|cancel|delete)$/, '$2 the job $1'],
+  [/^POST .*\/jobs\/([^/]+)\/start-over$/, 'start the job $1 over'],
   [/^PATCH .*\/jobs\/([^/]+)$/, 'edit the job $1'],
   [/^POST .*\/(queue|schedule|process)e?s\/([^/]+)\/(pause|resume|stop|run)$/, '$3 the $1 $2'],
   [/^DELETE .*\/processes\/([^/]+)$/, 'dismiss the process $1'],

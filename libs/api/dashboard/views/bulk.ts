@@ -35,6 +35,8 @@ export interface Limits extends Control {
   /** The maximum number of jobs to act on. */
   readonly limit: number;
   readonly perSecond?: number;
+  /** Receives the ids of the jobs that a step has changed. */
+  readonly onChanged: (ids: readonly string[]) => void;
 }
 
 export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto> {
@@ -59,7 +61,11 @@ export async function countMatches(verb: Verb, filter: Query, { signal, onProgre
 }
 
 /** Has the server apply an action to all jobs that match a filter. An abort or a failure does not undo earlier steps. */
-export async function actOnMatches(verb: Verb, filter: Query, { limit, perSecond = Infinity, signal, onProgress }: Limits): Promise<void> {
+export async function actOnMatches(
+  verb: Verb,
+  filter: Query,
+  { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
+): Promise<void> {
   let done = 0;
   let cursor: string | null | undefined;
   while (cursor !== null && done < limit && !signal.aborted) {
@@ -67,6 +73,7 @@ export async function actOnMatches(verb: Verb, filter: Query, { limit, perSecond
     const step: BulkStepDto = await call('POST', `bulk/${verb}`, { ...filter, cursor, limit: size, patience_ms: STEP_MS });
     done += step.count;
     onProgress(done);
+    onChanged(step.ids ?? []);
     if (step.error !== undefined) throw new ApiError(500, 'outcome_unknown', step.error);
     cursor = step.cursor_at_limit ?? step.next_cursor;
     if (perSecond !== Infinity && cursor !== null && done < limit) await pause((1000 * step.count) / perSecond);
@@ -78,13 +85,14 @@ export async function actOnIds(
   verb: Verb,
   ids: readonly string[],
   skipped: Skipped,
-  { limit, perSecond = Infinity, signal, onProgress }: Limits,
+  { limit, perSecond = Infinity, signal, onProgress, onChanged }: Limits,
 ): Promise<void> {
   let done = 0;
   for (const id of ids.slice(0, limit)) {
     if (signal.aborted) return;
     try {
       const job = await actOn(verb, id, verb === 'run' ? { keep_waiting: 'true' } : {});
+      onChanged([id]);
       if (verb !== 'run' || job.waits_for === undefined) onProgress(++done);
       else addSkipped(skipped, WAITS[job.waits_for], 1);
     } catch (error) {
@@ -105,6 +113,6 @@ export function skippedText(skipped: Skipped): string {
   return new Intl.ListFormat('en').format([...skipped].map(([reason, count]) => `${jobs(count)} ${reason}`));
 }
 
-function pause(ms: number): Promise<void> {
+export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -3,6 +3,7 @@ import { maskText } from '@orchd/api/safe-text';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
+import { MAX_FAMILY_RETRY, offerToRetryParents } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
 import { count, jobs } from '../components/format.js';
@@ -81,11 +82,15 @@ async function confirmAndAct(question: Question & { readonly skipped: Skipped },
   const limit = Math.min(total, pace.limit ?? total);
   const { signal, onProgress } = progress((done) => `${PAST_TENSE[verb]} ${count(done)} of ${jobs(limit)}…`);
   let done = 0;
+  const retried: string[] = [];
+  const onChanged = (ids: readonly string[]) => {
+    if (verb === 'retry') retried.push(...ids.slice(0, MAX_FAMILY_RETRY - retried.length));
+  };
   // This page sends the steps, so the browser should ask before leaving it.
   const holdPage = (event: Event) => event.preventDefault();
   addEventListener('beforeunload', holdPage);
   try {
-    await act({ limit, perSecond: pace.perSecond, signal, onProgress: (now) => onProgress((done = now)) });
+    await act({ limit, perSecond: pace.perSecond, signal, onChanged, onProgress: (now) => onProgress((done = now)) });
     // With a filter, the known reasons come from the count, so they do not cover the counted jobs that were not changed.
     if (filter && done < limit && !signal.aborted) skipped.set('no longer matching', limit - done);
     const outcome = `${PAST_TENSE[verb]} ${jobs(done)}${signal.aborted ? ', then stopped' : ''}`;
@@ -96,6 +101,8 @@ async function confirmAndAct(question: Question & { readonly skipped: Skipped },
   } finally {
     removeEventListener('beforeunload', holdPage);
   }
+  // With only some of the jobs known, a parent could be retried before its children.
+  if (done <= MAX_FAMILY_RETRY) await offerToRetryParents(retried);
   return true;
 }
 
@@ -122,6 +129,7 @@ export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   if (waitsFor !== undefined && verb !== 'delete')
     toast(waitsFor === 'group' ? 'The job is due, and waits for a slot in its group' : 'The job waits for its children');
   else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
+  if (verb === 'retry') await offerToRetryParents([job.id]);
 }
 
 /** Resolves with the query parameters of the action, or with null if the user declines. */

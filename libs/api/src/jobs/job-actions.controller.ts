@@ -3,8 +3,8 @@ import { QueueService } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
-import { JobChangeDto } from './job-request.dto.js';
-import { toJobDto, type JobDto, type RedrivenDto } from './job.dto.js';
+import { JobChangeDto, StartOverDto } from './job-request.dto.js';
+import { toAcceptedJobDto, toJobDto, type AcceptedJobDto, type JobDto, type RedrivenDto } from './job.dto.js';
 import { CancelJobQueryDto, RetryJobsQueryDto, RunJobQueryDto } from './query.dto.js';
 import type { HttpReply, HttpRequest } from '../http/http-message.js';
 import { invalidFields, type FieldProblems } from '../http/http-problem.js';
@@ -17,6 +17,12 @@ const RETRY = {
   200: 'The job is ready.',
   ...NOT_FOUND,
   409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed.',
+};
+const START_OVER = {
+  200: 'The job was started over before. This is that copy.',
+  201: 'The copy was enqueued.',
+  ...NOT_FOUND,
+  409: '`not_dead`: it is neither dead nor cancelled. `conflict`: it is a child, was enqueued with children, was emptied, or has a different copy.',
 };
 const RETRY_MANY = { 200: 'The jobs that are ready again.' };
 const RUN = {
@@ -45,11 +51,26 @@ export class JobActionsController {
   @Operation({ id: 'updateJob', scope: 'operate', body: JobChangeDto, responses: UPDATE })
   async update(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { payload, priority, run_at: runAt } = readBody(JobChangeDto, http);
-    const job = payload === undefined ? null : await this.queue.get(http.params.id);
+    await this.#checkPayload(http.params.id, payload);
+    return toJobDto(await this.queue.update(http.params.id, { payload, priority, runAt }));
+  }
+
+  /** Enqueue a fresh copy of a dead or cancelled job, without its steps, children and signals. The job itself does not change. */
+  @Post(':id/start-over')
+  @Operation({ id: 'startJobOver', scope: 'operate', body: StartOverDto, responses: START_OVER })
+  async startOver(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
+    const { payload } = http.body === undefined ? {} : readBody(StartOverDto, http);
+    await this.#checkPayload(http.params.id, payload);
+    const copy = await this.queue.startOver(http.params.id, { payload });
+    reply.status(copy.created ? 201 : 200);
+    return toAcceptedJobDto(copy);
+  }
+
+  async #checkPayload(id: string, payload: unknown): Promise<void> {
+    const job = payload === undefined ? null : await this.queue.get(id);
     const problems: FieldProblems = new Map();
     if (job) this.options.payloads?.checks.get(job.type)?.(payload, problems, 'payload');
     if (problems.size > 0) throw invalidFields(problems);
-    return toJobDto(await this.queue.update(http.params.id, { payload, priority, runAt }));
   }
 
   /** Retry a dead or cancelled job. It becomes ready, and its counters are reset to 0. */

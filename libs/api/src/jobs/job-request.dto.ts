@@ -262,6 +262,13 @@ export function toGroupDto({ key, limit, rate }: JobGroup): GroupDto {
   return { key, limit, ...(rate && { rate: { jobs: rate.jobs, per_ms: rate.perMs } }) };
 }
 
+/** What differs in the copy of a job that is started over. */
+export class StartOverDto {
+  /** Replaces the whole payload. By default the copy has the stored payload. */
+  @Allow()
+  readonly payload?: unknown;
+}
+
 /** The caller adds the children, after validating each of them. */
 export function toJobRequest(job: JobRequestDto): JobRequest {
   const { group, unique, debounce } = job;

@@ -98,7 +98,7 @@ function isObject(value: unknown): boolean {
  * The common start of the ids that one `ctx.children` call derives, or that all calls of the parent derive if `name` is null. Like a UUIDv7
  * it starts with a timestamp, so that lists show the children near their parent. Waiting jobs depend on this format, so it cannot change.
  */
-function idPrefix({ id, createdAt }: JobRecord, name: string | null): string {
+export function idPrefix({ id, createdAt }: JobRecord, name: string | null): string {
   const time = Math.floor(createdAt).toString(16).padStart(12, '0');
   const ofParent = `${time.slice(0, 8)}-${time.slice(8)}-${digest(id)}-`;
   return name === null ? ofParent : `${ofParent}${digest(name)}-`;

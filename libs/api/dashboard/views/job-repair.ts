@@ -1,0 +1,133 @@
+// Repairs that go beyond a plain retry: editing a payload, starting over, and retrying dead parents.
+import type { AcceptedJobDto, JobDto, SavedPageDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
+import { askToRetryParents } from '../components/dialog.js';
+import { toast } from '../components/elements.js';
+import { invalidField, openForm } from '../components/form.js';
+import { jobs } from '../components/format.js';
+import { linkTo, readAddress, withJob } from '../data/address.js';
+import { ApiError, call } from '../data/api.js';
+import { actOn, pause } from './bulk.js';
+
+/** What the API and the dashboard show in place of a hidden value. */
+const MASKS = ['[redacted]', '[secret]'];
+/** Finding the parents takes one request per retried job. */
+export const MAX_FAMILY_RETRY = 50;
+const POLL_MS = 1000;
+
+const pathOf = (id: string): string => `jobs/${encodeURIComponent(id)}`;
+
+/** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
+export async function editAndRetry(id: string): Promise<void> {
+  // The panel's copy of the job is masked, so the job is read again.
+  const job = await call<JobDto>('GET', pathOf(id));
+  const hasSavedWork = job.child_counts !== undefined || (await stepsOf(id)).length > 0;
+  const original = JSON.stringify(job.payload, null, 2);
+  const masked = JSON.stringify(maskJob(job).payload, null, 2);
+  const changeOf = (payload: string) => (payload === original ? null : { payload: parsePayload(payload, original) });
+  const startOver = async ({ payload }: { payload: string }) => {
+    const copy = await call<AcceptedJobDto>('POST', `${pathOf(id)}/start-over`, {}, changeOf(payload) ?? {});
+    location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
+    toast('Started over. This is the new job.');
+  };
+  const retried: string[] = [];
+  await openForm({
+    title: `Edit and retry ${job.type}`,
+    text: `The new payload replaces the old one, and the job starts again with all of its attempts. ${hasSavedWork ? savedWorkNote(job) : ''}`,
+    fields: [
+      { name: 'payload', label: 'Payload', value: original, masked: masked === original ? undefined : masked, rows: 10, hint: 'JSON' },
+    ],
+    submitLabel: 'Save and retry',
+    async submit({ payload }) {
+      const change = changeOf(payload);
+      if (change) await call('PATCH', pathOf(id), {}, change);
+      await actOn('retry', id);
+      retried.push(id);
+      toast(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged');
+    },
+    alternative: hasSavedWork && !job.parent ? { label: 'Start over', submit: startOver } : undefined,
+  });
+  await offerToRetryParents(retried);
+}
+
+function savedWorkNote({ parent, child_counts: counts }: JobDto): string {
+  const kept = `Its saved steps${counts ? ' and its children' : ''} stay as they are, and do not run again with the new payload.`;
+  if (parent) return `${kept} To repeat them, start its parent over.`;
+  const open = counts?.open ? ' Its open children continue.' : '';
+  return `${kept} "Start over" enqueues a fresh copy with this payload instead, and leaves this job unchanged.${open}`;
+}
+
+/** Rejects a mask that the stored payload does not contain, such as one that was pasted from the panel or from a reader's copy. */
+export function parsePayload(text: string, original: string): unknown {
+  let payload: unknown;
+  try {
+    payload = JSON.parse(text);
+  } catch (error) {
+    throw invalidField('payload', `This is not valid JSON: ${(error as Error).message}`);
+  }
+  const pasted = MASKS.find((mask) => JSON.stringify(payload).split(mask).length > original.split(mask).length);
+  if (pasted) throw invalidField('payload', `${pasted} stands for a hidden value. Replace it with the real value.`);
+  return payload;
+}
+
+/** A dead parent does not continue when its child is retried, so this offers to retry the dead ancestors of the retried jobs too. */
+export async function offerToRetryParents(retried: readonly string[]): Promise<void> {
+  const parents = await deadAncestors(retried);
+  if (parents.length === 0) return;
+  const waitsAgain = await Promise.all(parents.map(({ id }) => willWaitAgain(id)));
+  const deadChildren = parents.reduce((sum, { child_counts: counts }) => sum + (counts?.dead ?? 0), 0);
+  const included = parents.filter(({ parent }) => parents.some(({ id }) => id === parent)).length;
+  if (!(await askToRetryParents(parents, deadChildren - included, waitsAgain.includes(false)))) return;
+  for (const [i, { id }] of parents.entries()) {
+    if (!waitsAgain[i] && !(await childrenFinished(id))) return;
+    await actOn('retry', id);
+  }
+  toast(parents.length === 1 ? 'Retried the parent' : `Retried ${jobs(parents.length)}, children first`);
+}
+
+/** Lists each job after its descendants, because a parent waits only for children that are open when it runs. */
+async function deadAncestors(ids: readonly string[]): Promise<JobDto[]> {
+  const ancestors = new Map<string, JobDto>();
+  const children = await Promise.all(ids.map(find));
+  for (let id of new Set(children.map((child) => child?.parent))) {
+    while (id) {
+      const job = ancestors.get(id) ?? (await find(id));
+      if (job?.state !== 'dead' || job.emptied) break;
+      ancestors.delete(id);
+      ancestors.set(id, job);
+      id = job.parent;
+    }
+  }
+  return [...ancestors.values()];
+}
+
+/** Only `ctx.children` waits again, and only until its timeout. Calls of it come first among a job's steps. */
+async function willWaitAgain(id: string): Promise<boolean> {
+  const calls = (await stepsOf(id)).filter(({ kind }) => kind === 'children');
+  return calls.length > 0 && calls.every(({ value }) => ((value as { until?: number }).until ?? Infinity) > Date.now());
+}
+
+/** Resolves with false if the user stops the wait. */
+async function childrenFinished(id: string): Promise<boolean> {
+  const stop = new AbortController();
+  toast('The parent is retried when its children have finished. Keep this page open.', { label: 'Stop', run: () => stop.abort() }, true);
+  while (!stop.signal.aborted && (await find(id))?.child_counts?.open) await pause(POLL_MS);
+  return !stop.signal.aborted;
+}
+
+/** A storage without steps rejects the request. */
+async function stepsOf(id: string): Promise<SavedPageDto['values']> {
+  return (await unless(400, call<SavedPageDto>('GET', `${pathOf(id)}/saved`, { of: 'steps' })))?.values ?? [];
+}
+
+function find(id: string): Promise<JobDto | null> {
+  return unless(404, call<JobDto>('GET', pathOf(id)));
+}
+
+/** Resolves with null if the request is rejected with this status. */
+function unless<T>(status: number, request: Promise<T>): Promise<T | null> {
+  return request.catch((error: unknown) => {
+    if (error instanceof ApiError && error.status === status) return null;
+    throw error;
+  });
+}

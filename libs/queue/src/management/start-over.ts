@@ -1,0 +1,80 @@
+// "Start over" enqueues a copy of a dead or cancelled job. Unlike a retry, the copy has no saved steps, children or signals.
+import { hasCode, jobIsEmptied, OrchdError, type EnqueueOutcome, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { fingerprintOf, payloadText } from '../job/job-request.js';
+import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
+import { firstSaved } from '../job/saved-values.js';
+import { idPrefix } from '../worker-pool/durable/child-store.js';
+
+/** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result. */
+type Prepare = (job: JobRecord, write: (payload: unknown) => Promise<JobRecord>) => Promise<unknown>;
+
+/** @param payload the new payload as the caller wrote it, or undefined to keep the stored one */
+export async function startOver(storage: StorageAdapter, id: string, payload: unknown, prepare: Prepare): Promise<EnqueueOutcome> {
+  const job = await storage.get(id);
+  if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
+  await assertCopyable(storage, job);
+  // The stored payload has already passed through the middleware, which would otherwise encrypt it a second time.
+  if (payload === undefined) return enqueueCopy(storage, job, job.payload, fingerprintOf({}));
+  let outcome: EnqueueOutcome | undefined;
+  await prepare(job, async (final) => {
+    outcome = await enqueueCopy(storage, job, payloadText(final), fingerprintOf({ payload }));
+    return job;
+  });
+  return outcome!;
+}
+
+async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<void> {
+  const { id, state, parent } = job;
+  if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
+  if (job.emptied) throw jobIsEmptied(id);
+  if (parent !== undefined && (await storage.get(parent)) !== null) {
+    throw new OrchdError(
+      'conflict',
+      `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`,
+    );
+  }
+  if (job.children !== undefined && (await wasEnqueuedWithChildren(storage, job))) {
+    throw new OrchdError('conflict', `job ${id} was enqueued with its children, which a copy would lack. Retry it, or enqueue it again`);
+  }
+}
+
+/** The ids from `ctx.children` share a prefix, so any other id sorts either first or after that range. */
+async function wasEnqueuedWithChildren(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
+  const prefix = idPrefix(job, null);
+  for (const kind of ['open', 'outcomes'] as const) {
+    for (const cursor of ['', `${prefix}z`]) {
+      const child = await firstSaved(storage, job.id, { of: kind, cursor });
+      if (child !== undefined && !child.name.startsWith(prefix)) return true;
+    }
+  }
+  return false;
+}
+
+async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: string, fingerprint: string): Promise<EnqueueOutcome> {
+  // `enqueueAndWait` keeps the removal options in the metadata, as a list of states.
+  const removedWhen = job.meta?.[AWAITED_ENTRY] ?? '';
+  const copy: NewJob = {
+    queue: job.queue,
+    type: job.type,
+    payload,
+    priority: job.priority,
+    maxAttempts: job.maxAttempts,
+    maxRequeues: job.maxRequeues,
+    timeoutMs: job.timeoutMs,
+    backoff: job.backoff,
+    meta: ownMeta(job),
+    group: job.group,
+    removeOnDone: job.removeOnDone ?? removedWhen.includes('done'),
+    removeOnDead: job.removeOnDead ?? removedWhen.includes('dead'),
+    // Each death gets at most one copy, so a repeated call or a second operator cannot run the work twice.
+    dedupeKey: `start-over:${job.id}:${job.finishedAt}`,
+    fingerprint,
+  };
+  try {
+    return (await storage.enqueue([copy]))[0]!;
+  } catch (error) {
+    if (!hasCode(error, 'conflict')) throw error;
+    const message = `job ${job.id} has already been started over with another payload. That copy has the dedupe key ${copy.dedupeKey}`;
+    throw new OrchdError('conflict', message, { cause: error });
+  }
+}

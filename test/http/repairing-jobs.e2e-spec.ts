@@ -1,0 +1,142 @@
+import { beforeAll, beforeEach, expect, it } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { AuditDto, JobDto, JobPageDto } from 'orchd/api';
+import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
+import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+
+const orchd = new ServiceFixture('file');
+
+const HANDLERS = {
+  // A retried job keeps its error, so a flaky leaf fails only once.
+  leaf: `export const options = { queue: 'leaves', maxAttempts: 1 };
+    export function handle({ payload, error }) {
+      if (payload === 'bad' || (payload === 'flaky' && error === null)) throw new Error('broken');
+      return payload;
+    }`,
+  branch: `export function handle({ payload: { depth, width = 1, text = 'flaky' } }, ctx) {
+      const child = depth > 1 ? { type: 'branch', payload: { depth: depth - 1, width } } : { type: 'leaf', payload: text };
+      return ctx.children('below', new Array(width).fill(child)).results();
+    }`,
+  sum: 'export const handle = (job, ctx) => ctx.outcomes().results();',
+};
+const branch = (payload: object) => ({ type: 'branch', payload });
+
+let service: ServiceProcess;
+const get = async <Body = JobDto>(path: string) => (await service.call<Body>('GET', path)).body;
+
+beforeAll(async () => {
+  const folder = orchd.folder();
+  for (const [type, code] of Object.entries(HANDLERS)) writeFileSync(join(folder, `${type}.mjs`), `export const type = '${type}'; ${code}`);
+  service = await orchd.start({ flags: ['--handlers', folder, '--queues', 'default,leaves'] });
+});
+
+beforeEach(async () => {
+  await service.post('/bulk/delete?all=true');
+  await service.post('/queues/leaves/resume');
+});
+
+/** Lets a tree die, and then pauses the leaves, so that a parent that does not wait for them dies again. */
+async function deadTree(request: object): Promise<{ root: string; leaves: string[] }> {
+  const jobs = new JobClient(service);
+  const { id } = await jobs.reached(await jobs.accepted(request), 'dead');
+  await service.post('/queues/leaves/pause');
+  return { root: id, leaves: (await get<JobPageDto>('/jobs?type=leaf')).jobs.map((job) => job.id) };
+}
+
+async function waitsAgain(id: string): Promise<void> {
+  await eventually('the root to wait for its children', async () => (await get(`/jobs/${id}`)).waits_for === 'children');
+}
+
+async function resultOf(id: string): Promise<unknown> {
+  await service.post('/queues/leaves/resume');
+  return (await get(`/jobs/${id}?wait_ms=60000`)).result;
+}
+
+describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
+  const browser = new BrowserFixture();
+  const open = (query: string) => browser.open(`${service.url}/dashboard#/jobs?${query}`);
+
+  it('retries the parent and the grandparent of a retried child, which wait for it again', async () => {
+    const { root, leaves } = await deadTree(branch({ depth: 2 }));
+    const { page, complaints } = await open(`job=${leaves[0]}`);
+    await page.click('article >> text="Retry"');
+    await page.locator('dialog >> text=Retry 2 dead parents too?').waitFor();
+    expect(await page.textContent('dialog')).not.toMatch(/would remain|Keep this page open/);
+    await page.click('dialog >> text=Retry the parents');
+    await waitsAgain(root);
+    expect(await resultOf(root)).toEqual([['flaky']]);
+    expect(complaints).toEqual([]);
+  });
+
+  it('warns of other dead children, and offers every parent after a bulk retry', async () => {
+    const { root, leaves } = await deadTree(branch({ depth: 2, width: 2 }));
+    const { page } = await open(`state=dead&type=leaf&job=${leaves[0]}`);
+    await page.click('article >> text="Retry"');
+    await page.locator('dialog >> text=2 dead children would remain').waitFor();
+    await page.click('dialog >> text=Not now');
+    await page.click('#close');
+    await page.reload();
+    await page.check('thead input');
+    await page.click('text=Retry…');
+    await page.click('dialog >> text="Retry 3 jobs"');
+    await page.locator('dialog >> text=Retry 3 dead parents too?').waitFor();
+    expect(await get(`/jobs/${root}`)).toMatchObject({ state: 'dead' });
+    await page.click('dialog >> text=Retry the parents');
+    await waitsAgain(root);
+    expect(await resultOf(root)).toHaveLength(2);
+  });
+
+  it('lets an edited child finish before it retries a parent that would not wait', async () => {
+    const { root, leaves } = await deadTree({ type: 'sum', children: [{ type: 'leaf', payload: 'bad' }] });
+    const { page } = await open(`job=${leaves[0]}`);
+    await page.click('text=Edit and retry…');
+    await page.fill('[name=payload]', '"edited"');
+    expect(await page.textContent('dialog')).not.toContain('Start over');
+    await page.click('text=Save and retry');
+    await page.click('dialog >> text="Retry the parent"');
+    await page.locator('text=The parent is retried when its children have finished').waitFor();
+    await service.post('/queues/leaves/resume');
+    await page.locator('text=Retried the parent').waitFor();
+    expect(await resultOf(root)).toEqual(['edited']);
+  });
+
+  it('says that steps and children stay after an edit, and starts the job over', async () => {
+    const { root } = await deadTree(branch({ depth: 1, text: 'bad' }));
+    const { page, complaints } = await open(`job=${root}`);
+    await page.click('text=Edit and retry…');
+    await page.locator('dialog >> text=Its saved steps and its children stay as they are').waitFor();
+    await page.fill('[name=payload]', '{"depth":1,"text":"edited"}');
+    await page.click('dialog >> text="Start over"');
+    await page.locator('text=Started over').waitFor();
+    expect(await resultOf(/job=([^&]+)/.exec(page.url())![1]!)).toEqual(['edited']);
+    expect(await get(`/jobs/${root}`)).toMatchObject({ state: 'dead', payload: { text: 'bad' } });
+    expect(complaints).toEqual([]);
+  });
+});
+
+it('the command line points to a dead parent and to start-over', async () => {
+  const run = async (...flags: string[]) => {
+    const command = orchd.launchBare({ flags: ['jobs', ...flags], env: { ORCHD_URL: service.url } });
+    expect(await command.exited).toMatchObject({ code: 0 });
+    return command;
+  };
+  const { root, leaves } = await deadTree(branch({ depth: 1, text: 'bad' }));
+  expect((await run('retry', leaves[0]!)).stderr).toContain(`when its children have finished, run: orchd jobs retry ${root}`);
+  expect((await run('update', root, '{"depth":1,"text":"good"}')).stderr).toContain(`to repeat them, run: orchd jobs start-over ${root}`);
+  expect(await resultOf((await run('start-over', root)).stdout.trim())).toEqual(['good']);
+});
+
+it('starting over is safe to repeat, and is audited without the payload', async () => {
+  const { root } = await deadTree(branch({ depth: 1 }));
+  const post = (json?: object) => service.post<{ id: string }>(`/jobs/${root}/start-over`, json);
+  const json = { payload: { depth: 1, text: 'confidential' } };
+  const { status, body } = await post(json);
+  expect(status).toBe(201);
+  expect(await post(json)).toMatchObject({ status: 200, body: { id: body.id } });
+  expect(await post()).toMatchObject({ status: 409, body: { code: 'conflict' } });
+  expect(await post({ priority: 1 })).toMatchObject({ status: 400 });
+  const { entries } = await get<AuditDto>('/audit');
+  expect(entries[0]).toMatchObject({ action: 'startJobOver' });
+  expect(JSON.stringify(entries)).not.toContain('confidential');
+});
