@@ -15,7 +15,7 @@ import { TestSetup } from './test-setup.js';
 export interface OrchdTestingOptions {
   /** The options that the application passes to `QueueModule`. */
   readonly queue?: QueueOptions;
-  /** The options that the application passes to `WorkerPoolModule`. Rate limits are ignored, and schedules are off by default. */
+  /** The options that the application passes to `WorkerPoolModule`. The rates of queues are ignored, and schedules are off by default. */
   readonly workers?: Omit<WorkerPoolOptions, 'clock' | 'random'>;
   /** The initial time of the clock, in epoch milliseconds. */
   readonly startAt?: number;

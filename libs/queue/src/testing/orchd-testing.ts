@@ -37,8 +37,8 @@ export class OrchdTesting {
    * Resolves with the job counts when no job is ready, due or running. If a batch is not full, it advances the clock until the
    * batch runs. Rejects if no worker takes a ready job.
    *
-   * @param options.delayed also advances the clock past delays, backoffs, sleeps, timed pauses and the timeouts of waits for children or
-   * signals. It does not wait for the next run of a schedule, because there is always another one.
+   * @param options.delayed also advances the clock past delays, backoffs, sleeps, timed pauses, held groups and the timeouts of waits
+   * for children or signals. It does not wait for the next run of a schedule, because there is always another one.
    */
   async drain({ delayed = false } = {}): Promise<JobCounts> {
     do await this.#settle();
@@ -156,11 +156,16 @@ export class OrchdTesting {
   /** The earliest time at which the clock alone makes a matching job ready, or Infinity if there is none. */
   async #nextDueAt(matches: (job: JobRecord) => boolean): Promise<number> {
     const never = this.clock.wallMs() + NO_TIMEOUT_MS;
+    const seenGroups = new Set<string>();
     let dueAt = Infinity;
     for (let cursor: string | undefined; ;) {
       const page: JobPage = await this.storage.list({ state: 'delayed', limit: 1000, cursor });
-      for (const { runAt, waitsFor } of page.jobs.filter(matches)) {
+      for (const { queue, group, runAt, waitsFor } of page.jobs.filter(matches)) {
         if (waitsFor === undefined || (waitsFor !== 'group' && runAt < never)) dueAt = Math.min(dueAt, runAt);
+        if (waitsFor !== 'group' || seenGroups.has(`${queue}/${group!.key}`)) continue;
+        seenGroups.add(`${queue}/${group!.key}`);
+        const heldUntil = (await this.storage.groups(queue, { key: group!.key })).groups[0]?.hold?.until ?? never;
+        if (heldUntil < never) dueAt = Math.min(dueAt, heldUntil);
       }
       if (page.nextCursor === null) return dueAt;
       cursor = page.nextCursor;
