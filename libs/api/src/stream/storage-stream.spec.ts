@@ -77,6 +77,20 @@ describe('a token with only the scope work', () => {
     expect((queue!.pausedUntil! - Date.now()) / HOUR_MS).toBeCloseTo(1, 1);
   });
 
+  it('holds the group of its job for at most an hour, and can neither pause a group nor send a signal', async () => {
+    const worker = await connectAs('work');
+    await storage.enqueue([{ ...JOB, id: 'a', group: { key: 'acme', limit: 1 } }]);
+    await worker.release((await worker.claim(CLAIM))[0]!, { inMs: 1000 * HOUR_MS, holdGroup: true });
+    await expect(worker.pauseGroup('q', 'acme', { forMs: 1 })).rejects.toMatchObject(FORBIDDEN);
+    await expect(worker.resumeGroup('q', 'acme')).rejects.toMatchObject(FORBIDDEN);
+    const [group] = (await storage.groups('q')).groups;
+    expect((group!.hold!.until - Date.now()) / HOUR_MS).toBeCloseTo(1, 1);
+
+    await expect(worker.signal('a', 'go', '')).rejects.toMatchObject(FORBIDDEN);
+    await (await connectAs('enqueue')).signal('a', 'go', '1');
+    expect(await worker.signals('a')).toMatchObject([{ text: '1' }]);
+  });
+
   it('pauses the queue of a job that it claimed before a restart, or through another process', async () => {
     await storage.enqueue([JOB, { ...JOB, queue: 'later' }]);
     const [before] = await storage.claim(CLAIM);

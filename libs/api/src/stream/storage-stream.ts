@@ -9,6 +9,7 @@ import type {
   JobRecord,
   PauseOptions,
   RecordChange,
+  ReleaseOptions,
   ScheduleRecord,
 } from '@orchd/storage';
 import type { IncomingMessage } from 'node:http';
@@ -24,7 +25,7 @@ import { HeldJobs } from './held-jobs.js';
 import { StreamAudit } from './stream-audit.js';
 import { scopesOfCall } from './stream-scopes.js';
 
-/** A handler that asks for a longer pause runs again after this long, and can then ask again. */
+/** A handler that asks for a longer pause of its queue or its group runs again after this long, and can then ask again. */
 const MAX_WORKER_PAUSE_MS = 3_600_000;
 
 /**
@@ -79,6 +80,7 @@ export class StorageStream {
         throw new OrchdError('forbidden', `${name}: ${scopeProblem(caller, scopes[0])!.message}`);
       }
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
+      if (name === 'release' && !caller.scopes.includes('operate')) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
       if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {
         return this.trail.recordFor(caller.name, args[0] as RecordChange);
       }
@@ -144,4 +146,8 @@ export class StorageStream {
       return '"[redacted]"';
     }
   }
+}
+
+function withShortHold(options: ReleaseOptions | undefined): ReleaseOptions | undefined {
+  return options?.holdGroup && options.inMs! > MAX_WORKER_PAUSE_MS ? { ...options, inMs: MAX_WORKER_PAUSE_MS } : options;
 }

@@ -1,6 +1,7 @@
 import { checkRemove } from '../contract/arguments.js';
 import { checkJobSupported, requireCapability } from '../contract/capabilities.js';
 import { matchesFilters } from '../contract/job-management.js';
+import { newerOption } from '../contract/newer-options.js';
 import { StorageAdapter } from '../contract/storage-adapter.js';
 import { StorageBackend } from '../contract/storage-backend.js';
 import { StorageCoordination } from '../contract/storage-coordination.js';
@@ -10,12 +11,25 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
  * default implementations. It also starts to reject or apply the options that its copy would ignore.
  */
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
-  if (!('call' in adapter) || 'getByKey' in (adapter as object)) return adapter;
+  if (!('call' in adapter) || 'doWaitForSignal' in (adapter as object)) return adapter;
+  const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {
     for (const [name, method] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
       if (!(name in adapter)) Object.defineProperty(adapter, name, method);
     }
   }
+  for (const name of ['enqueue', 'release', 'prune'] as const) {
+    checkFirst(adapter, name, (...args) => {
+      const option = newerOption(name, args);
+      if (option !== undefined) requireCapability(adapter.capabilities, option.capability, option.field);
+    });
+  }
+  if (lacksComposition) addEarlierOptions(adapter);
+  return adapter;
+}
+
+/** Handles the options that the contract of version 0.3 knows, for a copy that is older still. */
+function addEarlierOptions(adapter: StorageAdapter): void {
   const requireIf = (isUsed: unknown, feature: Parameters<typeof requireCapability>[1], field: string): void => {
     if (isUsed) requireCapability(adapter.capabilities, feature, field);
   };
@@ -26,7 +40,6 @@ export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   checkFirst(adapter, 'release', (_lease, options) => requireIf(options?.forChildren, 'children', 'forChildren'));
   checkFirst(adapter, 'pause', (_queue, options) => requireIf(options?.forMs !== undefined, 'timedPauses', 'forMs'));
   checkFirst(adapter, 'prune', (policy) => requireIf(policy.keepDead, 'retention', 'keepDead'));
-  checkFirst(adapter, 'prune', (policy) => requireIf(Object.keys(policy.queues ?? {}).length, 'queueRetention', 'queues'));
   const list = adapter.list.bind(adapter);
   adapter.list = async (query = {}) => {
     const { jobs, nextCursor } = await list(query);
@@ -34,7 +47,6 @@ export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   };
   // The current method adds paging to the adapter's own `doSchedules`.
   adapter.schedules = StorageCoordination.prototype.schedules.bind(adapter);
-  return adapter;
 }
 
 type Checked = 'enqueue' | 'claim' | 'ack' | 'nack' | 'release' | 'pause' | 'prune';

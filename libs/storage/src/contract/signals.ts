@@ -7,6 +7,9 @@ import { checkFlag, checkInteger, checkKey, checkObject, checkPattern, checkText
 /** A signal's name is safe in a URL path and on a command line. */
 export const SIGNAL_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
 
+/** The start of the key that a client gives to a signal without one, so that it can repeat the call. `signals` reports such a key as null. */
+export const GENERATED_KEY_PREFIX = 'orchd:repeat:';
+
 export interface SignalOptions extends TransactionOption {
   /** Detects a repeat. A job stores only one signal with this name and key. It has 1 to 255 characters. */
   readonly key?: string;
@@ -67,6 +70,10 @@ export function checkSignalQuery(query: SignalQuery): CheckedSignalQuery {
     throw new InvalidArgumentError('except', `must be an array of at most ${LIMITS.signals} integers`);
   }
   return { name, seq, except, limit: checkInteger('limit', limit, 1, LIMITS.signals), brief: checkFlag('brief', brief) };
+}
+
+export function hideGeneratedKey(signal: StoredSignal): StoredSignal {
+  return signal.key?.startsWith(GENERATED_KEY_PREFIX) ? { ...signal, key: null } : signal;
 }
 
 export function checkSignalWait(wait: SignalWait): SignalWait {

@@ -8,7 +8,8 @@ import { hasFilters, matchesFilters, type DeleteOptions, type JobUpdate, type Re
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
 import { checkEnqueue } from './new-job.js';
 import { scanPending, type PendingJobs } from './pending-jobs.js';
-import { checkSignal, checkSignalQuery, checkSignalWait, type SignalOptions, type SignalQuery, type StoredSignal } from './signals.js';
+import { checkSignal, checkSignalQuery, checkSignalWait, hideGeneratedKey } from './signals.js';
+import type { SignalOptions, SignalQuery, StoredSignal } from './signals.js';
 import { StorageCoordination } from './storage-coordination.js';
 import type { ClaimRequest, EnqueueOptions, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, NewJob, PauseOptions, PrunePolicy, QueueCounts, ReleaseOptions } from './storage-types.js';
@@ -359,7 +360,7 @@ export abstract class StorageAdapter extends StorageCoordination {
   signals(id: string, query: SignalQuery = {}): Promise<StoredSignal[]> {
     return this.call(() => {
       checkId('id', id);
-      return this.doSignals(id, checkSignalQuery(query));
+      return this.doSignals(id, checkSignalQuery(query)).then((signals) => signals.map(hideGeneratedKey));
     });
   }
 }

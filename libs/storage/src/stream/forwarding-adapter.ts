@@ -1,5 +1,4 @@
-import { checkPrune } from '../contract/arguments.js';
-import { StorageAdapter, type PrunePolicy, type StorageHealth } from '../contract/index.js';
+import { StorageAdapter, type StorageHealth } from '../contract/index.js';
 import { CALLS, type CallName } from './protocol.js';
 
 /** An adapter that passes every call of the contract to another storage, which validates it. It has no `do...` methods for the calls. */
@@ -25,11 +24,7 @@ export abstract class ForwardingAdapter extends StorageAdapter {
   static {
     for (const name of Object.keys(CALLS) as CallName[]) {
       const value = function (this: ForwardingAdapter, ...args: unknown[]): Promise<unknown> {
-        return this.call(() => {
-          // An older server would ignore the limits of queues, and delete the jobs that they keep.
-          if (name === 'prune' && (args[0] as PrunePolicy | undefined)?.queues) checkPrune(this.capabilities, args[0] as PrunePolicy);
-          return this.forward(name, args);
-        });
+        return this.call(() => this.forward(name, args));
       };
       Object.defineProperty(this.prototype, name, { value, writable: true, configurable: true });
     }

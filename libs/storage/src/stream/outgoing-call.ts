@@ -1,8 +1,11 @@
 // Turns the arguments of a contract method into what the stream sends.
+import { randomUUID } from 'node:crypto';
 import { checkTransaction } from '../contract/arguments.js';
 import { InvalidArgumentError } from '../contract/index.js';
-import type { EnqueueOptions, NewJob, StorageCapabilities, TransactionOption } from '../contract/index.js';
+import type { EnqueueOptions, NewJob, SignalOptions, StorageCapabilities, TransactionOption } from '../contract/index.js';
 import { checkEnqueue } from '../contract/new-job.js';
+import { newerOption, type NewerOption } from '../contract/newer-options.js';
+import { GENERATED_KEY_PREFIX } from '../contract/signals.js';
 import { CALLS, MAX_LINE_BYTES, type CallName } from './protocol.js';
 
 /** No valid argument is nested deeper than this, and a cyclic one must not overflow the stack. */
@@ -16,12 +19,18 @@ export interface OutgoingCall {
   readonly isRepeatable: boolean;
   /** The ids that were generated for an enqueue. */
   readonly newIds?: readonly string[];
+  /** The call must not be sent to a server that would ignore this option. */
+  readonly option: NewerOption | undefined;
 }
 
 /** Throws `invalid_argument` for a call that cannot be sent. The server validates everything else. */
 export function outgoingCall(capabilities: StorageCapabilities, name: CallName, args: readonly unknown[]): OutgoingCall {
   for (const argument of args) checkTransaction(capabilities, (argument as TransactionOption | null)?.transaction);
-  if (name !== 'enqueue') return { name, args: encode(args.map((value) => plain(value, 0))), isRepeatable: !CALLS[name].once };
+  const option = newerOption(name, args);
+  if (name !== 'enqueue') {
+    const values = (name === 'signal' ? withSignalKey(args) : args).map((value) => plain(value, 0));
+    return { name, args: encode(values), isRepeatable: !CALLS[name].once, option };
+  }
 
   const [jobs, { lease } = {}] = args as [readonly NewJob[], EnqueueOptions?];
   const checked = checkEnqueue(capabilities, jobs, lease);
@@ -36,7 +45,13 @@ export function outgoingCall(capabilities: StorageCapabilities, name: CallName, 
   const isRepeatable = !jobs.some(
     ({ unique, removeOnDone, removeOnDead }) => unique !== undefined || removeOnDone === true || removeOnDead === true,
   );
-  return { name, args: encode([withIds, lease && { lease: plain(lease, 0) }]), isRepeatable, newIds };
+  return { name, args: encode([withIds, lease && { lease: plain(lease, 0) }]), isRepeatable, newIds, option };
+}
+
+/** A signal with a key is stored only once, however often it is sent (R37). */
+function withSignalKey([id, name, text, options]: readonly unknown[]): unknown[] {
+  const { key = GENERATED_KEY_PREFIX + randomUUID() } = (options ?? {}) as SignalOptions;
+  return [id, name, text, { key }];
 }
 
 function encode(args: readonly unknown[]): string {

@@ -39,7 +39,7 @@ export const CALLS: Readonly<Record<CallName, CallTraits>> = {
   reap: {},
   save: {},
   saved: {},
-  signal: { once: true },
+  signal: {},
   signals: {},
   groups: {},
   pauseGroup: { once: true },

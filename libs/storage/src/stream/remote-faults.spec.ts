@@ -99,6 +99,24 @@ describe('when the response to a call is lost', () => {
     expect(await client.get(job!.id)).toMatchObject({ state: verb === 'ack' ? 'done' : 'ready', requeues: 0 });
   });
 
+  it('stores a signal once', async () => {
+    await client.enqueue([{ ...JOB, id: 'a' }]);
+    killAfter('signal');
+    expect(await client.signal('a', 'go', '1')).toBe(true);
+    expect(await client.signals('a')).toMatchObject([{ text: '1', key: null }]);
+  });
+
+  it('reports an unknown outcome for a signal whose job has been removed since', async () => {
+    await client.enqueue([{ ...JOB, id: 'a', removeOnDone: true }]);
+    served.intercept = async (_name, _args, run) => {
+      served.intercept = (_name, _args, runNext) => runNext();
+      await run();
+      await wal.adapter.ack((await wal.adapter.claim(CLAIM))[0]!);
+      served.cut();
+    };
+    await expect(client.signal('a', 'go', '1')).rejects.toMatchObject({ code: 'outcome_unknown' });
+  });
+
   it("does not repeat an operator's call", async () => {
     killAfter('pause');
     await expect(client.pause('q')).rejects.toMatchObject({ code: 'outcome_unknown' });

@@ -1,5 +1,6 @@
-import { OrchdError } from '../contract/index.js';
+import { hasCode, OrchdError } from '../contract/index.js';
 import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
+import { GENERATED_KEY_PREFIX } from '../contract/signals.js';
 import { invoke, type CallName } from './protocol.js';
 
 /** Distinguishes a job that was never stored from one that was stored and then deleted. */
@@ -15,10 +16,22 @@ export type ServableStorage = StorageAdapter & { readonly deletions?: DeletionHi
 
 type RepeatedEnqueue = readonly [jobs: readonly NewJob[], options: EnqueueOptions | undefined, newIds: readonly string[], sentAt?: number];
 
+type RepeatedSignal = readonly [id: string, name: string, text: string, options: { readonly key: string }];
+
 /** Executes a call whose arguments have the form in which the stream carries them. It starts before this function returns. */
 export function execute(storage: ServableStorage, name: CallName, args: readonly unknown[]): Promise<unknown> {
+  if (name === 'signal' && args[4] === true) return signalAgain(storage, ...(args as RepeatedSignal));
   const isRepeat = name === 'enqueue' && args[2] !== undefined;
   return isRepeat ? enqueueAgain(storage, ...(args as RepeatedEnqueue)) : invoke(storage, name, args);
+}
+
+/** Answers a signal that may already have been stored. A rejection proves nothing, because the job may have run and been removed since. */
+async function signalAgain(storage: ServableStorage, ...[id, name, text, options]: RepeatedSignal): Promise<boolean> {
+  try {
+    return (await storage.signal(id, name, text, options)) || options.key.startsWith(GENERATED_KEY_PREFIX);
+  } catch (error) {
+    throw hasCode(error, 'invalid_argument') ? error : unknownOutcome([], error);
+  }
 }
 
 /**

@@ -37,7 +37,8 @@ const openDirectories = ((globalThis as Record<symbol, Map<object, string> | und
  * clients. When the owner stops or dies, one of them takes over while calls wait. `lockWaitMs` defaults to `Infinity`.
  */
 export class SharedDirectoryAdapter extends ForwardingAdapter {
-  readonly capabilities: StorageCapabilities;
+  /** They follow the current owner, which can be an older version. */
+  capabilities: StorageCapabilities;
   readonly #options: SharedDirectoryOptions;
   /** It is open only in the owner. */
   readonly #wal: WalStorageAdapter;
@@ -55,7 +56,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     super();
     this.#options = options;
     this.#wal = new WalStorageAdapter({ ...options, lockWaitMs: 0, watchesProcesses: () => this.#sockets !== null });
-    this.capabilities = { ...this.#wal.capabilities, shared: true, leasesExpire: false, broadcasts: true };
+    this.capabilities = this.#capabilitiesWith(this.#wal.capabilities);
     this.#wal.subscribe((event) => (event.type === 'failed' ? this.#fail(event.error) : this.emit(event)));
   }
 
@@ -199,9 +200,16 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     const connection = socket && (await Connection.greet(socket, signal).catch(() => undefined));
     if (connection === undefined) return null;
     const { pid, capabilities } = connection.hello;
-    if (WEAKEST_FIRST.indexOf(capabilities.durability) >= WEAKEST_FIRST.indexOf(this.capabilities.durability)) return connection;
+    if (WEAKEST_FIRST.indexOf(capabilities.durability) >= WEAKEST_FIRST.indexOf(this.capabilities.durability)) {
+      this.capabilities = this.#capabilitiesWith(capabilities);
+      return connection;
+    }
     connection.destroy();
     throw this.#waiting(`its owner, pid ${pid}, has a weaker fsync setting than this process`);
+  }
+
+  #capabilitiesWith(owner: StorageCapabilities): StorageCapabilities {
+    return { ...owner, durability: this.#wal.capabilities.durability, shared: true, leasesExpire: false, broadcasts: true };
   }
 
   async #becomeOwner(sockets: DirectorySockets | null): Promise<void> {

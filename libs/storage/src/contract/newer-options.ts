@@ -1,0 +1,20 @@
+import type { NewJob, PrunePolicy, ReleaseOptions } from './storage-types.js';
+
+/** An option that version 0.3 would silently ignore, and the capability of a storage that knows it. */
+export interface NewerOption {
+  readonly field: string;
+  readonly capability: 'groupHolds' | 'signals' | 'queueRetention';
+}
+
+/** Returns the newer option that a call uses, if any. The arguments have not been validated yet. */
+export function newerOption(method: string, [first, second]: readonly unknown[]): NewerOption | undefined {
+  if (method === 'enqueue' && Array.isArray(first) && first.some((job?: NewJob) => job?.group?.rate !== undefined)) {
+    return { field: 'group.rate', capability: 'groupHolds' };
+  }
+  if (method === 'prune' && Object.keys((first as PrunePolicy | undefined)?.queues ?? {}).length > 0) {
+    return { field: 'queues', capability: 'queueRetention' };
+  }
+  const options = method === 'release' ? (second as ReleaseOptions | undefined) : undefined;
+  if (options?.forSignal !== undefined) return { field: 'forSignal', capability: 'signals' };
+  return options?.holdGroup ? { field: 'holdGroup', capability: 'groupHolds' } : undefined;
+}
