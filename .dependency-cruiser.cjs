@@ -66,7 +66,7 @@ module.exports = {
     ),
     rule(
       'dashboard-knows-shapes',
-      'The dashboard runs in browsers, so it imports only types from the server code, and safe-text.ts, which has no imports.',
+      'The dashboard runs in browsers, so it imports only types from the server code, and safe-text.ts, which imports only types.',
       { path: DASHBOARD },
       { path: '^(apps/orchd|libs/[^/]+)/src/', pathNot: `${API}/safe-text[.]ts$`, dependencyTypesNot: ['type-only'] },
     ),

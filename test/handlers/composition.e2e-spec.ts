@@ -146,6 +146,7 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
     const { stdout } = await cli('jobs', 'show', id);
     expect(stdout).toMatch(/^waits for its children$.*^children +0 of 1 finished.*^timeout +none$/ms);
     expect(stdout).not.toMatch(/^due/m);
+    expect(stdout).toContain(`orchd jobs run ${id} --stop-waiting`);
     expect((await cli('jobs', 'list', '--parent', id)).stdout).toMatch(new RegExp(`WAITS FOR +PARENT.*\nmiddle .* children +${id}\n$`));
     expect(await cli('jobs', 'run', '--all', '--queue', 'cli')).toMatchObject({
       code: 0,
@@ -172,7 +173,7 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
       { kind: 'cursor', value: 42 },
       { kind: 'step', name: 'login', value: { token: 'hunter2-hunter2' } },
     ]);
-    expect((await cli('jobs', 'show', id)).stdout).toMatch(/^step +login: \{"user":"ada","token":"\[secret\]"\}$/m);
+    expect((await cli('jobs', 'show', id)).stdout).toMatch(/ login \(step\): \{"user":"ada","token":"\[secret\]"\}$/m);
   });
 
   it.each([

@@ -120,16 +120,16 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
 
     await page.click('tr:has-text("after its children") a');
     await page.locator('article >> text="Runs when 12 open children have finished."').waitFor();
-    await page.locator('#children >> text=1 of 13 children finished').waitFor();
+    await page.locator('#timeline >> text=1 of 13 children finished').waitFor();
     await page.addScriptTag({ path: AXE });
     expect(await accessibilityMistakes(page)).toEqual([]);
-    await page.click('.saved.open >> text=Next page');
-    await page.click('.saved.open >> text=child-21');
+    await page.click('#timeline >> text=and 10 more');
+    await page.click('tr:has-text("child-21") a');
     await page.click('article dd >> text="parent"');
-    await page.locator('#children').waitFor();
+    await page.locator('#timeline >> text=Stop waiting…').waitFor();
     await page.click('article >> text=Cancel job…');
     await page.click('dialog >> text=Cancel all');
-    await page.locator('#children a', { hasText: '12 cancelled' }).waitFor();
+    await page.locator('#timeline a', { hasText: '12 cancelled' }).waitFor();
     expect(await jobs.get('parent')).toMatchObject({ state: 'cancelled', starts: 0 });
     expect(complaints).toEqual([]);
   });

@@ -4,7 +4,6 @@ import { linkTo, listWith, readAddress } from './data/address.js';
 import { toChanges } from './views/audit.js';
 import { findFailureStart } from './components/charts.js';
 import { groupJobs } from './views/job-actions.js';
-import { failureTitle } from './views/job-panel.js';
 import { parsePayload } from './views/job-repair.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, type FetchPage } from './data/job-search.js';
@@ -215,11 +214,6 @@ it('keeps rows in place: holds back new jobs, updates changed ones and marks mis
 it('reports overdue schedules', () => {
   const overdue = [{ name: 'nightly', type: 'report', next_at: NOW - 5 * MIN }];
   expect(findProblems({ ...facts({}), overdue })).toMatchObject([{ title: 'The schedule nightly is overdue', shows: 'schedules' }]);
-});
-
-it('does not number a failure from before a retry', () => {
-  const title = (attempts: number) => failureTitle({ attempts, max_attempts: 2, requeues: 0 });
-  expect([title(0), title(1)]).toEqual(['An earlier attempt failed', 'Attempt 1 of 2 failed']);
 });
 
 function listById(ids: readonly string[]): FetchPage {

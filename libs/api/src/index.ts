@@ -41,6 +41,7 @@ export type {
   SkippedJobsDto,
   UniqueKeyDto,
 } from './jobs/job.dto.js';
+export type { TimelineChildDto, TimelineChildrenDto, TimelineDto, TimelineEntryDto } from './jobs/timeline.dto.js';
 export type {
   BulkQueryDto,
   CancelJobQueryDto,

@@ -1,4 +1,5 @@
-// Prepares user text for display. The dashboard and the CLI both use this module, so it must not import anything.
+// Prepares user text for display. The dashboard and the CLI both use this module, so it must import only types.
+import type { TimelineChildDto, TimelineEntryDto } from './jobs/timeline.dto.js';
 
 const MASK = '[secret]';
 
@@ -70,9 +71,15 @@ export function maskJob<T extends { readonly type: string; readonly payload?: un
   const fields = Object.entries(job).map(([field, value]: [string, unknown]) => {
     if (field === 'payload' && isHttp)
       return [field, mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskPayloadText(text, mask)))];
+    if (field === 'timeline') return [field, (value as TimelineEntryDto[]).map((entry) => maskEntry(entry, mask))];
     return [field, QUOTING_FIELDS.includes(field) && (isHttp || field !== 'result') ? mapLeaves(value, (text) => mask(text)) : value];
   });
   return Object.fromEntries(fields) as T;
+}
+
+function maskEntry(entry: TimelineEntryDto, mask: (text: string) => string): TimelineEntryDto {
+  const { name, error, value } = entry;
+  return { ...entry, name: name && mask(name), error: error && mask(error), value: mapLeaves(value, (text) => mask(text)) };
 }
 
 /** Describes a value that a handler saved, in one line and with its credentials masked. */
@@ -88,6 +95,99 @@ export function stepSummary(
   const masked = error == null ? mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskText(text))) : maskText(error);
   const summary = `${error == null ? '' : 'failed: '}${JSON.stringify(masked)}`;
   return summary.length > maxLength ? `${summary.slice(0, maxLength - 1).toWellFormed()}…` : summary;
+}
+
+const PREVIEW_LENGTH = 200;
+const REASONS = {
+  scheduled: 'Scheduled',
+  retry: 'Waiting to retry',
+  released: 'Rate limited or snoozed',
+  worker: 'Waiting for a worker',
+  group: 'Waiting for its group',
+  rate: "Waiting for its group's rate",
+  rate_limited: 'Its group is rate limited',
+  paused: 'Its group is paused',
+};
+const OUTCOMES: Partial<Record<TimelineEntryDto['status'], string>> = {
+  running: 'in progress',
+  failed: 'failed',
+  cancelled: 'cancelled',
+  timed_out: 'timed out',
+};
+
+/** Describes an entry of a timeline: its name, what it is and how it went, and the start of its value. */
+export function entryText(entry: TimelineEntryDto): { title: string; what: string; detail: string } {
+  const [title, what] = entryName(entry);
+  const { value, omitted, status } = entry;
+  const detail = omitted ? '(a large value)' : value == null ? '' : stepSummary({ kind: 'step', value }, PREVIEW_LENGTH);
+  return { title, what: [what, OUTCOMES[status]].filter(Boolean).join(', '), detail };
+}
+
+function entryName({ kind, status, name, reason, attempt, signal, children, error }: TimelineEntryDto): [title: string, what?: string] {
+  switch (kind) {
+    case 'enqueued':
+      return ['Enqueued'];
+    case 'delayed':
+    case 'queued':
+      return [REASONS[reason!]];
+    case 'attempt':
+      if (error?.startsWith('expired: ')) return ['Expired'];
+      return [attempt === undefined ? 'An earlier attempt' : `Attempt ${attempt}`];
+    case 'received':
+      return [`Signal ${signal}`, status === 'not_taken' ? 'received, not taken' : `received, taken by ${name}`];
+    case 'signal':
+      return [name ?? signal!, name === signal ? 'wait for signal' : `wait for signal ${signal}`];
+    case 'children': {
+      const { open = 0, done = 0, dead = 0, cancelled = 0, partial } = children ?? {};
+      const [finished, total] = [done + dead + cancelled, done + dead + cancelled + open];
+      const progress = `${partial ? 'about ' : ''}${finished.toLocaleString('en-US')} of ${total.toLocaleString('en-US')}`;
+      return [name ?? 'Children', total === 0 ? 'no children' : `${progress} ${total === 1 ? 'child' : 'children'} finished`];
+    }
+    default:
+      return [name!, kind === 'cursor' ? 'ctx.save' : kind];
+  }
+}
+
+/** Names a child by its call, index and type, such as `pages[3] extract`. */
+export function childLabel({ name }: TimelineEntryDto, { id, index, type }: TimelineChildDto, shorten: (id: string) => string): string {
+  return `${index === null ? shorten(id) : `${name}[${index}]`} ${type ?? '(deleted)'}`;
+}
+
+/** The bar of an entry. `from` and `to` are fractions of the timeline's width. */
+export interface TimelineSpan {
+  readonly from: number;
+  readonly to: number;
+  readonly ms: number;
+}
+
+const MIN_SHORTENED_MS = 5000;
+
+/** Places the bars of a timeline. Time passes evenly, except that a long wait is shortened so that the steps around it stay visible. */
+export function timelineScale(
+  entries: readonly TimelineEntryDto[],
+  now: number,
+): { isShortened: boolean; spanOf: (entry: TimelineEntryDto) => TimelineSpan | null } {
+  const timesOf = ({ status, started_at: start, finished_at: end }: TimelineEntryDto): number[] => {
+    if (start === null) return end === null ? [] : [end, end];
+    return [start, end ?? (status === 'running' || status === 'waiting' ? Math.max(start, now) : start)];
+  };
+  const steps = entries.filter(({ kind }) => kind === 'step').map(timesOf);
+  const longestMs = Math.max(MIN_SHORTENED_MS, ...steps.map(([start = 0, end = 0]) => 2 * (end - start)));
+  const times = [...new Set(entries.flatMap(timesOf))].sort((a, b) => a - b);
+  const offsets = new Map<number, number>();
+  let width = 0;
+  for (const [i, time] of times.entries()) {
+    width += Math.min(time - (times[i - 1] ?? time), longestMs);
+    offsets.set(time, width);
+  }
+  const fraction = (time: number): number => offsets.get(time)! / (width || 1);
+  return {
+    isShortened: width < times.at(-1)! - times[0]!,
+    spanOf(entry) {
+      const [start, end = 0] = timesOf(entry);
+      return start === undefined ? null : { from: fraction(start), to: fraction(end), ms: end - start };
+    },
+  };
 }
 
 /** A form body starts with a parameter, which `maskText` does not expect. */

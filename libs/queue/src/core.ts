@@ -84,6 +84,8 @@ export type { Debounce, JobRequest, RequestDefaults } from './job/job-request.js
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './job/saved-values.js';
+export type { Timeline, TimelineChild, TimelineChildren, TimelineEntry } from './job/timeline-types.js';
+export type { TimelineKind, TimelineReason, TimelineStatus } from './job/timeline-types.js';
 export type { Schema, SchemaResult } from './job/schema.js';
 export type { StepKind } from './job/step-format.js';
 export {

@@ -38,6 +38,8 @@ import type { JobRequestOf, ResultOf } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { RemovedJobs } from './job/removed-jobs.js';
 import { listSaved, type SavedList, type SavedListQuery } from './job/saved-values.js';
+import type { Timeline } from './job/timeline-types.js';
+import { readTimeline } from './job/timeline.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog, inWords } from './logging/log.js';
@@ -264,6 +266,11 @@ export class QueueService {
   saved(id: string, query: SavedListQuery): Promise<SavedList> {
     this.#ignored.check('saved', query, ['of', 'cursor', 'limit', 'prefix']);
     return listSaved(this.storage, id, query);
+  }
+
+  /** Resolves with a job's attempts, steps, waits, children and signals in the order in which they happened, or with null if it does not exist. */
+  timeline(id: string): Promise<Timeline | null> {
+    return readTimeline(this.storage, id);
   }
 
   /**

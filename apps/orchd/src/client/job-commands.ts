@@ -1,4 +1,5 @@
 import type { AcceptedJobDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, ListedJobDto, SavedPageDto } from '@orchd/api';
+import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { plain } from '../cli/text.js';
@@ -116,18 +117,24 @@ async function list({ flags, service, answer }: ClientContext<{ state?: string; 
 
 async function show({ service, answer, isJson }: ClientContext, id: string): Promise<void> {
   const job = await service.get<JobDto>(pathOf('jobs', id));
-  const steps = isJson ? undefined : await stepsOf(service, id);
-  answer(job, () => describeJob(job, steps));
+  const timeline = isJson ? undefined : await timelineOf(service, pathOf('jobs', id));
+  answer(job, () => describeJob(job, timeline));
+}
+
+/** A service of version 0.3 has no timeline, but lists the saved values. */
+async function timelineOf(service: ServiceClient, job: string): Promise<readonly TimelineEntryDto[] | undefined> {
+  const timeline = await ifSupported(service.get<TimelineDto>(`${job}/timeline`));
+  if (timeline !== undefined) return timeline.entries;
+  const steps = await ifSupported(service.get<SavedPageDto>(`${job}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN }));
+  return steps?.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null }));
 }
 
 /** An older service has no such route, and a storage without steps rejects the request. */
-async function stepsOf(service: ServiceClient, id: string): Promise<SavedPageDto | undefined> {
-  try {
-    return await service.get<SavedPageDto>(`${pathOf('jobs', id)}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN });
-  } catch (error) {
+function ifSupported<T>(request: Promise<T>): Promise<T | undefined> {
+  return request.catch((error: unknown) => {
     if (error instanceof ServiceRejection && (error.status === 404 || error.status === 400)) return undefined;
     throw error;
-  }
+  });
 }
 
 async function find(context: ClientContext, type: string, key: string): Promise<void> {

@@ -1,12 +1,12 @@
-import type { ChildCountsDto, JobDto, ListedJobDto, SavedPageDto } from '@orchd/api';
-import { maskJob, maskText, stepSummary } from '@orchd/api/safe-text';
+import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
+import { maskJob } from '@orchd/api/safe-text';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, plain, table } from '../cli/text.js';
+import { timelineText } from './timeline-text.js';
 
 const ERROR_WIDTH = 60;
 const KEY_WIDTH = 30;
 const DATA_WIDTH = 60;
-const STEP_WIDTH = 200;
 /** A parent without a timeout is stored with one of 100 years. */
 const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
 export const FINAL_STATES: readonly string[] = ['done', 'dead', 'cancelled'];
@@ -59,8 +59,8 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
 }
 
 /** The output of `jobs show`. Fields that a 0.1.0 service does not send are optional. */
-export function describeJob(unmasked: JobDto, steps?: SavedPageDto): string {
-  const job = maskJob(unmasked);
+export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDto[] = []): string {
+  const job = maskJob({ ...unmasked, timeline });
   const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
   const facts: readonly Fact[] = [
     ['id', job.id],
@@ -80,14 +80,15 @@ export function describeJob(unmasked: JobDto, steps?: SavedPageDto): string {
     ...Object.entries(meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
     ['payload', job.emptied ? 'removed when the job finished' : JSON.stringify(job.payload)],
     ['result', job.result == null ? null : JSON.stringify(job.result)],
-    ...(steps ? stepFacts(steps) : []),
     ...log.map((line) => ['log', line] as const),
   ];
-  return facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(value)}\n`)).join('');
+  const lines = facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(value)}\n`));
+  return lines.join('') + (timeline.length > 0 ? `\n${timelineText(job.id, job.timeline)}` : '');
 }
 
-function waitReason({ waits_for: waitsFor }: JobDto): string | null {
+function waitReason({ waits_for: waitsFor, awaited_signal: signal }: JobDto): string | null {
   if (waitsFor === undefined) return null;
+  if (waitsFor === 'signal') return `the signal ${signal}`;
   return waitsFor === 'group' ? 'a slot in its group' : 'its children';
 }
 
@@ -105,16 +106,11 @@ function childProgress({ open, done, dead, cancelled }: ChildCountsDto): string 
   return `${count(finished)} of ${count(finished + open)} finished: ${count(done)} done, ${count(dead)} dead, ${count(cancelled)} cancelled`;
 }
 
-/** A waiting parent's `run_at` is its timeout, which it keeps if it is cancelled. */
+/** The `run_at` of a job that waits for children or a signal is its timeout, which it keeps if it is cancelled. */
 function dueFact({ state, waits_for: waitsFor, run_at: at }: JobDto): Fact {
   const isNever = at - Date.now() > NO_TIMEOUT_MS;
-  if (waitsFor === 'children') return ['timeout', isNever ? 'none' : timestamp(at)];
+  if (waitsFor === 'children' || waitsFor === 'signal') return ['timeout', isNever ? 'none' : timestamp(at)];
   return ['due', timestamp(isNever && state !== 'delayed' ? null : at)];
-}
-
-function stepFacts({ values, next_cursor: next }: SavedPageDto): Fact[] {
-  const facts = values.map((step): Fact => ['step', `${maskText(step.name)}: ${stepSummary(step, STEP_WIDTH)}`]);
-  return [...facts, ['step', next === null ? null : '… (GET /jobs/:id/saved lists all steps)']];
 }
 
 function timestamp(at: number | null): string {

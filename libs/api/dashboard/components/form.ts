@@ -32,6 +32,15 @@ export function invalidField(name: string, problem: string): ApiError {
   return new ApiError(400, 'invalid_argument', problem, { [name]: problem });
 }
 
+/** Parses the text of a field, or throws an error that the form shows next to it. */
+export function parseJson(name: string, text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw invalidField(name, `This is not valid JSON: ${(error as Error).message}`);
+  }
+}
+
 /** Opens a form in the dialog, and resolves when it is closed. */
 export function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
   const dialog = dialogElement();

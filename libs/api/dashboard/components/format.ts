@@ -76,6 +76,9 @@ export function dateTime(at: number): string {
 export function shortId(id: string): string {
   const schedule = /([\w-]{1,24}):\d{4}-\d\d-\d\dT[\d:.]+Z$/.exec(id)?.[1];
   if (schedule !== undefined) return schedule;
+  // The ids of `ctx.children` end with digests of the parent and the call, and the child's index.
+  const child = /(\w{3})-\w{13}(\w{3})-(\d{10})$/.exec(id);
+  if (child) return `…${child[1]}-${child[2]}[${Number(child[3])}]`;
   return id.length > 24 ? `…${id.slice(-8)}` : id;
 }
 

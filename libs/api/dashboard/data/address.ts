@@ -22,10 +22,6 @@ export interface Address {
   readonly cursor?: string;
   /** The job that is open next to the list. */
   readonly job?: string;
-  /** The cursors of the open job's steps, open children and finished children. */
-  readonly steps?: string;
-  readonly open?: string;
-  readonly outcomes?: string;
 }
 
 export const VIEWS = ['overview', 'jobs', 'queues', 'workers', 'schedules', 'audit'] as const;
@@ -60,7 +56,7 @@ export function isSameList(one: Address, other: Address): boolean {
 
 /** Opens another job next to the same list, or closes the open one. */
 export function withJob(address: Address, job: string | undefined): Address {
-  return { ...address, job, steps: undefined, open: undefined, outcomes: undefined };
+  return { ...address, job };
 }
 
 /** Whether a filter other than the state applies, so that the counts of the states do not describe the list. */

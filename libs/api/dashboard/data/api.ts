@@ -57,14 +57,16 @@ export async function call<T>(
   method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
   path: string,
   query: Query = {},
-  json?: object,
+  json?: unknown,
+  moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<T> {
   const url = addressOf(path, query);
   const token = sessionStorage.getItem(TOKEN_KEY);
   // A token with non-ASCII characters is wrong anyway. Sending it unchanged would make fetch throw an unhelpful error instead of a 401.
   const headers = {
     ...(token !== null && { authorization: `Bearer ${token.replaceAll(/[^!-~]/g, '?')}` }),
-    ...(json && { 'content-type': 'application/json' }),
+    ...(json !== undefined && { 'content-type': 'application/json' }),
+    ...moreHeaders,
   };
   const signal = AbortSignal.timeout(method === 'GET' ? TIMEOUT_MS : CHANGE_TIMEOUT_MS);
   const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal });

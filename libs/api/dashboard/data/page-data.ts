@@ -13,9 +13,10 @@ import type {
   QueueListDto,
   QueueSettingsDto,
   QueueSettingsListDto,
-  SavedPageDto,
   SchedulesDto,
   StatsDto,
+  TimelineDto,
+  TimelineEntryDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import { ApiError, call, loadAccess } from './api.js';
@@ -25,7 +26,6 @@ import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 /** This is the largest page that the API returns. The Jobs view shows the rest. */
 const MAX_ACTIVE = 1000;
 const MAX_ERRORS = 20;
-const SAVED_PAGE_SIZE = 10;
 const AUDIT_ENTRIES = { listed: 200, searched: 1000 };
 
 /** Everything that a view shows. A part that is null is unknown, because it is still loading or could not be loaded. */
@@ -50,11 +50,8 @@ export interface PageData extends QueueListDto {
   readonly job: OpenJob | string | null;
 }
 
-export type SavedKind = 'steps' | 'open' | 'outcomes';
-
-/** A job with one page each of its steps, open children and finished children. */
 export interface OpenJob extends JobDto {
-  readonly saved: Readonly<Record<SavedKind, SavedPageDto>>;
+  readonly timeline: readonly TimelineEntryDto[];
 }
 
 /**
@@ -76,7 +73,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     showsActive ? loadActive() : null,
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules', { text, cursor, limit: 200 }) : null,
     view === 'audit' ? optional(call<AuditDto>('GET', 'audit', { limit: AUDIT_ENTRIES[text ? 'searched' : 'listed'] })) : null,
-    job ? loadJob(job, address).catch(missingJobReason) : null,
+    job ? loadJob(job).catch(missingJobReason) : null,
   ]);
   // If no listed process is alive, only the owners of running jobs reveal whether an older version is doing the work.
   const needsOwners = stats.active > 0 && fleet?.processes.every(({ state }) => state !== 'alive');
@@ -139,19 +136,10 @@ async function loadActive(): Promise<readonly ListedJobDto[]> {
   return jobs.toSorted((a, b) => (a.started_at ?? 0) - (b.started_at ?? 0));
 }
 
-async function loadJob(id: string, address: Address): Promise<OpenJob> {
+async function loadJob(id: string): Promise<OpenJob> {
   const path = `jobs/${encodeURIComponent(id)}`;
-  const job = await call<JobDto>('GET', path);
-  const none: SavedPageDto = { values: [], next_cursor: null };
-  // A storage without steps rejects the request, and the job must still be shown.
-  const page = (of: SavedKind) =>
-    call<SavedPageDto>('GET', `${path}/saved`, { of, cursor: address[of], limit: SAVED_PAGE_SIZE }).catch((error: unknown) => {
-      if (error instanceof ApiError && error.status === 400) return none;
-      throw error;
-    });
-  const isParent = job.child_counts !== undefined;
-  const [steps, open, outcomes] = await Promise.all([page('steps'), isParent ? page('open') : none, isParent ? page('outcomes') : none]);
-  return { ...maskJob(job), saved: { steps, open, outcomes } };
+  const [job, { entries }] = await Promise.all([call<JobDto>('GET', path), call<TimelineDto>('GET', `${path}/timeline`)]);
+  return maskJob({ ...job, timeline: entries });
 }
 
 /** The job may have been deleted while it was open, or its ID may be mistyped. */

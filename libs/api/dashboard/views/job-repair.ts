@@ -3,7 +3,7 @@ import type { AcceptedJobDto, JobDto, SavedPageDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
-import { invalidField, openForm } from '../components/form.js';
+import { invalidField, openForm, parseJson } from '../components/form.js';
 import { jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob } from '../data/address.js';
 import { ApiError, call } from '../data/api.js';
@@ -59,12 +59,7 @@ function savedWorkNote({ parent, child_counts: counts }: JobDto): string {
 
 /** Rejects a mask that the stored payload does not contain, such as one that was pasted from the panel or from a reader's copy. */
 export function parsePayload(text: string, original: string): unknown {
-  let payload: unknown;
-  try {
-    payload = JSON.parse(text);
-  } catch (error) {
-    throw invalidField('payload', `This is not valid JSON: ${(error as Error).message}`);
-  }
+  const payload = parseJson('payload', text);
   const pasted = MASKS.find((mask) => JSON.stringify(payload).split(mask).length > original.split(mask).length);
   if (pasted) throw invalidField('payload', `${pasted} stands for a hidden value. Replace it with the real value.`);
   return payload;

@@ -19,6 +19,7 @@ import { whenGone, type HttpReply, type HttpRequest } from '../http/http-message
 import { idempotencyKey, rejectIdempotencyKey, traceFromHeaders } from './job-headers.js';
 import { readBatch, readJobTree, type PayloadRules } from './job-request.js';
 import { findJobs } from './job-search.js';
+import { toTimelineDto, type TimelineDto } from './timeline.dto.js';
 import { Operation } from '../http/operation.js';
 import { Redaction } from '../access/redaction.js';
 import { readQuery } from '../validation/dto-check.js';
@@ -133,6 +134,15 @@ export class JobsController {
     const { values, nextCursor } = await this.queue.saved(id, readQuery(SavedQueryDto, http));
     if (values.length === 0 && (await this.queue.get(id)) === null) throw new OrchdError('not_found', 'there is no such job');
     return { values, next_cursor: nextCursor };
+  }
+
+  /** Get a job's attempts, steps, waits, children and signals, in the order in which they happened. */
+  @Get(':id/timeline')
+  @Operation({ id: 'getJobTimeline', scope: 'read', responses: { 200: 'The timeline.', 404: 'The job does not exist.' } })
+  async timeline(@Req() http: HttpRequest<'id'>): Promise<TimelineDto> {
+    const timeline = await this.queue.timeline(http.params.id);
+    if (timeline === null) throw new OrchdError('not_found', 'there is no such job');
+    return toTimelineDto(timeline, (payload) => this.redaction.mask(http, { payload }).payload);
   }
 
   /** List jobs. Payloads and results are omitted. */

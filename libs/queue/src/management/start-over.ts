@@ -3,7 +3,7 @@ import { hasCode, jobIsEmptied, OrchdError, type EnqueueOutcome, type JobRecord,
 import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
 import { firstSaved } from '../job/saved-values.js';
-import { idPrefix } from '../worker-pool/durable/child-store.js';
+import { idPrefix } from '../job/child-ids.js';
 
 /** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result. */
 type Prepare = (job: JobRecord, write: (payload: unknown) => Promise<JobRecord>) => Promise<unknown>;

@@ -1,4 +1,3 @@
-import { hash } from 'node:crypto';
 import {
   InvalidArgumentError,
   LIMITS,
@@ -8,9 +7,9 @@ import {
   type SavedValue,
   type StorageAdapter,
 } from '@orchd/storage';
+import { childId, idPrefix } from '../../job/child-ids.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';
-import { stringify } from '../../job/json-text.js';
 import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../job/saved-values.js';
 import type { ChildBatch } from '../run/context-port.js';
 
@@ -92,22 +91,4 @@ function inheriting(request: JobRequest, inherited: JobMeta, path: string): JobR
 
 function isObject(value: unknown): boolean {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-/**
- * The common start of the ids that one `ctx.children` call derives, or that all calls of the parent derive if `name` is null. Like a UUIDv7
- * it starts with a timestamp, so that lists show the children near their parent. Waiting jobs depend on this format, so it cannot change.
- */
-export function idPrefix({ id, createdAt }: JobRecord, name: string | null): string {
-  const time = Math.floor(createdAt).toString(16).padStart(12, '0');
-  const ofParent = `${time.slice(0, 8)}-${time.slice(8)}-${digest(id)}-`;
-  return name === null ? ofParent : `${ofParent}${digest(name)}-`;
-}
-
-function childId(prefix: string, index: number): string {
-  return `${prefix}${String(index).padStart(10, '0')}`;
-}
-
-function digest(text: string): string {
-  return hash('sha256', stringify(text), 'hex').slice(0, 16);
 }

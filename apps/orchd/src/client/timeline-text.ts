@@ -1,0 +1,54 @@
+import type { TimelineEntryDto } from '@orchd/api';
+import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/api/safe-text';
+import { age, count, firstLine, plain, table } from '../cli/text.js';
+
+const BAR_WIDTH = 20;
+const ERROR_WIDTH = 100;
+
+/** The timeline of `jobs show`. The entries must already be masked. */
+export function timelineText(id: string, entries: readonly TimelineEntryDto[], now = Date.now()): string {
+  const { spanOf } = timelineScale(entries, now);
+  const rows = entries.flatMap((entry) => {
+    const { title, what, detail } = entryText(entry);
+    const span = spanOf(entry);
+    const at = entry.started_at ?? entry.finished_at;
+    const outcome = entry.error === undefined ? detail : firstLine(entry.error, ERROR_WIDTH);
+    const text = `${title}${what && ` (${what})`}${outcome && `: ${outcome}`}`;
+    return [
+      [at === null ? '-' : new Date(at).toISOString().slice(5, 19).replace('T', ' '), took(span), bar(span), plain(text)],
+      ...[...childLines(entry), ...waitLines(id, entry, now)].map((line) => ['', '', '', `  ${plain(line)}`]),
+    ];
+  });
+  return table(['TIME (UTC)', 'TOOK', '', 'TIMELINE'], rows);
+}
+
+function took(span: TimelineSpan | null): string {
+  if (!span?.ms) return '';
+  return span.ms < 1000 ? `${Math.round(span.ms)} ms` : age(span.ms);
+}
+
+function bar(span: TimelineSpan | null): string {
+  if (span === null) return '';
+  const from = Math.min(Math.round(span.from * BAR_WIDTH), BAR_WIDTH - 1);
+  const length = Math.round(span.to * BAR_WIDTH) - from;
+  return ' '.repeat(from) + (length > 0 ? '='.repeat(length) : '|');
+}
+
+function childLines(entry: TimelineEntryDto): string[] {
+  if (entry.children === undefined) return [];
+  const { sample, dead, cancelled } = entry.children;
+  const lines = sample.map((child) => {
+    const error = child.error === null ? '' : `: ${firstLine(child.error, ERROR_WIDTH)}`;
+    return `${childLabel(entry, child, (id) => id)}, ${child.state}${error}`;
+  });
+  return dead + cancelled > 0 ? [`${count(dead)} dead, ${count(cancelled)} cancelled`, ...lines] : lines;
+}
+
+/** Ids and the names of signals contain no character that a shell would interpret. */
+function waitLines(id: string, { kind, status, until, signal }: TimelineEntryDto, now: number): string[] {
+  if (status !== 'waiting') return [];
+  const waiting = `<- waiting now${until === undefined ? '' : `, for at most ${age(until - now)} more`}`;
+  if (kind === 'queued') return [waiting];
+  if (kind === 'signal') return [waiting, `to send it: orchd jobs signal ${id} ${signal} [value]`];
+  return [waiting, `to run it now: orchd jobs run ${id}${kind === 'children' ? ' --stop-waiting' : ''}`];
+}

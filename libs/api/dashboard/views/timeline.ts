@@ -1,0 +1,134 @@
+import type { JobDto, TimelineChildDto, TimelineChildrenDto, TimelineEntryDto } from '@orchd/api';
+import { childLabel, entryText, timelineScale } from '@orchd/api/safe-text';
+import { actionButton, button, html, icon, nothing, stateMark, toast } from '../components/elements.js';
+import type { Content, Perform, TemplateResult } from '../components/elements.js';
+import { openForm, parseJson } from '../components/form.js';
+import { clock, count, dateTime, duration, errorSummary, fromNow, shortId } from '../components/format.js';
+import { STATES } from '../components/states.js';
+import { linkTo, withJob } from '../data/address.js';
+import { call } from '../data/api.js';
+import type { OpenJob, PageData } from '../data/page-data.js';
+import { actOnOne } from './job-actions.js';
+
+const TONES: Readonly<Record<TimelineEntryDto['status'], string>> = {
+  running: 'running',
+  waiting: 'waiting',
+  done: 'done',
+  failed: 'dead',
+  cancelled: 'cancelled',
+  timed_out: 'skipped',
+  not_taken: 'waiting',
+};
+/** The job does no work in these entries, so their bars are drawn lighter. */
+const IDLE_KINDS: readonly string[] = ['delayed', 'queued', 'sleep', 'signal'];
+
+/** Shows what happened to a job as rows with bars, and what it is waiting for now. */
+export function timelineSection(job: OpenJob, data: PageData, perform: Perform): TemplateResult {
+  const { now } = data;
+  const scale = timelineScale(job.timeline, now);
+  let attemptUntil = -Infinity;
+  const rows = job.timeline.map((entry) => {
+    const { kind, status, started_at: start, finished_at: end, error, place, until } = entry;
+    const isNested = kind !== 'attempt' && (start ?? 0) < attemptUntil;
+    if (kind === 'attempt') attemptUntil = end ?? Infinity;
+    const { title, what, detail } = entryText(entry);
+    const span = scale.spanOf(entry);
+    const at = start ?? end;
+    const tone = toneOf(entry);
+    return html`<li class="${tone} ${isNested ? 'nested' : ''}" aria-current=${status === 'waiting' ? 'step' : nothing}>
+      <div class="what">
+        ${icon(tone)}<b><bdi>${title}</bdi></b> <small><bdi>${what}</bdi></small>
+      </div>
+      ${at === null ? nothing : html`<time title=${dateTime(at)}>${clock(at)}</time>`}
+      <span class="track ${IDLE_KINDS.includes(kind) ? 'idle' : ''}" aria-hidden="true">
+        ${span ? html`<i .style=${`--from:${span.from * 100}%;width:${(span.to - span.from) * 100}%`}></i>` : nothing}
+      </span>
+      <span class="took">${span?.ms ? duration(span.ms) : ''}</span>
+      <div class="more">
+        ${detail ? html`<code><bdi>${detail}</bdi></code>` : nothing} ${error === undefined ? nothing : errorBox(error, place)}
+        ${entry.children ? childList(job, entry, entry.children, data) : nothing}
+        ${
+          status === 'waiting'
+            ? html`<p class="row">
+                <b>Waiting now${until === undefined ? '' : `, ${deadlineVerb(entry)} ${fromNow(until, now)}`}</b>
+                ${waitAction(job, entry, data, perform)}
+              </p>`
+            : nothing
+        }
+      </div>
+    </li>`;
+  });
+  return html`<section id="timeline">
+    <div class="head">
+      <h2>Timeline</h2>
+      ${job.child_counts ? html`<a href=${linkTo({ view: 'jobs', parent: job.id })}>List all children</a>` : nothing}
+    </div>
+    <ol>
+      ${rows}
+    </ol>
+    <small>Enqueued on ${dateTime(job.created_at)}.${scale.isShortened ? ' The bars of long waits are shortened.' : ''}</small>
+  </section>`;
+}
+
+function toneOf({ kind, status, children }: TimelineEntryDto): string {
+  if (status !== 'done') return TONES[status];
+  if (children?.dead) return 'dead';
+  return kind === 'enqueued' || kind === 'delayed' || kind === 'queued' ? 'scheduled' : 'done';
+}
+
+function deadlineVerb({ kind }: TimelineEntryDto): string {
+  return kind === 'signal' || kind === 'children' ? 'times out' : 'continues';
+}
+
+/** The button that stops a wait. Nothing can stop the wait for a worker or a group. */
+export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { access }: PageData, perform: Perform): Content {
+  const run = () => perform(() => actOnOne('run', job));
+  if (kind === 'sleep' || kind === 'delayed') return actionButton('Run now', run);
+  if (kind === 'children') return actionButton('Stop waiting…', run);
+  if (signal === undefined || !access.scopes.includes('enqueue')) return nothing;
+  return button('Send signal…', () => perform(() => sendSignal(job.id, signal)), 'main');
+}
+
+function sendSignal(id: string, name: string): Promise<void> {
+  // The form can be submitted again after a lost response, which must not send a second signal.
+  const headers = { 'idempotency-key': `dashboard-${crypto.getRandomValues(new Uint32Array(3)).join('-')}` };
+  return openForm({
+    title: `Send the signal ${name}`,
+    text: 'The job continues with this value. A signal cannot be taken back.',
+    fields: [{ name: 'value', label: 'Value', value: '', rows: 4, hint: 'JSON, or empty for no value' }],
+    submitLabel: 'Send signal',
+    async submit({ value }) {
+      const path = `jobs/${encodeURIComponent(id)}/signals/${encodeURIComponent(name)}`;
+      await call('POST', path, {}, value === '' ? undefined : parseJson('value', value), headers);
+      toast(`Sent the signal ${name}`);
+    },
+  });
+}
+
+function errorBox(message: string, place: string | undefined): TemplateResult {
+  const [first = '', ...rest] = message.split('\n');
+  return html`<pre><bdi><b>${first}</b>${rest.length > 0 ? `\n${rest.join('\n')}` : ''}</bdi></pre>
+    ${place === undefined ? nothing : html`<small>${place.includes(' on ') ? 'At' : 'In the process'} <bdi>${place}</bdi></small>`}`;
+}
+
+/** The links find the few dead children of a large parent. */
+function childList(job: JobDto, entry: TimelineEntryDto, children: TimelineChildrenDto, { address }: PageData): TemplateResult {
+  const links = (['dead', 'cancelled'] as const)
+    .filter((state) => children[state] > 0)
+    .map((state) => {
+      const text = `${count(children[state])} ${STATES[state].label.toLowerCase()}`;
+      return html`<a href=${linkTo({ view: 'jobs', state, parent: job.id })}>${stateMark(state, text)}</a>`;
+    });
+  // The timeline does not say why a child is delayed, so it is shown as waiting rather than as scheduled.
+  const row = (child: TimelineChildDto) =>
+    html`<li>
+      ${stateMark(child.state === 'delayed' ? 'ready' : child.state)}
+      <a href=${linkTo(withJob(address, child.id))} title=${child.id}><bdi>${childLabel(entry, child, shortId)}</bdi></a>
+      ${child.error ? html`<code><bdi>${errorSummary(child.error)}</bdi></code>` : nothing}
+    </li>`;
+  const others = children.open + children.done + children.dead + children.cancelled - children.sample.length;
+  return html`<ul>
+    ${children.sample.map(row)}
+    ${others > 0 ? html`<li><a href=${linkTo({ view: 'jobs', parent: job.id })}>and ${count(others)} more</a> ${links}</li>` : nothing}
+  </ul>`;
+}

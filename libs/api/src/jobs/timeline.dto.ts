@@ -1,0 +1,72 @@
+import type { Timeline, TimelineKind, TimelineReason, TimelineStatus } from '@orchd/queue';
+import type { JobState } from '@orchd/storage';
+import type { ChildCountsDto } from './job.dto.js';
+
+/** What happened to a job. */
+export interface TimelineDto {
+  /** Ordered by their start. Steps that were saved without times follow the first attempt. */
+  readonly entries: readonly TimelineEntryDto[];
+}
+
+/** One row of a timeline. Timestamps are in epoch ms. */
+export interface TimelineEntryDto {
+  /** `signal` is a wait for a signal, and `received` is the arrival of one. `queued` is the time from being due to being claimed. */
+  readonly kind: TimelineKind;
+  /** `timed_out` includes a wait that an operator has stopped. `not_taken` is a signal that no wait has taken so far. */
+  readonly status: TimelineStatus;
+  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took the signal. */
+  readonly name?: string;
+  /** It is null if the time was not recorded. */
+  readonly started_at: number | null;
+  /** It is null while the entry is running or waiting, and if the time was not recorded. */
+  readonly finished_at: number | null;
+  /** When a current wait is over at the latest. */
+  readonly until?: number;
+  /** Why the job was delayed or queued. `released` means that it was snoozed or rate limited. */
+  readonly reason?: TimelineReason;
+  /** The number of an attempt. It is absent for an attempt from before the job was retried. */
+  readonly attempt?: number;
+  /** The name of the signal that was awaited or received. */
+  readonly signal?: string;
+  /** The value of a step, of a cursor or of the signal that a wait took. */
+  readonly value?: unknown;
+  /** Present if the value is left out because it is large. */
+  readonly omitted?: boolean;
+  /** The error message of a failed attempt or step. */
+  readonly error?: string;
+  /** The location of an attempt's error. */
+  readonly place?: string;
+  readonly children?: TimelineChildrenDto;
+}
+
+/** The children of one `ctx.children` call, or those that the job was enqueued with. */
+export interface TimelineChildrenDto extends ChildCountsDto {
+  /** True if there were too many children to examine. `done` may then include children in other states. */
+  readonly partial: boolean;
+  /** Up to three children. Dead and running ones come first. */
+  readonly sample: readonly TimelineChildDto[];
+}
+
+/** A child in a timeline. */
+export interface TimelineChildDto {
+  readonly id: string;
+  /** The child's position in its call. It is null for a child that the job was enqueued with. */
+  readonly index: number | null;
+  /** It is null if the child has been deleted. */
+  readonly type: string | null;
+  readonly state: JobState;
+  /** The error message of a dead child. */
+  readonly error: string | null;
+}
+
+/** @param mask redacts the value of a signal, which comes from outside like a payload */
+export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown): TimelineDto {
+  return {
+    entries: entries.map(({ startedAt, finishedAt, ...entry }) => ({
+      ...entry,
+      ...(entry.kind === 'signal' && { value: mask(entry.value) }),
+      started_at: startedAt,
+      finished_at: finishedAt,
+    })),
+  };
+}

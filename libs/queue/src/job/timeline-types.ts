@@ -1,0 +1,66 @@
+import type { ChildCounts, GroupHoldReason, JobState } from '@orchd/storage';
+
+/** What happened to a job, as returned by `QueueService.timeline`. */
+export interface Timeline {
+  /** Ordered by their start. Steps that were saved without times follow the first attempt, ordered by kind and name. */
+  readonly entries: readonly TimelineEntry[];
+}
+
+/**
+ * `step`, `sleep`, `children` and `signal` are the `ctx` calls, and `cursor` stands for `ctx.save`. `received` is the arrival of a signal.
+ * `delayed` is time before the job was due, and `queued` is time from then until it was claimed.
+ */
+export type TimelineKind = 'enqueued' | 'delayed' | 'queued' | 'attempt' | 'step' | 'cursor' | 'sleep' | 'children' | 'signal' | 'received';
+
+/** `timed_out` includes a wait that an operator has stopped. `not_taken` is a signal that no wait has taken so far. */
+export type TimelineStatus = 'running' | 'waiting' | 'done' | 'failed' | 'cancelled' | 'timed_out' | 'not_taken';
+
+/** Why a job was delayed or queued. `released` means that it was snoozed or rate limited. The reason of a hold is known only while it lasts. */
+export type TimelineReason = 'scheduled' | 'retry' | 'released' | 'worker' | 'group' | GroupHoldReason;
+
+/** One row of a timeline. Timestamps are in epoch milliseconds, by the storage's clock. */
+export interface TimelineEntry {
+  readonly kind: TimelineKind;
+  readonly status: TimelineStatus;
+  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took the signal. */
+  readonly name?: string;
+  /** It is null if the time was not recorded. */
+  readonly startedAt: number | null;
+  /** It is null while the entry is running or waiting, and if the time was not recorded. */
+  readonly finishedAt: number | null;
+  /** When a current wait is over at the latest. */
+  readonly until?: number;
+  readonly reason?: TimelineReason;
+  /** The number of an attempt. It is absent for an attempt from before the job was retried. */
+  readonly attempt?: number;
+  /** The name of the signal that was awaited or received. */
+  readonly signal?: string;
+  /** The value of a step, of a cursor or of the signal that a wait took. */
+  readonly value?: unknown;
+  /** True if the value is left out because it is large. */
+  readonly omitted?: boolean;
+  /** The error message of a failed attempt or step. */
+  readonly error?: string;
+  /** The location of an attempt's error. */
+  readonly place?: string;
+  readonly children?: TimelineChildren;
+}
+
+/** The children of one `ctx.children` call, or those that the job was enqueued with. */
+export interface TimelineChildren extends ChildCounts {
+  /** True if there were too many children to examine. `done` may then include children in other states. */
+  readonly partial: boolean;
+  /** Up to three children. Dead and running ones come first. */
+  readonly sample: readonly TimelineChild[];
+}
+
+export interface TimelineChild {
+  readonly id: string;
+  /** The child's position in its call. It is null for a child that the job was enqueued with. */
+  readonly index: number | null;
+  /** It is null if the child has been deleted. */
+  readonly type: string | null;
+  readonly state: JobState;
+  /** The error message of a dead child. */
+  readonly error: string | null;
+}
