@@ -6,12 +6,13 @@ import assert from './assert.js';
 import { badArguments } from './chapters/arguments.js';
 import { chapters } from './chapters/index.js';
 import { limits } from './chapters/limits.js';
-import { composedWalk, managedWalk, walk, WALKS } from './chapters/walk.js';
+import { composedWalk, heldWalk, managedWalk, walk, WALKS } from './chapters/walk.js';
 import { turns } from './expectations.js';
 import { runCase, type KitCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
 import { compositionMutations } from './mutations/composition-mutations.fixture.js';
 import { enqueueMutations } from './mutations/enqueue-mutations.fixture.js';
+import { heldMutations } from './mutations/held-mutations.fixture.js';
 import { leaseMutations } from './mutations/lease-mutations.fixture.js';
 import { managementMutations } from './mutations/management-mutations.fixture.js';
 import { operatorMutations, readingMutations } from './mutations/operator-mutations.fixture.js';
@@ -125,9 +126,12 @@ describe('The conformance kit', () => {
     for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
   });
 
-  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations]))('fails when %s', async (_, mutation) => {
-    await expectRuleFails(mutation, () => inMemory([mutation.fault]));
-  });
+  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations, ...heldMutations]))(
+    'fails when %s',
+    async (_, mutation) => {
+      await expectRuleFails(mutation, () => inMemory([mutation.fault]));
+    },
+  );
 
   it('fails when a backoff has no jitter', async () => {
     await expectRuleFails({ noticedBy: limits, rule: 'adds jitter' }, () => inMemory([], () => 0));
@@ -147,5 +151,9 @@ describe('The conformance kit', () => {
 
   it.each(named(seenByWalk(managementMutations)))('fails in a random walk with edits when %s', async (_, mutation) => {
     await expectWalkFails(managedWalk, mutation);
+  });
+
+  it.each(named(heldMutations))('fails in a random walk with holds when %s', async (_, mutation) => {
+    await expectWalkFails(heldWalk, mutation);
   });
 });

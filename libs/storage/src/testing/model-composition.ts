@@ -8,13 +8,13 @@ export function inSameGroup({ request: a }: ModelJob, { request: b }: ModelJob):
 }
 
 /** R17, R18: returns a job that is at the head of its wait queue and can take a slot, if there is one. */
-export function nextToAdmit(jobs: readonly ModelJob[]): ModelJob | undefined {
+export function nextToAdmit(jobs: readonly ModelJob[], admits: (job: ModelJob) => boolean): ModelJob | undefined {
   const parked = jobs.filter(({ waitsFor }) => waitsFor === 'group').sort((a, b) => b.priority - a.priority || a.turn - b.turn);
   const heads: ModelJob[] = [];
   for (const job of parked) if (!heads.some((head) => inSameGroup(head, job))) heads.push(job);
   return heads.find((head) => {
     const holders = jobs.filter((job) => inSameGroup(head, job) && holdsSlot(job, job.request.group!));
-    return holders.length < head.request.group!.limit;
+    return holders.length < head.request.group!.limit && admits(head);
   });
 }
 

@@ -1,6 +1,6 @@
 import assert from './assert.js';
 import { DEFAULT_BACKOFF, type JobRecord, type JobState, type NewJob } from '../contract/index.js';
-import type { SavedValue, UniqueKey, WaitReason } from '../contract/index.js';
+import type { NewSignal, SavedValue, UniqueKey, WaitReason } from '../contract/index.js';
 
 /** When a delayed job is due: after a duration on the monotonic clock, or at a timestamp of the wall clock (R9). */
 export type Due =
@@ -34,6 +34,8 @@ export interface ModelJob {
   payload: string;
   state: JobState;
   waitsFor: WaitReason | undefined;
+  /** It matters only while `waitsFor` is `'signal'`. */
+  awaitedSignal?: string;
   unique: UniqueKey | undefined;
   epoch: number;
   starts: number;
@@ -46,7 +48,7 @@ export interface ModelJob {
   due: Due | null;
   /** The job's position in the ready queue or in its group's wait queue. Jobs with the same turn can be delivered in any order. */
   turn: number;
-  /** Why the job became ready: a call on the job itself, its run time, or a slot or its children. */
+  /** Why the job became ready: a call on the job itself, its run time, or a slot, its children or a signal. */
   readyBy: 'call' | 'time' | 'others';
   /** The number of the call during which the job became ready. */
   readyIn: number;
@@ -62,6 +64,7 @@ export interface ModelJob {
   lastSettle: { readonly epoch: number; readonly call: string } | null;
   steps: ReadonlyMap<string, SavedValue>;
   outcomes: ReadonlyMap<string, SavedValue>;
+  signals: readonly NewSignal[];
   unknown: Unknown;
 }
 
@@ -100,6 +103,7 @@ export function newModelJob(request: ModelRequest, wall: number, serial: number,
     lastSettle: null,
     steps: new Map(),
     outcomes: new Map(),
+    signals: [],
     unknown: {},
   };
 }
@@ -168,6 +172,7 @@ function expected(job: ModelJob, record: JobRecord): JobRecord {
     ...(job.emptied && { emptied: true }),
     ...(job.unique && { unique: job.unique }),
     ...(job.waitsFor && { waitsFor: job.waitsFor }),
+    ...(job.waitsFor === 'signal' && { awaitedSignal: job.awaitedSignal }),
     // Earlier errors and owners have their own chapters, and the counts of children have their own step in the walk.
     ...(record.earlierErrors && { earlierErrors: record.earlierErrors }),
     ...(record.owner !== undefined && job.state === 'active' && { owner: record.owner }),

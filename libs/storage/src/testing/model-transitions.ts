@@ -1,6 +1,7 @@
 import { EMPTIED_PAYLOAD } from '../contract/index.js';
 import { holdsSlot } from './invariants.js';
 import { nextToAdmit, openChildren, saveOutcome } from './model-composition.js';
+import { GroupTimes } from './model-holds.js';
 import type { ModelJob } from './model-job.js';
 
 /** The number of due jobs that one claim makes ready (R10). */
@@ -10,6 +11,7 @@ const FIRST_REQUEUE_WITH_BACKOFF = 3;
 /** The state of the reference model, and the transitions from which its methods are built. */
 export class ModelTransitions {
   jobs: ModelJob[] = [];
+  times = new GroupTimes();
   /** The monotonic clock. */
   mono = 0;
   protected turns = 0;
@@ -47,12 +49,17 @@ export class ModelTransitions {
     job.due = { clock: 'wall', at: timestamp };
   }
 
-  /** R17: the job joins the end of the ready queue or, if it needs a slot, the end of its group's wait queue. */
+  /** R17, R36: the job joins the end of the ready queue or, if it needs a slot, the end of its group's wait queue. */
   protected makeDue(job: ModelJob, readyBy: ModelJob['readyBy'] = 'call'): void {
     const { group } = job.request;
-    const needsSlot = group !== undefined && !holdsSlot(job, group);
-    this.#queueUp(job, readyBy);
-    if (!needsSlot) return;
+    if (group !== undefined && !holdsSlot(job, group)) this.park(job, 'end');
+    else if (this.times.admits(job.request, this.wall)) this.#admit(job, readyBy);
+    else this.park(job, 'front');
+  }
+
+  protected park(job: ModelJob, at: 'front' | 'end'): void {
+    this.#queueUp(job, 'others');
+    if (at === 'front') job.turn = -job.turn;
     job.state = 'delayed';
     job.waitsFor = 'group';
   }
@@ -86,14 +93,20 @@ export class ModelTransitions {
   /** R18, R22: finishes a call by waking the parents that have no open children and then filling the free slots. */
   protected reconcile(): void {
     for (const job of this.jobs) if (job.waitsFor === 'children' && openChildren(this.jobs, job).length === 0) this.makeDue(job, 'others');
-    for (let job = nextToAdmit(this.jobs); job !== undefined; job = nextToAdmit(this.jobs)) this.#queueUp(job, 'others');
+    const next = (): ModelJob | undefined => nextToAdmit(this.jobs, ({ request }) => this.times.admits(request, this.wall));
+    for (let job = next(); job !== undefined; job = next()) this.#admit(job, 'others');
     this.calls++;
   }
 
   /** R27. */
   #remove(job: ModelJob): void {
     if (job.request.parent === undefined && job.request.dedupeKey === undefined) this.jobs = this.jobs.filter((other) => other !== job);
-    Object.assign(job, { emptied: true, payload: EMPTIED_PAYLOAD, result: null, steps: new Map(), outcomes: new Map() });
+    Object.assign(job, { emptied: true, payload: EMPTIED_PAYLOAD, result: null, steps: new Map(), outcomes: new Map(), signals: [] });
+  }
+
+  #admit(job: ModelJob, readyBy: ModelJob['readyBy']): void {
+    this.times = this.times.afterAdmission(job.request, this.wall);
+    this.#queueUp(job, readyBy);
   }
 
   #queueUp(job: ModelJob, readyBy: ModelJob['readyBy']): void {

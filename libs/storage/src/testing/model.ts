@@ -1,6 +1,6 @@
 import { LIMITS } from '../contract/index.js';
 import type { ClaimRequest, EnqueueOutcome, ErrorCode, JobError, JobRecord, JobState, JobUpdate, Lease } from '../contract/index.js';
-import type { NackDisposition, PrunePolicy, QueueCounts, RequeueReason } from '../contract/index.js';
+import type { NackDisposition, NewSignal, PrunePolicy, QueueCounts, RequeueReason, SignalWait } from '../contract/index.js';
 import assert from './assert.js';
 import { inSameGroup, keyHolder, openChildren } from './model-composition.js';
 import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
@@ -23,6 +23,7 @@ export class Model extends ModelTransitions {
     copy.mono = clock.mono;
     copy.jobs = this.jobs.map((job) => ({ ...job }));
     copy.#paused = this.#paused;
+    copy.times = this.times;
     copy.turns = this.turns;
     copy.calls = this.calls;
     return copy;
@@ -124,15 +125,56 @@ export class Model extends ModelTransitions {
     });
   }
 
+  /** R38. */
+  waitForSignal(lease: Lease, { name, seen }: SignalWait, inMs: number): Answer<void> {
+    return this.#settle(lease, JSON.stringify(['signal', inMs, name, seen]), (job) => {
+      job.releases++;
+      this.delayBy(job, inMs);
+      job.waitsFor = 'signal';
+      job.awaitedSignal = name;
+      if (job.signals.filter((signal) => signal.name === name).length > seen) this.makeDue(job, 'others');
+    });
+  }
+
+  /** R37, R38. */
+  signal(id: string, signal: NewSignal): Answer<boolean> {
+    const job = this.find(id);
+    if (job === undefined) return { rejected: 'not_found' };
+    if (signal.key !== null && job.signals.some(({ name, key }) => name === signal.name && key === signal.key)) return { value: false };
+    if (job.state === 'done' || job.state === 'cancelled' || job.emptied) return { rejected: 'already_finished' };
+    job.signals = [...job.signals, signal];
+    if (job.waitsFor === 'signal' && job.awaitedSignal === signal.name) this.makeDue(job, 'others');
+    this.reconcile();
+    return { value: true };
+  }
+
+  /** R36. */
+  holdGroup(lease: Lease, inMs: number): Answer<void> {
+    return this.#settle(lease, JSON.stringify(['hold', inMs]), (job) => {
+      const { queue, group } = job.request;
+      job.releases++;
+      if (group === undefined) return this.delayBy(job, inMs);
+      this.times = this.times.afterHold(queue, group.key, { reason: 'rate_limited', until: this.wall + inMs });
+      this.park(job, 'front');
+    });
+  }
+
+  /** R36: resumes the group if `forMs` is null. */
+  pauseGroup(queue: string, key: string, forMs: number | null): void {
+    if (forMs === null) this.times = this.times.afterResume(queue, key);
+    else this.times = this.times.afterHold(queue, key, { reason: 'paused', until: this.wall + forMs });
+    this.reconcile();
+  }
+
   requeue(lease: Lease, reason: RequeueReason): Answer<void> {
     return this.#settle(lease, JSON.stringify(['requeue', reason]), (job) => this.requeueJob(job), this.#errorFor(reason), true);
   }
 
   /** R26. */
-  save(lease: Lease, name: string, text: string): Answer<void> {
+  save(lease: Lease, name: string, text: string, note?: string): Answer<void> {
     if (this.extend(lease) === 'lost') return { rejected: 'lease_lost' };
     const job = this.find(lease.id)!;
-    job.steps = new Map(job.steps).set(name, { name, state: null, text });
+    job.steps = new Map(job.steps).set(name, { name, state: null, text, ...(note && { note }) });
     return DONE;
   }
 
@@ -262,7 +304,7 @@ export class Model extends ModelTransitions {
       if (job.state !== 'active') continue;
       this.#endDelivery(job, () => this.requeueJob(job), this.#errorFor('lease_expired'), true);
       // The requeued jobs can be delivered in any order.
-      job.turn = turn;
+      if (job.waitsFor !== 'group') job.turn = turn;
     }
     this.reconcile();
   }

@@ -50,7 +50,7 @@ import { timedPause } from './timed-pause.js';
 import { twoClients } from './two-clients.js';
 import { types } from './types.js';
 import { unique } from './unique.js';
-import { composedWalk, managedWalk, walk } from './walk.js';
+import { composedWalk, heldWalk, managedWalk, walk } from './walk.js';
 
 /** The chapters of the kit, in the order in which an adapter is usually written. */
 export const chapters: readonly KitChapter[] = [
@@ -110,4 +110,5 @@ export const chapters: readonly KitChapter[] = [
   records,
   broadcasts,
   managedWalk,
+  heldWalk,
 ];

@@ -1,5 +1,6 @@
 import type { KitCase, KitChapter } from '../kit-case.js';
 import { COMPOSED_STEPS, COMPOSED_WEIGHTS } from '../walk/composed-steps.js';
+import { HELD_STEPS, HELD_WEIGHTS } from '../walk/held-steps.js';
 import { MANAGED_STEPS, MANAGED_WEIGHTS } from '../walk/managed-steps.js';
 import { STEPS, WEIGHTS } from '../walk/steps.js';
 import { Walk } from '../walk/walk.js';
@@ -45,4 +46,13 @@ export const managedWalk: KitChapter = {
   })),
 };
 
-export const WALKS: readonly KitChapter[] = [walk, composedWalk, managedWalk];
+export const heldWalk: KitChapter = {
+  title: 'a random walk with held groups and signals',
+  cases: seeds(1, 2).map((seed): KitCase => ({
+    title: `matches the reference model (seed ${seed})`,
+    only: ['steps', 'groups', 'unique', 'children', 'promotes', 'retention', 'edits', 'savedNotes', 'groupHolds', 'signals'],
+    run: (bench) => new Walk(bench, seed, true, true, true).run(stepCount(bench, 500), HELD_STEPS, HELD_WEIGHTS),
+  })),
+};
+
+export const WALKS: readonly KitChapter[] = [walk, composedWalk, managedWalk, heldWalk];

@@ -7,8 +7,10 @@ import { anyDelay, newRequest, TYPES, untiedDelay } from './requests.js';
 import { anyJob, STEPS, WEIGHTS } from './steps.js';
 import type { Step, Walk } from './walk.js';
 
+/** Only `resumeGroup` lets a group continue once it has used this up. */
+const RATE = { jobs: 3, perMs: 86_400_000 };
 const UNIQUE_KEYS = ['one', 'two \u{1f511}'] as const;
-const GROUPS = [
+export const GROUPS = [
   { key: 'ordered', limits: [1] },
   { key: 'orchd:debounce:walk', limits: [1] },
   { key: 'mixed', limits: [1, 2, 2, 2, 3] },
@@ -21,7 +23,7 @@ function plainRequest(walk: Walk): ModelRequest {
   return {
     ...newRequest(walk),
     backoff: { baseMs: 0, capMs: 0 },
-    ...(random.chance(0.5) && { group: { key, limit: random.pick(limits) } }),
+    ...(random.chance(0.5) && { group: { key, limit: random.pick(limits), ...(walk.holds && random.chance(0.6) && { rate: RATE }) } }),
     ...(walk.removes && { removeOnDone: random.chance(0.3), removeOnDead: random.chance(0.3) }),
   };
 }
@@ -113,8 +115,9 @@ const save: Step = async (walk) => {
   const lease = walk.anyLease();
   if (lease === undefined) return 'no lease yet';
   const [name, text] = [walk.random.pick(['a', 'b', 'cursor']), String(walk.nextNumber())];
-  const expected = walk.model.save(lease, name, text);
-  await walk.same(walk.bench.adapter.save(lease, name, text), expected);
+  const note = walk.holds && walk.random.chance(0.5) ? `note ${text}` : undefined;
+  const expected = walk.model.save(lease, name, text, note);
+  await walk.same(walk.bench.adapter.save(lease, name, text, { note }), expected);
   if ('value' in expected) walk.markDurable();
   return `${lease.id}@${lease.epoch} ${name} -> ${'value' in expected ? 'saved' : expected.rejected}`;
 };

@@ -4,6 +4,7 @@ import type { Walk } from './walk.js';
 
 export const QUEUES = ['default', 'video', 'Reports_2'] as const;
 export const TYPES = ['send', 'constructor', 'a.b:c'] as const;
+export const SIGNAL_NAMES = ['go', 'go:on'] as const;
 const KEYS = Array.from({ length: 12 }, (_, index) => `key ${index} \u{1f511}`);
 const FINGERPRINTS = ['print-1', 'print-2'] as const;
 const HOUR_MS = 3_600_000;
@@ -68,6 +69,11 @@ export function untiedDelay(walk: Walk, ms: number, from: number = walk.model.wa
   while (walk.dueTimes.has(dueAt)) dueAt++;
   walk.dueTimes.add(dueAt);
   return dueAt - from;
+}
+
+/** Returns a duration that outlasts the walk, and differs from all others by more than any clock can drift. */
+export function holdDuration(walk: Walk): number {
+  return (walk.random.between(1, 3) * 100_000 + walk.nextNumber()) * HOUR_MS;
 }
 
 function anyBackoff({ random, exact }: Walk): { baseMs: number; capMs: number } {

@@ -1,6 +1,6 @@
 import { LIMITS, type JobError, type Lease, type NackDisposition, type RequeueReason, type StorageAdapter } from '../../contract/index.js';
 import type { Answer, Model } from '../model.js';
-import { anyDelay } from './requests.js';
+import { anyDelay, holdDuration, SIGNAL_NAMES } from './requests.js';
 import type { Step, Walk } from './walk.js';
 
 /** A call that settles a delivery. It is kept so that it can be repeated. */
@@ -47,10 +47,21 @@ async function perform(walk: Walk, call: SettleCall): Promise<string> {
 }
 
 function anyCall(walk: Walk, lease: Lease): SettleCall {
-  const method = walk.random.weighted({ ack: 5, nack: 5, release: 3, requeue: 4, wait: walk.composed ? 2 : 0 });
-  const call = { ack: ackCall, nack: nackCall, release: releaseCall, requeue: requeueCall, wait: waitCall }[method](walk, lease);
+  const weights = { ack: 5, nack: 5, release: 3, requeue: 4, wait: walk.composed ? 2 : 0 };
+  const method = walk.random.weighted({ ...weights, hold: walk.holds ? 1 : 0, signal: walk.holds ? 4 : 0 });
+  const call = CALLS[method](walk, lease);
   return { ...call, lease, line: `${method} ${lease.id}@${lease.epoch} ${call.line}` };
 }
+
+const CALLS = {
+  ack: ackCall,
+  nack: nackCall,
+  release: releaseCall,
+  requeue: requeueCall,
+  wait: waitCall,
+  hold: holdCall,
+  signal: signalCall,
+};
 
 type CallParts = Omit<SettleCall, 'lease'>;
 
@@ -100,6 +111,28 @@ function waitCall(walk: Walk, lease: Lease): CallParts {
     durable: false,
     send: (adapter) => adapter.release(lease, { inMs, forChildren: true }),
     predict: (model) => model.release(lease, inMs, true),
+  };
+}
+
+function holdCall(walk: Walk, lease: Lease): CallParts {
+  const inMs = holdDuration(walk);
+  return {
+    line: String(inMs),
+    durable: false,
+    send: (adapter) => adapter.release(lease, { inMs, holdGroup: true }),
+    predict: (model) => model.holdGroup(lease, inMs),
+  };
+}
+
+function signalCall(walk: Walk, lease: Lease): CallParts {
+  const [inMs, name] = [anyDelay(walk) || holdDuration(walk), walk.random.pick(SIGNAL_NAMES)];
+  const received = walk.model.find(lease.id)?.signals.filter((signal) => signal.name === name).length ?? 0;
+  const forSignal = { name, seen: walk.random.between(Math.max(0, received - 1), received) };
+  return {
+    line: JSON.stringify([inMs, forSignal]),
+    durable: false,
+    send: (adapter) => adapter.release(lease, { inMs, forSignal }),
+    predict: (model) => model.waitForSignal(lease, forSignal, inMs),
   };
 }
 

@@ -203,14 +203,15 @@ export const WEIGHTS: Readonly<Record<keyof typeof STEPS, number>> = {
 
 /**
  * Releases the leases whose fate the model cannot predict. On a shared storage, leases outlive the client and expire by the server's clock. On
- * other storages, a restart finishes jobs in no particular order, which could decide the order in which their parents are woken.
+ * other storages, a restart finishes jobs in no particular order, which could decide the order in which their parents are woken,
+ * or which of them a group admits.
  */
 async function releaseBeforeRestart(walk: Walk): Promise<void> {
   const { shared } = walk.bench.capabilities;
   const active = walk.model.jobs.filter(({ state }) => state === 'active');
-  const finishing = walk.composed ? active.filter((job) => job.cancelRequested || job.requeues >= job.maxRequeues) : [];
-  if (!shared && finishing.length < 2) return;
-  for (const { id, epoch } of shared ? active : finishing.slice(1)) {
+  const unordered = walk.composed ? active.filter((job) => walk.holds || job.cancelRequested || job.requeues >= job.maxRequeues) : [];
+  if (!shared && unordered.length < 2) return;
+  for (const { id, epoch } of shared ? active : unordered.slice(1)) {
     await walk.same(walk.bench.adapter.release({ id, epoch }), walk.model.release({ id, epoch }, 0));
   }
   await walk.checkAll();

@@ -41,12 +41,14 @@ export class Walk {
   /**
    * @param composed True if the walk uses groups, unique keys, children and steps.
    * @param removes True if some jobs are removed when they finish.
+   * @param holds True if the walk uses rates, holds and signals.
    */
   constructor(
     readonly bench: Workbench,
     seed: number,
     readonly composed = false,
     readonly removes = false,
+    readonly holds = false,
   ) {
     this.#seed = seed;
     this.random = new SeededRandom(seed);

@@ -1,0 +1,63 @@
+import { groupHolds } from '../chapters/group-holds.js';
+import { signals, signalWaits } from '../chapters/signals.js';
+import { steps } from '../chapters/steps.js';
+import { keeps, type Mutation } from './fault.fixture.js';
+
+export const heldMutations: readonly Mutation[] = [
+  {
+    name: 'a rate allows one job too many',
+    noticedBy: groupHolds,
+    rule: 'admits exactly `jobs` jobs at once',
+    fault: keeps(({ group }) => (group?.rate ? { group: { ...group, rate: { ...group.rate, jobs: group.rate.jobs + 1 } } } : {})),
+  },
+  {
+    name: 'holdGroup only delays the job',
+    noticedBy: groupHolds,
+    rule: 'holds the group of a job that is released with holdGroup',
+    fault: (sound) => ({ release: (lease, options) => sound.release(lease, { ...options, holdGroup: false }) }),
+  },
+  {
+    name: 'a pause of a group shortens a longer hold',
+    noticedBy: groupHolds,
+    rule: 'moves the time and its reason forward',
+    fault: (sound) => ({
+      pauseGroup: (queue, key, options) => sound.resumeGroup(queue, key).then(() => sound.pauseGroup(queue, key, options)),
+    }),
+  },
+  {
+    name: 'a signal ignores its key',
+    noticedBy: signals,
+    rule: 'are stored once per name and key',
+    fault: (sound) => ({ signal: (id, name, text) => sound.signal(id, name, text) }),
+  },
+  {
+    name: 'a wait misses a signal that arrived before the release',
+    noticedBy: signalWaits,
+    rule: 'does not start if the job has more signals',
+    fault: (sound) => ({
+      async release(lease, options = {}) {
+        if (options.forSignal === undefined) return sound.release(lease, options);
+        const { name } = options.forSignal;
+        return sound.release(lease, { ...options, forSignal: { name, seen: (await sound.signals(lease.id, { name })).length } });
+      },
+    }),
+  },
+  {
+    name: 'a signal wakes any delayed job',
+    noticedBy: signalWaits,
+    rule: 'times out, and a late signal does not cut the next backoff short',
+    fault: (sound) => ({
+      async signal(id, ...rest) {
+        const isNew = await sound.signal(id, ...rest);
+        if ((await sound.get(id))?.state === 'delayed') await sound.promote(id);
+        return isNew;
+      },
+    }),
+  },
+  {
+    name: 'a step loses its note',
+    noticedBy: steps,
+    rule: 'keep their notes',
+    fault: (sound) => ({ save: (lease, name, text) => sound.save(lease, name, text) }),
+  },
+];

@@ -1,0 +1,61 @@
+// The steps of a walk that adds rates, holds and signals to everything that a managed walk does.
+import assert from '../assert.js';
+import { holdsSlot } from '../invariants.js';
+import { GROUPS } from './composed-steps.js';
+import { MANAGED_STEPS, MANAGED_WEIGHTS } from './managed-steps.js';
+import { holdDuration, QUEUES, SIGNAL_NAMES } from './requests.js';
+import { anyJob } from './steps.js';
+import type { Step } from './walk.js';
+
+const pauseGroup: Step = async (walk) => {
+  const { random, model, bench } = walk;
+  const [queue, { key }] = [random.pick(QUEUES), random.pick(GROUPS)];
+  const forMs = random.chance(0.2) ? holdDuration(walk) : null;
+  await (forMs === null ? bench.adapter.resumeGroup(queue, key) : bench.adapter.pauseGroup(queue, key, { forMs }));
+  model.pauseGroup(queue, key, forMs);
+  await walk.checkAll();
+  return `${queue} ${key} ${forMs ?? 'resumed'}`;
+};
+
+const groups: Step = async ({ random, model, bench }) => {
+  const queue = random.pick(QUEUES);
+  const expected = GROUPS.map(({ key }) => {
+    const members = model.jobs.filter(({ request }) => request.queue === queue && request.group?.key === key);
+    const waiting = members.filter(({ waitsFor }) => waitsFor === 'group').length;
+    const slots = members.filter((job) => holdsSlot(job, job.request.group!)).length;
+    return { key, waiting, slots, reason: model.times.reason(queue, key, model.wall) };
+  })
+    .filter(({ waiting, reason }) => waiting > 0 || reason === 'paused')
+    .sort((a, b) => b.waiting - a.waiting || (a.key < b.key ? -1 : 1));
+  const listed = (await bench.adapter.groups(queue)).groups;
+  const actual = listed.map(({ key, waiting, slots, hold }) => ({ key, waiting, slots, reason: hold?.reason }));
+  assert.deepEqual(actual, expected, `groups(${queue})`);
+  return `${queue} -> ${JSON.stringify(actual)}`;
+};
+
+const signal: Step = async (walk) => {
+  const { random, model, bench } = walk;
+  const likely = model.jobs.filter(({ state, waitsFor, signals }) => state === 'active' || waitsFor === 'signal' || signals.length > 0);
+  const id = likely.length > 0 && random.chance(0.8) ? random.pick(likely).id : anyJob(walk);
+  const [name, text, key] = [random.pick(SIGNAL_NAMES), String(walk.nextNumber()), random.pick([undefined, 'key'])];
+  const expected = model.signal(id, { name, text, key: key ?? null });
+  await walk.same(bench.adapter.signal(id, name, text, { key }), expected);
+  if ('value' in expected && expected.value) walk.markDurable();
+  const stored = (await bench.adapter.signals(id)).map(({ name, text, key }) => ({ name, text, key }));
+  assert.deepEqual(stored, model.find(id)?.signals ?? [], `signals(${id})`);
+  return `${id} ${name} ${key} -> ${JSON.stringify(expected)}`;
+};
+
+/** No group's time may pass, because a storage can then admit its jobs in any call up to the next claim (R18). */
+const wait: Step = async (walk) => {
+  const ms = walk.exact ? walk.random.between(1, 2000) : 1;
+  await walk.advance(ms);
+  return `${ms} ms`;
+};
+
+export const HELD_STEPS = { ...MANAGED_STEPS, pauseGroup, groups, signal, wait };
+
+export const HELD_WEIGHTS: Readonly<Record<keyof typeof HELD_STEPS, number>> = {
+  ...MANAGED_WEIGHTS,
+  ...{ updateJob: 5, pauseGroup: 10, groups: 4, signal: 10 },
+};
