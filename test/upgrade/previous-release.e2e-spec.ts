@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { RedisServer } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
-import type { NewJob, StorageAdapter } from '../../libs/storage/src/contract/index.js';
+import type { Lease, NewJob, StorageAdapter } from '../../libs/storage/src/contract/index.js';
 import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
@@ -83,6 +83,38 @@ describeWith([HISTORY], 'version 0.3.0', () => {
     await finishChild(current);
     await current.close();
     await expectParentFirst(await open('released', 'Wal', options));
+  });
+
+  /** Resolves with the options of a log to which this version has written, starting from one active job. */
+  async function logAfter(use: (current: StorageAdapter, lease: Lease) => Promise<unknown>): Promise<object> {
+    const options = { dir: mkdtempSync(join(directory, 'data-')), segmentBytes: 65_536 };
+    const current = await open('current', 'Wal', options);
+    await current.enqueue([job('a', { group: { key: 'acme', limit: 1 } })]);
+    await use(current, (await current.claim(CLAIM))[0]!);
+    await current.close();
+    return options;
+  }
+
+  it('reads a step with a note from a log, and leaves nothing behind when it deletes the job', async () => {
+    const options = await logAfter(async (current, lease) => {
+      await current.save(lease, 'step', '1', { note: 'note' });
+      await current.resumeGroup('default', 'acme');
+    });
+    const released = await open('released', 'Wal', options);
+    expect((await released.saved('a', { of: 'steps' })).values).toMatchObject([{ name: 'step', text: '1' }]);
+    await released.deleteJob('a');
+    await released.close();
+    expect((await (await open('current', 'Wal', options)).saved('a', { of: 'steps' })).values).toEqual([]);
+  });
+
+  it.each<[string, (current: StorageAdapter, lease: Lease) => Promise<unknown>]>([
+    ['a rate', (current) => current.enqueue([job('b', { delayMs: 60_000, group: { key: 'b', limit: 1, rate: { jobs: 1, perMs: 1 } } })])],
+    ['a hold', (current, lease) => current.release(lease, { inMs: 60_000, holdGroup: true })],
+    ['the pause of a group', (current) => current.pauseGroup('default', 'acme')],
+    ['a signal', (current) => current.signal('a', 'go', '')],
+    ['a wait for a signal', (current, lease) => current.release(lease, { forSignal: { name: 'go', seen: 0 } })],
+  ])('fails to open a log after the first use of %s', async (_, use) => {
+    await expect(open('released', 'Wal', await logAfter(use))).rejects.toMatchObject({ code: 'storage_damaged' });
   });
 
   describeWith([REDIS], 'on Redis', () => {
