@@ -4,10 +4,13 @@ import { assertComposed, assertSound } from '../../libs/storage/src/testing/inva
 
 const JOB = { queue: 'default', type: 'composed' } as const;
 const GROUP_LIMITS = [1, 2, 3];
+const RATED = { key: 'rated', limit: 1, rate: { jobs: 3, perMs: 400 } };
+/** Only this group can have a free slot while a job waits. */
+const HELD_GROUPS = new Set([`${JOB.queue} ${RATED.key}`]);
 
 /** The payload of a composed job, which tells its handler what to check. */
 export interface Task {
-  readonly role: 'member' | 'ordered' | 'trigger' | 'parent' | 'spawner';
+  readonly role: 'member' | 'ordered' | 'trigger' | 'parent' | 'spawner' | 'waiter';
   readonly serial: number;
   readonly children?: number;
 }
@@ -18,10 +21,13 @@ interface Process {
   readonly dead: boolean;
 }
 
-/** Mixes groups, unique keys, children and steps into a round, and keeps its own ledger of what the storage has acknowledged (R17-R26). */
+/** Mixes composed jobs into a round, and keeps its own ledger of what the storage has acknowledged (R17-R26, R36-R38). */
 export class SimulatedComposition {
   readonly #acknowledged = new Set<string>();
   readonly #savedSteps = new Set<string>();
+  readonly #waiters: string[] = [];
+  readonly #signalled = new Set<string>();
+  #pausedUntil = 0;
   #serial = 0;
   #lastOrdered = 0;
   #lastTriggerSent = 0;
@@ -39,6 +45,9 @@ export class SimulatedComposition {
       () => this.#enqueue(process, [this.#job('spawner', 2)]),
       () => this.#enqueueParent(process),
       () => this.#trigger(process),
+      () => this.#enqueueWaiter(process),
+      () => this.#signal(process, this.#waiters.at(-1 - this.#below(3)) ?? 'nobody'),
+      () => this.#pauseGroup(process),
       () => process.storage.cancel(this.#someMember()),
       () => process.storage.redrive(this.#someMember()),
       () => this.#inspect(process),
@@ -47,7 +56,7 @@ export class SimulatedComposition {
     actions[this.#below(actions.length)]!().catch(() => undefined);
   }
 
-  /** Runs at the start of every delivery. Resolves with false if the job is now waiting for its children. */
+  /** Runs at the start of every delivery. Resolves with false if the job is now waiting. */
   async handle(process: Process, lease: Lease, task: Task): Promise<boolean> {
     const { storage } = process;
     const { id } = lease;
@@ -64,9 +73,18 @@ export class SimulatedComposition {
 
     const job = (await storage.get(id))!;
     if (task.role === 'ordered' && job.state === 'active' && job.epoch === lease.epoch) this.#checkOrder(process, id, task);
+    if (task.role === 'waiter') return this.#takeSignal(process, lease);
     if (task.role !== 'spawner' || job.children?.open === 0) return true;
     await storage.release(lease, { forChildren: true });
     return false;
+  }
+
+  /** Sends the signals that are missing. A repeat wakes no job, so a job whose wake-up was lost stays stranded. */
+  async heal(process: Process): Promise<void> {
+    for (const id of this.#waiters) {
+      const job = await process.storage.get(id);
+      if (job !== null) await this.#signal(process, id);
+    }
   }
 
   /** Call this once everything has finished. Returns the composed jobs. */
@@ -88,10 +106,11 @@ export class SimulatedComposition {
 
   /** Checks a snapshot of all composed jobs. */
   async #inspect(process: Process): Promise<JobRecord[]> {
+    await this.#checkPause(process);
     const { jobs } = await process.storage.list({ type: JOB.type, limit: 1000 });
     this.#check(process, () => {
       jobs.forEach(assertSound);
-      assertComposed(jobs);
+      assertComposed(jobs, HELD_GROUPS);
     });
     return [...jobs];
   }
@@ -113,6 +132,42 @@ export class SimulatedComposition {
     const children = [this.#member(), this.#member()];
     const parent = { ...this.#job('parent', children.length), forChildren: true, group: this.#someGroup() };
     return this.#enqueue(process, [parent, ...children.map((child) => ({ ...child, parent: parent.id }))]);
+  }
+
+  #enqueueWaiter(process: Process): Promise<void> {
+    const waiter = { ...this.#job('waiter'), group: this.#below(2) === 0 ? RATED : undefined };
+    this.#waiters.push(waiter.id!);
+    return this.#enqueue(process, [waiter]);
+  }
+
+  async #signal(process: Process, id: string): Promise<void> {
+    const wasAcknowledged = this.#signalled.has(id);
+    const isNew = await process.storage.signal(id, 'go', 'x'.repeat(this.#below(600)), { key: 'once' });
+    this.#check(process, () => assert.ok(!isNew || !wasAcknowledged, `${id} has lost a signal (R37)`));
+    if (!process.dead) this.#signalled.add(id);
+  }
+
+  /** Resolves with false if the job was released, because it has no signal yet or is rate limited. */
+  async #takeSignal({ storage }: Process, lease: Lease): Promise<boolean> {
+    const hasSignal = (await storage.signals(lease.id)).length > 0;
+    if (hasSignal && this.#below(4) > 0) return true;
+    await storage.release(lease, hasSignal ? { holdGroup: true, inMs: this.#below(200) } : { forSignal: { name: 'go', seen: 0 } });
+    return false;
+  }
+
+  async #pauseGroup(process: Process): Promise<void> {
+    const forMs = 1 + this.#below(3000);
+    const until = (await process.storage.wallTime()) + forMs;
+    await process.storage.pauseGroup(JOB.queue, RATED.key, { forMs });
+    if (!process.dead) this.#pausedUntil = Math.max(this.#pausedUntil, until);
+  }
+
+  async #checkPause(process: Process): Promise<void> {
+    const until = this.#pausedUntil;
+    const [group] = (await process.storage.groups(JOB.queue, { key: RATED.key })).groups;
+    if ((await process.storage.wallTime()) >= until) return;
+    // A group without waiting jobs is not listed if a later hold has replaced its pause.
+    this.#check(process, () => assert.ok(group === undefined || (group.hold?.until ?? 0) >= until, 'a pause was lost (R36)'));
   }
 
   async #trigger(process: Process): Promise<void> {

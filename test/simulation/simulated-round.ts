@@ -32,7 +32,7 @@ export class SimulatedRound {
   readonly #clock = new ManualClock();
   readonly #ledger = new SimulatedLedger();
   readonly #composition = new SimulatedComposition(() => this.#random());
-  /** The share of steps that use groups, unique keys, children or steps. Some rounds use none of them. */
+  /** The share of steps that use groups, unique keys, children, steps or signals. Some rounds use none of them. */
   readonly #composedShare: number;
   readonly #segmentBytes: number;
   readonly #trace: string[] = [];
@@ -172,6 +172,7 @@ export class SimulatedRound {
     await boot.open();
     try {
       await boot.queue.resume('default');
+      await this.#composition.heal(boot);
       for (let step = 0; step < HEALING_STEPS; step++) {
         const { ready, delayed, active } = await boot.storage.counts();
         if (ready + delayed + active === 0) break;

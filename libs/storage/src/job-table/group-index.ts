@@ -5,7 +5,7 @@ import type { GroupTimeEvent, JobEvent, Now, StoredGroupTime } from './job-event
 import { HIGHEST_PRIORITY, JobList } from './job-list.js';
 import { TimerHeap } from './timer-heap.js';
 
-/** How many groups a list examines, which takes a few milliseconds. */
+/** How many groups a list examines, which takes about 15 ms. */
 const LISTED_FROM = 100_000;
 
 interface Group {
