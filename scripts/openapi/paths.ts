@@ -1,5 +1,5 @@
 import { RequestMethod, type Type } from '@nestjs/common';
-import { DEDUPE_KEY_MAX, ID_PATTERN, QUEUE_PATTERN } from '@orchd/storage';
+import { DEDUPE_KEY_MAX, ID_PATTERN, QUEUE_PATTERN, SIGNAL_NAME_PATTERN } from '@orchd/storage';
 import type ts from 'typescript';
 import { TAG } from '../../libs/api/src/http/api-controller.js';
 import { KEY_HEADER } from '../../libs/api/src/jobs/job-headers.js';
@@ -12,6 +12,7 @@ const PATH_PARAMETERS: Readonly<Record<string, object>> = {
   process: { description: 'The id of the process.', schema: { type: 'string' } },
   action: { description: 'What to do to each job.', schema: { type: 'string', enum: ['retry', 'run', 'cancel', 'delete'] } },
   queue: { description: 'The queue name.', schema: { type: 'string', pattern: QUEUE_PATTERN.source } },
+  signal: { description: 'The name of the signal.', schema: { type: 'string', pattern: SIGNAL_NAME_PATTERN.source } },
   name: { description: 'The schedule name. A stored schedule has 1-64 characters from `A-Z a-z 0-9 _ -`.', schema: { type: 'string' } },
 };
 
@@ -49,7 +50,7 @@ interface Route {
 }
 
 function describeRoute(route: Route, sources: Sources, schemas: Schemas): object {
-  const { id, query, body, idempotencyKey } = route.operation;
+  const { id, query, body, anyBody, idempotencyKey } = route.operation;
   // The first sentence of the TSDoc is the summary.
   const [summary, ...details] = sources.description(route.member)?.split(/(?<=\.) /) ?? [];
   if (summary === undefined) throw new Error(`${route.method} ${route.path} needs a TSDoc comment`);
@@ -63,7 +64,9 @@ function describeRoute(route: Route, sources: Sources, schemas: Schemas): object
     description: details.join(' ') || undefined,
     deprecated: deprecation !== undefined || undefined,
     parameters: [...inPath, ...inQuery, ...(idempotencyKey ? [KEY_PARAMETER] : [])],
-    requestBody: body && { required: true, content: content(orBatch(schemas.of(sources.type(body.name)), route.operation)) },
+    requestBody: anyBody
+      ? { required: false, content: content({}) }
+      : body && { required: true, content: content(orBatch(schemas.of(sources.type(body.name)), route.operation)) },
     responses: responses(route, route.operation.contentType ? { type: 'string' } : schemas.of(sources.resultOf(route.member))),
   };
 }
@@ -86,7 +89,7 @@ function responses({ method, operation }: Route, result: OpenApiSchema): object 
     ...(scope !== 'any' && {
       403: `The caller lacks the scope \`${scope}\`${method === 'get' ? '' : ', or is a web page from another origin'}.`,
     }),
-    ...(operation.body && { 413: 'The body is too large.' }),
+    ...((operation.body ?? operation.anyBody) && { 413: 'The body is too large.' }),
     ...((method === 'post' || method === 'put') && { 415: 'The body is not `application/json`.' }),
     503: 'Try again after `Retry-After`. After `outcome_unknown`, repeat the request with the same id or key.',
     ...operation.responses,

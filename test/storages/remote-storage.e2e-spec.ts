@@ -98,6 +98,15 @@ it('applies scopes, redaction and the audit trail to the stream', async () => {
   for (const value of [...seen, await worker!.get('a')]) expect(JSON.stringify(value)).toMatch(/^(?!.*secret).*\[redacted]/);
   expect(await admin!.get('a')).toMatchObject({ payload });
 
+  await worker!.enqueue([{ id: 'b', queue: 'signals', type: 'app.a', payload: '1' }]);
+  await worker!.signal('b', 'go', payload);
+  const [lease] = await worker!.claim({ queue: 'signals', limit: 1, owner: 'me', leaseMs: 600_000 });
+  await worker!.save(lease!, 'signal:go', `{"signal":"go","seq":1,"value":${payload}}`);
+  for (const read of [(from: typeof admin) => from!.signals('b'), (from: typeof admin) => from!.saved('b', { of: 'steps' })]) {
+    expect(JSON.stringify(await read(reader))).toMatch(/^(?!.*secret).*\[redacted]/);
+    expect(JSON.stringify(await read(worker))).toContain('secret');
+  }
+
   const forbidden = [
     worker!.cancel('a'),
     worker!.deleteJob('a'),

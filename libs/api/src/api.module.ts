@@ -14,6 +14,7 @@ import { BulkController } from './jobs/bulk.controller.js';
 import { JobActionsController } from './jobs/job-actions.controller.js';
 import { JobEventsController } from './jobs/job-events.controller.js';
 import { JobsController } from './jobs/jobs.controller.js';
+import { SignalsController } from './jobs/signals.controller.js';
 import { DashboardController } from './monitoring/dashboard.controller.js';
 import { DeadJobs } from './monitoring/dead-jobs.js';
 import { DeliveryMetrics } from './monitoring/delivery-metrics.js';
@@ -33,6 +34,7 @@ export const JOB_CONTROLLERS: readonly Type[] = [
   JobsController,
   JobActionsController,
   JobEventsController,
+  SignalsController,
   BulkController,
   QueuesController,
   SchedulesController,

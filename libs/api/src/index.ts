@@ -54,6 +54,7 @@ export type {
   RunJobQueryDto,
   SavedQueryDto,
 } from './jobs/query.dto.js';
+export type { AcceptedSignalDto } from './jobs/signals.controller.js';
 export type * from './queues/queue.dto.js';
 export type {
   DeleteScheduleQueryDto,

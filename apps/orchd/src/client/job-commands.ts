@@ -1,4 +1,14 @@
-import type { AcceptedJobDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, ListedJobDto, SavedPageDto } from '@orchd/api';
+import { randomUUID } from 'node:crypto';
+import type {
+  AcceptedJobDto,
+  AcceptedSignalDto,
+  JobChangeDto,
+  JobDto,
+  JobPageDto,
+  JobResultDto,
+  ListedJobDto,
+  SavedPageDto,
+} from '@orchd/api';
 import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
@@ -20,7 +30,7 @@ const LONG_POLL_MS = 30_000;
 
 const LIST_FLAGS: RequestFlags<JobFilter & { waits_for: string }> = {
   ...FILTER_FLAGS,
-  waits_for: ['--waits-for <reason>', 'only delayed jobs that wait for their time, group or children', word],
+  waits_for: ['--waits-for <reason>', 'only delayed jobs that wait for their time, group, children or signal', word],
   limit: ['--limit <n>', `at most this many jobs (default: ${DEFAULT_LIMIT})`, positiveNumber],
 };
 
@@ -58,7 +68,7 @@ const CANCEL: JobAction = {
 };
 
 export function addJobCommands(program: Command): void {
-  const jobs = program.command('jobs').description('list, show, find, update, retry, run, cancel or delete jobs');
+  const jobs = program.command('jobs').description('list, show, find, update, signal, retry, run, cancel or delete jobs');
 
   const listCommand = jobs
     .command('list')
@@ -79,6 +89,8 @@ export function addJobCommands(program: Command): void {
   clientCommand(addFlags(updateCommand, CHANGE_FLAGS), update);
   const startOverCommand = jobs.command('start-over <id>').argument('[payload]', PAYLOAD_HELP);
   clientCommand(startOverCommand.description('enqueue a copy of a dead or cancelled job, without its steps and children'), startOver);
+  const signalCommand = jobs.command('signal <id> <name>').argument('[value]', PAYLOAD_HELP).description('send a signal to a job');
+  clientCommand(signalCommand.option('--key <key>', 'store nothing if the job already has a signal with this name and key'), signal);
 
   addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts').option(
     '--resume',
@@ -86,7 +98,7 @@ export function addJobCommands(program: Command): void {
   );
   addAction(jobs, RUN, 'run scheduled jobs, and jobs that are waiting for a retry, now').option(
     '--stop-waiting',
-    'also run parents whose children have not finished and, with --all, sleeping jobs',
+    'also run parents whose children have not finished, jobs that wait for a signal and, with --all, sleeping jobs',
   );
   addAction(jobs, CANCEL, 'cancel waiting jobs, and ask running handlers to stop').option(
     '--children',
@@ -168,4 +180,23 @@ async function startOver({ service, answer }: ClientContext, id: string, payload
   const path = `${pathOf('jobs', id)}/start-over`;
   const { body: copy } = await service.request<AcceptedJobDto>('POST', path, {}, { payload: await readPayload(payload) });
   answer(copy, () => `${plain(copy.id)}\n`);
+}
+
+/** Every request has a key, because the client repeats a request whose outcome is unknown. */
+async function signal(
+  { flags, service, answer }: ClientContext<{ key?: string }>,
+  id: string,
+  name: string,
+  value?: string,
+): Promise<void> {
+  if (/^\.{0,2}$/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid name`);
+  const { key = randomUUID() } = flags;
+  if (!/^[ -~]+$/.test(key)) throw new UsageError('--key: must consist of printable ASCII characters');
+  const path = `${pathOf('jobs', id)}/signals/${encodeURIComponent(name)}`;
+  const { body } = await service.request<AcceptedSignalDto>('POST', path, {}, await readPayload(value, 'value'), key);
+  const isRepeat = !body.created && flags.key !== undefined;
+  answer(
+    body,
+    () => plain(isRepeat ? `Job ${id} already has the signal ${name} with this key.` : `Sent the signal ${name} to job ${id}.`) + '\n',
+  );
 }

@@ -61,12 +61,14 @@ export class ServiceClient {
     return (await this.request<T>('DELETE', path, {})).body;
   }
 
-  async request<T>(method: string, path: string, query: Query, body?: unknown): Promise<ServiceResponse<T>> {
+  async request<T>(method: string, path: string, query: Query, body?: unknown, key?: string): Promise<ServiceResponse<T>> {
     const url = new URL(this.base + path);
     for (const [name, values = []] of Object.entries(query))
       for (const value of [values].flat()) url.searchParams.append(name, String(value));
     const headers: Record<string, string> = {};
     if (this.authorization) headers.authorization = this.authorization;
+    // Without quotes, HTTP would drop the spaces around a key.
+    if (key !== undefined) headers['idempotency-key'] = JSON.stringify(key);
     if (body !== undefined) {
       headers['content-type'] = 'application/json';
       if (path === '/jobs' && !hasKey(body)) headers['idempotency-key'] = randomUUID();

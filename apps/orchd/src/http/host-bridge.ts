@@ -140,8 +140,14 @@ function contentOf(request: IncomingMessage, parsed: unknown): Pick<Message, 'he
   if (!request.readableEnded) return { headers, body: request };
   if (!request.readableDidRead) return { headers, body: null };
   if (parsed === undefined) return { headers, body: null, problem: new Error(BODY_IS_GONE) };
-  const bytes = Buffer.isBuffer(parsed) ? parsed : Buffer.from(typeof parsed === 'string' ? parsed : JSON.stringify(parsed));
+  const bytes = Buffer.isBuffer(parsed) ? parsed : Buffer.from(isRawText(request, parsed) ? parsed : JSON.stringify(parsed));
   return { headers: { ...headers, 'content-length': bytes.length, 'content-encoding': undefined }, body: Readable.from(bytes) };
+}
+
+/** A string is either the unparsed body or a parsed JSON string, such as the value of a signal. Only the latter had room for its quotes. */
+function isRawText({ headers }: IncomingMessage, parsed: unknown): parsed is string {
+  if (typeof parsed !== 'string') return false;
+  return headers['content-encoding'] !== undefined || Number(headers['content-length'] ?? 0) < Buffer.byteLength(JSON.stringify(parsed));
 }
 
 function endToEnd(headers: OutgoingHttpHeaders): OutgoingHttpHeaders {

@@ -3,6 +3,7 @@ import { InvalidArgumentError } from '@orchd/storage';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { callerOf } from './caller.js';
 import type { HttpRequest } from '../http/http-message.js';
+import { isJsonObject } from '../validation/check.js';
 
 const MASK = '[redacted]';
 /** Brackets and `$` are rejected, because a path in the syntax of another tool would match nothing and leave a secret visible. */
@@ -38,13 +39,19 @@ export class Redaction {
   mask<T extends { readonly payload: unknown }>(request: HttpRequest, holder: T): T {
     return this.appliesTo(request) ? { ...holder, payload: masked(holder.payload, this.#paths) } : holder;
   }
+
+  /** Masks the value of a signal like a payload, inside the step that a wait has saved for it. */
+  maskSignalStep(request: HttpRequest, step: unknown): unknown {
+    if (!this.appliesTo(request) || !isJsonObject(step)) return step;
+    return { ...step, value: masked(step.value, this.#paths) };
+  }
 }
 
 function masked(value: unknown, paths: readonly Path[]): unknown {
   if (paths.length === 0) return value;
   if (paths.some((path) => path.length === 0)) return MASK;
   // A string or a number has no keys, but a final `*` is meant to hide it too.
-  if (typeof value !== 'object' || value === null) return value !== null && paths.some((path) => path.join() === '*') ? MASK : value;
+  if (typeof value !== 'object' || value === null) return value != null && paths.some((path) => path.join() === '*') ? MASK : value;
   if (Array.isArray(value)) {
     // A path may leave out the index, so `users.email` means the same as `users.*.email`.
     const withoutIndex = paths.filter(([first]) => !/^(\*|\d+)$/.test(first!));

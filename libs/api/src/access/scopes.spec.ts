@@ -51,6 +51,7 @@ it('only the expected routes can change anything without `operate`, and every GE
   const others = changes.filter(({ path, scope }) => !(path.startsWith('/work/') && scope === 'work'));
   expect(others.map(({ path, scope }) => `${path} ${scope}`).sort()).toEqual([
     '/jobs enqueue',
+    '/jobs/:id/signals/:signal enqueue',
     '/jobs/batch enqueue',
     '/schedules/preview read',
   ]);

@@ -26,7 +26,7 @@ export class InputGuard implements CanActivate {
     if (problems.size > 0 && !operation.lenient) throw invalidFields(problems);
 
     const ignored = [...problems.keys()];
-    if (operation.body === undefined && hasBodyWithoutFields(request)) ignored.push('body');
+    if (operation.body === undefined && !operation.anyBody && hasBodyWithoutFields(request)) ignored.push('body');
     if (ignored.length > 0) this.#warn(operation, ignored, http.getResponse<HttpReply>());
     return true;
   }
@@ -42,14 +42,14 @@ export class InputGuard implements CanActivate {
   }
 }
 
-function undeclaredInput({ query, body }: OperationOptions, request: HttpRequest): FieldProblems {
+function undeclaredInput({ query, body, anyBody }: OperationOptions, request: HttpRequest): FieldProblems {
   const problems: FieldProblems = new Map();
   const add = (name: string, advice: string | null): unknown =>
     problems.set(fieldPath('', name), advice ?? 'is not a parameter of this call');
   for (const name of Object.keys(request.query)) {
     if (!declares(query, name)) add(name, declares(body, name) ? 'belongs in the request body' : null);
   }
-  if (body === undefined && request.method !== 'GET' && request.method !== 'HEAD') {
+  if (body === undefined && !anyBody && request.method !== 'GET' && request.method !== 'HEAD') {
     for (const name of Object.keys(request.body ?? {})) add(name, declares(query, name) ? 'belongs in the query string' : null);
   }
   return problems;

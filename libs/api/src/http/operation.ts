@@ -13,6 +13,8 @@ export interface OperationOptions {
   readonly scope?: Scope | 'any';
   readonly query?: DtoClass;
   readonly body?: DtoClass;
+  /** The body is an optional JSON value of any type. */
+  readonly anyBody?: true;
   /** The body may also be an array of up to this many requests. */
   readonly maxBatch?: number;
   /** Describes each success status, and the error statuses that are specific to the route. */

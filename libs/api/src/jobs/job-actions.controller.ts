@@ -88,7 +88,7 @@ export class JobActionsController {
   async runNow(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { id } = http.params;
     const job = readQuery(RunJobQueryDto, http).keep_waiting === 'true' ? await this.queue.get(id) : null;
-    return toJobDto(job?.waitsFor === 'children' ? job : await this.queue.runNow(id));
+    return toJobDto(job?.waitsFor === 'children' || job?.waitsFor === 'signal' ? job : await this.queue.runNow(id));
   }
 
   /** Cancel a job. The job is kept, in the state `cancelled`. */

@@ -133,7 +133,10 @@ export class JobsController {
     const { id } = http.params;
     const { values, nextCursor } = await this.queue.saved(id, readQuery(SavedQueryDto, http));
     if (values.length === 0 && (await this.queue.get(id)) === null) throw new OrchdError('not_found', 'there is no such job');
-    return { values, next_cursor: nextCursor };
+    const visible = values.map((entry) =>
+      entry.kind === 'signal' ? { ...entry, value: this.redaction.maskSignalStep(http, entry.value) } : entry,
+    );
+    return { values: visible, next_cursor: nextCursor };
   }
 
   /** Get a job's attempts, steps, waits, children and signals, in the order in which they happened. */

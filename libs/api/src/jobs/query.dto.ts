@@ -74,8 +74,8 @@ export class JobFilterQueryDto extends QueueAndTypeQueryDto {
   })
   readonly meta?: readonly string[];
 
-  /** Selects only delayed jobs that wait for their run `time`, a slot in their `group` or their `children`. Separate several with commas. */
-  @Matches(/^(time|group|children)(,(time|group|children))*$/)
+  /** Selects only delayed jobs that wait for their run `time`, a slot in their `group`, their `children` or a `signal`. Separate several with commas. */
+  @Matches(/^(time|group|children|signal)(,(time|group|children|signal))*$/)
   readonly waits_for?: string;
 
   /** Selects only jobs in the group with this key. */
@@ -169,7 +169,7 @@ export class BulkQueryDto extends JobFilterQueryDto {
   @IsIn(['true', 'false'])
   readonly children?: 'true' | 'false';
 
-  /** For `run`: also runs jobs that are sleeping or are waiting for their children. */
+  /** For `run`: also runs jobs that are sleeping or are waiting for their children or a signal. */
   @IsIn(['true', 'false'])
   readonly stop_waiting?: 'true' | 'false';
 
@@ -210,7 +210,7 @@ export class SavedQueryDto {
 
 /** The query parameters of `POST /jobs/:id/run`. */
 export class RunJobQueryDto {
-  /** Leaves the job unchanged if it waits for its children. By default it stops waiting. */
+  /** Leaves the job unchanged if it waits for its children or a signal. By default it stops waiting. */
   @IsIn(['true', 'false'])
   readonly keep_waiting?: 'true' | 'false';
 }

@@ -10,14 +10,17 @@ import type {
   PauseOptions,
   RecordChange,
   ReleaseOptions,
+  SavedPage,
+  SavedValue,
   ScheduleRecord,
+  StoredSignal,
 } from '@orchd/storage';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { authenticate } from '../access/access.guard.js';
 import { API_OPTIONS, tokensOf, type OrchdApiOptions } from '../api-options.js';
 import { AUDIT_KIND, AuditTrail } from '../access/audit-trail.js';
-import { scopeProblem, setCaller, type Caller } from '../access/caller.js';
+import { callerOf, scopeProblem, setCaller, type Caller } from '../access/caller.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { HttpProblem } from '../http/http-problem.js';
 import { Redaction } from '../access/redaction.js';
@@ -130,11 +133,25 @@ export class StorageStream {
     const maskJob = (job: JobRecord): JobRecord => ({ ...job, payload: this.#maskedPayload(request, job.payload) });
     if (name === 'get' || name === 'getByKey' || name === 'cancel') return result && maskJob(result as JobRecord);
     if (name === 'list') return { ...(result as JobPage), jobs: (result as JobPage).jobs.map(maskJob) };
+    // A worker needs the values of signals too.
+    if (name === 'signals' && !callerOf(request).scopes.includes('work')) {
+      return (result as StoredSignal[]).map((signal) => ({ ...signal, text: this.#maskedPayload(request, signal.text) }));
+    }
+    if (name === 'saved' && !callerOf(request).scopes.includes('work')) {
+      return { ...(result as SavedPage), values: (result as SavedPage).values.map((value) => this.#maskedStep(request, value)) };
+    }
     if (name !== 'schedules') return result;
     return (result as ScheduleRecord[]).map((record) => {
       const schedule = JSON.parse(record.text) as { request: { payload: unknown } };
       return { ...record, text: JSON.stringify({ ...schedule, request: this.redaction.mask(request, schedule.request) }) };
     });
+  }
+
+  /** The JSON of a step is its last line. */
+  #maskedStep(request: HttpRequest, step: SavedValue): SavedValue {
+    if (step.state !== null || !/^signal[:#]/.test(step.name)) return step;
+    const mask = (json: string): string => JSON.stringify(this.redaction.maskSignalStep(request, JSON.parse(json)));
+    return { ...step, text: step.text!.replace(/[^\n]+$/, mask) };
   }
 
   #maskedPayload(request: HttpRequest, text: string): string {

@@ -38,6 +38,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
     unique: true,
     children: true,
     steps: true,
+    signals: true,
     timedPauses: true,
   };
   readonly calls: Record<Verb, number> = { claim: 0, extend: 0, ack: 0, nack: 0, release: 0, requeue: 0 };

@@ -43,6 +43,23 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
+  it('waits for signals', async () => {
+    f.handler(
+      'main',
+      `export async function handle(job, { waitForSignal }) {
+         const large = await waitForSignal('large');
+         const empty = await waitForSignal('empty');
+         const bad = await waitForSignal('a b').catch((error) => error.field);
+         return [large.value.length, empty.value === undefined, await waitForSignal('none', { timeoutMs: 1 }), bad];
+       }`,
+    );
+    const id = await f.enqueue('main');
+    await f.inState(id, 'delayed');
+    await f.queue.signal(id, 'empty');
+    await f.queue.signal(id, 'large', 'x'.repeat(65_534));
+    expect(JSON.parse((await f.done(id)).result!)).toEqual([65_534, true, { timedOut: true }, 'name']);
+  });
+
   it('keeps a caught failure, and forgets one that fails the attempt', async () => {
     const trace = f.file('trace');
     f.handler(

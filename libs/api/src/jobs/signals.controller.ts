@@ -1,0 +1,47 @@
+import { Post, Req, Res } from '@nestjs/common';
+import { QueueService } from '@orchd/queue';
+import { ApiController } from '../http/api-controller.js';
+import type { HttpReply, HttpRequest } from '../http/http-message.js';
+import { HttpProblem } from '../http/http-problem.js';
+import { Operation } from '../http/operation.js';
+import { idempotencyKey } from './job-headers.js';
+
+/** The response to a signal. */
+export interface AcceptedSignalDto {
+  /** False if the job has already received a signal with this name and `Idempotency-Key`. */
+  readonly created: boolean;
+}
+
+/** Sends signals to jobs. */
+@ApiController('jobs', { tag: 'Jobs' })
+export class SignalsController {
+  constructor(private readonly queue: QueueService) {}
+
+  /** Send a signal to a job. The body is its value, which is optional and can be any JSON of up to 64 KiB. */
+  @Post(':id/signals/:signal')
+  @Operation({
+    id: 'signalJob',
+    scope: 'enqueue',
+    anyBody: true,
+    idempotencyKey: true,
+    responses: {
+      200: 'A signal with this name and key was stored before.',
+      201: 'The signal is durable.',
+      404: 'The job does not exist.',
+      409: '`already_finished`: the job is done or cancelled. `conflict`: it already has 1,000 signals.',
+    },
+  })
+  async signal(@Req() http: HttpRequest<'id' | 'signal'>, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedSignalDto> {
+    const { created } = await this.queue.signal(http.params.id, http.params.signal, valueOf(http), { key: idempotencyKey(http) });
+    reply.status(created ? 201 : 200);
+    return { created };
+  }
+}
+
+/** An application's own parsers may turn an empty body into `{}`, accept a form, or leave the body unread. */
+function valueOf({ headers, body }: HttpRequest): unknown {
+  const { 'content-type': type, 'content-length': length, 'transfer-encoding': encoding } = headers;
+  if (length === '0' || (type ?? length ?? encoding) === undefined) return undefined;
+  if (/^application\/json\s*(;|$)/i.test(type ?? '') && (body !== undefined || length === undefined)) return body;
+  throw new HttpProblem('unsupported_media_type', 'the content type must be application/json');
+}
