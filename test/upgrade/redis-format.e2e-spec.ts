@@ -13,63 +13,89 @@ import type { Need } from '../harness/describe-with.js';
 import { describeWith } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
 
-/** Version 0.2.0, the last one that knows only format 4. Its sources come from the history of this repository. */
-const RELEASE = '426c20e';
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
+/** The last releases that know only format 4, and only formats 4 and 5. Their sources come from the history of this repository. */
+const RELEASES = { '0.2.0': '426c20e', '0.3.0': 'e3eb9f7' };
 const GROUP = { key: 'acme', limit: 1 };
+const CLAIM = { queue: 'default', limit: 10, owner: 'test', leaseMs: LEASE_MS, types: ['fault'] };
 
 type AdapterClass = new (options: RedisStorageOptions) => StorageAdapter;
 
-describeWith([REDIS, HISTORY], 'version 0.2.0 on the same Redis', () => {
-  let directory: string;
-  let server: RedisServer;
-  let Released: AdapterClass;
-  let space: Namespace;
-  /** The old process probes only when this clock advances, so a test decides when it notices format 5. */
-  let oldClock: ManualClock;
-  let old: StorageAdapter;
-  let current: StorageAdapter;
+let server: RedisServer;
+let Released: AdapterClass;
+let space: Namespace;
+/** The old process probes only when this clock advances, so a test decides when it notices a new format. */
+let oldClock: ManualClock;
+let old: StorageAdapter;
+let current: StorageAdapter;
 
-  beforeAll(async () => {
-    const root = join(import.meta.dirname, '../..');
-    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: root, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
-    const released = (await import(join(directory, 'libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
-    Released = released.RedisStorageAdapter;
-    server = await RedisServer.start();
-  });
+/** Each test gets an adapter of the release and one of this version, which share a new namespace. */
+function describeRelease(version: keyof typeof RELEASES, defineTests: () => void): void {
+  const commit = RELEASES[version];
+  const history: Need = {
+    name: `the history up to ${commit}`,
+    met: spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: import.meta.dirname }).status === 0,
+    optional: true, // A shallow clone lacks the commit.
+  };
 
-  afterAll(async () => {
-    await server.stop();
-    rmSync(directory, { recursive: true });
-  });
+  describeWith([REDIS, history], `version ${version} on the same Redis`, () => {
+    let directory: string;
 
-  beforeEach(async () => {
-    space = new Namespace(server);
-    current = (await space.opened()).adapter;
-    oldClock = new ManualClock();
-    old = new Released({ url: server.url, prefix: space.prefix, clock: oldClock });
-    await old.open();
-  });
-
-  afterEach(async () => {
-    await old.close();
-    await space.dispose();
-  });
-
-  async function letOldProcessStop(): Promise<void> {
-    await eventually(() => {
-      oldClock.advance(1000);
-      expect(old.health()).toMatchObject({ writable: false, reason: expect.stringContaining('format 5') });
+    beforeAll(async () => {
+      const root = join(import.meta.dirname, '../..');
+      directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
+      const archive = execFileSync('git', ['archive', commit, 'libs/storage/src'], { cwd: root, maxBuffer: 2 ** 26 });
+      execFileSync('tar', ['-x', '-C', directory], { input: archive });
+      symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+      const released = (await import(join(directory, 'libs/storage/src/adapters/redis/index.ts'))) as { RedisStorageAdapter: AdapterClass };
+      Released = released.RedisStorageAdapter;
+      server = await RedisServer.start();
     });
-  }
 
+    afterAll(async () => {
+      await server.stop();
+      rmSync(directory, { recursive: true });
+    });
+
+    beforeEach(async () => {
+      space = new Namespace(server);
+      current = (await space.opened()).adapter;
+      oldClock = new ManualClock();
+      old = new Released({ url: server.url, prefix: space.prefix, clock: oldClock });
+      await old.open();
+    });
+
+    afterEach(async () => {
+      await old.close();
+      await space.dispose();
+    });
+
+    defineTests();
+  });
+}
+
+async function letOldProcessStop(format = 5): Promise<void> {
+  await eventually(() => {
+    oldClock.advance(1000);
+    expect(old.health()).toMatchObject({ writable: false, reason: expect.stringContaining(`format ${format}`) });
+  });
+}
+
+async function skipsJobsOfFormat6(): Promise<void> {
+  await add(current, { id: 'woken' });
+  await current.release((await take(current))[0]!, { forSignal: { name: 'approval', seen: 0 } });
+  await current.promote('woken');
+  await add(current, { id: 'rated', group: { ...GROUP, rate: { jobs: 1, perMs: 1000 } } });
+  await current.signal(await add(current, { id: 'signalled' }), 'approval', '{}');
+  await add(current, { id: 'plain' });
+  const claimed = await old.claim(CLAIM);
+  expect(claimed).toMatchObject([{ id: 'plain' }]);
+  expect(await current.claim(CLAIM)).toMatchObject([{ id: 'woken' }, { id: 'rated' }, { id: 'signalled' }]);
+  await old.ack(claimed[0]!);
+  await letOldProcessStop(6);
+  await expect(new Released({ url: server.url, prefix: space.prefix }).open()).rejects.toMatchObject({ code: 'storage_damaged' });
+}
+
+describeRelease('0.2.0', () => {
   it('shares all jobs while no new feature is used', async () => {
     for (const [producer, worker] of [
       [old, current],
@@ -105,12 +131,14 @@ describeWith([REDIS, HISTORY], 'version 0.2.0 on the same Redis', () => {
 
   it('does not claim a job with a group or a parent, stops at its next probe, and fails to start again', async () => {
     await current.enqueue([newJob({ id: 'parent', group: GROUP }), newJob({ parent: 'parent' }), newJob({ id: 'plain' })]);
-    const claimed = await old.claim({ queue: 'default', limit: 10, owner: 'test', leaseMs: LEASE_MS, types: ['fault'] });
+    const claimed = await old.claim(CLAIM);
     expect(claimed).toMatchObject([{ id: 'plain' }]);
     await letOldProcessStop();
     await expect(new Released({ url: server.url, prefix: space.prefix }).open()).rejects.toMatchObject({ code: 'storage_damaged' });
     expect(await drain(current)).toHaveLength(2);
   });
+
+  it('does not claim a job with a rate or a signal, and stops', skipsJobsOfFormat6);
 
   it('cannot make a job exceed the limit of its group by promoting or redriving it', async () => {
     for (const id of ['dead', 'running', 'first', 'second']) await add(current, { id, group: GROUP });
@@ -132,5 +160,43 @@ describeWith([REDIS, HISTORY], 'version 0.2.0 on the same Redis', () => {
     await eventually(async () => expect(await current.counts()).toMatchObject({ ready: 2, delayed: 0 }));
     expect((await current.get('parent'))!.children).toEqual({ open: 0, done: 0, dead: 0, cancelled: 1 });
     expect((await drain(current)).sort()).toEqual(['next', 'parent']);
+  });
+});
+
+describeRelease('0.3.0', () => {
+  it('reads a step without its note, and deletes the note with the job', async () => {
+    await add(old, { id: 'job', group: GROUP });
+    const [job] = await take(current);
+    await current.save(job!, 'step', '7', { note: 'a note' });
+    await current.ack(job!);
+    await old.close();
+    await old.open();
+    expect(await old.saved('job', { of: 'steps' })).toEqual({ values: [{ name: 'step', state: null, text: '7' }], nextCursor: null });
+    await old.forget('job');
+    expect(await space.keys('c:*')).toEqual([]);
+  });
+
+  it('has its groups listed, and continues them afterwards', async () => {
+    for (const id of ['first', 'second', 'third']) await add(old, { id, group: GROUP });
+    expect(await current.groups('default')).toMatchObject({ groups: [{ key: 'acme', waiting: 2, slots: 1 }], isPartial: false });
+    expect(await drain(old)).toEqual(['first', 'second', 'third']);
+  });
+
+  it('does not claim a job with a rate or a signal, and stops', skipsJobsOfFormat6);
+
+  it('leaves no signal behind by deleting a job before it stops, and strands no group', async () => {
+    await current.pauseGroup('default', GROUP.key);
+    await add(current, { id: 'parked', group: GROUP });
+    await current.signal(await add(current, { id: 'signalled' }), 'approval', '{}');
+    await old.deleteJob('signalled');
+    await add(old, { id: 'later', group: GROUP });
+    expect(await space.formatVersion()).toBe('6');
+    await letOldProcessStop(6);
+    await eventually(async () => {
+      await current.checkHealth();
+      expect(await space.keys('c:signal*')).toEqual([]);
+    });
+    await current.resumeGroup('default', GROUP.key);
+    expect(await drain(current)).toEqual(['parked', 'later']);
   });
 });
