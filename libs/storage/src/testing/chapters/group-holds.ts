@@ -359,7 +359,7 @@ export const groupHolds: KitChapter = {
         await bench.addAll(9, () => ({ queue: 'other', group: { key: 'a', limit: 1 } }));
         await pause(bench, HOUR_MS);
         const { groups, isPartial } = await bench.adapter.groups('default');
-        const rows = groups.map(({ key, waiting, slots, hold }) => `${key} ${waiting} ${slots} ${hold?.reason ?? hold}`);
+        const rows = groups.map(({ key, waiting, slots, hold }) => `${key} ${waiting} ${slots} ${hold === null ? null : hold.reason}`);
         assert.deepEqual([rows, isPartial], [['é\0:{x} 3 1 null', 'a 2 1 null', 'b 2 1 null', 'acme 0 0 paused'], false]);
         const head = (await bench.all({ queue: 'default', state: 'delayed' })).find(({ group }) => group?.key === 'a');
         assert.deepEqual([groups[1]!.oldestAt, groups[3]!.oldestAt], [head!.runAt, null]);
