@@ -16,7 +16,7 @@ export { DEFAULT_BACKOFF, backoffDelayMs } from './retries.js';
 export { BroadcastListeners, DEATH_NOTICES, RecordTable } from './shared-records.js';
 export type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 export { jobTakesNoSignals, SIGNAL_NAME_PATTERN, tooManySignals } from './signals.js';
-export type { CheckedSignalQuery, NewSignal, SignalOptions, SignalQuery, SignalWait, StoredSignal } from './signals.js';
+export type { CheckedSignalQuery, NewSignal, SignalOptions, SignalQuery, StoredSignal } from './signals.js';
 export { StorageAdapter } from './storage-adapter.js';
 export type { StorageBackend } from './storage-backend.js';
 export type { StorageCoordination } from './storage-coordination.js';

@@ -1,7 +1,7 @@
 // The types and arguments of signals. Their rules are R37 and R38 in docs/reference/semantics.md.
 import { InvalidArgumentError, OrchdError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';
-import type { TransactionOption } from './storage-types.js';
+import type { SignalWait, TransactionOption } from './storage-types.js';
 import { checkFlag, checkInteger, checkKey, checkObject, checkPattern, checkText } from './value-checks.js';
 
 /** A signal's name is safe in a URL path and on a command line. */
@@ -45,13 +45,6 @@ export interface SignalQuery {
 
 /** A {@link SignalQuery} with its defaults filled in, as adapters receive it. */
 export type CheckedSignalQuery = SignalQuery & Required<Pick<SignalQuery, 'except' | 'limit' | 'brief'>>;
-
-/** Makes a released job wait for a signal (R38). */
-export interface SignalWait {
-  readonly name: string;
-  /** How many signals of that name the worker has seen. The job does not wait if it has received more. */
-  readonly seen: number;
-}
 
 export function checkSignal(name: string, text: string, { key }: SignalOptions): NewSignal {
   checkPattern('name', name, SIGNAL_NAME_PATTERN);

@@ -9,11 +9,11 @@ import { JOB_STATES, LIMITS, type JobError, type JobRecord, type JobState, type 
 import { clearInterval, setInterval } from './real-time.js';
 import { BroadcastListeners, DEATH_NOTICES, deathNotice, RecordTable } from './shared-records.js';
 import type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
-import type { CheckedSignalQuery, NewSignal, SignalWait, StoredSignal } from './signals.js';
+import type { CheckedSignalQuery, NewSignal, StoredSignal } from './signals.js';
 import type { StorageCapabilities, StorageEvent, StorageHealth, StorageState } from './storage-status.js';
 import type { CheckedJob, ClaimRequest, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, PrunePolicy, QueueCounts, RequeueReason, SavedPage, SavedQuery } from './storage-types.js';
-import type { ScheduleChange, ScheduleQuery, ScheduleRecord, Transaction } from './storage-types.js';
+import type { ScheduleChange, ScheduleQuery, ScheduleRecord, SignalWait, Transaction } from './storage-types.js';
 
 /**
  * The half of {@link StorageAdapter} that concerns the author of an adapter: the `do...` methods to implement, and the lifecycle around them.

@@ -1,7 +1,6 @@
 import type { JobGroup, UniqueKey, UniqueRequest } from './composition.js';
 import type { JobFilters } from './job-management.js';
 import type { BackoffBounds, JobError, JobMeta, JobProgress, JobRecord, JobState, Lease } from './job-record.js';
-import type { SignalWait } from './signals.js';
 
 /**
  * A database connection on which the application has started a transaction. A `pg` client can be used as it is, and an ORM needs a wrapper of
@@ -156,6 +155,13 @@ export type ExtendOutcome = 'held' | 'lost' | 'cancel_requested';
 /** What happens after a failure. Either the job is retried after `retryInMs` if it has attempts left, or it is dead immediately. */
 export type NackDisposition = { readonly retryInMs: number } | { readonly dead: true };
 export type RequeueReason = 'hung' | 'lease_expired';
+
+/** Makes a released job wait for a signal (R38). */
+export interface SignalWait {
+  readonly name: string;
+  /** How many signals of that name the worker has seen. The job does not wait if it has received more. */
+  readonly seen: number;
+}
 
 export interface ReleaseOptions {
   /** How long the job is delayed. Defaults to 0, or to 100 years with `forChildren` or `forSignal`. */
