@@ -75,8 +75,8 @@ groups:
         annotations:
           summary: '{{ $value }} jobs in {{ $labels.queue }} are waiting for a slot in their group'
           description: >
-            A group receives more jobs than its limit lets it run, or a retrying job blocks a group with a limit of 1.
-            `orchd jobs list --waits-for group --oldest --queue {{ $labels.queue }}` shows the groups.
+            A group is paused, is rate limited, or receives more jobs than its limit or its rate allows. A retrying job can also block a
+            group with a limit of 1. `orchd groups list {{ $labels.queue }}` shows the groups and why they wait.
 
       - alert: OrchdJobsUnserved
         expr: max by (queue, type, reason) (orchd_unserved_jobs) > 0

@@ -72,7 +72,7 @@ it('an operator can inspect an incident, stop it and retry its jobs from a shell
   });
   expect(await run('jobs', 'cancel', '--all', '--queue', 'mail')).toMatchObject({ code: 0, stdout: 'Cancelled 30 jobs.\n' });
   expect(await run('jobs', 'delete', ...ids)).toMatchObject({ code: 0, stdout: 'Deleted 30 jobs.\n' });
-  expect((await run('top')).stdout).toMatch(/WAITING +SCHEDULED/);
+  expect((await run('top')).stdout).toMatch(/WAITING +DELAYED/);
 });
 
 it('adds a job, waits for it and shows it, without letting its text control the terminal', async () => {
@@ -132,6 +132,18 @@ it.each([
   const words = typed.split(' ').map((word) => `'${word}'`);
   const ask = `COMP_WORDS=(orchd ${words.join(' ')}); COMP_CWORD=${words.length}; _orchd; echo "\${COMPREPLY[*]}"`;
   expect(execFileSync('bash', ['-c', completion.stdout + ask], { encoding: 'utf8' }).trim()).toBe(offered);
+});
+
+it('gives a group a rate, and lists, pauses and resumes it', async () => {
+  const run = speaker(await orchd.start(), {});
+  const enqueue = (rate: string) => run('enqueue', 'simulated', '{}', '--group', 'a/b', '--group-limit', '1', '--group-rate', rate);
+  expect(await enqueue('often')).toMatchObject({ code: 2, stderr: expect.stringContaining('--group-rate must be') as unknown });
+  expect((await run('groups', 'pause', 'default', 'a/b', '--for', '2h')).stdout).toBe('The group a/b in default is paused.\n');
+  const id = (await enqueue('60/1m')).stdout.trim();
+  expect((await run('groups', 'list', 'default')).stdout).toMatch(/^a\/b +1 .* paused, [12] h/m);
+  await run('groups', 'resume', 'default', 'a/b');
+  expect(JSON.parse((await run('jobs', 'show', id, '--json')).stdout)).toMatchObject({ group: { rate: { jobs: 60, per_ms: 60_000 } } });
+  expect((await run('groups', 'list', 'default')).stdout).toBe('No group has waiting jobs or is paused.\n');
 });
 
 it('two commands stop an incident and retry its jobs, and a scheduled job can be run now', async () => {

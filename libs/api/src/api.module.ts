@@ -20,6 +20,7 @@ import { DeadJobs } from './monitoring/dead-jobs.js';
 import { DeliveryMetrics } from './monitoring/delivery-metrics.js';
 import { MetricsController } from './monitoring/metrics.controller.js';
 import { StatsController } from './monitoring/stats.controller.js';
+import { GroupsController } from './queues/groups.controller.js';
 import { QueuesController } from './queues/queues.controller.js';
 import { SlotWaits } from './queues/slot-waits.js';
 import { SchedulesController } from './schedules/schedules.controller.js';
@@ -37,6 +38,7 @@ export const JOB_CONTROLLERS: readonly Type[] = [
   SignalsController,
   BulkController,
   QueuesController,
+  GroupsController,
   SchedulesController,
   FiguresController,
   FleetController,

@@ -55,6 +55,15 @@ export type {
   SavedQueryDto,
 } from './jobs/query.dto.js';
 export type { AcceptedSignalDto } from './jobs/signals.controller.js';
+export type {
+  GroupHoldDto,
+  GroupKeyQueryDto,
+  GroupListDto,
+  GroupStatusDto,
+  ListGroupsQueryDto,
+  PausableGroupDto,
+  PauseGroupQueryDto,
+} from './queues/group.dto.js';
 export type * from './queues/queue.dto.js';
 export type {
   DeleteScheduleQueryDto,
@@ -74,6 +83,7 @@ export type {
   ErrorsDto,
   ListErrorsQueryDto,
   QueueRatesDto,
+  RateLimitedTimeDto,
   StatsDto,
   StorageStatsDto,
   TypeFiguresDto,

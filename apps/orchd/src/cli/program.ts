@@ -1,6 +1,7 @@
 import { addAuditCommand, addReportCommands, addTopCommand } from '../client/report-commands.js';
 import { addEnqueueCommand } from '../client/enqueue-command.js';
 import { addFleetCommands } from '../client/fleet-commands.js';
+import { addGroupCommands } from '../client/group-commands.js';
 import { addJobCommands } from '../client/job-commands.js';
 import { addQueueCommands } from '../client/queue-commands.js';
 import { addScheduleCommands } from '../client/schedule-commands.js';
@@ -21,6 +22,7 @@ export function createProgram(): CliCommand {
   addEnqueueCommand(program);
   addJobCommands(program);
   addQueueCommands(program);
+  addGroupCommands(program);
   addScheduleCommands(program);
   addFleetCommands(program);
   addReportCommands(program);

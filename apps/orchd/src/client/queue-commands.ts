@@ -10,7 +10,8 @@ interface Backlog {
   readonly waiting: number;
   /** How many of the waiting jobs wait for a slot in their group. */
   readonly parked: number;
-  readonly scheduled: number;
+  /** The jobs that wait for their time, their children or a signal. */
+  readonly delayed: number;
 }
 
 interface PauseDto {
@@ -38,22 +39,20 @@ export function backlogOf({
   delayed,
   waiting_for_slot: parked = 0,
 }: Pick<StatsDto, 'ready' | 'delayed' | 'waiting_for_slot'>): Backlog {
-  return { waiting: ready + parked, parked, scheduled: Math.max(0, delayed - parked) };
+  return { waiting: ready + parked, parked, delayed: Math.max(0, delayed - parked) };
 }
 
 export function queueTable({ queues, partial }: AllQueuesDto): string {
   const hasParked = queues.some((queue) => queue.waiting_for_slot);
   const rows = queues.map((counts) => {
     const { queue, active, done, dead, paused } = counts;
-    const { waiting, parked, scheduled } = backlogOf(counts);
+    const { waiting, parked, delayed } = backlogOf(counts);
     const since = Math.min(counts.oldest_at ?? Infinity, counts.oldest_slot_wait_at ?? Infinity);
     const oldest = since === Infinity ? '-' : age(Date.now() - since);
-    return [plain(queue), waiting, ...(hasParked ? [parked] : []), oldest, active, scheduled, done, dead, paused ? pauseText(counts) : ''];
+    return [plain(queue), waiting, ...(hasParked ? [parked] : []), oldest, active, delayed, done, dead, paused ? pauseText(counts) : ''];
   });
   const note = partial.length === 0 ? '' : `The counts of ${partial.join(', ')} jobs are lower bounds.\n`;
-  return (
-    table(['QUEUE', 'WAITING', ...(hasParked ? ['FOR A SLOT'] : []), 'OLDEST', 'RUNNING', 'SCHEDULED', 'DONE', 'DEAD', ''], rows) + note
-  );
+  return table(['QUEUE', 'WAITING', ...(hasParked ? ['FOR A SLOT'] : []), 'OLDEST', 'RUNNING', 'DELAYED', 'DONE', 'DEAD', ''], rows) + note;
 }
 
 function pauseText({ paused_until: until, rate_limited: isLimited }: Pick<QueueDto, 'paused_until' | 'rate_limited'>): string {

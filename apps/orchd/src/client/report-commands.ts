@@ -62,8 +62,8 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
 
 function screen(stats: StatsDto, all: AllQueuesDto, activity: ActivityDto, processes: readonly ProcessDto[]): string {
   const { active, done, dead } = stats;
-  const { waiting, scheduled } = backlogOf(stats);
-  const totals = table(['WAITING', 'SCHEDULED', 'RUNNING', 'DONE', 'DEAD'], [[waiting, scheduled, active, done, dead]]);
+  const { waiting, delayed } = backlogOf(stats);
+  const totals = table(['WAITING', 'DELAYED', 'RUNNING', 'DONE', 'DEAD'], [[waiting, delayed, active, done, dead]]);
   const parts = [totals, fleetSummary(processes), all.queues.length === 0 ? '' : queueTable(all), rateTable(activity), typeTable(activity)];
   return parts.filter((part) => part !== '').join('\n');
 }

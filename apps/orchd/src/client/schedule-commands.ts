@@ -32,7 +32,11 @@ const SCHEDULE_FLAGS: RequestFlags<ScheduleRequestDto> = {
   if_version: ['--if-version <n>', 'fail unless the schedule has this version; 0 means that it must not exist', wholeNumber],
 };
 
-const GROUP_FLAGS: typeof COMPOSITION_FLAGS = { group: COMPOSITION_FLAGS.group, groupLimit: COMPOSITION_FLAGS.groupLimit };
+const GROUP_FLAGS: typeof COMPOSITION_FLAGS = {
+  group: COMPOSITION_FLAGS.group,
+  groupLimit: COMPOSITION_FLAGS.groupLimit,
+  groupRate: COMPOSITION_FLAGS.groupRate,
+};
 const LIST_FLAGS: RequestFlags<{ text: string; limit: number; cursor: string }> = {
   text: ['--text <text>', 'only schedules with this text in their name or type', word],
   limit: ['--limit <n>', 'print only this many (default: all)', positiveNumber],

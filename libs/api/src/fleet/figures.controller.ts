@@ -55,7 +55,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   async activity(@Req() http: HttpRequest): Promise<ActivityDto> {
     const { queue } = readQuery(ActivityQueryDto, http);
     await this.#sampleQueues();
-    const { from, done, died, longestWaitMs, known, types, finishedPerMinute } = await this.queue.fleet.activity(queue);
+    const { from, done, died, longestWaitMs, known, types, finishedPerMinute, rateLimitedMs } = await this.queue.fleet.activity(queue);
     return {
       process: this.storage.capabilities.records ? 'fleet' : this.#process,
       from,
@@ -64,6 +64,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       longest_wait_ms: longestWaitMs,
       known,
       queues: this.#trend.rates(finishedPerMinute).filter((rates) => rates.queue === (queue ?? rates.queue)),
+      rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,
       types: types.map(({ type, runs, failed, p50Ms, p95Ms }) => ({
         type,
         runs,

@@ -36,6 +36,12 @@ export class DeliveryMetrics {
     labelNames: ['queue', 'type'],
     registers: [this.registry],
   });
+  readonly #rateLimited = new Counter({
+    name: 'orchd_rate_limited_seconds_total',
+    help: 'Sum of the waits that handlers of this process requested with RateLimited, by scope: queue or group.',
+    labelNames: ['queue', 'scope'],
+    registers: [this.registry],
+  });
 
   constructor(@Optional() @Inject(WorkerPool) pool: WorkerPool | null, remote: RemoteWorkers) {
     for (const source of [pool, remote]) {
@@ -43,6 +49,7 @@ export class DeliveryMetrics {
         const { queue, type } = event.job;
         if (event.state === 'dead') this.#died.inc({ queue, type });
         if (event.kind === 'expired') this.#expired.inc({ queue, type });
+        if (event.kind === 'rateLimited') this.#rateLimited.inc({ queue, scope: event.scope }, event.forMs / MS_PER_S);
         if (event.kind !== 'delivered') return;
         const { outcome, waitedMs, ranMs } = event.report;
         if (waitedMs !== null) this.#waited.observe({ queue }, waitedMs / MS_PER_S);

@@ -128,6 +128,13 @@ export interface QueueRatesDto {
   readonly empty_in_ms: number | null;
 }
 
+/** How long rate limits of other services made a queue's jobs wait in the last hour. */
+export interface RateLimitedTimeDto {
+  readonly queue: string;
+  /** The sum of the waits that handlers requested. Waits that overlap are all counted. */
+  readonly total_ms: number;
+}
+
 /** The runs of one job type in the last hour. Snoozed and cancelled runs are not counted. */
 export interface TypeFiguresDto {
   readonly type: string;
@@ -156,6 +163,8 @@ export interface ActivityDto {
   readonly known?: boolean[];
   /** The queues that have waiting, running or recently finished jobs, sorted by name. */
   readonly queues?: readonly QueueRatesDto[];
+  /** The queues whose handlers have thrown `RateLimited`. It is absent if there are none. */
+  readonly rate_limited?: readonly RateLimitedTimeDto[];
   /** The types with the most runs come first. */
   readonly types?: readonly TypeFiguresDto[];
 }

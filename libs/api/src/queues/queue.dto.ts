@@ -20,7 +20,7 @@ export interface QueueDto {
   readonly waiting_for_slot?: number;
   /** When the oldest of those jobs became due, in epoch ms. It is estimated from a sample, and only with `states=all`. */
   readonly oldest_slot_wait_at?: number;
-  /** Present with `states=all`. It includes the jobs that wait for a slot or for their children. */
+  /** Present with `states=all`. It includes the jobs that wait for a slot, their children or a signal. */
   readonly delayed?: number;
   /** Present with `states=all`. */
   readonly done?: number;

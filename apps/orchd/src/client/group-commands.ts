@@ -1,0 +1,59 @@
+import type { GroupListDto, GroupStatusDto, PausableGroupDto } from '@orchd/api';
+import type { Command } from 'commander';
+import { age, firstLine, table } from '../cli/text.js';
+import { clientCommand, type ClientContext } from './client-command.js';
+import { pathOf } from './service-client.js';
+import { duration, freeText, positiveNumber } from './values.js';
+
+const KEY_WIDTH = 255;
+const HOLDS = { rate: 'its rate', rate_limited: 'rate limited', paused: 'paused' } as const;
+
+export function addGroupCommands(program: Command): void {
+  const groups = program.command('groups').description('list, pause and resume the groups of a queue');
+  clientCommand(
+    groups
+      .command('list <queue>')
+      .description('show the groups with the most waiting jobs, and why they wait')
+      .option('--limit <n>', 'how many groups to show (default: 20)')
+      .option('--group <key>', 'show only this group'),
+    list,
+  );
+  clientCommand(
+    groups
+      .command('pause <queue> <key>')
+      .description('stop starting jobs of this group in all processes')
+      .option('--for <duration>', 'resume it after this long, such as 30s or 2h'),
+    setPaused('pause'),
+  );
+  clientCommand(groups.command('resume <queue> <key>').description('resume a paused or rate limited group'), setPaused('resume'));
+}
+
+async function list({ flags, service, answer }: ClientContext<{ limit?: string; group?: string }>, queue: string): Promise<void> {
+  const limit = flags.limit === undefined ? undefined : positiveNumber(flags.limit, '--limit');
+  const key = flags.group === undefined ? undefined : freeText(flags.group, '--group');
+  const found = await service.get<GroupListDto>(`${pathOf('queues', queue)}/groups`, { limit, key });
+  answer(found, () => groupTable(found));
+}
+
+function groupTable({ groups, partial }: GroupListDto): string {
+  const note = partial ? 'Only part of the queue was examined. A larger group may be missing, and the counts are lower bounds.\n' : '';
+  if (groups.length === 0) return note || 'No group has waiting jobs or is paused.\n';
+  const rows = groups.map((group) => {
+    const { key, waiting, slots, oldest_at: oldest } = group;
+    return [firstLine(key, KEY_WIDTH), waiting, oldest === null ? '-' : age(Date.now() - oldest), slots, reasonOf(group)];
+  });
+  return table(['GROUP', 'WAITING', 'OLDEST', 'SLOTS', 'REASON'], rows) + note;
+}
+
+function reasonOf({ hold, slots }: GroupStatusDto): string {
+  if (hold === null) return slots > 0 ? 'its limit' : 'no free worker';
+  return hold.until === null ? HOLDS[hold.reason] : `${HOLDS[hold.reason]}, ${age(hold.until - Date.now())} left`;
+}
+
+function setPaused(verb: 'pause' | 'resume'): (context: ClientContext<{ for?: string }>, queue: string, key: string) => Promise<void> {
+  return async ({ flags, service, answer }, queue, key) => {
+    const query = { key: freeText(key, 'the key'), for_ms: flags.for === undefined ? undefined : duration(flags.for, '--for') };
+    const result = await service.post<PausableGroupDto>(`${pathOf('queues', queue)}/groups/${verb}`, query);
+    answer(result, () => `The group ${firstLine(result.key, KEY_WIDTH)} in ${result.queue} is ${result.paused ? 'paused' : 'running'}.\n`);
+  };
+}

@@ -1,0 +1,71 @@
+import { LIMITS, type GroupStatus } from '@orchd/storage';
+import { IsDefined, Length } from 'class-validator';
+import { MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
+import { IsInteger } from '../validation/dto-check.js';
+
+/** Why a group starts no job for now. */
+export interface GroupHoldDto {
+  /** Its `rate` is used up, one of its jobs was `rate_limited` by another service, or an operator has `paused` it. */
+  readonly reason: 'rate' | 'rate_limited' | 'paused';
+  /** When the hold expires, in epoch ms. It is null if the group is paused until it is resumed. */
+  readonly until: number | null;
+}
+
+/** A group that has waiting jobs or is paused. */
+export interface GroupStatusDto {
+  readonly key: string;
+  /** How many jobs wait for a slot. */
+  readonly waiting: number;
+  /** How many jobs hold a slot. */
+  readonly slots: number;
+  /** When the first job in line became due, in epoch ms. It is null if no job is waiting. */
+  readonly oldest_at: number | null;
+  /** It is null if the group is waiting only for a free slot. */
+  readonly hold: GroupHoldDto | null;
+}
+
+/** The groups of a queue that have the most waiting jobs, largest first. */
+export interface GroupListDto {
+  readonly groups: readonly GroupStatusDto[];
+  /** True if there was too much to examine. A larger group may then be missing, and the counts are lower bounds. */
+  readonly partial: boolean;
+}
+
+/** A group that has just been paused or resumed. */
+export interface PausableGroupDto {
+  readonly queue: string;
+  readonly key: string;
+  readonly paused: boolean;
+}
+
+/** The query parameters of `GET /queues/{queue}/groups`. */
+export class ListGroupsQueryDto {
+  /** The largest number of groups to return. Default: 20. */
+  @IsInteger(1, LIMITS.groups)
+  readonly limit?: number;
+
+  /** Selects only the group with this key. */
+  @Length(1, MAX_KEY_LENGTH)
+  readonly key?: string;
+}
+
+/** The query parameters of `POST /queues/{queue}/groups/resume`. */
+export class GroupKeyQueryDto {
+  /** The group's key. It is not part of the path, because clients and proxies rewrite segments such as `..` and `%2F`. */
+  @IsDefined()
+  @Length(1, MAX_KEY_LENGTH)
+  readonly key!: string;
+}
+
+/** The query parameters of `POST /queues/{queue}/groups/pause`. */
+export class PauseGroupQueryDto extends GroupKeyQueryDto {
+  /** Resumes the group after this many milliseconds. It never shortens an existing hold. Default: the pause does not expire. */
+  @IsInteger(1, LIMITS.durationMs)
+  readonly for_ms?: number;
+}
+
+export function toGroupStatusDto({ key, waiting, slots, oldestAt, hold }: GroupStatus): GroupStatusDto {
+  // A storage records a pause without a limit as one of 100 years.
+  const never = Date.now() + LIMITS.durationMs / 2;
+  return { key, waiting, slots, oldest_at: oldestAt, hold: hold && { reason: hold.reason, until: hold.until < never ? hold.until : null } };
+}

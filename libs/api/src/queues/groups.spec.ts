@@ -1,0 +1,56 @@
+import { afterEach, beforeEach, expect, it } from '@jest/globals';
+import { HandlerRegistry } from '@orchd/queue';
+import type { AuditDto } from '../access/access.dto.js';
+import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
+import type { GroupListDto } from './group.dto.js';
+
+const RATE = { jobs: 1, per_ms: 3_600_000 };
+let api: TestApi;
+
+beforeEach(async () => {
+  api = await startApi({ tokens: TOKENS });
+  api.app.get(HandlerRegistry).remoteTypes.add(['call']);
+});
+afterEach(() => api.app.close());
+
+const enqueue = (group: object, id?: string) => api.call('POST', '/jobs', as('enqueue'), { id, type: 'call', group });
+const groups = async (query = '') => (await api.call<GroupListDto>('GET', `/queues/default/groups${query}`, as('read'))).body;
+
+it.each(['..', 'a/b?c=d&e#f %2F+é', 'k'.repeat(300)])('pauses, lists and resumes a group, and audits the change (key %#)', async (key) => {
+  const query = `?key=${encodeURIComponent(key)}`;
+  expect((await api.call('POST', `/queues/default/groups/pause${query}`, as('read'))).status).toBe(403);
+  expect((await api.call('POST', `/queues/default/groups/pause${query}`, as('operate'))).body).toEqual({
+    queue: 'default',
+    key,
+    paused: true,
+  });
+  await enqueue({ key, limit: 1 });
+  expect(await groups(query)).toMatchObject({
+    groups: [{ waiting: 1, slots: 0, hold: { reason: 'paused', until: null } }],
+    partial: false,
+  });
+  await api.call('POST', `/queues/default/groups/resume${query}`, as('operate'));
+  expect(await groups()).toEqual({ groups: [], partial: false });
+  const { entries } = (await api.call<AuditDto>('GET', '/audit', as('read'))).body;
+  const input = { key: expect.stringContaining(key.slice(0, 20)) as unknown };
+  expect(entries).toMatchObject([
+    { action: 'resumeGroup', input },
+    { action: 'pauseGroup', input },
+  ]);
+});
+
+it('stores the rate of a job and of a schedule, and accepts a repeat with another rate', async () => {
+  const group = { key: 'acme', limit: 5, rate: RATE };
+  await enqueue(group, 'first');
+  await enqueue(group);
+  expect((await enqueue({ ...group, rate: { ...RATE, jobs: 2 } }, 'first')).status).toBe(200);
+  expect((await api.call('GET', '/jobs/first', as('read'))).body.group).toEqual(group);
+  expect((await groups()).groups).toMatchObject([{ waiting: 1, slots: 1, hold: { reason: 'rate', until: expect.any(Number) as unknown } }]);
+  expect((await api.call('PUT', '/schedules/sync', as('operate'), { type: 'call', every_ms: 60_000, group })).body.group).toEqual(group);
+});
+
+it('rejects an invalid rate and a missing key by field', async () => {
+  const { fields } = (await enqueue({ key: 'acme', limit: 1, rate: { jobs: 0, perMs: 5 } })).body;
+  expect(Object.keys(fields as object).sort()).toEqual(['group.rate.jobs', 'group.rate.perMs', 'group.rate.per_ms']);
+  expect((await api.call('POST', '/queues/default/groups/pause', as('operate'))).body.fields).toHaveProperty('key');
+});
