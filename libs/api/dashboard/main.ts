@@ -4,6 +4,7 @@ import { clearToken, failureText, hasToken, ApiError, rememberToken } from './da
 import { audit } from './views/audit.js';
 import { loadFastParts, loadSlowParts, type PageData } from './data/page-data.js';
 import { actOnMatching, actOnSelected, groupJobs, listedJobs } from './views/job-actions.js';
+import { groups } from './views/groups.js';
 import { jobList, keepRows, type ListActions, type Rows, type Selection } from './views/job-list.js';
 import { jobPanel } from './views/job-panel.js';
 import { linkToMeta } from './data/job-search.js';
@@ -211,6 +212,8 @@ function view(data: PageData): TemplateResult {
       return overview(data, minute, OVERVIEW_ACTIONS);
     case 'queues':
       return queueSettings(data, perform);
+    case 'groups':
+      return groups(data, perform);
     case 'workers':
       return html`${workerProblems(data, OVERVIEW_ACTIONS)} ${workers(data, perform)}`;
     case 'schedules':
@@ -242,7 +245,8 @@ function copy(text: string): void {
 }
 
 function rail(): TemplateResult {
-  const { view: current } = readAddress(location.hash);
+  const { view: open } = readAddress(location.hash);
+  const current = open === 'groups' ? 'queues' : open;
   const count = shown === null ? 0 : findProblems(shown).length;
   document.title = count > 0 ? `(${count}) orchd` : 'orchd';
   return html`<span class="mark">orchd</span> ${VIEWS.map(

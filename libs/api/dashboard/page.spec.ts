@@ -90,6 +90,17 @@ it('reports jobs that wait long for a slot, even if no job is ready', () => {
   expect(parked({ paused: true, ready: 2 })).toMatchObject([{ title: 'mail is paused', text: '42 jobs are waiting.' }]);
 });
 
+it.each([
+  ['paused', 'A group in mail is paused', 'acme, is paused'],
+  ['rate_limited', 'Groups in mail are falling behind', 'acme, has been rate limited by another service'],
+  ['rate', 'Groups in mail are falling behind', 'acme, receives jobs faster than its rate allows'],
+] as const)('blames neither workers nor a retry for a group whose hold is %s', (reason, title, cause) => {
+  const largest = { key: 'acme', waiting: 40, slots: 0, oldest_at: NOW - 5 * MIN, hold: { reason, until: NOW + MIN } };
+  const queues = [queue({ active: 0, waiting_for_slot: 40, oldest_slot_wait_at: NOW - 5 * MIN })];
+  const problems = findProblems({ ...facts({ queues }), groups: new Map([['mail', { groups: [largest], partial: false }]]) });
+  expect(problems).toMatchObject([{ title, text: expect.stringContaining(`${cause}, so more workers will not help`) as unknown }]);
+});
+
 it('lists the worst problem first', () => {
   const queues = [
     queue({ queue: 'images', ready: 3, active: 1, oldest_at: NOW - 5 * MIN }),

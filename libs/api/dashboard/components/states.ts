@@ -4,7 +4,7 @@ export type State = JobDto['state'];
 
 /** The states in life-cycle order. `since` is the heading of the time column in that state's list. */
 export const STATES = {
-  delayed: { label: 'Scheduled', tone: 'scheduled', since: 'Runs' },
+  delayed: { label: 'Delayed', tone: 'scheduled', since: 'Runs' },
   ready: { label: 'Waiting', tone: 'waiting', since: 'Waiting since' },
   active: { label: 'Running', tone: 'running', since: 'Started' },
   done: { label: 'Done', tone: 'done', since: 'Finished' },
@@ -40,7 +40,16 @@ export function verbsOf({ state, waits_for: waitsFor, emptied }: Pick<ListedJobD
   return waitsFor === undefined ? VERBS[state] : ['cancel'];
 }
 
-export const WAIT_LABELS = { group: 'Waiting for a slot', children: 'Waiting for children' } as const;
+export const WAIT_LABELS = {
+  time: 'Waiting for a time',
+  group: 'Waiting for a slot',
+  children: 'Waiting for children',
+  signal: 'Waiting for a signal',
+} as const;
+
+export function isWaitReason(text: string | undefined): text is keyof typeof WAIT_LABELS {
+  return text !== undefined && Object.hasOwn(WAIT_LABELS, text);
+}
 
 /** The API counts jobs that wait for a slot as delayed. They are already due, so the page counts them as waiting. */
 export function shownCount(counts: StatsDto, state: State): number;
@@ -58,8 +67,8 @@ export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: 
 
 /** Returns when the job entered its state or, for a scheduled job, when it will run. */
 export function stateTimestamp(job: ListedJobDto, now: number): number {
-  // A waiting parent's run_at is its timeout.
-  if (job.waits_for === 'children') return job.started_at ?? job.created_at;
+  // The run_at of such a job is its timeout.
+  if (job.waits_for === 'children' || job.waits_for === 'signal') return job.started_at ?? job.created_at;
   if (job.state === 'delayed') return job.run_at;
   // After "run now", a ready job's run_at can still be in the future.
   if (job.state === 'ready') return Math.min(job.run_at, now);

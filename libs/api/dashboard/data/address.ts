@@ -16,7 +16,7 @@ export interface Address {
   readonly created_from?: string;
   readonly created_before?: string;
   readonly parent?: string;
-  /** With `group`, the delayed jobs that wait for a slot are listed instead of the other delayed jobs. */
+  /** Lists only the delayed jobs that wait for their `time`, `children` or a `signal`. Those that wait for their `group` are listed only on request. */
   readonly waits?: string;
   readonly order?: string;
   readonly cursor?: string;
@@ -25,13 +25,15 @@ export interface Address {
 }
 
 export const VIEWS = ['overview', 'jobs', 'queues', 'workers', 'schedules', 'audit'] as const;
-export type View = (typeof VIEWS)[number];
+/** The groups of a queue are reached from that queue, so the navigation does not list them. */
+const ALL_VIEWS = [...VIEWS, 'groups'] as const;
+export type View = (typeof ALL_VIEWS)[number];
 
 const SCANNED = ['text', 'meta', 'group', 'unique_key', 'dedupe_key', 'parent', 'created_from', 'created_before'] as const;
 
 export function readAddress(hash: string): Address {
   const [, name = '', query = ''] = /^#?[/]?([a-z]*)[?]?(.*)$/s.exec(hash) ?? [];
-  const view = VIEWS.find((known) => known === name);
+  const view = ALL_VIEWS.find((known) => known === name);
   // Older links have no view: `#state=dead&queue=mail`.
   const isOld = view === undefined && hash.includes('=');
   const params = new URLSearchParams(isOld ? hash.replace(/^#/, '') : query);
@@ -72,7 +74,7 @@ export function needsScan(address: Address): boolean {
 /** Returns the filters that select the list, for `GET /jobs` and for bulk actions. */
 export function filtersOf(address: Address): Query {
   const { state, queue, type, waits } = address;
-  const waitsFor = waits === 'group' ? 'group' : 'time,children';
+  const waitsFor = waits ?? 'time,children,signal';
   const scanned = Object.fromEntries(SCANNED.map((name) => [name, address[name]]));
   return { state, queue, type, ...scanned, waits_for: state === 'delayed' ? waitsFor : undefined };
 }

@@ -4,6 +4,7 @@ import type {
   AuditDto,
   AuditEntryDto,
   ErrorsDto,
+  GroupListDto,
   JobDto,
   JobPageDto,
   ListedJobDto,
@@ -19,13 +20,14 @@ import type {
   TimelineEntryDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
-import { ApiError, call, loadAccess } from './api.js';
-import type { Address } from './address.js';
+import { ApiError, call, loadAccess, type Query } from './api.js';
+import { isSameList, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 
 /** This is the largest page that the API returns. The Jobs view shows the rest. */
 const MAX_ACTIVE = 1000;
 const MAX_ERRORS = 20;
+const GROUPS = { listed: 100, onOverview: 5, overviewQueues: 3 };
 const AUDIT_ENTRIES = { listed: 200, searched: 1000 };
 
 /** Everything that a view shows. A part that is null is unknown, because it is still loading or could not be loaded. */
@@ -40,6 +42,8 @@ export interface PageData extends QueueListDto {
   readonly settings: readonly QueueSettingsDto[] | null;
   readonly errors: ErrorsDto | null;
   readonly activity: ActivityDto | null;
+  /** The largest groups of some queues, or the reason why they could not be loaded. */
+  readonly groups: ReadonlyMap<string, GroupListDto | string>;
   /** Running jobs, longest-running first. */
   readonly active: readonly ListedJobDto[];
   readonly found: Found;
@@ -89,6 +93,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     overdue: overdue?.schedules ?? [],
     errors: stats.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors(earlier),
     activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
+    groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
     active: active ?? (needsOwners ? await loadActive() : []),
     schedules,
@@ -110,11 +115,26 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
     update({ errors, stats: { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
   await Promise.all([
     view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
-    call<QueueListDto>('GET', 'queues', { states: 'all' }).then(update),
+    call<QueueListDto>('GET', 'queues', { states: 'all' }).then(async (list) => {
+      if (update(list) && view === 'overview') update({ groups: await loadGroups(mostParked(list), { limit: GROUPS.onOverview }) });
+    }),
+    view === 'groups' &&
+      loadGroups([address.queue ?? 'default'], { limit: GROUPS.listed, key: address.group }).then((groups) => update({ groups })),
     stats.dead > 0 && optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
-    (view === 'overview' || view === 'queues') &&
+    (view === 'overview' || view === 'queues' || view === 'groups') &&
       optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
   ]);
+}
+
+function mostParked({ queues }: QueueListDto): string[] {
+  const parked = queues.filter((queue) => queue.waiting_for_slot).sort((a, b) => b.waiting_for_slot! - a.waiting_for_slot!);
+  return parked.slice(0, GROUPS.overviewQueues).map(({ queue }) => queue);
+}
+
+async function loadGroups(queues: readonly string[], query: Query): Promise<PageData['groups']> {
+  const reasonOf = (error: unknown) => (error instanceof ApiError ? error.message : 'orchd is not responding');
+  const load = (queue: string) => call<GroupListDto>('GET', `queues/${encodeURIComponent(queue)}/groups`, query).catch(reasonOf);
+  return new Map(await Promise.all(queues.map(async (queue) => [queue, await load(queue)] as const)));
 }
 
 /** If the first jobs have died since the earlier data was loaded, their errors are unknown. */

@@ -7,7 +7,7 @@ import { MAX_FAMILY_RETRY, offerToRetryParents } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
 import { count, jobs } from '../components/format.js';
-import { isState, STATES, WAIT_LABELS, type State, type Verb } from '../components/states.js';
+import { isState, isWaitReason, STATES, WAIT_LABELS, type State, type Verb } from '../components/states.js';
 import { toast } from '../components/elements.js';
 
 /** Progress messages are throttled, because screen readers announce each one. */
@@ -30,7 +30,10 @@ interface Matching {
 /** Selects all jobs of a list, including those on other pages. */
 export function listedJobs(verb: Verb, address: Address): Matching {
   const states = isState(address.state) ? [address.state] : DEFAULT_STATES[verb];
-  const value = address.state === 'delayed' && address.waits ? WAIT_LABELS.group : states.map((state) => STATES[state].label).join(', ');
+  const value =
+    address.state === 'delayed' && isWaitReason(address.waits)
+      ? WAIT_LABELS[address.waits]
+      : states.map((state) => STATES[state].label).join(', ');
   return { query: { ...filtersOf(address), state: states.join(',') }, filter: [...conditionsOf(address), { label: 'State', value }] };
 }
 

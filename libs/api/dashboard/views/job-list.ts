@@ -15,6 +15,7 @@ import { conditionsOf, editFilters } from '../components/filters.js';
 import { clock, count, dateTime, duration, errorSummary, hasExpired, jobs, shortId } from '../components/format.js';
 import {
   isState,
+  isWaitReason,
   shownCount,
   STATE_NAMES,
   STATES,
@@ -75,7 +76,7 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
   const { state, cursor } = address;
   const isPlain = !isNarrowed(address) && !cursor;
   return html`<div class="page list">
-    ${filters(data, rows, actions)} ${tabs(data)}
+    ${filters(data, rows, actions)} ${tabs(data)} ${waitChoices(address)}
     ${
       state === 'dead' && isPlain && errors !== null && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
@@ -133,20 +134,37 @@ function tabs({ address, stats }: PageData): TemplateResult {
   const tab = (label: string, state?: State, waits?: 'group') =>
     html`<a
       href=${listWith(address, { state, waits, order: undefined })}
-      aria-current=${state === address.state && waits === address.waits ? 'page' : nothing}
+      aria-current=${state === address.state && (waits === 'group') === (address.waits === 'group') ? 'page' : nothing}
       >${label} ${isNarrowed(address) ? nothing : html`<b>${count(state ? tabCount(stats, state, waits) : stats.jobs)}</b>`}</a
     >`;
-  const hasParked = Boolean(stats.waiting_for_slot ?? address.waits);
+  const hasParked = Boolean(stats.waiting_for_slot) || address.waits === 'group';
   const labelOf = (state: State) => (state === 'ready' && hasParked ? 'Waiting for a worker' : STATES[state].label);
   const [scheduled, ...others] = STATE_NAMES.map((state) => tab(labelOf(state), state));
   const parked = hasParked ? tab(WAIT_LABELS.group, 'delayed', 'group') : nothing;
   return html`<nav class="tabs" aria-label="State">${tab('All')}${scheduled}${parked}${others}</nav>`;
 }
 
+/** Storages do not count delayed jobs by what they wait for, so these choices have no counts. */
+function waitChoices(address: Address): Content {
+  if (address.state !== 'delayed') return nothing;
+  if (address.waits === 'group') {
+    const link = linkTo({ view: 'groups', queue: address.queue });
+    return address.queue ? html`<p><a href=${link}>Show the groups in ${address.queue}, and why they wait</a></p>` : nothing;
+  }
+  const choice = (label: string, waits?: string) =>
+    html`<a href=${listWith(address, { waits })} aria-current=${waits === address.waits ? 'true' : nothing}>${label}</a>`;
+  return html`<nav class="choices row" aria-label="What the jobs wait for">
+    <small>Waiting for</small> ${choice('Anything')} ${choice('A time', 'time')} ${choice('Children', 'children')}
+    ${choice('A signal', 'signal')}
+  </nav>`;
+}
+
 function tabCount(stats: StatsDto, state: State, waits: string | undefined): number {
   if (state !== 'delayed') return stats[state];
   return waits ? (stats.waiting_for_slot ?? 0) : shownCount(stats, state);
 }
+
+const RUNS_AFTER = { time: null, group: null, children: 'after its children', signal: 'after a signal' };
 
 function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Selection, actions: ListActions): TemplateResult {
   const { address, now } = data;
@@ -180,11 +198,11 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
       <td class="text">${gone.has(job.id) ? 'Has left this list' : summary(job, data)}${whatItIs(job)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
       <td class="n when">
-        ${state === 'delayed' && job.waits_for === 'children' ? 'after its children' : html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
+        ${(state === 'delayed' && RUNS_AFTER[job.waits_for ?? 'time']) || html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
       </td>
     </tr>`;
   };
-  // Scheduled jobs are sorted by when they were added, not by when they run, so their column has no sort arrow.
+  // Delayed jobs are sorted by when they were added, not by when they run, so their column has no sort arrow.
   const orderLink = html`<a href=${listWith(address, { order: isOldestFirst ? undefined : 'oldest' })}
     >${state === undefined ? 'Added' : STATES[state].since} ${isSortedById ? '(by ID)' : ''}
     ${isOldestFirst ? '↑' : '↓'}${screenReaderText(`, show ${isOldestFirst ? 'newest' : 'oldest'} first`)}</a
@@ -211,7 +229,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>
         <th class="n x">Failed</th>
-        <th class="n when">${state === 'delayed' ? STATES[address.waits ? 'ready' : 'delayed'].since : orderLink}</th>
+        <th class="n when">${state === 'delayed' ? STATES[address.waits === 'group' ? 'ready' : 'delayed'].since : orderLink}</th>
       </tr>
     </thead>
     <tbody>
@@ -224,7 +242,7 @@ function empty({ address, stats, found }: PageData): TemplateResult {
   const { state, text, waits, cursor } = address;
   const label = isState(state) && !waits ? `${STATES[state].label.toLowerCase()} ` : '';
   const title = stats.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
-  const none = `There are no ${label}jobs${waits ? ' waiting for a slot' : ''}${isNarrowed(address) ? ' that match the filters' : ''}.`;
+  const none = `There are no ${label}jobs${isWaitReason(waits) ? ` ${WAIT_LABELS[waits].toLowerCase()}` : ''}${isNarrowed(address) ? ' that match the filters' : ''}.`;
   const scope = text ? ' The search covers meta, IDs, keys, types and errors, but not payloads.' : '';
   return html`<div class="empty">
     <h2>${title}</h2>
@@ -259,11 +277,11 @@ function selectionBar(
 ): TemplateResult | typeof nothing {
   if (ids.size === 0 && !isAll) return nothing;
   const allowed = rows.jobs.filter(({ id }) => ids.has(id)).map(verbsOf);
-  if (isAll && isState(address.state)) allowed.push(address.waits ? ['cancel'] : VERBS[address.state]);
+  if (isAll && isState(address.state)) allowed.push((address.waits ?? 'time') !== 'time' ? ['cancel'] : VERBS[address.state]);
   // An action on all states covers only the states that it applies to, which its confirmation lists.
   const isMixed = isAll && !isState(address.state);
   const verbs = (['retry', 'run', 'cancel', 'delete'] as const).filter((verb) => allowed.every((ofJob) => ofJob.includes(verb)));
-  const isCounted = !isNarrowed(address) && isState(address.state);
+  const isCounted = !isNarrowed(address) && isState(address.state) && (address.waits ?? 'group') === 'group';
   const total = isCounted ? count(tabCount(stats, address.state, address.waits)) : '';
   const hasMore = found.next_cursor !== null || address.cursor !== undefined;
   const canTakeAll = !isAll && (isState(address.state) || isNarrowed(address)) && hasMore && ids.size >= rows.jobs.length;
@@ -289,6 +307,7 @@ function summary(job: ListedJobDto, { queues, processes }: PageData): Content {
     case 'delayed':
       if (job.waits_for === 'group') return html`Waiting for a slot in <bdi>${maskText(job.group?.key ?? '')}</bdi>`;
       if (job.waits_for === 'children') return 'Waiting for its children';
+      if (job.waits_for === 'signal') return html`Waiting for the signal <bdi>${job.awaited_signal}</bdi>`;
       return error === null || job.attempts === 0 ? 'Waiting for its scheduled time' : html`Attempt ${job.attempts + 1}, after ${error}`;
     case 'ready':
       if (queues.some((one) => one.rate_limited && one.queue === job.queue)) return `Waiting: ${job.queue} is rate limited`;

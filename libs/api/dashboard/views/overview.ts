@@ -4,6 +4,7 @@ import { escapeControls, maskText } from '@orchd/api/safe-text';
 import { linkTo } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { lastHour } from '../components/charts.js';
+import { largestGroups } from './groups.js';
 import { findProblems, LATE_MS, processCount, strandedNote, type Problem } from './problems.js';
 import { queuePicker, queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
@@ -25,7 +26,7 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
       ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : allClear(data)}
     </div>
     <div class="page">
-      ${flow(data)}
+      ${flow(data)} ${largestGroups(data, actions.perform)}
       <div class="two">
         ${lastHour(activity, minute, actions.readMinute, queuePicker(data))} ${queueTable(data, actions.perform)}
         <section>
@@ -102,13 +103,13 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       }
     </div>
     <div class="row">
-      ${queue === undefined || (tone === 'waiting' && shows) ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
+      ${queue === undefined || shows ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
       ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
       ${shows === 'schedules' ? html`<a class="b" href=${linkTo({ view: 'schedules', text: type })}>Show schedules</a>` : nothing}
       ${shows === 'queues' ? html`<a class="b" href=${linkTo({ view: 'queues' })}>Show settings</a>` : nothing}
       ${shows === 'workers' ? html`<a class="b" href=${linkTo({ view: 'workers' })}>Show workers</a>` : nothing}
-      ${shows === 'slots' ? html`<a class="b" href=${linkTo({ view: 'jobs', state: 'delayed', waits: 'group', queue, order: 'oldest' })}>Show jobs</a>` : nothing}
+      ${shows === 'slots' ? html`<a class="b" href=${linkTo({ view: 'groups', queue })}>Show groups</a>` : nothing}
       ${shows === 'waiting' ? html`<a class="b" href=${linkTo({ view: 'jobs', state: 'ready', queue, type, order: 'oldest' })}>Show jobs</a>` : nothing}
     </div>
   </div>`;
@@ -141,7 +142,7 @@ function flow({ now, queues, stats, errors, active, processes }: PageData): Temp
     dead: html`<small class=${died > 0 ? 'late' : ''}
       >${died > 0 ? `${count(died)}${more} in the last hour` : errors === null ? 'checking…' : 'none in the last hour'}</small
     >`,
-    delayed: html`<small>due later</small>`,
+    delayed: html`<small>for a time, children or a signal</small>`,
   };
   const listOf = (state: State) =>
     linkTo(state === 'ready' && parked > stats.ready ? { view: 'jobs', state: 'delayed', waits: 'group' } : { view: 'jobs', state });

@@ -1,6 +1,7 @@
 import type {
   ErrorGroupDto,
   ErrorsDto,
+  GroupListDto,
   ListedJobDto,
   ListedScheduleDto,
   ProcessDto,
@@ -9,6 +10,7 @@ import type {
   StatsDto,
   UnservedJobsDto,
 } from '@orchd/api';
+import { maskText } from '@orchd/api/safe-text';
 import { clockMinute, count, duration, fromNow, jobs } from '../components/format.js';
 import { waitingSince } from '../components/states.js';
 
@@ -39,6 +41,7 @@ export interface Facts {
   readonly processes: readonly ProcessDto[] | null;
   readonly settings: readonly QueueSettingsDto[] | null;
   readonly active: readonly ListedJobDto[];
+  readonly groups?: ReadonlyMap<string, GroupListDto | string>;
   readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
 }
 
@@ -84,7 +87,7 @@ export function findProblems(facts: Facts): Problem[] {
     let problem: Problem | null = null;
     if (queue.paused) problem = pausedQueue(queue, now);
     else if (hasNoWorkers) problem = withoutWorkers(queue);
-    else if (!isExplained) problem = fallingBehind(queue, now) ?? heldByGroups(queue, now);
+    else if (!isExplained) problem = fallingBehind(queue, now) ?? heldByGroups(queue, facts);
     if (problem) found.push(problem);
   }
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
@@ -124,14 +127,29 @@ function fallingBehind({ queue, ready, active, oldest_at: oldest, waiting_for_sl
   return { tone: 'waiting', title: `${queue} is falling behind`, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
 }
 
-function heldByGroups({ queue, active, waiting_for_slot: parked, oldest_slot_wait_at: oldest }: QueueDto, now: number): Problem | null {
+const HOLD_ADVICE = {
+  rate: 'receives jobs faster than its rate allows',
+  rate_limited: 'has been rate limited by another service',
+  paused: 'is paused',
+} as const;
+
+function heldByGroups(counts: QueueDto, { now, groups }: Facts): Problem | null {
+  const { queue, active, waiting_for_slot: parked, oldest_slot_wait_at: oldest } = counts;
   if (!parked || oldest === undefined || now - oldest <= LATE_MS) return null;
-  const advice =
-    active === 0
-      ? 'No job is running. A job that waits for a retry blocks a group with a limit of 1, so run it now or cancel it.'
-      : 'Their groups are at their limits, so more workers will not help.';
-  const text = `${areWaiting(parked)} for a slot, the oldest for ${duration(now - oldest)}. ${advice}`;
-  return { tone: 'waiting', title: `Groups in ${queue} are falling behind`, text, queue, shows: 'slots' };
+  const list = groups?.get(queue);
+  const largest = typeof list === 'object' ? list.groups[0] : undefined;
+  const waiting = `${areWaiting(parked)} for a slot, the oldest for ${duration(now - oldest)}.`;
+  const problem = { tone: 'waiting', title: `Groups in ${queue} are falling behind`, queue, shows: 'slots' } as const;
+  if (largest?.hold) {
+    const { key, hold } = largest;
+    const text = `${waiting} The largest group, ${maskText(key)}, ${HOLD_ADVICE[hold.reason]}, so more workers will not help it.`;
+    return hold.reason === 'paused' ? { ...problem, tone: 'paused', title: `A group in ${queue} is paused`, text } : { ...problem, text };
+  }
+  let advice = 'Their groups are at their limits, rate limited or paused, so more workers will not help.';
+  if (largest?.slots === 0) advice = 'The largest group has a free slot. Check that a process has workers for this queue.';
+  else if (largest && active === 0)
+    advice = 'No job is running. A job that waits for a retry blocks a group with a limit of 1, so run it now or cancel it.';
+  return { ...problem, text: `${waiting} ${advice}` };
 }
 
 const REASONS: Readonly<Record<UnservedJobsDto['reason'], string>> = {

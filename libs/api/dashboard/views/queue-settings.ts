@@ -71,6 +71,7 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
       </th>
       ${SETTINGS.map((setting) => html`<td class="wrap" data-label=${LABELS[setting]}><div>${cell(settings, setting)}</div></td>`)}
       <td class="act">
+        <a class="b bare" href=${linkTo({ view: 'groups', queue })}>Groups${screenReaderText(` in ${queue}`)}</a>
         ${settings.override ? named('Reset', () => reset(settings, perform)) : nothing}
         ${all ? named('Edit…', () => edit(settings)) : nothing}
         ${counts?.paused ? actionButton(html`Resume${screenReaderText(` ${queue}`)}`, () => setPaused(queue, false, perform), 'bare') : named('Pause…', () => pauseFor(queue))}

@@ -49,6 +49,12 @@ export function queueRates(queue: string, { activity, queues, processes }: PageD
   return `Arriving ${rate(rates.arrivals_per_min)}, finishing ${rate(rates.completions_per_min)}${emptyIn}`;
 }
 
+/** Describes how long `RateLimited` made a queue's jobs wait. It is empty if no handler has thrown it. */
+export function rateLimitedTime(queue: string, { activity }: PageData): string {
+  const totalMs = activity?.rate_limited?.find((one) => one.queue === queue)?.total_ms;
+  return totalMs === undefined ? '' : `Rate limits (429) asked for ${duration(totalMs)} of waiting in the last hour.`;
+}
+
 /** Lets the user choose the queue that the charts show. */
 export function queuePicker({ queues, address }: PageData): Content {
   if (queues.length < 2 && !address.queue) return nothing;
@@ -74,7 +80,7 @@ export function queueTable(data: PageData, perform: Perform): TemplateResult {
         <th class="n">Waiting</th>
         <th class="n">Oldest</th>
         <th class="n x2">Running</th>
-        <th class="n x2">Scheduled</th>
+        <th class="n x2">Delayed</th>
         <th class="n">Dead</th>
         <th class="act">${screenReaderText('Action')}</th>
       </tr>
@@ -107,6 +113,7 @@ function rows(counts: QueueDto, data: PageData, perform: Perform): TemplateResul
     processes,
   );
   const rates = queueRates(queue, data);
+  const limited = rateLimitedTime(queue, data);
   return html`<tbody>
     <tr>
       <th scope="row" class="wrap">
@@ -127,6 +134,7 @@ function rows(counts: QueueDto, data: PageData, perform: Perform): TemplateResul
     <tr class="note">
       <td colspan="7">
         ${pauseMark(counts, now)} ${stranded ? html`<small class="st dead">${stranded}</small>` : nothing} <small>${rates}</small>
+        ${limited ? html`<br /><small>${limited}</small>` : nothing}
       </td>
     </tr>
   </tbody>`;

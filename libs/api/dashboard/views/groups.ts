@@ -1,0 +1,113 @@
+import type { GroupListDto, GroupStatusDto } from '@orchd/api';
+import { maskText } from '@orchd/api/safe-text';
+import { repeat } from 'lit-html/directives/repeat.js';
+import { actionButton, html, mark, nothing, screenReaderText, toast } from '../components/elements.js';
+import type { Content, Perform, TemplateResult } from '../components/elements.js';
+import { clock, count, dateTime, duration } from '../components/format.js';
+import { linkTo } from '../data/address.js';
+import { call } from '../data/api.js';
+import type { PageData } from '../data/page-data.js';
+import { pauseMark, rateLimitedTime } from './queues.js';
+
+const HOLDS = { rate: 'At its rate', rate_limited: 'Rate limited (429)', paused: 'Paused' } as const;
+/** A time of day is ambiguous for a hold that lasts longer than this. */
+const SAME_DAY_MS = 12 * 3_600_000;
+
+/** The page with the groups of one queue. */
+export function groups(data: PageData, perform: Perform): TemplateResult {
+  const { address, queues, now } = data;
+  const { queue = 'default', group: key = '' } = address;
+  const find = (event: Event) => (location.hash = linkTo({ view: 'groups', queue, group: (event.target as HTMLInputElement).value }));
+  const counts = queues.find((one) => one.queue === queue);
+  return html`<div class="page list slim">
+    <div class="head groups-head">
+      <div>
+        <h1>Groups in ${queue}</h1>
+        <p>The groups with the most waiting jobs come first. ${rateLimitedTime(queue, data)} ${pauseMark(counts, now)}</p>
+      </div>
+      <input type="search" .value=${key} placeholder="Exact key of a group" aria-label="Find a group by its key" @change=${find} />
+    </div>
+    ${content(queue, key, data, perform)}
+  </div>`;
+}
+
+function content(queue: string, key: string, { groups: lists, now }: PageData, perform: Perform): TemplateResult {
+  const list = lists.get(queue);
+  if (list === undefined) return html`<p class="empty">Loading…</p>`;
+  if (typeof list === 'string') return html`<p class="empty">The groups are unavailable: ${list}</p>`;
+  if (list.groups.length > 0 || (list.partial && key === '')) return groupTable(queue, list, now, perform);
+  if (key === '') return html`<p class="empty">No group has waiting jobs or is paused.</p>`;
+  // A group that is keeping up is not listed, but an operator may still have to pause it.
+  return groupTable(queue, { ...list, groups: [{ key, waiting: 0, slots: 0, oldest_at: null, hold: null }] }, now, perform);
+}
+
+/** The overview's sections for the queues in which jobs wait for their group. */
+export function largestGroups({ groups: lists, now }: PageData, perform: Perform): Content[] {
+  return Array.from(lists, ([queue, list]) => {
+    if (typeof list === 'string' || list.groups.length === 0) return nothing;
+    return html`<section>
+      <div class="head">
+        <h2>Largest groups in ${queue}</h2>
+        <a href=${linkTo({ view: 'groups', queue })}>More${screenReaderText(` groups in ${queue}`)}</a>
+      </div>
+      ${groupTable(queue, list, now, perform)}
+    </section>`;
+  });
+}
+
+function groupTable(queue: string, { groups: listed, partial }: GroupListDto, now: number, perform: Perform): TemplateResult {
+  const row = (group: GroupStatusDto) => {
+    const { key, waiting, oldest_at: oldest, hold } = group;
+    const name = maskText(key);
+    const action = (label: string, paused: boolean) =>
+      actionButton(html`${label}${screenReaderText(` ${name}`)}`, () => setPaused(queue, key, paused, perform), 'bare');
+    return html`<tr>
+      <th scope="row" class="wrap"><bdi>${name}</bdi></th>
+      <td class="n" data-label="Waiting">${count(waiting)}${partial ? '+' : ''}</td>
+      <td class="n" data-label="Oldest">${oldest === null ? html`<small>–</small>` : duration(now - oldest)}</td>
+      <td class="wrap" data-label="Reason"><div>${reason(group, now)}</div></td>
+      <td class="act">
+        ${hold !== null && hold.reason !== 'rate' ? action('Resume', false) : nothing}
+        ${hold?.reason === 'paused' ? nothing : action('Pause', true)}
+        <a class="b bare" href=${linkTo({ view: 'jobs', queue, group: key })}>Show jobs${screenReaderText(` of ${name}`)}</a>
+      </td>
+    </tr>`;
+  };
+  const note = 'Only part of this queue was examined. A larger group may be missing, and the counts are lower bounds.';
+  return html`${partial ? html`<p>${mark('waiting', 'Partial list.')} ${note}</p>` : nothing}
+    <table class="cards groups" aria-label="Groups in ${queue}">
+      <thead>
+        <tr>
+          <th>Group</th>
+          <th class="n">Waiting</th>
+          <th class="n">Oldest</th>
+          <th>Reason</th>
+          <th class="act">${screenReaderText('Actions')}</th>
+        </tr>
+      </thead>
+      <tbody>
+        ${repeat(listed, ({ key }) => key, row)}
+      </tbody>
+    </table>`;
+}
+
+function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content {
+  if (hold === null) {
+    if (waiting === 0) return html`<small>No job is waiting</small>`;
+    // After a hold has expired, the next claim admits the jobs.
+    if (slots === 0) return mark('waiting', 'Waiting for a worker');
+    return html`${mark('running', 'At its limit')} <small>${count(slots)} ${slots === 1 ? 'slot' : 'slots'} in use</small>`;
+  }
+  const label = mark(hold.reason === 'paused' ? 'paused' : 'waiting', HOLDS[hold.reason]);
+  if (hold.until === null) return html`${label} <small>until it is resumed</small>`;
+  const leftMs = hold.until - now;
+  if (hold.reason === 'rate') return html`${label} <small>next job in ${duration(leftMs)}</small>`;
+  return html`${label} <small>until ${leftMs < SAME_DAY_MS ? clock(hold.until) : dateTime(hold.until)}, ${duration(leftMs)} left</small>`;
+}
+
+function setPaused(queue: string, key: string, paused: boolean, perform: Perform): void {
+  perform(async () => {
+    await call('POST', `queues/${encodeURIComponent(queue)}/groups/${paused ? 'pause' : 'resume'}`, { key });
+    toast(paused ? `Paused ${maskText(key)}. Jobs that already have a slot will still run.` : `Resumed ${maskText(key)}`);
+  });
+}

@@ -1,0 +1,66 @@
+import { expect, it } from '@jest/globals';
+import { accessibilityMistakes, AXE, BrowserFixture, CHROMIUM } from '../harness/browser.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
+
+const HOUR = 3_600_000;
+const EVIL = '<img src=x onerror=alert(1)>/../?a=b&c#d';
+const orchd = new ServiceFixture();
+
+const jobsOf = (count: number, job: object): object[] => new Array<object>(count).fill(job);
+
+describeWith([CHROMIUM], 'groups on the dashboard', () => {
+  const { open } = new BrowserFixture();
+
+  it('shows why the largest groups wait, pauses and resumes one, and lists its jobs', async () => {
+    const service = await orchd.start();
+    const full = jobsOf(4, { work_ms: HOUR, group: { key: EVIL, limit: 1 } });
+    const rated = jobsOf(3, { work_ms: 0, group: { key: 'globex', limit: 5, rate: { jobs: 1, per_ms: HOUR } } });
+    await service.post('/jobs/batch', { jobs: [...full, ...rated] });
+    const { page, complaints } = await open(`${service.url}/dashboard`);
+    const row = (text: string | RegExp) => page.locator('.groups tbody tr', { hasText: text });
+    await row(/globex\s+2.*At its rate\s+next job in/s).waitFor();
+    expect(await page.locator('.groups tbody th').allInnerTexts()).toEqual([EVIL, 'globex']);
+    await page.click('a:has-text("groups in default")');
+    await page.locator('h1', { hasText: 'Groups in default' }).waitFor();
+    await row('At its limit').getByRole('button', { name: 'Pause' }).click();
+    await row(/Paused\s+until it is resumed/)
+      .getByRole('button', { name: 'Resume' })
+      .click();
+    await row('At its limit').getByRole('link', { name: 'Show jobs' }).click();
+    await page.locator('text=4 jobs on this page').waitFor();
+    expect(complaints).toEqual([]);
+  });
+
+  it('pauses a group that has no waiting jobs, marks a partial list, and is accessible on a phone', async () => {
+    const service = await orchd.start();
+    const viewport = { width: 390, height: 844 };
+    const { page } = await open(`${service.url}/dashboard#/groups?queue=default`, { viewport, bypassCSP: true });
+    await page.locator('text=No group has waiting jobs').waitFor();
+    await page.fill('[type=search]', 'initech');
+    await page.keyboard.press('Enter');
+    await page.getByRole('button', { name: 'Pause initech' }).click();
+    await page.locator('text=until it is resumed').waitFor();
+    // A list is partial only in a queue that is too large for a test.
+    await page.route(/\/groups\?/, async (route) =>
+      route.fulfill({ json: { ...((await (await route.fetch()).json()) as object), partial: true } }),
+    );
+    await page.locator('text=A larger group may be missing').waitFor();
+    await page.addScriptTag({ path: AXE });
+    expect(await accessibilityMistakes(page)).toEqual([]);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(viewport.width);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+
+  it('does not call a waiting parent scheduled, and lists delayed jobs by what they wait for', async () => {
+    const service = await orchd.start();
+    await service.post('/jobs', { work_ms: 0, children: [{ work_ms: 0, delay_ms: HOUR }] });
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?state=delayed`);
+    await page.locator('.tabs [aria-current]', { hasText: 'Delayed 2' }).waitFor();
+    await page.click('.choices >> text=Children');
+    await page.locator('text=1 job on this page').waitFor();
+    expect(await page.locator('tbody .text').innerText()).toContain('Waiting for its children');
+    await page.click('.choices >> text=A signal');
+    await page.locator('text=There are no jobs waiting for a signal').waitFor();
+    expect(complaints).toEqual([]);
+  });
+});
