@@ -4,6 +4,7 @@ import * as fleet from '../../libs/api/src/fleet/fleet.dto.js';
 import * as jobRequests from '../../libs/api/src/jobs/job-request.dto.js';
 import * as queries from '../../libs/api/src/jobs/query.dto.js';
 import * as stats from '../../libs/api/src/monitoring/stats.dto.js';
+import * as groups from '../../libs/api/src/queues/group.dto.js';
 import * as queues from '../../libs/api/src/queues/queue.dto.js';
 import * as schedules from '../../libs/api/src/schedules/schedule.dto.js';
 import * as work from '../../libs/api/src/work/work.dto.js';
@@ -21,6 +22,7 @@ const REQUEST_CLASSES: Readonly<Record<string, unknown>> = {
   ...fleet,
   ...jobRequests,
   ...queries,
+  ...groups,
   ...queues,
   ...schedules,
   ...stats,
