@@ -137,7 +137,7 @@ it.each([
 it('gives a group a rate, and lists, pauses and resumes it', async () => {
   const run = speaker(await orchd.start(), {});
   const enqueue = (rate: string) => run('enqueue', 'simulated', '{}', '--group', 'a/b', '--group-limit', '1', '--group-rate', rate);
-  expect(await enqueue('often')).toMatchObject({ code: 2, stderr: expect.stringContaining('--group-rate must be') as unknown });
+  expect(await enqueue('often')).toMatchObject({ code: 78, stderr: expect.stringContaining('--group-rate must be') as unknown });
   expect((await run('groups', 'pause', 'default', 'a/b', '--for', '2h')).stdout).toBe('The group a/b in default is paused.\n');
   const id = (await enqueue('60/1m')).stdout.trim();
   expect((await run('groups', 'list', 'default')).stdout).toMatch(/^a\/b +1 .* paused, [12] h/m);

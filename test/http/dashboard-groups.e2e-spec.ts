@@ -49,6 +49,10 @@ describeWith([CHROMIUM], 'groups on the dashboard', () => {
     expect(await accessibilityMistakes(page)).toEqual([]);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(viewport.width);
     await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await service.post('/jobs', { work_ms: 0, group: { key: 'initech', limit: 1 } });
+    await page.click('.rail >> text=Overview');
+    await page.locator('h2', { hasText: 'Largest groups in default' }).waitFor();
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(viewport.width);
   });
 
   it('does not call a waiting parent scheduled, and lists delayed jobs by what they wait for', async () => {

@@ -20,13 +20,18 @@ export function groups(data: PageData, perform: Perform): TemplateResult {
   const find = (event: Event) => (location.hash = linkTo({ view: 'groups', queue, group: (event.target as HTMLInputElement).value }));
   const counts = queues.find((one) => one.queue === queue);
   return html`<div class="page list slim">
-    <div class="head groups-head">
-      <div>
-        <h1>Groups in ${queue}</h1>
-        <p>The groups with the most waiting jobs come first. ${rateLimitedTime(queue, data)} ${pauseMark(counts, now)}</p>
-      </div>
-      <input type="search" .value=${key} placeholder="Exact key of a group" aria-label="Find a group by its key" @change=${find} />
+    <div>
+      <h1>Groups in ${queue}</h1>
+      <p>The groups with the most waiting jobs come first. ${rateLimitedTime(queue, data)} ${pauseMark(counts, now)}</p>
     </div>
+    <input
+      class="key"
+      type="search"
+      .value=${key}
+      placeholder="Exact key of a group"
+      aria-label="Find a group by its key"
+      @change=${find}
+    />
     ${content(queue, key, data, perform)}
   </div>`;
 }
@@ -45,7 +50,7 @@ function content(queue: string, key: string, { groups: lists, now }: PageData, p
 export function largestGroups({ groups: lists, now }: PageData, perform: Perform): Content[] {
   return Array.from(lists, ([queue, list]) => {
     if (typeof list === 'string' || list.groups.length === 0) return nothing;
-    return html`<section>
+    return html`<section class="largest">
       <div class="head">
         <h2>Largest groups in ${queue}</h2>
         <a href=${linkTo({ view: 'groups', queue })}>More${screenReaderText(` groups in ${queue}`)}</a>
@@ -62,10 +67,12 @@ function groupTable(queue: string, { groups: listed, partial }: GroupListDto, no
     const action = (label: string, paused: boolean) =>
       actionButton(html`${label}${screenReaderText(` ${name}`)}`, () => setPaused(queue, key, paused, perform), 'bare');
     return html`<tr>
-      <th scope="row" class="wrap"><bdi>${name}</bdi></th>
+      <th scope="row" class="wrap">
+        <b><bdi>${name}</bdi></b>
+      </th>
       <td class="n" data-label="Waiting">${count(waiting)}${partial ? '+' : ''}</td>
       <td class="n" data-label="Oldest">${oldest === null ? html`<small>–</small>` : duration(now - oldest)}</td>
-      <td class="wrap" data-label="Reason"><div>${reason(group, now)}</div></td>
+      <td class="reason" data-label="Reason"><div>${reason(group, now)}</div></td>
       <td class="act">
         ${hold !== null && hold.reason !== 'rate' ? action('Resume', false) : nothing}
         ${hold?.reason === 'paused' ? nothing : action('Pause', true)}

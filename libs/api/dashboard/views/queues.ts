@@ -52,7 +52,7 @@ export function queueRates(queue: string, { activity, queues, processes }: PageD
 /** Describes how long `RateLimited` made a queue's jobs wait. It is empty if no handler has thrown it. */
 export function rateLimitedTime(queue: string, { activity }: PageData): string {
   const totalMs = activity?.rate_limited?.find((one) => one.queue === queue)?.total_ms;
-  return totalMs === undefined ? '' : `Rate limits (429) asked for ${duration(totalMs)} of waiting in the last hour.`;
+  return totalMs === undefined ? '' : `Jobs were rate limited (429) for a total of ${duration(totalMs)} in the last hour.`;
 }
 
 /** Lets the user choose the queue that the charts show. */
