@@ -161,6 +161,19 @@ it('two commands stop an incident and retry its jobs, and a scheduled job can be
   expect((await service.call('GET', `/jobs/${later}?wait_ms=30000`)).body).toMatchObject({ state: 'done' });
 });
 
+it('sends a signal, once per key', async () => {
+  const service = await orchd.start();
+  const run = speaker(service, {});
+  await service.call('POST', '/jobs', { json: { id: 'a', type: 'simulated', payload: {}, delay_ms: 3_600_000 } });
+  expect(await run('jobs', 'signal', 'a', 'go', '--key', 'a "b"')).toMatchObject({ code: 0, stdout: 'Sent the signal go to job a.\n' });
+  expect(await run('jobs', 'signal', 'a', 'go', 'false', '--key', 'a "b"')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('already has'),
+  });
+  expect(await run('jobs', 'signal', 'a', 'go', 'yes')).toMatchObject({ stderr: expect.stringContaining('value: ') });
+  expect(await run('jobs', 'signal', 'b', 'go')).toMatchObject({ code: 1, stdout: '' });
+});
+
 it('reports a wrong token', async () => {
   const service = await orchd.start({ env: { ORCHD_API_TOKEN: TOKEN } });
   expect(await speaker(service, {})('queues')).toMatchObject({ code: 77, stderr: expect.stringContaining('ORCHD_API_TOKEN') });
