@@ -335,6 +335,17 @@ export const signalWaits: KitChapter = {
       },
     },
     {
+      title: 'gives up a shared slot even if its signal has already arrived',
+      only: ['signals', 'groups'],
+      async run(bench) {
+        await bench.addAll(3, (i) => ({ id: 'abc'[i], group: { key: 'acme', limit: 2 } }));
+        await send(bench);
+        await wait(bench, await bench.take());
+        assert.deepEqual(await bench.claimIds(), ['b', 'c']);
+        await bench.assertStates({ a: 'group' });
+      },
+    },
+    {
       title: 'is followed by a wait for the group if that is paused',
       only: ['signals', 'groupHolds'],
       async run(bench) {
