@@ -154,7 +154,7 @@ function operations.wait_for_signal(id, epoch)
     put(fields, 'seen', seen)
     local has_arrived = signals().count_named(signals().signals_of(owner_of(job)), name) > tonumber(seen)
     if not has_arrived or timeout_ms == 0 then return run_again(job, fields, timeout_ms, 'signal') end
-    -- For the job's group, even a wait that is over at once counts as a snooze (R38).
+    -- For the job's group, even a wait that stops immediately counts as a snooze (R38).
     if job.limit and not groups().keeps_slot(job) then groups().release_slot(job, fields) end
     put(fields, 'due', NOW)
     make_due(job, fields)

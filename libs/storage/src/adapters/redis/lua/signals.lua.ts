@@ -5,7 +5,7 @@ import { lazyModule, script } from './script.js';
 
 /** A signal's head is everything except its text. A job has at most 1,000 signals, so their heads are searched without an index. */
 const READ_SIGNALS = `
--- Returns the job's signals without their texts, in order. The key is empty if a signal has none.
+-- Returns the job's signals without their values, in order. The key is empty if a signal has none.
 local function signals_of(owner)
   local found = {}
   for index, head in ipairs(redis.call('ZRANGE', composed_key('signal-heads', owner), 0, -1)) do
@@ -53,7 +53,7 @@ end
  * - Arguments: the job id, the name and the sequence number (empty for any), the number to continue after, the page size, 1 to omit the
  *   texts, and the sequence numbers to leave out.
  * - Reads: the job and its signals.
- * - Reply: the number, time, name, key and text of each signal, and 1 if the page was cut short because the texts are large.
+ * - Reply: the number, time, name, key and text of each signal, and 1 if the page was cut short because the values are large.
  */
 export const readSignals = script(
   'read-signals',
