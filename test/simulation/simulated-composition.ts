@@ -5,6 +5,7 @@ import { assertComposed, assertSound } from '../../libs/storage/src/testing/inva
 const JOB = { queue: 'default', type: 'composed' } as const;
 const GROUP_LIMITS = [1, 2, 3];
 const RATED = { key: 'rated', limit: 1, rate: { jobs: 3, perMs: 400 } };
+const LONGEST_HOLD_MS = 200;
 /** Only this group can have a free slot while a job waits. */
 const HELD_GROUPS = new Set([`${JOB.queue} ${RATED.key}`]);
 
@@ -53,6 +54,7 @@ export class SimulatedComposition {
       () => this.#inspect(process),
     ];
     // Storage errors are expected while the disk is failing.
+    this.#checkPause(process).catch(() => undefined);
     actions[this.#below(actions.length)]!().catch(() => undefined);
   }
 
@@ -106,7 +108,6 @@ export class SimulatedComposition {
 
   /** Checks a snapshot of all composed jobs. */
   async #inspect(process: Process): Promise<JobRecord[]> {
-    await this.#checkPause(process);
     const { jobs } = await process.storage.list({ type: JOB.type, limit: 1000 });
     this.#check(process, () => {
       jobs.forEach(assertSound);
@@ -151,7 +152,10 @@ export class SimulatedComposition {
   async #takeSignal({ storage }: Process, lease: Lease): Promise<boolean> {
     const hasSignal = (await storage.signals(lease.id)).length > 0;
     if (hasSignal && this.#below(4) > 0) return true;
-    await storage.release(lease, hasSignal ? { holdGroup: true, inMs: this.#below(200) } : { forSignal: { name: 'go', seen: 0 } });
+    await storage.release(
+      lease,
+      hasSignal ? { holdGroup: true, inMs: this.#below(LONGEST_HOLD_MS) } : { forSignal: { name: 'go', seen: 0 } },
+    );
     return false;
   }
 
@@ -165,9 +169,9 @@ export class SimulatedComposition {
   async #checkPause(process: Process): Promise<void> {
     const until = this.#pausedUntil;
     const [group] = (await process.storage.groups(JOB.queue, { key: RATED.key })).groups;
-    if ((await process.storage.wallTime()) >= until) return;
-    // A group without waiting jobs is not listed if a later hold has replaced its pause.
-    this.#check(process, () => assert.ok(group === undefined || (group.hold?.until ?? 0) >= until, 'a pause was lost (R36)'));
+    // Near its end, another hold can replace the pause, and the group is then listed only if it has waiting jobs.
+    if ((await process.storage.wallTime()) + LONGEST_HOLD_MS >= until) return;
+    this.#check(process, () => assert.ok((group?.hold?.until ?? 0) >= until, 'a pause was lost (R36)'));
   }
 
   async #trigger(process: Process): Promise<void> {

@@ -111,11 +111,12 @@ function checkBackoff(backoff: BackoffBounds): BackoffBounds {
 
 function checkGroup(group: JobGroup): JobGroup {
   checkObject('group', group);
-  const checked = { key: checkKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
-  if (group.rate === undefined) return checked;
+  const key = checkKey('group.key', group.key);
+  const limit = checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit);
+  if (group.rate === undefined) return { key, limit };
   checkObject('group.rate', group.rate);
   const jobs = checkInteger('group.rate.jobs', group.rate.jobs, 1, LIMITS.rateJobs);
-  return { ...checked, rate: { jobs, perMs: checkInteger('group.rate.perMs', group.rate.perMs, 1, LIMITS.groupRatePerMs) } };
+  return { key, limit, rate: { jobs, perMs: checkInteger('group.rate.perMs', group.rate.perMs, 1, LIMITS.groupRatePerMs) } };
 }
 
 function checkUnique(job: NewJob): CheckedJob['unique'] {

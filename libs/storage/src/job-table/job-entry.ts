@@ -1,5 +1,5 @@
 import type { BackoffBounds, CheckedJob, GroupRate, JobGroup, JobRecord, JobState } from '../contract/index.js';
-import type { LeaseHolder, RecordedError, WaitReason } from '../contract/index.js';
+import { LIMITS, type LeaseHolder, type RecordedError, type WaitReason } from '../contract/index.js';
 import { copyExtras, EXTRA_FIELDS, hasExtras, type FieldsIn, type JobExtras } from './job-fields.js';
 
 /** The settings that many jobs have in common. Those jobs share one object, which keeps a waiting job small. */
@@ -27,15 +27,15 @@ export function keysOf(job: JobKeys): JobKeys | null {
 }
 
 const MAX_RATES = 1000;
-const knownRates = new Map<string, GroupRate>();
+const knownRates = new Map<number, GroupRate>();
 
 /** Jobs with equal rates share one frozen object. */
 function withSharedRate({ key, limit }: JobGroup, { jobs, perMs }: GroupRate): JobGroup {
-  const name = `${jobs}/${perMs}`;
-  let rate = knownRates.get(name);
+  const id = perMs * LIMITS.rateJobs + jobs;
+  let rate = knownRates.get(id);
   if (rate === undefined) {
     if (knownRates.size === MAX_RATES) knownRates.clear();
-    knownRates.set(name, (rate = Object.freeze({ jobs, perMs })));
+    knownRates.set(id, (rate = Object.freeze({ jobs, perMs })));
   }
   return Object.freeze({ key, limit, rate });
 }

@@ -147,8 +147,8 @@ export class FolderJournal implements Journal {
     if (entry === undefined) return batch;
     const register = (): void => this.#register(entry, batch.segment, Buffer.byteLength(record));
     if (event.kind === 'groupTime') {
-      // An admission must not cause a sync. The previous record is safe, because the log syncs before it removes a segment.
-      batch.written().then(register, () => undefined);
+      // An admission must not cause a sync or an early write. The previous record is safe, because the log syncs before it removes a segment.
+      batch.afterWrite(register);
       return batch;
     }
     const receipt = afterDurable(batch, register);

@@ -10,6 +10,8 @@ export interface WriteReceipt {
   written(): Promise<void>;
   /** Resolves once the batch is durable in the declared class. Calling this requests a sync. Otherwise the batch waits for the next one. */
   durable(): Promise<void>;
+  /** Calls `callback` once the batch is written. Unlike `written`, it does not make the write start earlier. */
+  afterWrite(callback: () => void): void;
   /** The segment that holds the batch, or -1 until it is written. */
   readonly segment: number;
 }
@@ -77,6 +79,11 @@ export class PendingBatch implements WriteReceipt {
     const written = this.#whenWritten();
     if (this.#state === 'waiting') this.commit.hurry();
     return written;
+  }
+
+  afterWrite(callback: () => void): void {
+    if (this.#state === 'waiting') (this.#written ??= defer()).promise.then(callback, () => undefined);
+    else if (this.segment !== -1) callback();
   }
 
   durable(): Promise<void> {
