@@ -93,8 +93,9 @@ function waitReason({ waits_for: waitsFor, awaited_signal: signal }: JobDto): st
 }
 
 function relations({ group, unique, parent, child_counts: children }: JobDto): Fact[] {
+  const rate = group?.rate ? ` and ${group.rate.jobs} per ${group.rate.per_ms} ms` : '';
   return [
-    ['group', group ? `${group.key}, at most ${group.limit} at a time` : null],
+    ['group', group ? `${group.key}, at most ${group.limit} at a time${rate}` : null],
     ['key', unique ? `${unique.key}, held until the job has ${unique.until}` : null],
     ['parent', parent ?? null],
     ['children', children ? childProgress(children) : null],

@@ -32,7 +32,7 @@ export function stateMark(state: State, text: Content = STATES[state].label): Te
   return mark(STATES[state].tone, text);
 }
 
-/** Like `stateMark`, but a delayed job that waits for a slot or for its children is not shown as scheduled. */
+/** Like `stateMark`, but it shows whether a delayed job waits for a slot, its children or a signal. */
 export function jobMark({ state, waits_for: waitsFor }: ListedJobDto, wrap: (label: string) => Content = (label) => label): TemplateResult {
   return waitsFor === undefined ? stateMark(state, wrap(STATES[state].label)) : mark('waiting', wrap(WAIT_LABELS[waitsFor]));
 }

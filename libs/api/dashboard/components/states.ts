@@ -65,7 +65,7 @@ export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: 
   return parked === undefined ? ready : Math.min(parked, ready ?? parked);
 }
 
-/** Returns when the job entered its state or, for a scheduled job, when it will run. */
+/** Returns when the job entered its state or, for a delayed job, when it will run. */
 export function stateTimestamp(job: ListedJobDto, now: number): number {
   // The run_at of such a job is its timeout.
   if (job.waits_for === 'children' || job.waits_for === 'signal') return job.started_at ?? job.created_at;

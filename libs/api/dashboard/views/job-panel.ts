@@ -180,12 +180,13 @@ function facts(job: JobDto, queue: string): (readonly [string, string | number])
 /** Lists a job's parent, group and unique key. */
 function relations({ parent, group, unique, queue }: JobDto, address: Address): Content {
   if (!parent && !group && !unique) return nothing;
+  const rate = group?.rate ? ` and ${count(group.rate.jobs)} per ${duration(group.rate.per_ms)}` : '';
   const fact = (name: string, content: TemplateResult) =>
     html`<dt>${name}</dt>
       <dd>${content}</dd>`;
   return html`<dl class="facts">
     ${parent ? fact('Parent', jobLink(parent, address)) : nothing}
-    ${group ? fact('Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time</small>`) : nothing}
+    ${group ? fact('Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time${rate}</small>`) : nothing}
     ${unique ? fact('Unique key', html`<bdi>${unique.key}</bdi> <small>held until the job has ${unique.until}</small>`) : nothing}
   </dl>`;
 }

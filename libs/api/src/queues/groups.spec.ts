@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
-import { HandlerRegistry } from '@orchd/queue';
+import { HandlerRegistry, RemoteWorkers, StorageAdapter } from '@orchd/queue';
 import type { AuditDto } from '../access/access.dto.js';
 import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import type { GroupListDto } from './group.dto.js';
@@ -47,6 +47,16 @@ it('stores the rate of a job and of a schedule, and accepts a repeat with anothe
   expect((await api.call('GET', '/jobs/first', as('read'))).body.group).toEqual(group);
   expect((await groups()).groups).toMatchObject([{ waiting: 1, slots: 1, hold: { reason: 'rate', until: expect.any(Number) as unknown } }]);
   expect((await api.call('PUT', '/schedules/sync', as('operate'), { type: 'call', every_ms: 60_000, group })).body.group).toEqual(group);
+});
+
+it('adds up the waits of rate limits in the activity and in a metric', async () => {
+  await enqueue({ key: 'acme', limit: 1 }, 'first');
+  const job = (await api.app.get(StorageAdapter).get('first'))!;
+  for (const forMs of [1000, 500]) api.app.get(RemoteWorkers).deliveryEvents.emit({ kind: 'rateLimited', job, scope: 'group', forMs });
+  expect((await api.call('GET', '/activity', as('read'))).body.rate_limited).toEqual([{ queue: 'default', total_ms: 1500 }]);
+  expect((await api.call('GET', '/metrics', as('read'))).text).toContain(
+    'orchd_rate_limited_seconds_total{queue="default",scope="group"} 1.5',
+  );
 });
 
 it('rejects an invalid rate and a missing key by field', async () => {
