@@ -1,35 +1,17 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { transformFileSync } from '@swc/core';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import type { JobDto } from 'orchd/api';
 import pg from 'pg';
 import { chromium } from 'playwright-core';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { BROWSER, CHROMIUM } from '../harness/browser.js';
+import { compileExample } from '../harness/compile-example.js';
 import { call, describeWith, eventually, freePort } from '../harness/index.js';
 
 const SOURCE = join(import.meta.dirname, '../../examples/saas');
-const CACHE = join(import.meta.dirname, '../../node_modules/.cache');
-
-/** Compiles the example without checking its types, which `npm run types` does. The result imports the built `orchd` package. */
-function compile(): string {
-  mkdirSync(CACHE, { recursive: true });
-  const folder = mkdtempSync(join(CACHE, 'saas-'));
-  for (const name of ['package.json', 'public']) cpSync(join(SOURCE, name), join(folder, name), { recursive: true });
-  for (const name of readdirSync(join(SOURCE, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'))) {
-    const { code } = transformFileSync(join(SOURCE, 'src', name), {
-      jsc: { parser: { syntax: 'typescript', decorators: true }, transform: { decoratorMetadata: true }, target: 'es2022' },
-      swcrc: false,
-    });
-    const target = join(folder, 'dist', name.replace(/\.ts$/, '.js'));
-    mkdirSync(dirname(target), { recursive: true });
-    writeFileSync(target, code);
-  }
-  return folder;
-}
 
 const csvOf = (rows: number, ...more: string[]): string =>
   ['email,name', ...Array.from({ length: rows }, (_, i) => `c${i}@example.org,Contact ${i}`), ...more].join('\r\n');
@@ -89,7 +71,7 @@ describePostgres('examples/saas', () => {
   }
 
   beforeAll(async () => {
-    folder = compile();
+    folder = compileExample('saas');
     server = await PostgresServer.start('fsync=off');
     await server.do(readFileSync(join(SOURCE, 'schema.sql'), 'utf8'));
     port = await freePort();

@@ -1,0 +1,62 @@
+import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
+import { createTestQueue, type TestQueue } from 'orchd/testing';
+import { jobOptions, type Services } from './handlers.js';
+import { review } from './jobs.js';
+
+const callModel = jest.fn<Services['callModel']>();
+const publish = jest.fn<Services['publish']>();
+const summarize: Services['callModel'] = (_customer, text) => Promise.resolve(new Response(text.toUpperCase()));
+let queue: TestQueue;
+
+beforeEach(async () => {
+  callModel.mockReset().mockImplementation(summarize);
+  publish.mockReset();
+  queue = await createTestQueue(jobOptions({ callModel, publish }));
+});
+afterEach(() => queue.close());
+
+async function submit(customer: string, pages: string[]): Promise<string> {
+  const { id } = await queue.enqueue(review.request({ customer, pages }));
+  await queue.drain();
+  return id;
+}
+
+it('publishes the summaries after the approval', async () => {
+  const id = await submit('acme', ['one', 'two']);
+  expect(publish).not.toHaveBeenCalled();
+  await queue.signal(id, 'approval', { by: 'ada' });
+  expect(await queue.runToCompletion(id)).toMatchObject({ result: 'published' });
+  expect(publish.mock.calls).toEqual([[['ONE', 'TWO'], { by: 'ada' }]]);
+});
+
+it('expires after a day without an approval', async () => {
+  const id = await submit('acme', ['one']);
+  await queue.advance(86_400_000);
+  expect(await queue.get(id)).toMatchObject({ result: 'expired' });
+  expect(publish).not.toHaveBeenCalled();
+});
+
+it('reads 30 pages at once, and then three per second', async () => {
+  await submit('acme', new Array<string>(50).fill('page'));
+  expect(callModel).toHaveBeenCalledTimes(30);
+  await queue.advance(5100);
+  expect(callModel).toHaveBeenCalledTimes(45);
+});
+
+it('holds only the customer who got a 429, for as long as the model asks', async () => {
+  callModel.mockResolvedValueOnce(new Response(null, { status: 429, headers: { 'retry-after': '60' } }));
+  const held = await submit('trial', ['one']);
+  expect(await queue.get(await submit('acme', ['one']))).toMatchObject({ waitsFor: 'signal' });
+  await queue.advance(59_000);
+  expect(await queue.get(held)).toMatchObject({ waitsFor: 'children' });
+  await queue.advance(1000);
+  expect(await queue.get(held)).toMatchObject({ waitsFor: 'signal' });
+});
+
+it('retries a page after an error of the model', async () => {
+  callModel.mockResolvedValueOnce(new Response('overloaded', { status: 500 }));
+  const id = await submit('acme', ['one']);
+  await queue.signal(id, 'approval', { by: 'ada' });
+  await queue.runToCompletion(id);
+  expect(publish).toHaveBeenCalledWith(['ONE'], { by: 'ada' });
+});

@@ -1,0 +1,34 @@
+import { RateLimited } from 'orchd';
+import { readPage, review, type Approval } from './jobs.js';
+
+/** The outside world, which the unit tests replace. */
+export interface Services {
+  readonly callModel: (customer: string, text: string, signal: AbortSignal) => Promise<Response>;
+  readonly publish: (summaries: string[], approval: Approval) => Promise<void> | void;
+}
+
+export function jobOptions({ callModel, publish }: Services) {
+  return {
+    queues: { default: 8, llm: { workers: 32, keepDead: 1000 } },
+    handlers: [
+      readPage.handler(async ({ payload }, ctx) => {
+        const response = await callModel(payload.customer, payload.text, ctx.signal);
+        // Only this customer waits, and the job uses no attempt.
+        if (response.status === 429) throw new RateLimited(response, { scope: 'group' });
+        if (!response.ok) throw new Error(`the model responded with ${response.status}`);
+        return response.text();
+      }),
+
+      review.handler(async ({ payload: { customer, pages } }, ctx) => {
+        // The rate is below the usual quota, so only a customer with a smaller quota gets a 429.
+        const group = { key: customer, limit: 4, rate: { jobs: 30, perMs: 10_000 } };
+        const requests = pages.map((text) => readPage.request({ customer, text }, { group }));
+        const summaries = await ctx.children('read', requests).results();
+        const approval = await ctx.waitForSignal<Approval>('approval', { timeoutMs: 86_400_000 });
+        if (approval.timedOut) return 'expired';
+        await ctx.step('publish', () => publish(summaries, approval.value));
+        return 'published';
+      }),
+    ],
+  };
+}
