@@ -4,6 +4,7 @@ import { defineJob } from '../handler/define-job.js';
 import { DiscardJob } from '../handler/thrown-outcomes.js';
 import type { JobRequest } from '../job/job-request.js';
 
+const ignore = (): void => undefined;
 const page = defineJob<string>('page');
 const report = defineJob('report', { payload: z.object({ text: z.string() }) });
 const broken = (options = {}): JobRequest => report.request({ text: 'broken' }, options);
@@ -19,7 +20,7 @@ const handlers = [
 ];
 
 async function start(options: Parameters<typeof createTestQueue>[0] = { handlers }) {
-  const queue = await createTestQueue({ log: { debug() {}, warn() {}, error() {} }, ...options });
+  const queue = await createTestQueue({ log: { debug: ignore, warn: ignore, error: ignore }, ...options });
   queues.push(queue);
   const dead = async (request: JobRequest) => {
     const job = await queue.runToCompletion((await queue.enqueue(request)).id);
