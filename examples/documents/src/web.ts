@@ -7,7 +7,7 @@ import { review, type Approval } from './jobs.js';
 const { DATA_DIR = './data', PORT = '3000' } = process.env;
 const STATUS: Record<string, number> = { invalid_argument: 400, not_found: 404, already_finished: 409 };
 // A real application takes the user from its session.
-const user = { name: 'ada', scopes: ['read', 'operate'] } as const;
+const user = { name: 'ada', scopes: ['read', 'enqueue', 'operate'] } as const;
 
 const queue = await createQueue({ dataDir: DATA_DIR, shareDataDir: true });
 const admin = await createHandler(queue, { path: '/admin/jobs', identify: () => user });
