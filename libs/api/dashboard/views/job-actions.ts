@@ -13,6 +13,11 @@ import { toast } from '../components/elements.js';
 /** Progress messages are throttled, because screen readers announce each one. */
 const PROGRESS_MS = 900;
 const PAST_TENSE: Readonly<Record<Verb, string>> = { retry: 'Retried', run: 'Started', cancel: 'Cancelled', delete: 'Deleted' };
+const STILL_WAITING = {
+  group: 'The job is due, and waits for a slot in its group',
+  children: 'The job waits for its children',
+  signal: 'The job waits for a signal',
+};
 /** The states that an action covers if the list shows all states. */
 const DEFAULT_STATES: Readonly<Record<Verb, readonly State[]>> = {
   retry: ['dead'],
@@ -129,8 +134,7 @@ export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   if (query === null) return;
   if (query.children) toast('Cancelling the job and its children…', undefined, true);
   const { waits_for: waitsFor } = await actOn(verb, job.id, query);
-  if (waitsFor !== undefined && verb !== 'delete')
-    toast(waitsFor === 'group' ? 'The job is due, and waits for a slot in its group' : 'The job waits for its children');
+  if (waitsFor !== undefined && verb !== 'delete') toast(STILL_WAITING[waitsFor]);
   else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
   if (verb === 'retry') await offerToRetryParents([job.id]);
 }
