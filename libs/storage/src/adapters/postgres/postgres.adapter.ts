@@ -14,6 +14,7 @@ import type {
 } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth, Transaction } from '../../contract/index.js';
+import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
 import { sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';
@@ -30,9 +31,11 @@ import { JobNotifier } from './delivery/job-notifier.js';
 import { Reconciler } from './delivery/reconciler.js';
 import { SavedCalls, stepRow } from './delivery/saved-calls.js';
 import { ServerWatch } from './delivery/server-watch.js';
+import { signalCall, SignalCalls, wasStored } from './delivery/signal-calls.js';
 import { ApplicationTransaction } from './enqueue/application-transaction.js';
 import { Enqueuer } from './enqueue/enqueue-calls.js';
-import { importJobs, version2MovedField } from './enqueue/import-calls.js';
+import { importJobs, needOfMoved } from './enqueue/import-calls.js';
+import { GroupCalls } from './management/group-calls.js';
 import { JobChanges } from './management/job-changes.js';
 import { JobCounter } from './management/job-counter.js';
 import { listJobs } from './management/job-lister.js';
@@ -43,11 +46,20 @@ import { ScheduleCalls } from './management/schedule-calls.js';
 import { Bookmarks } from './old-snapshots/bookmarks.js';
 import { checkPostgresOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
 import { RECORD_TABLE } from './schema/additions.sql.js';
-import { version2Field } from './schema/composed-rows.js';
+import { needOf } from './schema/composed-rows.js';
 import { prepareSchema, type PreparedServer } from './schema/migrations.js';
-import { SchemaState } from './schema/schema-state.js';
+import { SchemaState, type Need } from './schema/schema-state.js';
 
-const CAPABILITIES = { kind: 'postgres', shared: true, persistent: true, transactions: true, ...BUILT_IN_CAPABILITIES };
+const CAPABILITIES = {
+  kind: 'postgres',
+  shared: true,
+  persistent: true,
+  transactions: true,
+  savedNotes: true,
+  groupHolds: true,
+  signals: true,
+  ...BUILT_IN_CAPABILITIES,
+};
 
 const RETRY_OPEN_MS = 250;
 const SHARED_SESSIONS = 'a pooler in transaction mode does not forward notifications, so workers poll for jobs';
@@ -79,6 +91,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
   #saved!: SavedCalls;
+  #signals!: SignalCalls;
+  #groups!: GroupCalls;
   #changes!: JobChanges;
   #operator!: OperatorCalls;
   #counter!: JobCounter;
@@ -138,7 +152,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#connections = new PostgresConnections({
       ...this.#options,
       outage: this.#outage,
-      isSchemaCurrent: () => this.#schema.isCurrent,
+      schemaVersion: () => this.#schema.version,
       onCall: this.#watch.onCall,
     });
     const { run } = this.#connections;
@@ -158,6 +172,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks);
     this.#deliveries = new DeliveryCalls(run, locks, reconcile);
     this.#saved = new SavedCalls(run, locks);
+    this.#signals = new SignalCalls(run, locks, reconcile);
+    this.#groups = new GroupCalls(run, reconcile);
     this.#changes = new JobChanges(run, locks, reconcile);
     this.#operator = new OperatorCalls(run, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
@@ -198,12 +214,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]> {
-    const field = jobs.map(version2Field).find((name) => name !== undefined);
-    const prepare = (): Promise<void> => this.#prepareFor(field, transaction);
+    const need = needOf(jobs);
+    const prepare = (): Promise<void> => this.#prepareFor(need, transaction);
     if (transaction !== undefined) return [...(await new ApplicationTransaction(transaction, this.#schema).enqueue(jobs, prepare))];
     const enqueuer = this.#enqueuer;
     const send = (): Promise<readonly EnqueueOutcome[]> =>
-      field === undefined ? enqueuer.enqueue(jobs) : prepare().then(() => enqueuer.enqueue(jobs));
+      need === undefined ? enqueuer.enqueue(jobs) : prepare().then(() => enqueuer.enqueue(jobs));
     try {
       return [...(await this.#outage.inOrder(send, enqueuer.batcherOf(jobs)))];
     } catch (error) {
@@ -214,18 +230,28 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
     return this.call(async () => {
-      const field = version2MovedField(jobs);
-      await this.#prepareFor(field);
+      const need = needOfMoved(jobs);
+      await this.#prepareFor(need);
       const outcomes = await importJobs(this.#connections.run, jobs, epochFloor);
-      if (field !== undefined) await this.#reconciler.reconcile();
+      if (need !== undefined) await this.#reconciler.reconcile();
       this.#pruner.reset();
       return outcomes;
     });
   }
 
-  /** `field` is an option of the call that needs version 2 of the schema, if the call has one. */
-  async #prepareFor(field: string | undefined, transaction?: Transaction): Promise<void> {
-    if (field !== undefined) await this.#schema.prepareFor(field, this.#connections.run, transaction !== undefined);
+  importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
+    return this.call(async () => {
+      if (holds.length > 0) await this.#prepareFor(['groupHolds', 3]).then(() => this.#groups.import(holds));
+    });
+  }
+
+  async #prepareFor(need: Need | undefined, transaction?: Transaction): Promise<void> {
+    if (need !== undefined) await this.#schema.prepareFor(need, this.#connections.run, transaction !== undefined);
+  }
+
+  /** Resolves with `otherwise` if the schema is older than `version`, and therefore cannot contain what `read` looks for. */
+  #readSince<T>(version: number, read: () => Promise<T>, otherwise: T): Promise<T> {
+    return this.#outage.read(async () => ((await this.#schema.hasVersion(version, this.#connections.run)) ? read() : otherwise));
   }
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
@@ -284,8 +310,18 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doWaitForChildren(lease: Lease, timeoutMs: number): Promise<void> {
-    await this.#outage.urgently(() => this.#prepareFor('forChildren'));
-    return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forChildren: true, sameCall: [timeoutMs, 'children'] });
+    await this.#outage.urgently(() => this.#prepareFor(['forChildren', 2]));
+    return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, waits: 'children', sameCall: [timeoutMs, 'children'] });
+  }
+
+  protected override async doWaitForSignal(lease: Lease, forSignal: SignalWait, timeoutMs: number): Promise<void> {
+    await this.#outage.urgently(() => this.#prepareFor(['forSignal', 3]));
+    return this.#settle({ lease, verb: 'release', delayMs: timeoutMs, forSignal, sameCall: [timeoutMs, forSignal.name, forSignal.seen] });
+  }
+
+  protected override async doHoldGroup(lease: Lease, forMs: number): Promise<void> {
+    await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]));
+    return this.#settle({ lease, verb: 'release', delayMs: forMs, waits: 'hold', sameCall: [forMs, 'hold'] });
   }
 
   protected override doRequeue(lease: Lease, reason: RequeueReason, message = REQUEUE_MESSAGES[reason]): Promise<void> {
@@ -320,14 +356,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doGetByKey(type: string, key: string): Promise<JobRecord | null> {
-    return this.#outage.read(async () =>
-      (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#operator.getByKey(type, key) : null,
-    );
+    return this.#readSince(2, () => this.#operator.getByKey(type, key), null);
   }
 
-  protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction): Promise<void> {
-    const step = stepRow(lease, name, text);
-    const prepare = (): Promise<void> => this.#prepareFor('name', transaction);
+  protected override async doSave(lease: Lease, name: string, text: string, transaction?: Transaction, note?: string): Promise<void> {
+    const step = stepRow(lease, name, text, note);
+    const prepare = (): Promise<void> => this.#prepareFor(['name', 2], transaction);
     const saving =
       transaction === undefined
         ? this.#outage.urgently(() => prepare().then(() => this.#saved.save(step)))
@@ -336,9 +370,36 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {
-    return this.#outage.read(async () =>
-      (await this.#schema.checkIsCurrent(this.#connections.run)) ? this.#saved.list(id, query) : { values: [], nextCursor: null },
-    );
+    return this.#readSince(2, () => this.#saved.list(id, query), { values: [], nextCursor: null });
+  }
+
+  protected override async doSignal(id: string, signal: NewSignal, transaction?: Transaction): Promise<boolean> {
+    const call = signalCall(id, signal);
+    const prepare = (): Promise<void> => this.#schema.require(['name', 3], this.#connections.run);
+    const sending =
+      transaction === undefined
+        ? this.#outage.inOrder(() => prepare().then(() => this.#signals.send(call)))
+        : new ApplicationTransaction(transaction, this.#schema).signal(call, prepare);
+    const isStored = wasStored(id, await sending);
+    // A rejected signal is not a first use. This can follow the write, because older processes ignore a signal that no job waits for.
+    if (isStored) await this.#schema.recordUse(3, this.#connections.run);
+    return isStored;
+  }
+
+  protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
+    return this.#readSince(3, () => this.#signals.list(id, query), []);
+  }
+
+  protected override doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
+    return this.#outage.inOrder(async () => {
+      // Resuming stores nothing, so it does not count as a first use.
+      if (forMs !== null) await this.#prepareFor(['key', 3]);
+      if (await this.#schema.hasVersion(3, this.#connections.run)) await this.#groups.pause(queue, key, forMs);
+    });
+  }
+
+  protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
+    return this.#readSince(2, () => this.#groups.list(queue, limit, key), { groups: [], isPartial: false });
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
@@ -374,7 +435,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doPauseFor(queue: string, forMs: number): Promise<void> {
-    return this.#outage.inOrder(() => this.#prepareFor('forMs').then(() => this.#operator.pause(queue, forMs)));
+    return this.#outage.inOrder(() => this.#prepareFor(['forMs', 2]).then(() => this.#operator.pause(queue, forMs)));
   }
 
   protected override async doCancel(id: string): Promise<JobRecord> {
@@ -417,7 +478,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override doChangeSchedule(change: ScheduleChange): Promise<boolean> {
     return this.#outage.inOrder(async () => {
-      if (isExtendedSchedule(change)) await this.#prepareFor('schedule');
+      if (isExtendedSchedule(change)) await this.#prepareFor(['schedule', 2]);
       return this.#schedules.change(change);
     });
   }

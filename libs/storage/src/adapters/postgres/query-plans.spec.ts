@@ -6,6 +6,7 @@ import * as reconciler from './delivery/reconciler.js';
 import * as saved from './delivery/saved-calls.js';
 import * as probe from './delivery/server-watch.js';
 import * as settle from './delivery/settle.sql.js';
+import * as signals from './delivery/signal-calls.js';
 import * as enqueueComposed from './enqueue/enqueue-composed.sql.js';
 import * as enqueue from './enqueue/enqueue.sql.js';
 import * as importing from './enqueue/import-calls.js';
@@ -32,6 +33,7 @@ const PREPARED = [
   saved,
   probe,
   settle,
+  signals,
   enqueue,
   enqueueComposed,
   importing,

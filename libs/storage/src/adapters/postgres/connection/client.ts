@@ -12,6 +12,7 @@ const CLOSE_TIMEOUT_MS = 1000;
 const KEEP_ALIVE_MS = 30_000;
 
 const { BOOL, INT2, INT4, INT8, FLOAT8 } = pg.types.builtins;
+const INT4_ARRAY = 1007;
 const TEXT_ARRAY = 1009;
 const { arrayParser } = pg.types as unknown as { arrayParser: { create(text: string): { parse(): string[] } } };
 
@@ -22,6 +23,7 @@ const PARSERS = new Map<number, (text: string) => unknown>([
   [INT4, Number],
   [INT8, Number],
   [FLOAT8, Number],
+  [INT4_ARRAY, (text) => text.slice(1, -1).split(',').map(Number)],
   [TEXT_ARRAY, (text) => (text === '{}' ? [] : arrayParser.create(text).parse())],
 ]);
 const types: pg.CustomTypesConfig = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String };

@@ -7,13 +7,12 @@ import { setUpOwnSession } from './poolers.js';
 import type { Database } from '../postgres-options.js';
 import { connectionError, isOutage, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
 import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './session.sql.js';
-import { forVersion1, inSchema, type Lane, type Statement } from './statement.sql.js';
+import { forVersion, inSchema, type Lane, type Statement } from './statement.sql.js';
 
 export interface ConnectionOptions extends Database {
   readonly connections: number;
   readonly outage: Pick<OutageGate, 'blockedBy' | 'lost'>;
-  /** False while the schema has version 1. */
-  readonly isSchemaCurrent: () => boolean;
+  readonly schemaVersion: () => number;
   /** Called when a statement or a transaction starts. */
   readonly onCall: () => void;
 }
@@ -33,8 +32,9 @@ interface Connection {
   close(): Promise<void>;
 }
 
-/** The two forms of a statement. */
+/** The two forms of a statement, for one version of the schema. */
 interface Queries {
+  readonly version: number;
   readonly ownSession: pg.QueryConfig;
   readonly sharedSession: pg.QueryConfig;
 }
@@ -50,7 +50,6 @@ export class PostgresConnections {
   readonly #options: ConnectionOptions;
   readonly #pool: ConnectionPool<Connection>;
   readonly #queries = new WeakMap<Statement, Queries>();
-  readonly #version1Queries = new WeakMap<Statement, Queries>();
   /** Behind a pooler, the server on which the epochs were last raised. */
   #server: string | null = null;
 
@@ -190,16 +189,14 @@ export class PostgresConnections {
   }
 
   #queriesFor(statement: Statement): Queries {
-    const { schema, isSchemaCurrent } = this.#options;
-    const isCurrent = isSchemaCurrent();
-    const cache = isCurrent ? this.#queries : this.#version1Queries;
-    let queries = cache.get(statement);
-    if (queries === undefined) {
-      const text = inSchema(isCurrent ? statement.text : forVersion1(statement.text), schema);
-      // A connection outlives an upgrade, so the two versions of a statement need different names.
-      const name = isCurrent ? statement.name : statement.name?.concat('_v1');
-      queries = { ownSession: { name, text }, sharedSession: { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text } };
-      cache.set(statement, queries);
+    const version = this.#options.schemaVersion();
+    let queries = this.#queries.get(statement);
+    if (queries?.version !== version) {
+      const text = inSchema(forVersion(version, statement.text), this.#options.schema);
+      // A connection outlives an upgrade, so the versions of a statement need different names.
+      const ownSession = { name: statement.name?.concat(`_v${version}`), text };
+      queries = { version, ownSession, sharedSession: { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text } };
+      this.#queries.set(statement, queries);
     }
     return queries;
   }

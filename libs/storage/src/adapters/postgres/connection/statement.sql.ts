@@ -27,14 +27,20 @@ export function inSchema(text: string, schema: string): string {
   return text.replaceAll('orchd.', `${schema}.`);
 }
 
-/** Tags SQL that needs version 2 of the schema. {@link forVersion1} replaces it with `otherwise`. The tags cannot be nested. */
+/** Tags SQL that needs version 2 of the schema. {@link forVersion} replaces it with `otherwise`. Tags of the same version cannot be nested. */
 export function sinceVersion2(sql: string, otherwise = ''): string {
   return `/*v2*/${sql}/*v1 ${otherwise}*/`;
 }
 
+/** Like {@link sinceVersion2}, for version 3. */
+export function sinceVersion3(sql: string, otherwise = ''): string {
+  return `/*v3*/${sql}/*v2 ${otherwise}*/`;
+}
+
 /** Adapts a statement to a schema that has not been upgraded. */
-export function forVersion1(text: string): string {
-  return text.replaceAll(/\/\*v2\*\/.*?\/\*v1 (.*?)\*\//gs, '$1');
+export function forVersion(version: number, text: string): string {
+  const adapted = version < 3 ? text.replaceAll(/\/\*v3\*\/.*?\/\*v2 (.*?)\*\//gs, '$1') : text;
+  return version < 2 ? adapted.replaceAll(/\/\*v2\*\/.*?\/\*v1 (.*?)\*\//gs, '$1') : adapted;
 }
 
 /**
@@ -78,6 +84,37 @@ export function notifyWaiting(queues: string): string {
 }
 
 export const NOTIFIED = '(SELECT count(*) FROM notified) AS notified';
+
+/** PostgreSQL tracks 64 subtransactions per session. One more slows down every snapshot on the server, and the application needs some too. */
+export const MAX_SAVEPOINTS = 16;
+
+/** Counts the savepoints of a transaction. The name must not contain the text that `inSchema` replaces. */
+const SAVEPOINTS = 'orchd_session.savepoints';
+
+/**
+ * The start of a function with the parameter `wants_savepoint`. It returns the result of `call`, which it runs in a savepoint. If another
+ * transaction has written the same key, it returns `unseen` for a key that is newer than the snapshot, and `locked` after waiting a second.
+ */
+export function inSavepoint(call: string, { unseen, locked }: { readonly unseen: string; readonly locked: string }): string {
+  return `DECLARE
+    savepoints int := coalesce(nullif(current_setting('${SAVEPOINTS}', true), ''), '0');
+  BEGIN
+    IF wants_savepoint AND savepoints < ${MAX_SAVEPOINTS} THEN
+      DECLARE
+        callers_timeout text := current_setting('lock_timeout');
+        result text;
+      BEGIN -- This block is the savepoint. It keeps the transaction usable if the wait for another transaction times out.
+        PERFORM set_config('lock_timeout', '1s', true);
+        result := ${call};
+        PERFORM set_config('lock_timeout', callers_timeout, true), set_config('${SAVEPOINTS}', (savepoints + 1)::text, true);
+        RETURN result;
+      EXCEPTION
+        WHEN serialization_failure THEN RETURN ${unseen};
+        WHEN lock_not_available OR deadlock_detected THEN RETURN ${locked};
+      END;
+    END IF;
+  END;`;
+}
 
 /** Starts the one value that a statement returns in the application's transaction. It keeps ORM plugins from parsing the value as JSON. */
 export const RESULT_PREFIX = 'orchd:';

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
-import { matches, NOW, PAUSE_LASTS, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
 import { IS_COMPOSED } from './settle.sql.js';
@@ -102,8 +102,8 @@ FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`;
  * Delivers ready jobs. $1 is the queue, $2 the limit, $3 the lease in ms, $4 the holder, $5 the types or null, and $6 whether due jobs and
  * hints were already processed for this claim. $7 and $8 are the bookmarks of delayed jobs and hints.
  *
- * It always returns at least one row. `until_due` is the time until the next delayed job is due. If that time has passed, no job is delivered
- * until {@link promote} has run. Likewise, `has_hints` asks for a reconciliation that no other process is about to do (R18).
+ * It always returns at least one row. `until_due` is the time until the next delayed job or group is due. If that time has passed, no job
+ * is delivered until {@link promote} has run. Likewise, `has_hints` asks for a reconciliation that no other process is about to do (R18).
  * `contended` means that ready jobs were visible, even if other claims took them first. `until_resumed` is the rest of a timed pause.
  */
 export const CLAIM: Statement = { name: 'orchd_claim', lane: 'worker', text: claim(FROM_START) };
@@ -118,7 +118,7 @@ export const CLAIM_FROM_BOOKMARKS: Statement = {
 /**
  * Makes due jobs ready, in the order of their due times (R10). The advisory lock serializes this step. Without it, a claim that waited for the
  * row locks would keep holding rows that another claim had just made ready, and {@link CLAIM} would skip them. Two statements in one
- * message cannot have parameters, so the bookmark is part of the text.
+ * message cannot have parameters, so the bookmark is part of the text. The groups that are due get a hint, once all jobs have been locked.
  */
 export const promote = (bookmark: number): Statement => ({
   lane: 'worker',
@@ -128,8 +128,11 @@ WITH due AS MATERIALIZED (
   SELECT id FROM orchd.job WHERE state = 'delayed' AND run_at BETWEEN ${bookmark} AND (SELECT ${NOW})
   ORDER BY run_at, turn LIMIT ${LIMITS.promote} FOR NO KEY UPDATE
 ),
-promoted AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM due)
-UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')} RETURNING ${IS_COMPOSED}`,
+promoted AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM due),
+made_ready AS (
+  UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')} RETURNING ${IS_COMPOSED}
+)
+SELECT bool_or(is_composed) AS is_composed FROM made_ready${sinceVersion3(` UNION ALL SELECT orchd.wake_groups(${bookmark}, ${LIMITS.promote})`)}`,
 });
 
 /** Registers process $2 to be notified of new jobs in queue $1 for the next $3 ms. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { LIMITS, OrchdError } from '../../../contract/index.js';
-import type { ExtendOutcome, ExtendRequest, JobError, JobRecord, Lease, NackDisposition } from '../../../contract/index.js';
+import type { ExtendOutcome, ExtendRequest, JobError, JobRecord, Lease, NackDisposition, SignalWait } from '../../../contract/index.js';
 import { REQUEUE_MESSAGES } from '../../../contract/retries.js';
 import type { LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
@@ -26,7 +26,9 @@ export interface Settle {
   readonly verb: 'nack' | 'release' | 'requeue';
   readonly dead?: boolean;
   readonly delayMs?: number;
-  readonly forChildren?: boolean;
+  /** With `hold`, the trigger holds the job's group for `delayMs` instead of delaying the job. */
+  readonly waits?: 'children' | 'hold';
+  readonly forSignal?: SignalWait;
   readonly remove?: boolean;
   readonly error?: JobError;
   /** The arguments that must be equal for a call to count as a repeat (R4). */
@@ -250,8 +252,10 @@ function settleColumns(settles: readonly Settle[]): unknown[][] {
     settles.map(({ error }) => (error === undefined ? null : encodeText(error.message))),
     settles.map(({ error }) => error?.place ?? null),
     settles.map(digestOf),
-    settles.map(({ forChildren = false }) => forChildren),
+    settles.map(({ waits }) => waits ?? null),
     settles.map(({ remove = false }) => remove),
+    settles.map(({ forSignal }) => forSignal?.name ?? null),
+    settles.map(({ forSignal }) => forSignal?.seen ?? null),
   ];
 }
 

@@ -53,14 +53,18 @@ describePostgres('the statements of an idle process', () => {
     await open({ notify });
     const stepMs = notify ? 250 : 50;
     const claims = Array.from({ length: queues }, (_, i) => adapter.claim({ ...CLAIM, queue: `q${i}`, waitMs: 3_600_000 }));
-    await adapter.enqueue([{ ...JOB, queue: 'other' }]);
+    await adapter.enqueue([{ ...JOB, id: 'other', queue: 'other' }]);
+    // A held group and a wait for a signal must add nothing.
+    const rated = { ...JOB, queue: 'held', group: { key: 'acme', limit: 2, rate: { jobs: 1, perMs: 3_600_000 } } };
+    await adapter.enqueue([rated, rated]);
+    await adapter.release((await adapter.claim({ ...CLAIM, queue: 'held' }))[0]!, { forSignal: { name: 'go', seen: 0 } });
     await sweep(3, stepMs);
     await reset();
     const fromMs = clock.monoMs();
     await sweep(5, stepMs);
     const seconds = (clock.monoMs() - fromMs) / 1000;
     expect(await calls()).toBeLessThanOrEqual(1 + seconds * (notify ? 1.1 : 11));
-    await server.do(`UPDATE idle_${cases}.job SET queue = 'q0'`);
+    await server.do(`UPDATE idle_${cases}.job SET queue = 'q0' WHERE id = 'other'`);
     await sweep(1, stepMs);
     let isDelivered = false;
     void claims[0]!.then((jobs) => (isDelivered = jobs.length === 1));

@@ -24,7 +24,7 @@ export const RECONCILE: Statement = { ...reconcileFrom(0), name: 'orchd_reconcil
 /** This is enough for the largest batch. If other processes write hints even faster, the callers stop waiting and the next probe continues. */
 const MAX_ROUNDS = 20;
 
-/** Processes the hints that committed changes have left: it fills free slots, wakes parents and merges unique jobs. */
+/** Processes the hints that committed changes have left: it fills free slots, wakes waiting jobs and merges unique jobs. */
 export class Reconciler {
   readonly #batcher = new CommandBatcher<null, null>({
     send: async (calls) => {

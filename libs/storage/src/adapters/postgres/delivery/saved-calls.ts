@@ -3,18 +3,21 @@ import type { JobState, Lease, SavedKind, SavedPage, SavedQuery, SavedValue } fr
 import { BRIEF_WAIT, type LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { isLocked } from '../connection/server-errors.js';
-import { asOpaqueResult, holdingLease, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, holdingLease, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
+
+/** Notes are dropped until the schema has been upgraded. */
+const NOTE = sinceVersion3(', note');
 
 function saveSteps(from: string): string {
   return `
 WITH held AS MATERIALIZED (
-  SELECT call.*, job.created_at FROM ${from}json_to_recordset($1::text::json) AS call (id text, epoch bigint, name text, text text), orchd.job
+  SELECT call.*, job.created_at FROM ${from}json_to_recordset($1::text::json) AS call (id text, epoch bigint, name text, text text, note text), orchd.job
   WHERE ${holdingLease('call.id', 'call.epoch')}
 ),
 stored AS (
-  INSERT INTO orchd.saved (job_id, job_created_at, kind, name, text) SELECT id, created_at, 'steps', name, text FROM held
-  ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text
+  INSERT INTO orchd.saved (job_id, job_created_at, kind, name, text${NOTE}) SELECT id, created_at, 'steps', name, text${NOTE} FROM held
+  ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text${sinceVersion3(', note = excluded.note')}
 )`;
 }
 
@@ -36,7 +39,7 @@ const CREATED_AT = '(SELECT created_at FROM orchd.job WHERE id = $1)';
 const savedValues = (kind: SavedKind): Statement => ({
   name: `orchd_saved_${kind}`,
   lane: 'read',
-  text: `SELECT name, state, text, omitted FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}`,
+  text: `SELECT name, state, text, omitted${NOTE} FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}`,
 });
 
 /* For job $1, each of these lists up to $4 values whose names start with $2 and follow $3. */
@@ -54,6 +57,7 @@ WHERE parent = $1 AND parent_created_at = ${CREATED_AT} AND finished_at IS NULL 
 export interface StepRow extends Lease {
   readonly name: string;
   readonly text: string;
+  readonly note?: string;
 }
 
 interface SavedRow {
@@ -61,13 +65,14 @@ interface SavedRow {
   readonly state: JobState | null;
   readonly text: string | null;
   readonly omitted: boolean;
+  readonly note?: string | null;
 }
 
 const STEPS_PER_STATEMENT = 200;
 const LISTS: Readonly<Record<SavedKind, Statement>> = { steps: SAVED_STEPS, outcomes: SAVED_OUTCOMES, open: OPEN_CHILDREN };
 
-export function stepRow({ id, epoch }: Lease, name: string, text: string): StepRow {
-  return { id, epoch, name, text: encodeText(text) };
+export function stepRow({ id, epoch }: Lease, name: string, text: string, note?: string): StepRow {
+  return { id, epoch, name, text: encodeText(text), note };
 }
 
 /** Saves steps and lists saved values. Concurrent saves share a statement, and therefore a disk flush. */
@@ -97,8 +102,8 @@ export class SavedCalls {
 
   async list(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
     const rows = await this.run<SavedRow>(LISTS[of], [id, prefix, cursor, limit]);
-    const values = rows.map(({ name, state, text, omitted }): SavedValue => {
-      return { name, state, text: text && decodeText(text), ...(omitted && { omitted }) };
+    const values = rows.map(({ name, state, text, omitted, note }): SavedValue => {
+      return { name, state, text: text && decodeText(text), ...(omitted && { omitted }), ...(note && { note }) };
     });
     return { values, nextCursor: rows.length < limit ? null : rows.at(-1)!.name };
   }

@@ -3,12 +3,12 @@ import { hasCode, OrchdError, type Clock, type StorageHealth, type StorageState 
 import type { Sweep } from '../../../long-poll/pending-claims.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
-import { NOW, PAUSE_LASTS, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
 import { hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { SnapshotAge, type SnapshotRow } from '../old-snapshots/snapshot-age.js';
 import type { Warn } from '../postgres-options.js';
-import { DATA_VERSION, READ_FORMAT, type FormatRow } from '../schema/schema.sql.js';
+import { READ_FORMAT, SCHEMA_VERSION, type FormatRow } from '../schema/schema.sql.js';
 
 /**
  * Selects the queues in $1 whose waiting claims should poll. That is all of them if a claim has to reconcile, or if a delayed job is due
@@ -49,11 +49,19 @@ export const SWEEP: Statement = {
 const DELETE_EXPIRED_PAUSES = `,
 resumed AS (DELETE FROM orchd.paused WHERE queue IN (SELECT queue FROM orchd.paused WHERE until <= ${NOW} FOR UPDATE SKIP LOCKED))`;
 
+/** Losing this deletion is harmless, so the probe does not wait for a standby because of it. */
+const DELETE_EXPIRED_HOLDS = `,
+expired AS (
+  DELETE FROM orchd.group_hold WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM orchd.group_hold WHERE wake_at IS NULL AND expires_at <= (SELECT ${NOW}) ORDER BY expires_at LIMIT 10000 FOR UPDATE SKIP LOCKED
+  )) RETURNING set_config('synchronous_commit', 'off', true)
+)`;
+
 /**
  * Like {@link SWEEP}, and also registers process $6 to be notified of new jobs in these queues for $7 ms. It always writes the row of the
  * queue '', which tests that the server accepts writes. The table is unlogged, so this write never waits for a standby. `stalled` reports
  * whether other commits have been waiting for one for several seconds. The probe also returns the schema's version and the ages of the oldest
- * hint and snapshot, and deletes the rows of processes that are gone.
+ * hint and snapshot, and deletes expired pauses, expired times of groups and the rows of processes that are gone.
  */
 export const PROBE: Statement = {
   name: 'orchd_probe',
@@ -67,7 +75,7 @@ gone AS (
   DELETE FROM orchd.idle WHERE (queue, process) IN (
     SELECT queue, process FROM orchd.idle WHERE process <> $6 AND until < ${NOW} - 3600000 FOR UPDATE SKIP LOCKED
   )
-)${sinceVersion2(DELETE_EXPIRED_PAUSES)}
+)${sinceVersion2(DELETE_EXPIRED_PAUSES)}${sinceVersion3(DELETE_EXPIRED_HOLDS)}
 SELECT ${QUEUES_TO_POLL}, EXISTS (
   SELECT FROM pg_stat_activity
   WHERE wait_event = 'SyncRep' AND application_name = current_setting('application_name') AND query_start < clock_timestamp() - interval '3s'
@@ -214,7 +222,7 @@ export class ServerWatch {
       const row = (await probing)[0]!;
       this.#observe(row);
       // On an old schema, the probes must continue, because the statements have to change as soon as someone upgrades it.
-      if (row.hint_age !== null || row.schema_version < DATA_VERSION) this.#schedule();
+      if (row.hint_age !== null || row.schema_version < SCHEMA_VERSION) this.#schedule();
       return row.to_poll;
     } catch (error) {
       this.failed(error);

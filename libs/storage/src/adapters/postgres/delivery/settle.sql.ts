@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../contract/index.js';
 import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, NOW } from '../connection/statement.sql.js';
-import { sinceVersion2 } from '../connection/statement.sql.js';
+import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import type { Statement } from '../connection/statement.sql.js';
 import { activeJobs } from '../old-snapshots/bookmarks.sql.js';
 import { isComposed } from '../schema/composition-schema.sql.js';
@@ -66,8 +66,8 @@ JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND
 };
 
 /**
- * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, for_children,
- * remove and place, which is the order in which the calls are applied.
+ * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, waits, remove,
+ * signal, seen and place, which is the order in which the calls are applied.
  */
 function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = '', from = 'ended', columns = 'job.id, job.state, job.queue'): string {
   return `
@@ -97,8 +97,12 @@ decided AS MATERIALIZED (
 ended AS (
   UPDATE orchd.job SET
     state = next, turn = decided.turn, lease_until = NULL, settle = decided.settle,
-    ${sinceVersion2(`waits_for = CASE WHEN for_children AND next = 'delayed' THEN 'children' END,
+    ${sinceVersion2(`waits_for = CASE
+      WHEN waits = 'children' AND next = 'delayed' THEN waits
+      WHEN waits = 'hold' AND next <> 'cancelled' AND grp IS NOT NULL THEN waits
+    END,
     emptied = CASE WHEN remove AND next = 'dead' THEN true END,`)}
+    ${sinceVersion3(`awaited_signal = CASE WHEN next = 'delayed' THEN signal END, signals_seen = seen,`)}
     epoch = CASE verb WHEN 'requeue' THEN nextval('orchd.tick') ELSE job.epoch END,
     attempts = job.attempts + (verb = 'nack' AND next <> 'cancelled')::int,
     requeues = job.requeues + (verb = 'requeue' AND next <> 'cancelled')::int,
@@ -121,8 +125,9 @@ SELECT *, ${NOTIFIED} FROM ${from}`;
 }
 
 const SETTLES = `
-  SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[], $10::boolean[], $11::boolean[])
-    WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, for_children, remove, place)`;
+  SELECT call.* FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[], $5::bigint[], $6::text[], $7::text[], $8::text[], $9::text[], $10::text[], $11::boolean[],
+    $12::text[], $13::smallint[])
+    WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, waits, remove, signal, seen, place)`;
 
 /** Applies nacks, releases and requeues, with one array per argument. It skips jobs that are locked or are not held with this epoch. */
 export const SETTLE: Statement = {
@@ -131,11 +136,11 @@ export const SETTLE: Statement = {
   text: endDeliveries(SETTLES, 'SKIP LOCKED'),
 };
 
-/** Like {@link SETTLE}, but waits up to $12 for the transaction that has locked the job and may have completed it. */
+/** Like {@link SETTLE}, but waits up to $14 for the transaction that has locked the job and may have completed it. */
 export const SETTLE_LOCKED: Statement = {
   name: 'orchd_settle_locked',
   lane: 'worker',
-  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $12, true) OFFSET 0) AS timeout`),
+  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $14, true) OFFSET 0) AS timeout`),
 };
 
 /** Returns the leases that are still held according to committed data. `lasts` is false for those that have expired. */
@@ -167,7 +172,7 @@ export const REAP: Statement = {
     `
   SELECT id, epoch, 'requeue' AS verb, false AS dead, 0 AS delay, 'lease_expired' AS code, $2::text AS message,
     nullif(left(regexp_replace(holder, '[[:cntrl:]]', ' ', 'g'), ${LIMITS.placeBytes}), '') AS failed_in,
-    NULL AS settle, false AS for_children, false AS remove, lease_until AS place
+    NULL AS settle, NULL AS waits, false AS remove, NULL AS signal, NULL::smallint AS seen, lease_until AS place
   FROM ${activeJobs('id, epoch, holder, lease_until', '$3', `AND lease_until < (SELECT ${NOW}) LIMIT $1 FOR UPDATE SKIP LOCKED`)} LIMIT $1`,
     '',
     `${NEXT_EXPIRY} LEFT JOIN ended ON true`,

@@ -1,9 +1,10 @@
 import { InvalidArgumentError, OrchdError, type CheckedJob, type Lease, type Transaction } from '../../../contract/index.js';
 import { isOutsideTransaction, transactionError } from '../connection/server-errors.js';
-import { forVersion1, inSchema, RESULT_PREFIX } from '../connection/statement.sql.js';
+import { forVersion, inSchema, RESULT_PREFIX } from '../connection/statement.sql.js';
 import { SAVE_WITHIN, type StepRow } from '../delivery/saved-calls.js';
 import { ACK_WITHIN } from '../delivery/settle.sql.js';
-import { insertedJobs, separateRequests, usesComposition, version2Field } from '../schema/composed-rows.js';
+import { SEND_SIGNAL_WITHIN, type SignalCall, type SignalOutcome } from '../delivery/signal-calls.js';
+import { hasRate, insertedJobs, needOf, separateRequests, usesComposition } from '../schema/composed-rows.js';
 import type { ComposedRow, InsertedJob } from '../schema/composed-rows.js';
 import { newJobRow } from '../schema/row-codec.js';
 import type { SchemaState } from '../schema/schema-state.js';
@@ -17,8 +18,8 @@ import { callInsert, INSERT_FUNCTION, type InsertKind } from './insert-function.
 const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
 
 /**
- * Enqueues jobs, saves steps and completes jobs in a transaction that the application owns. The application's statements may be interleaved with these, so this
- * class never rolls anything back.
+ * Enqueues jobs, saves steps, sends signals and completes jobs in a transaction that the application owns. The application's statements
+ * may be interleaved with these, so this class never rolls anything back.
  */
 export class ApplicationTransaction {
   readonly #transaction: Transaction;
@@ -35,7 +36,7 @@ export class ApplicationTransaction {
       insert: async (fresh, areNew) => {
         const kind = insertKind(fresh, areNew);
         const sql = this.#schema.has(INSERT_FUNCTION) ? callInsert(fresh.length, kind, !areNew) : insertStatement(kind, areNew);
-        if (kind !== 'composed') return this.#insert<InsertedJob>(sql, fresh.map(newJobRow));
+        if (!usesComposition(fresh)) return this.#insert<InsertedJob>(sql, fresh.map(newJobRow));
         const inserted = await this.#insert<ComposedRow>(sql, separateRequests(fresh));
         return inserted.length === 0 ? [] : insertedJobs(fresh, inserted);
       },
@@ -48,6 +49,11 @@ export class ApplicationTransaction {
   /** Resolves with false, and changes nothing, if the lease was lost. */
   async save(step: StepRow, prepare: () => Promise<void>): Promise<boolean> {
     return (await this.#inOrder(() => prepare().then(() => this.#select(SAVE_WITHIN, [step])))).length > 0;
+  }
+
+  async signal(call: SignalCall, prepare: () => Promise<void>): Promise<SignalOutcome> {
+    const [row] = await this.#inOrder(() => prepare().then(() => this.#select<{ outcome: SignalOutcome }>(SEND_SIGNAL_WITHIN, call)));
+    return row!.outcome;
   }
 
   /** Resolves with false, and changes nothing, if the lease was lost or the job is being cancelled. */
@@ -88,7 +94,7 @@ export class ApplicationTransaction {
   }
 
   async #query(sql: string, values: unknown[]): Promise<unknown> {
-    const text = inSchema(this.#schema.isCurrent ? sql : forVersion1(sql), this.#schema.name);
+    const text = inSchema(forVersion(this.#schema.version, sql), this.#schema.name);
     try {
       return await this.#transaction.query(text, values);
     } catch (error) {
@@ -98,13 +104,13 @@ export class ApplicationTransaction {
 }
 
 function insertKind(jobs: readonly CheckedJob[], areNew: boolean): InsertKind {
-  if (usesComposition(jobs)) return 'composed';
-  if (jobs.some((job) => version2Field(job) !== undefined)) return 'removable';
+  if (usesComposition(jobs)) return jobs.some(hasRate) ? 'rated' : 'composed';
+  if (needOf(jobs) !== undefined) return 'removable';
   return areNew ? 'new' : 'plain';
 }
 
 /** The fallback for a schema without the function. */
 function insertStatement(kind: InsertKind, areNew: boolean): string {
-  if (kind === 'composed') return areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
+  if (kind === 'composed' || kind === 'rated') return areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
   return areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;
 }

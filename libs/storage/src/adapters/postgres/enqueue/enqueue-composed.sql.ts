@@ -1,6 +1,6 @@
 import { asOpaqueResult, AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, type Statement } from '../connection/statement.sql.js';
 import { HOLDS_KEY, NEVER, NEVER_WITH_TIMESTAMP, replacedRunAt } from '../schema/composition-schema.sql.js';
-import { COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALUES } from '../schema/row-codec.js';
+import { columnList, COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALUES } from '../schema/row-codec.js';
 import { asStatement, type InsertParts } from './enqueue.sql.js';
 
 /*
@@ -10,7 +10,7 @@ import { asStatement, type InsertParts } from './enqueue.sql.js';
  * times of the requests that replace the holder of that job's key. Each statement returns at least one row, which reports `is_lost`.
  */
 
-const OPTIONS = COMPOSED_OPTION_COLUMNS.map(({ name }) => name).join(', ');
+const OPTIONS = columnList(COMPOSED_OPTION_COLUMNS.map(({ name }) => name));
 const COLUMNS = `${OPTIONS}, replace_ms, parent_created_at, waits_for, real_run_at, created_at, run_at, state, turn`;
 const RETURNED = 'job.id, job.state, job.queue, job.type, job.unique_key, job.waits_for, job.grp, job.created_at, job.turn';
 

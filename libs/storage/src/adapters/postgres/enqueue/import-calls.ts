@@ -1,35 +1,47 @@
 import { InvalidArgumentError, OrchdError, type ImportOutcome, type MovedJob } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, sinceVersion2, type Statement } from '../connection/statement.sql.js';
-import { version2Field } from '../schema/composed-rows.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { needOf } from '../schema/composed-rows.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 import { movedJobRow } from '../schema/row-codec.js';
+import type { Need } from '../schema/schema-state.js';
+import { signalRowName } from '../schema/signal-functions.sql.js';
 import { encodeJson } from '../schema/text-codec.js';
 import { hintWaits } from './enqueue-composed.sql.js';
 
-/** Moves epochs and turns above $1, with a margin for values that other statements draw meanwhile. */
+/** Moves epochs, turns and the `seq` of signals above $1, with a margin for values that other statements draw meanwhile. */
 export const RAISE_FLOOR: Statement = {
   name: 'orchd_raise_floor',
   lane: 'write',
   text: `SELECT setval('orchd.tick', $1::bigint + 1000000) FROM orchd.tick WHERE last_value <= $1::bigint`,
 };
 
+const IMPORT_SIGNALS = `
+signalled AS (
+  INSERT INTO orchd.saved (job_id, job_created_at, kind, name, text, seq, at)
+  SELECT row->>'id', (row->>'created_at')::bigint, 'signals', ${signalRowName('name', 'key', 'seq')}, text, seq, at
+  FROM input, jsonb_to_recordset(row->'signals') AS signal (name text, key text, text text, seq bigint, at bigint)
+  WHERE row->'signals' IS NOT NULL AND row->>'id' IN (SELECT id FROM inserted)
+  ON CONFLICT DO NOTHING
+),`;
+
 /** Stores the saved values of the jobs that were inserted, and asks `reconcile()` to examine those that wait. */
 const IMPORT_COMPOSITION = `
 stored AS (
   INSERT INTO orchd.saved
   SELECT row->>'id', (row->>'created_at')::bigint, CASE WHEN state IS NULL THEN 'steps' ELSE 'outcomes' END, name, state, text, omitted IS TRUE
-  FROM input, jsonb_to_recordset(row->'saved') AS value (name text, state text, text text, omitted boolean)
+    ${sinceVersion3(', note')}
+  FROM input, jsonb_to_recordset(row->'saved') AS value (name text, state text, text text, omitted boolean, note text)
   WHERE row->'saved' IS NOT NULL AND row->>'id' IN (SELECT id FROM inserted)
   ON CONFLICT DO NOTHING
-),
+),${sinceVersion3(IMPORT_SIGNALS)}
 ${hintWaits('inserted')},`;
 
 /**
  * Inserts jobs from another storage. $1 is a JSON array of rows. In addition to the table's columns, each row has `delay`, the full length of
- * its delay (R9), `age`, the time since it finished (R16), and its `saved` values. A job is missing from the result if its id or one of its keys
- * is in use.
+ * its delay (R9), `age`, the time since it finished (R16), its `saved` values and its `signals`. A job is missing from the result if its
+ * id or one of its keys is in use.
  */
 export const IMPORT: Statement = {
   name: 'orchd_import',
@@ -63,19 +75,19 @@ export const CREATED_AT: Statement = {
   text: `SELECT id, created_at, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`,
 };
 
-/** Returns a field that needs version 2 of the schema, if one of the jobs has such a field. */
-export function version2MovedField(jobs: readonly MovedJob[]): string | undefined {
-  const fields = jobs.map(
-    (job) => version2Field(job) ?? (job.waitsFor && 'waitsFor') ?? (job.saved && 'saved') ?? (job.emptied && 'emptied'),
-  );
-  return fields.find((field) => field !== undefined);
+/** Like `needOf`, for jobs that also have a history. */
+export function needOfMoved(jobs: readonly MovedJob[]): Need | undefined {
+  if (jobs.some((job) => job.signals ?? job.awaitedSignal)) return ['signals', 3];
+  const fields = jobs.map((job) => (job.waitsFor && 'waitsFor') ?? (job.saved && 'saved') ?? (job.emptied && 'emptied'));
+  const field = fields.find((name) => name !== undefined);
+  return needOf(jobs) ?? (field && [field, 2]);
 }
 
 /** Implements `JobImporter.importJobs`. One statement inserts the jobs, so the import is atomic. */
 export async function importJobs(run: Run, jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
   const active = jobs.find(({ state }) => state === 'active');
   if (active !== undefined) throw new InvalidArgumentError('state', `job ${active.id} is active: its lease cannot be moved`);
-  await run(RAISE_FLOOR, [jobs.reduce((floor, { epoch }) => Math.max(floor, epoch), epochFloor)]);
+  await run(RAISE_FLOOR, [jobs.reduce((floor, { epoch, signals }) => Math.max(floor, epoch, signals?.at(-1)?.seq ?? 0), epochFloor)]);
   const inserted = await run<{ id: string }>(IMPORT, [encodeJson(jobs.map(movedJobRow))]);
   const imported = new Set(inserted.map(({ id }) => id));
   const others = jobs.filter(({ id }) => !imported.has(id));

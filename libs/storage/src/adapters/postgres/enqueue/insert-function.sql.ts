@@ -1,23 +1,19 @@
-import { forVersion1, RESULT_PREFIX } from '../connection/statement.sql.js';
+import { forVersion, inSavepoint, RESULT_PREFIX } from '../connection/statement.sql.js';
 import type { Addition } from '../schema/objects.sql.js';
 import { insertComposedWithin } from './enqueue-composed.sql.js';
 import { insertWithin, type InsertParts } from './enqueue.sql.js';
 
-/** PostgreSQL tracks 64 subtransactions per session. One more slows down every snapshot on the server, and the application needs some too. */
-export const MAX_SAVEPOINTS = 16;
-
-/** Counts the savepoints of a transaction. The name must not contain the text that `inSchema` replaces. */
-const SAVEPOINTS = 'orchd_session.savepoints';
 const SKIP_TAKEN = 'ON CONFLICT DO NOTHING';
 
-const onVersion1 = ({ ctes, select }: InsertParts): InsertParts => ({ ctes: forVersion1(ctes), select });
+const onVersion = (version: number, { ctes, select }: InsertParts): InsertParts => ({ ctes: forVersion(version, ctes), select });
 
-/** The statement for each kind of call. The first two also work on version 1 of the schema. */
+/** The statement for each kind of call. Each works on the oldest version of the schema that can store its jobs. */
 const STATEMENTS = {
-  new: onVersion1(insertWithin('')),
-  plain: onVersion1(insertWithin(SKIP_TAKEN)),
+  new: onVersion(1, insertWithin('')),
+  plain: onVersion(1, insertWithin(SKIP_TAKEN)),
   removable: insertWithin(SKIP_TAKEN),
-  composed: insertComposedWithin(SKIP_TAKEN),
+  composed: onVersion(2, insertComposedWithin(SKIP_TAKEN)),
+  rated: insertComposedWithin(SKIP_TAKEN),
 };
 
 export type InsertKind = keyof typeof STATEMENTS;
@@ -39,23 +35,10 @@ export const INSERT_FUNCTION: Addition = {
 CREATE OR REPLACE FUNCTION orchd.insert_jobs(call_json text, job_count int, call_kind text, wants_savepoint boolean) RETURNS text LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $$
 DECLARE
-  savepoints int := coalesce(nullif(current_setting('${SAVEPOINTS}', true), ''), '0');
   reply text;
   new_ids text[];
 BEGIN
-  IF wants_savepoint AND savepoints < ${MAX_SAVEPOINTS} THEN
-    DECLARE
-      callers_timeout text := current_setting('lock_timeout');
-    BEGIN -- This block is the savepoint. It keeps the transaction usable if the wait for another transaction times out.
-      PERFORM set_config('lock_timeout', '1s', true);
-      reply := orchd.insert_jobs(call_json, job_count, call_kind, false);
-      PERFORM set_config('lock_timeout', callers_timeout, true), set_config('${SAVEPOINTS}', (savepoints + 1)::text, true);
-      RETURN reply;
-    EXCEPTION
-      WHEN serialization_failure THEN RETURN '[]'; -- The job that has the id or key is newer than the snapshot.
-      WHEN lock_not_available OR deadlock_detected THEN RETURN '[{"outcome":"busy"}]';
-    END;
-  END IF;
+  ${inSavepoint('orchd.insert_jobs(call_json, job_count, call_kind, false)', { unseen: `'[]'`, locked: `'[{"outcome":"busy"}]'` })}
   CASE call_kind
   ${branches.join('\n  ')}
   END CASE;

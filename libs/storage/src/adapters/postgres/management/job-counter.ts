@@ -10,7 +10,7 @@ import type {
   StateCount,
 } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { matches, NOW, PAUSE_LASTS, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 
 const IS_PARKED = sinceVersion2(`state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`, 'false');
@@ -37,6 +37,9 @@ UNION ALL SELECT scope, 0, 1 FROM orchd.hint WHERE kind = 'group'
 UNION ALL SELECT queue, 0, 1 FROM orchd.hint, LATERAL (SELECT queue FROM orchd.job WHERE ${matches('job.id', 'hint.subject')} OFFSET 0) AS job
 WHERE kind <> 'group'`;
 
+const HELD_GROUPS = `
+UNION ALL SELECT queue, 0, count(*) FROM orchd.group_hold WHERE wake_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::bigint) GROUP BY queue`;
+
 /**
  * Implements R35 with the partial indexes of the states. $1 is the time within which a job in progress must continue. The lower bound of
  * `run_at` makes the planner expect few delayed jobs, so that it uses their index.
@@ -50,7 +53,7 @@ UNION ALL SELECT queue, 0, count(*) FROM orchd.job WHERE state = 'ready' GROUP B
 UNION ALL SELECT queue, 0, count(*) FROM orchd.job
 WHERE state = 'delayed' AND run_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::bigint)
   AND (run_at <= (SELECT ${NOW}) OR started_at IS NOT NULL ${sinceVersion2(`OR parent IS NOT NULL OR waits_for = 'children'`)})
-GROUP BY queue ${sinceVersion2(HINTED)}`,
+GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`,
 };
 
 export const WALL_TIME: Statement = { name: 'orchd_wall_time', lane: 'read', text: `SELECT ${NOW} AS now` };

@@ -1,4 +1,4 @@
-import { NOW, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { NOW, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 
 export const FINISHED = `state IN ('done', 'cancelled')`;
 export const DEAD = `state = 'dead'`;
@@ -50,12 +50,14 @@ SELECT ${nextRunAt('$1')} AS delayed,
 };
 
 /**
- * The due time of the next delayed job, if that is within a minute. `bookmark` is the time from which to scan. Jobs that waited for a group or
+ * The due time of the next delayed job or held group, if that is within a minute. `bookmark` is the time from which to scan. Jobs that waited for a group or
  * for children leave their dead entries far in the future, and the limit keeps the scan from walking through them.
  */
 export function nextRunAt(bookmark: string): string {
-  const isNear = `run_at BETWEEN ${bookmark}::bigint AND (SELECT ${NOW} + ${LOOK_AHEAD_MS})`;
-  return `(SELECT run_at FROM orchd.job WHERE state = 'delayed' AND ${isNear} ORDER BY run_at LIMIT 1)`;
+  const isNear = `BETWEEN ${bookmark}::bigint AND (SELECT ${NOW} + ${LOOK_AHEAD_MS})`;
+  const job = `(SELECT run_at FROM orchd.job WHERE state = 'delayed' AND run_at ${isNear} ORDER BY run_at LIMIT 1)`;
+  const group = `(SELECT wake_at FROM orchd.group_hold WHERE wake_at ${isNear} ORDER BY wake_at LIMIT 1)`;
+  return `least(${job}${sinceVersion3(`, ${group}`)})`;
 }
 
 /** Whether there is a hint that no process is about to reconcile. `bookmark` is the id from which to scan. */

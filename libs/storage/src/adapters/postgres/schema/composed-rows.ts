@@ -1,5 +1,6 @@
 import type { CheckedJob, JobState } from '../../../contract/index.js';
 import { composedJobRow } from './row-codec.js';
+import type { Need } from './schema-state.js';
 import { leaseLost } from '../connection/server-errors.js';
 import { encodeText } from './text-codec.js';
 
@@ -26,8 +27,19 @@ export interface ComposedRow {
 type Version2Options = Pick<CheckedJob, 'group' | 'unique' | 'parent' | 'forChildren' | 'removeOnDone' | 'removeOnDead'>;
 
 /** Returns the first field of the job that needs schema version 2, if there is one. */
-export function version2Field(job: Version2Options): string | undefined {
+function version2Field(job: Version2Options): string | undefined {
   return composedField(job) ?? (job.removeOnDone && 'removeOnDone') ?? (job.removeOnDead && 'removeOnDead');
+}
+
+export function hasRate({ group }: Version2Options): boolean {
+  return group?.rate !== undefined;
+}
+
+/** Returns the option of these jobs that needs the newest version of the schema, unless version 1 can store them. */
+export function needOf(jobs: readonly Version2Options[]): Need | undefined {
+  const field = jobs.map(version2Field).find((name) => name !== undefined);
+  if (field === undefined) return undefined;
+  return jobs.some(hasRate) ? ['group.rate', 3] : [field, 2];
 }
 
 function composedField({ group, unique, parent, forChildren }: Version2Options): string | undefined {

@@ -1,9 +1,10 @@
 import { DEBOUNCE_GROUP_PREFIX, EMPTIED_PAYLOAD } from '../../../contract/index.js';
-import { NOW } from '../connection/statement.sql.js';
+import { NOW, sinceVersion3 } from '../connection/statement.sql.js';
 
 /*
- * Version 2 of the schema adds groups, unique keys, children, steps, removal and timed pauses. Everything in this file is stored in users'
- * databases, so a change needs a new version of the schema. ADR 0029 explains the mechanism.
+ * Version 2 of the schema adds groups, unique keys, children, steps, removal and timed pauses. Version 3 adds the times of groups, signals
+ * and notes. Everything in this file is stored in users' databases, so a change needs a new version of the schema. ADR 0029 explains the
+ * mechanism.
  */
 
 /** The `run_at` of a job that must not become due by itself. It is in the year 9999. */
@@ -20,11 +21,11 @@ export function replacedRunAt(at: string, request: { due: string; isTimestamp: s
 
 /** Whether the trigger acts on a job, so that a change to the job must be followed by a reconciliation. */
 export function isComposed(job: string): string {
-  return `coalesce(${job}.grp, ${job}.parent, ${job}.waits_for, ${job}.unique_key) IS NOT NULL`;
+  return `coalesce(${job}.grp, ${job}.parent, ${job}.waits_for, ${job}.unique_key${sinceVersion3(`, ${job}.awaited_signal`)}) IS NOT NULL`;
 }
 
 /** A job's status in its group (R19). Slots are counted rather than stored, so there is no counter that could drift. */
-export function groupStatus(job: string): string {
+function groupStatus(job: string): string {
   return `(CASE
     WHEN ${job}.state IN ('ready', 'active') THEN 'slot'
     WHEN ${job}.waits_for = 'group' THEN 'wait'
@@ -33,9 +34,21 @@ export function groupStatus(job: string): string {
 }
 
 /** Whether a job waits for children and keeps the slot of its debounce group (R19). {@link groupStatus} is indexed, and reports `none`. */
-export function waitsInSlot(job: string): string {
+function waitsInSlot(job: string): string {
   const isDebounced = `${job}.grp_limit = 1 AND starts_with(${job}.grp, '${DEBOUNCE_GROUP_PREFIX}')`;
   return `(${job}.waits_for = 'children' AND ${job}.started_at IS NOT NULL AND ${isDebounced})`;
+}
+
+/** Selects the unfinished jobs of a group that have this status, using the index `job_group`. */
+export function inGroup(queue: string, key: string, status: 'slot' | 'wait' | 'none'): string {
+  return `job.queue = ${queue} AND job.grp = ${key} AND job.finished_at IS NULL AND ${groupStatus('job')} = '${status}'`;
+}
+
+/** Counts both kinds of holders in one statement, which therefore cannot miss a job that changes from one kind to the other. */
+export function countSlots(queue: string, key: string): string {
+  return `(SELECT count(*) + CASE WHEN starts_with(${key}, '${DEBOUNCE_GROUP_PREFIX}')
+        THEN (SELECT count(*) FROM orchd.job WHERE ${inGroup(queue, key, 'none')} AND ${waitsInSlot('job')}) ELSE 0 END
+      FROM orchd.job WHERE ${inGroup(queue, key, 'slot')})`;
 }
 
 /** Whether `job` holds its unique key (R24). A redrive resets `starts`, so the job does not take the key back before the trigger removes it. */
@@ -50,8 +63,8 @@ const TABLES = `
 CREATE TABLE orchd.saved (
   job_id text COLLATE "C",
   job_created_at bigint, -- A later job with the same id inherits nothing.
-  kind text COLLATE "C", -- 'steps' or 'outcomes'
-  name text COLLATE "C", -- The name of the step, or the id of the child.
+  kind text COLLATE "C", -- 'steps', 'outcomes' or 'signals'
+  name text COLLATE "C", -- The name of the step, the id of the child, or the name and key of the signal.
   state text COLLATE "C",
   text text,
   omitted boolean NOT NULL DEFAULT false,
@@ -62,6 +75,7 @@ CREATE TABLE orchd.saved (
 --   kind      scope                 subject
 --   'group'   the queue             the group's key
 --   'job'     the job's created_at  the id of a job that may have stopped waiting for its children, or may have been deleted
+--   'signal'  the job's created_at  the id of a job that has received a signal, or has started to wait for one
 --   'key'     the type and the key  the id of a job that requests a unique key
 CREATE TABLE orchd.hint (
   kind text NOT NULL,
@@ -91,26 +105,68 @@ ALTER TABLE orchd.job
 
 ALTER TABLE orchd.paused ADD until bigint; -- Null if the queue is paused until it is resumed.`;
 
+/** The upgrade from version 1 runs these statements twice. */
+const VERSION_3_TABLES = `
+ALTER TABLE orchd.job
+  ADD IF NOT EXISTS grp_rate int[], -- The rate's jobs and perMs.
+  ADD IF NOT EXISTS awaited_signal text COLLATE "C", -- waits_for stays null, because the wait counts as a snooze (R38).
+  ADD IF NOT EXISTS signals_seen smallint;
+
+ALTER TABLE orchd.saved
+  ADD IF NOT EXISTS note text,
+  ADD IF NOT EXISTS seq bigint, -- This column and the next belong to signals.
+  ADD IF NOT EXISTS at bigint;
+
+CREATE TABLE IF NOT EXISTS orchd.group_hold (
+  queue text COLLATE "C",
+  grp text COLLATE "C",
+  until numeric NOT NULL, -- The interval of a rate need not be a whole number of milliseconds.
+  reason text NOT NULL,
+  expires_at bigint NOT NULL,
+  wake_at bigint, -- Set while only this time keeps the head of the wait queue from taking a slot.
+  PRIMARY KEY (queue, grp)
+) WITH (vacuum_truncate = false);
+CREATE INDEX IF NOT EXISTS group_hold_wake ON orchd.group_hold (wake_at) WHERE wake_at IS NOT NULL;
+CREATE INDEX IF NOT EXISTS group_hold_expiry ON orchd.group_hold (expires_at) WHERE wake_at IS NULL;`;
+
+/** Moves the job NEW to its group's wait queue. Setting the turn fires the trigger again, which writes the hint. */
+const park = (turn: string): string => `UPDATE orchd.job
+      SET state = 'delayed', waits_for = 'group', real_run_at = least(run_at, ${NOW}), run_at = ${NEVER}, awaited_signal = NULL,
+        unique_key = CASE WHEN OLD.state <> 'dead' THEN unique_key END, turn = ${turn}
+      WHERE id = NEW.id`;
+
+/** A negative turn sorts before all earlier ones. */
+const PARK_IN_FRONT = park(`-nextval('orchd.tick')`);
+
 /** The triggers let all statements, including those of older processes, change composed jobs without knowing about them. */
-export const ON_STATE_CHANGE = `
+const ON_STATE_CHANGE = `
 CREATE OR REPLACE FUNCTION orchd.on_state_change() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   too_large boolean;
+  is_admitted boolean := true;
 BEGIN
   IF NEW.state = 'active' THEN RETURN NULL; END IF;
+  IF NEW.waits_for = 'hold' THEN -- A release asks to hold the group until the job's run time.
+    PERFORM orchd.hold_group(NEW.queue, NEW.grp, NEW.run_at, 'rate_limited', NEW.run_at);
+    ${PARK_IN_FRONT};
+    RETURN NULL;
+  END IF;
   IF NEW.state = 'ready' THEN
-    IF OLD.state = 'active' OR (OLD.state = 'delayed' AND OLD.waits_for = 'group' AND NEW.waits_for IS NULL) THEN
-      NULL; -- The job keeps its slot, or has just been admitted.
+    IF OLD.state = 'delayed' AND OLD.waits_for = 'group' AND NEW.waits_for IS NULL THEN
+      NULL; -- The job has just been admitted.
     ELSIF NEW.waits_for IN ('group', 'key') THEN -- An operator promoted the job, but it cannot skip this wait.
       UPDATE orchd.job SET state = 'delayed', turn = OLD.turn, real_run_at = least(real_run_at, ${NOW}) WHERE id = NEW.id;
     ELSIF NEW.grp IS NOT NULL AND (OLD.finished_at IS NOT NULL OR (${groupStatus('OLD')} <> 'slot' AND ${waitsInSlot('OLD')} IS NOT TRUE)) THEN
-      UPDATE orchd.job SET state = 'delayed', waits_for = 'group', real_run_at = least(run_at, ${NOW}), run_at = ${NEVER},
-        unique_key = CASE WHEN OLD.state <> 'dead' THEN unique_key END, turn = turn -- Fires this trigger again, which writes the hint.
-      WHERE id = NEW.id;
-    ELSIF NEW.waits_for = 'children' THEN
-      UPDATE orchd.job SET waits_for = NULL, run_at = least(run_at, ${NOW}) WHERE id = NEW.id;
-    ELSIF OLD.state = 'dead' AND NEW.unique_key IS NOT NULL THEN
-      UPDATE orchd.job SET unique_key = NULL WHERE id = NEW.id;
+      ${park('turn')};
+    ELSE
+      IF NEW.grp IS NOT NULL AND OLD.state <> 'ready' THEN is_admitted := orchd.readmit(NEW.queue, NEW.grp, NEW.grp_rate); END IF;
+      IF NOT is_admitted THEN
+        ${PARK_IN_FRONT};
+      ELSIF NEW.waits_for = 'children' OR NEW.awaited_signal IS NOT NULL THEN
+        UPDATE orchd.job SET waits_for = NULL, awaited_signal = NULL, run_at = least(run_at, ${NOW}) WHERE id = NEW.id;
+      ELSIF OLD.state = 'dead' AND NEW.unique_key IS NOT NULL THEN
+        UPDATE orchd.job SET unique_key = NULL WHERE id = NEW.id;
+      END IF;
     END IF;
     RETURN NULL;
   END IF;
@@ -119,6 +175,8 @@ BEGIN
   END IF;
   IF NEW.state = 'delayed' AND NEW.waits_for = 'children' THEN
     INSERT INTO orchd.hint VALUES ('job', NEW.created_at, NEW.id);
+  ELSIF NEW.state = 'delayed' AND NEW.awaited_signal IS NOT NULL THEN
+    INSERT INTO orchd.hint VALUES ('signal', NEW.created_at, NEW.id);
   ELSIF NEW.parent IS NOT NULL AND NEW.finished_at IS NOT NULL THEN
     -- The escape character of text-codec.ts does not count towards the size.
     too_large := coalesce(octet_length(replace(NEW.result, chr(16), '')) > 65536, false);
@@ -133,19 +191,20 @@ BEGIN
     ELSE -- The record prevents a duplicate, and keeps a result that is too large for the outcome (R27).
       UPDATE orchd.job SET emptied = true, payload = '${EMPTIED_PAYLOAD}', result = CASE WHEN too_large THEN result END, progress = NULL, log = '{}'
       WHERE id = NEW.id;
+      PERFORM FROM orchd.job WHERE id = NEW.id FOR UPDATE; -- Postpones check_signals() until the commit.
       DELETE FROM orchd.saved WHERE job_id = NEW.id AND job_created_at = NEW.created_at;
     END IF;
   END IF;
   RETURN NULL;
-END $$;`;
+END $$;
 
-const TRIGGERS = `
 -- A BEFORE trigger would lock every row, even if its condition is false. No other transaction sees the state that this one corrects.
 -- Every change of state sets the turn, except for a claim, which therefore does not pay for evaluating the condition.
-CREATE TRIGGER on_state_change AFTER UPDATE OF turn ON orchd.job FOR EACH ROW
+CREATE OR REPLACE TRIGGER on_state_change AFTER UPDATE OF turn ON orchd.job FOR EACH ROW
   WHEN (${isComposed('NEW')} OR coalesce(NEW.remove_on_done, NEW.remove_on_dead, NEW.emptied))
-  EXECUTE FUNCTION orchd.on_state_change();
+  EXECUTE FUNCTION orchd.on_state_change();`;
 
+const ON_DELETE = `
 -- An open child counts too, because it may be saving its outcome right now.
 CREATE FUNCTION orchd.on_delete() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
 BEGIN
@@ -157,8 +216,9 @@ END $$;
 
 CREATE TRIGGER on_delete AFTER DELETE ON orchd.job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION orchd.on_delete();`;
 
-/** The part of the upgrade that locks the job table. Its duration does not depend on the number of jobs. */
-export const COMPOSITION_OBJECTS = [TABLES, COLUMNS, ON_STATE_CHANGE, TRIGGERS].join('\n');
+/* The parts of the upgrades that lock the job table. Their duration does not depend on the number of jobs. */
+export const VERSION_2_OBJECTS = [TABLES, COLUMNS, ON_DELETE].join('\n');
+export const VERSION_3_OBJECTS = [VERSION_3_TABLES, ON_STATE_CHANGE].join('\n');
 
 /** Jobs that use none of the features only have entries in `job_leased`, which replaces `job_active` and can be scanned from a bookmark. */
 export const COMPOSITION_INDEXES = [

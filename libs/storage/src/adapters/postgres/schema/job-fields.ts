@@ -1,5 +1,5 @@
 import type { BackoffBounds, CheckedJob, JobErrorCode, JobProgress, JobRecord, MovedJob, RecordedError } from '../../../contract/index.js';
-import type { UniqueUntil, WaitReason } from '../../../contract/index.js';
+import type { GroupRate, UniqueUntil, WaitReason } from '../../../contract/index.js';
 import { decodeText, encodeText } from './text-codec.js';
 
 /*
@@ -25,7 +25,7 @@ export interface Field<T> {
 
 type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]> };
 
-/** The fields that need version 2 of the schema. `children` is counted on request, and the import statement stores `saved` separately. */
+/** The fields that need version 2 or 3 of the schema. `children` is counted on request, and an import stores `saved` and `signals` separately. */
 type Version2 =
   | 'awaitedSignal'
   | 'signals'
@@ -36,7 +36,8 @@ type Version2 =
   | 'parentEpoch'
   | 'parentCreatedAt'
   | 'children'
-  | 'saved';
+  | 'saved'
+  | 'signals';
 
 /** `hasNewId` only selects the statement, and the two timing fields are in {@link TIMING_FIELDS}. */
 type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Version2>;
@@ -70,8 +71,10 @@ export const COMPOSED_FIELDS: Fields<JobRecord, 'group' | 'unique' | 'parent'> =
     columns: [
       { name: 'grp', type: 'text', encode: (group) => group && encodeText(group.key) },
       { name: 'grp_limit', type: 'smallint', encode: (group) => group?.limit },
+      { name: 'grp_rate', type: 'int[]', encode: (group) => group?.rate && [group.rate.jobs, group.rate.perMs] },
     ],
-    decode: ({ grp, grp_limit }) => (grp ? { key: decodeText(grp as string), limit: grp_limit as number } : undefined),
+    decode: ({ grp, grp_limit, grp_rate }) =>
+      grp ? { key: decodeText(grp as string), limit: grp_limit as number, ...decodeRate(grp_rate as StoredRate) } : undefined,
   },
   unique: {
     columns: [
@@ -91,13 +94,23 @@ export const REMOVAL_FIELDS: Fields<JobRecord, 'removeOnDone' | 'removeOnDead'> 
 };
 
 /** The state that needs version 2 of the schema. `waits_for` keeps its value after a cancellation, and a wait for a key is not reported. */
-export const VERSION_2_STATE: Fields<JobRecord, 'waitsFor' | 'emptied'> = {
+export const VERSION_2_STATE: Fields<JobRecord, 'waitsFor' | 'awaitedSignal' | 'emptied'> = {
   emptied: flag('emptied'),
   waitsFor: {
-    ...plain('waits_for', 'text'),
-    decode: ({ state, waits_for: reason }) => (state === 'delayed' && reason && reason !== 'key' ? (reason as WaitReason) : undefined),
+    columns: [{ name: 'waits_for', type: 'text', encode: (reason) => (reason === 'signal' ? undefined : reason) }],
+    decode: ({ state, waits_for: reason, awaited_signal: signal }) => {
+      if (state !== 'delayed' || reason === 'key') return undefined;
+      return signal ? 'signal' : ((reason ?? undefined) as WaitReason | undefined);
+    },
+  },
+  awaitedSignal: {
+    ...plain('awaited_signal', 'text'),
+    decode: ({ state, awaited_signal: signal }) => (state === 'delayed' && signal ? (signal as string) : undefined),
   },
 };
+
+/** The columns of the fields above that need version 3 of the schema. */
+export const VERSION_3_COLUMNS: readonly string[] = ['grp_rate', 'awaited_signal'];
 
 /** The options that are stored but are not part of a {@link JobRecord}. */
 export const HIDDEN_OPTIONS: Readonly<Record<Exclude<OptionName, keyof JobRecord>, true>> = { fingerprint: true };
@@ -200,6 +213,12 @@ function wholeMs(name: string): Field<number | null> {
     (ms) => ms && Math.round(ms),
     (ms) => ms,
   );
+}
+
+type StoredRate = readonly [jobs: number, perMs: number] | null | undefined;
+
+function decodeRate(rate: StoredRate): { readonly rate: GroupRate } | undefined {
+  return rate ? { rate: { jobs: rate[0], perMs: rate[1] } } : undefined;
 }
 
 export function encodeProgress({ percent, note }: JobProgress): string {

@@ -1,9 +1,9 @@
-import { DEBOUNCE_GROUP_PREFIX } from '../../../contract/index.js';
 import { NOW } from '../connection/statement.sql.js';
-import { groupStatus, HOLDS_KEY, NEVER_WITH_TIMESTAMP, replacedRunAt, waitsInSlot } from './composition-schema.sql.js';
+import { countSlots, HOLDS_KEY, inGroup, NEVER_WITH_TIMESTAMP, replacedRunAt } from './composition-schema.sql.js';
+import { chargeRate, LOCK_HOLDS, READ_HOLD, WRITE_HOLD } from './group-hold-functions.sql.js';
 
 /*
- * The functions that process hints. Only they grant slots, wake parents and merge unique jobs. A change to them
+ * The functions that process hints. Only they and `check_signals` grant slots, wake waiting jobs and merge unique jobs. A change to them
  * needs a new version of the schema. Their parameter `mark` is the bookmark of the hints.
  *
  * They skip a row that is locked and put its hint back, because an application's transaction must not be able to block them.
@@ -109,36 +109,47 @@ BEGIN
   END IF;
 END $$;`;
 
-const inGroup = (status: 'slot' | 'wait' | 'none'): string =>
-  `queue = of_queue AND grp = of_key AND finished_at IS NULL AND ${groupStatus('job')} = '${status}'`;
-
 const NEXT_IN_GROUP = `
--- Locks and returns the jobs at the head of a group's wait queue that can take a slot (R17).
+-- Locks and returns the jobs at the head of a group's wait queue that can take a slot (R17), and counts them towards the group's rate (R36).
+-- ids is null if there are none and waiting claims have nothing new to learn about when the group is due.
 CREATE OR REPLACE FUNCTION orchd.next_in_group(of_queue text, of_key text, OUT is_done boolean, OUT ids text[]) LANGUAGE plpgsql AS $$
 DECLARE
-  waiting NO SCROLL CURSOR FOR SELECT id, turn, grp_limit FROM orchd.job WHERE ${inGroup('wait')} ORDER BY priority DESC, turn;
+  waiting NO SCROLL CURSOR FOR
+    SELECT id, turn, grp_limit, grp_rate FROM orchd.job WHERE ${inGroup('of_queue', 'of_key', 'wait')} ORDER BY priority DESC, turn;
   head record;
   taken int;
+  hold orchd.group_hold;
+  stored orchd.group_hold;
+  now bigint := ${NOW};
 BEGIN
   is_done := true;
   ids := '{}';
+  ${READ_HOLD};
+  stored := hold;
+  hold.wake_at := NULL;
   OPEN waiting;
   LOOP
     FETCH waiting INTO head;
     EXIT WHEN NOT FOUND;
-    IF taken IS NULL THEN
-      -- One statement counts both kinds of holders, so that it cannot miss a job that changes from one kind to the other.
-      SELECT count(*) + CASE WHEN starts_with(of_key, '${DEBOUNCE_GROUP_PREFIX}')
-        THEN (SELECT count(*) FROM orchd.job WHERE ${inGroup('none')} AND ${waitsInSlot('job')}) ELSE 0 END
-      INTO taken FROM orchd.job WHERE ${inGroup('slot')};
-    END IF;
+    IF taken IS NULL THEN taken := ${countSlots('of_queue', 'of_key')}; END IF;
     EXIT WHEN taken + cardinality(ids) >= head.grp_limit;
+    IF hold.until > now THEN
+      hold.wake_at := ceil(hold.until);
+      EXIT;
+    END IF;
     PERFORM FROM orchd.job WHERE id = head.id AND turn = head.turn FOR NO KEY UPDATE SKIP LOCKED; -- A cancellation changes the turn.
     is_done := FOUND;
     EXIT WHEN NOT is_done;
     ids := ids || head.id;
+    IF head.grp_rate IS NOT NULL THEN
+      ${chargeRate('head.grp_rate')}
+    END IF;
   END LOOP;
   CLOSE waiting;
+  IF ids = '{}' AND (hold.wake_at IS NULL OR hold.wake_at = stored.wake_at) THEN ids := NULL; END IF;
+  IF (hold.until, hold.wake_at) IS DISTINCT FROM (stored.until, stored.wake_at) THEN
+    ${WRITE_HOLD};
+  END IF;
 END $$;`;
 
 const RECONCILE = `
@@ -178,7 +189,11 @@ BEGIN
       -- Later requests for the key must not overtake this one, or an older payload would win.
       blocked_keys := blocked_keys || next.scope;
     ELSE
-      job_step := orchd.check_job(next.subject, next.scope::bigint);
+      IF next.kind = 'signal' THEN
+        job_step := orchd.check_signals(next.subject, next.scope::bigint);
+      ELSE
+        job_step := orchd.check_job(next.subject, next.scope::bigint);
+      END IF;
       queues := queues || job_step.changed_queue;
       deleted := deleted + job_step.deleted;
       IF NOT job_step.is_done THEN postponed := postponed || next; END IF;
@@ -186,6 +201,10 @@ BEGIN
   END LOOP;
 
   taken := orchd.take_hints(true, mark);
+  IF cardinality(taken.hints) > 0 THEN
+    LOCK TABLE orchd.job IN ROW EXCLUSIVE MODE; -- Keeps the bookmark of due times from passing a wake_at that is about to be written.
+    PERFORM ${LOCK_HOLDS};
+  END IF;
   FOREACH next IN ARRAY taken.hints LOOP
     IF cardinality(admitted) >= ${ROWS_PER_ROUND} THEN
       postponed := postponed || next;
@@ -193,7 +212,7 @@ BEGIN
     END IF;
     group_step := orchd.next_in_group(next.scope, next.subject);
     IF NOT group_step.is_done THEN postponed := postponed || next; END IF;
-    IF cardinality(group_step.ids) > 0 THEN queues := queues || next.scope; END IF;
+    IF group_step.ids IS NOT NULL THEN queues := queues || next.scope; END IF;
     admitted := admitted || group_step.ids;
   END LOOP;
   WITH turns AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM unnest(admitted) AS id)

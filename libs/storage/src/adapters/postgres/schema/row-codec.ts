@@ -1,8 +1,8 @@
 import type { CheckedJob, JobRecord, MovedJob } from '../../../contract/index.js';
 import { COMPOSED_FIELDS, HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS } from './job-fields.js';
-import { REMOVAL_FIELDS, VERSION_2_STATE } from './job-fields.js';
+import { REMOVAL_FIELDS, VERSION_2_STATE, VERSION_3_COLUMNS } from './job-fields.js';
 import type { Column, Field, JobRow } from './job-fields.js';
-import { sinceVersion2 } from '../connection/statement.sql.js';
+import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import { encodeText } from './text-codec.js';
 
 /** Lists the columns of some fields. Their encoders take a whole job. */
@@ -23,11 +23,22 @@ const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({
   ...MOVED_FIELDS,
 });
 
+/** Joins the names of columns, and tags those that need version 3 of the schema. */
+export function columnList(names: readonly string[], prefix = ''): string {
+  const older = names.filter((name) => !VERSION_3_COLUMNS.includes(name));
+  const newer = names.filter((name) => VERSION_3_COLUMNS.includes(name));
+  return older.map((name) => prefix + name).join(', ') + newer.map((name) => sinceVersion3(`, ${prefix}${name}`)).join('');
+}
+
 function selectList(omitted: readonly string[]): string {
   const [version1, version2] = [VERSION_1_FIELDS, VERSION_2_FIELDS].map((fields) =>
     fields.flatMap(([, { columns }]) => columns.map(({ name }) => name)),
   );
-  const list = (names: string[]): string => names.flatMap((name) => (omitted.includes(name) ? [] : `job.${name}`)).join(', ');
+  const list = (names: string[]): string =>
+    columnList(
+      names.filter((name) => !omitted.includes(name)),
+      'job.',
+    );
   return list(version1!) + sinceVersion2(`, ${list([...version2!, 'real_run_at'])}`);
 }
 
@@ -35,7 +46,15 @@ function selectList(omitted: readonly string[]): string {
 export const JOB_COLUMNS = selectList([]);
 
 /** Omits the columns that are always null in a job that has just been claimed. Each column costs time on the server and in the driver. */
-export const CLAIMED_JOB_COLUMNS = selectList(['finished_at', 'progress', 'result', 'waits_for', 'real_run_at', 'emptied']);
+export const CLAIMED_JOB_COLUMNS = selectList([
+  'finished_at',
+  'progress',
+  'result',
+  'waits_for',
+  'awaited_signal',
+  'real_run_at',
+  'emptied',
+]);
 
 const OPTION_COLUMNS = columnsOf<CheckedJob>({ ...OPTION_FIELDS, ...REMOVAL_FIELDS });
 const namesOf = (columns: readonly { readonly name: string }[]): string => columns.map(({ name }) => name).join(', ');
@@ -70,7 +89,7 @@ const OPTIONAL_FIELDS = Object.entries({
   ...COMPOSED_FIELDS,
   ...REMOVAL_FIELDS,
   ...VERSION_2_STATE,
-} satisfies Record<Exclude<OptionalName, 'children' | 'awaitedSignal'>, unknown>);
+} satisfies Record<Exclude<OptionalName, 'children'>, unknown>);
 
 /** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */
 export function decodeJob(row: JobRow): JobRecord {
@@ -123,7 +142,10 @@ export function composedJobRow(job: CheckedJob): JobRow {
 
 export function movedJobRow(job: MovedJob): JobRow {
   const saved = job.saved?.map((value) => ({ ...value, text: value.text && encodeText(value.text) }));
-  return { ...rowOf(MOVED_JOB_COLUMNS, job), parent_created_at: job.parentCreatedAt, saved };
+  const signals = job.signals?.map((signal) => ({ ...signal, key: signal.key && encodeText(signal.key), text: encodeText(signal.text) }));
+  // A job that is still waiting has seen all signals of that name.
+  const seen = job.awaitedSignal && (job.signals ?? []).filter(({ name }) => name === job.awaitedSignal).length;
+  return { ...rowOf(MOVED_JOB_COLUMNS, job), parent_created_at: job.parentCreatedAt, saved, signals, signals_seen: seen };
 }
 
 function rowOf<Job>(columns: readonly Column<Job>[], job: Job): JobRow {

@@ -6,24 +6,27 @@ import type { Database, Warn } from '../postgres-options.js';
 import { migrateCommand, type PreparedServer } from './migrations.js';
 import type { Addition } from './objects.sql.js';
 import { upgradeSchema } from './schema-upgrade.js';
-import { DATA_VERSION, FORMAT, RAISE_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import { FORMAT, RAISE_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
 
 /** An index build waits for every older transaction in the database, so an upgrade that takes longer continues in the background. */
 const UPGRADE_WAIT_MS = 3000;
 /** How long a transaction waits for another connection to raise the version. Behind a pooler, it may occupy the last connection itself. */
 const RAISE_WAIT_MS = 1000;
 
+/** An option of a call, and the version of the schema that it needs. */
+export type Need = readonly [field: string, version: number];
+
 /**
- * Tracks the version of the schema. A process can run on version 1, without the features of version 2, and switches to version 2 as soon as
- * anyone has upgraded the schema.
+ * Tracks the version of the schema. A process can run on an older version, without the newer features, and switches as soon as anyone has
+ * upgraded the schema.
  */
 export class SchemaState {
   #format: FormatRow = { version: 1, schema_version: 1 };
   #missing: readonly Addition[] = [];
   /** Concurrent first uses share one statement, which keeps their order. */
-  #raising: Promise<void> | null = null;
-  /** Whether this process has used a feature of version 2. */
-  #isUsed = false;
+  readonly #raising = new Map<number, Promise<void>>();
+  /** The highest version of which this process has used a feature. */
+  #usedVersion = 1;
   #upgrade: { readonly done: Promise<void>; readonly stop: AbortController } | null = null;
 
   constructor(
@@ -35,9 +38,9 @@ export class SchemaState {
     return this.database.schema;
   }
 
-  /** Whether the schema has all tables and columns. Its functions may still be those of an older version. */
-  get isCurrent(): boolean {
-    return this.#format.schema_version >= DATA_VERSION;
+  /** The version of the tables and functions. */
+  get version(): number {
+    return Math.min(this.#format.schema_version, SCHEMA_VERSION);
   }
 
   /** Returns false if the addition was missing when the storage opened. */
@@ -75,22 +78,33 @@ export class SchemaState {
     };
   }
 
-  /** Like `isCurrent`, but also notices an upgrade that another process has just finished. */
-  async checkIsCurrent(run: Run): Promise<boolean> {
-    if (!this.isCurrent) this.observe((await run<FormatRow>(FORMAT))[0]!);
-    return this.isCurrent;
+  /** Whether the schema has at least this version. It also notices an upgrade that another process has just finished. */
+  async hasVersion(version: number, run: Run): Promise<boolean> {
+    if (this.version < version) this.observe((await run<FormatRow>(FORMAT))[0]!);
+    return this.version >= version;
   }
 
-  /** Call this before storing a `field` that needs version 2. From then on, orchd 0.2.0 does not start on the schema. */
-  async prepareFor(field: string, run: Run, isInTransaction = false): Promise<void> {
-    if (this.#format.version >= DATA_VERSION) return;
-    if (!(await this.checkIsCurrent(run))) {
-      if (this.#upgrade === null) throw new InvalidArgumentError(field, this.#remedy());
-      throw new OrchdError('storage_unavailable', `${field} cannot be used until the upgrade of the schema ${this.name} has finished`);
-    }
-    this.#isUsed = true;
-    if (isInTransaction) return Promise.race([this.retryRaise(run), sleep(RAISE_WAIT_MS, undefined, { ref: false })]);
-    await this.#raise(run).catch((cause: unknown) => {
+  /** Rejects if the schema is older than `version`, with an error that reports `field`. */
+  async require([field, version]: Need, run: Run): Promise<void> {
+    if (await this.hasVersion(version, run)) return;
+    if (this.#upgrade === null) throw new InvalidArgumentError(field, this.#remedy());
+    throw new OrchdError('storage_unavailable', `${field} cannot be used until the upgrade of the schema ${this.name} has finished`);
+  }
+
+  /** Raises the version of the data. It never rejects and waits for at most a second, because the probes repeat a failed attempt. */
+  async recordUse(version: number, run: Run): Promise<void> {
+    if (this.#format.version >= version) return;
+    this.#usedVersion = Math.max(version, this.#usedVersion);
+    await Promise.race([this.retryRaise(run), sleep(RAISE_WAIT_MS, undefined, { ref: false })]);
+  }
+
+  /** Call this before storing a `field` that needs `version`. From then on, an orchd that lacks that version does not start on the schema. */
+  async prepareFor([field, version]: Need, run: Run, isInTransaction = false): Promise<void> {
+    if (this.#format.version >= version) return;
+    await this.require([field, version], run);
+    if (isInTransaction) return this.recordUse(version, run);
+    this.#usedVersion = Math.max(version, this.#usedVersion);
+    await this.#raise(version, run).catch((cause: unknown) => {
       // Even if the outcome of this statement is unknown, the caller's own change has not been sent.
       throw new OrchdError('storage_unavailable', messageOf(cause), { cause });
     });
@@ -98,21 +112,24 @@ export class SchemaState {
 
   /** A delivery must be able to finish on version 1, so this only raises the version if the schema has been upgraded. */
   async prepareForRemoval(run: Run, isInTransaction = false): Promise<void> {
-    if (this.isCurrent) await this.prepareFor('remove', run, isInTransaction);
+    if (this.version >= 2) await this.prepareFor(['remove', 2], run, isInTransaction);
   }
 
   /** Raises the version if a feature has been used without that, because its row was locked or the statement failed. It never rejects. */
   async retryRaise(run: Run): Promise<void> {
-    if (this.#isUsed && this.#format.version < DATA_VERSION) await this.#raise(run).catch(() => undefined);
+    if (this.#format.version < this.#usedVersion) await this.#raise(this.#usedVersion, run).catch(() => undefined);
   }
 
-  #raise(run: Run): Promise<void> {
-    this.#raising ??= run<{ is_raised: boolean }>(RAISE_FORMAT)
-      .then(([row]) => {
-        if (row!.is_raised) this.observe({ ...this.#format, version: DATA_VERSION });
-      })
-      .finally(() => (this.#raising = null));
-    return this.#raising;
+  #raise(version: number, run: Run): Promise<void> {
+    const raising =
+      this.#raising.get(version) ??
+      run<{ is_raised: boolean }>(RAISE_FORMAT, [version])
+        .then(([row]) => {
+          if (row!.is_raised) this.observe({ ...this.#format, version });
+        })
+        .finally(() => this.#raising.delete(version));
+    this.#raising.set(version, raising);
+    return raising;
   }
 
   async #runUpgrade(signal: AbortSignal): Promise<void> {
@@ -126,9 +143,10 @@ export class SchemaState {
   }
 
   #remedy(): string {
-    const problem = this.isCurrent
-      ? `until the schema ${this.name} has version ${SCHEMA_VERSION}, debounced jobs with children can overlap, and removed children lose large results`
-      : `groups, unique keys, children, steps, removal, timed pauses and new schedule options need version ${DATA_VERSION} of the schema ${this.name}`;
+    const problem =
+      this.version >= 2
+        ? `until the schema ${this.name} has version 3, signals and the rates, holds and pauses of groups are rejected, steps have no times, debounced jobs with children can overlap, and removed children lose large results`
+        : `groups, unique keys, children, steps, signals, removal, timed pauses and new schedule options need a newer version of the schema ${this.name}`;
     return `${problem}; run as its owner: ${migrateCommand(this.name)}`;
   }
 }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
-import { SAVED_KINDS, type NewJob } from '../../../contract/index.js';
+import { SAVED_KINDS, type JobRecord, type NewJob } from '../../../contract/index.js';
 import { moving } from '../../../testing/chapters/moving.js';
 import { rate } from '../../../testing/chapters/rate.js';
 import { walk } from '../../../testing/chapters/walk.js';
@@ -96,9 +96,9 @@ describePostgres('the versions of the schema', () => {
     const saved = await Promise.all(SAVED_KINDS.map(async (of) => (await adapter.saved('parent', { of })).values));
     // Version 1 stored the owner of an active job, but did not return it.
     const jobs = listed.map((job) => (version === 1 && job.owner === 'web-1' ? { ...job, owner: undefined } : job));
-    expect({ jobs, saved: saved.flat(), schedules: await adapter.schedules(), queues: await adapter.queues() }).toEqual(
-      // Version 3 has the same rows as version 2.
-      JSON.parse(golden(`schema-${Math.min(version, 2)}.json`)),
+    const added = version >= 3 && { signals: await adapter.signals('awaiting'), groups: await adapter.groups('tenants') };
+    expect({ jobs, saved: saved.flat(), schedules: await adapter.schedules(), queues: await adapter.queues(), ...added }).toEqual(
+      JSON.parse(golden(`schema-${version}.json`)),
     );
     expect(await definitions()).toEqual(current);
   });
@@ -154,11 +154,44 @@ describePostgres('the versions of the schema', () => {
     while ((await server.do(`SELECT FROM ${schema}.format WHERE version = 2`)).length === 0) await adapter.checkHealth();
   });
 
-  it('upgrades version 2 while a transaction is using the job table', async () => {
+  it('rejects a signal in the transaction that delays the upgrade of version 2, and accepts it afterwards', async () => {
     await restore(2);
-    await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
-    expect(await migrateSchema({ url: server.url(), schema })).toMatchObject({ before: 2, after: 3 });
+    const transaction = await begin(`LOCK TABLE ${schema}.job IN ROW EXCLUSIVE MODE`);
+    const adapter = await open();
+    await expect(adapter.signal('ready', 'go', '', { transaction })).rejects.toMatchObject({ code: 'storage_unavailable' });
+    expect(await adapter.enqueue([IN_GROUP], { transaction })).toMatchObject([{ created: true }]);
+    await transaction.query('COMMIT');
+    await upgraded();
     expect(await definitions()).toEqual(current);
+    expect(await adapter.signal('ready', 'go', '', { transaction: await begin('') })).toBe(true);
+  });
+
+  const USES_OF_3: [string, (adapter: PostgresStorageAdapter, job: JobRecord) => Promise<unknown>][] = [
+    ['group.rate', (adapter) => adapter.enqueue([{ ...JOB, group: { key: 'acme', limit: 1, rate: { jobs: 1, perMs: 1 } } }])],
+    ['holdGroup', (adapter, job) => adapter.release(job, { holdGroup: true, inMs: 1 })],
+    ['key', (adapter) => adapter.pauseGroup('new', 'acme')],
+    ['name', (adapter, job) => adapter.signal(job.id, 'go', '')],
+    ['forSignal', (adapter, job) => adapter.release(job, { forSignal: { name: 'go', seen: 0 } })],
+  ];
+
+  it.each(USES_OF_3)('needs version 3 for %s, and stays readable for version 2 until that is first used', async (field, use) => {
+    await restore(2);
+    const adapter = await open(server.url('app'));
+    await adapter.enqueue([IN_GROUP, IN_GROUP]);
+    const [job] = await adapter.claim({ queue: 'new', limit: 1, owner: 'spec', leaseMs: 60_000 });
+    const useHarmlessly = async (): Promise<string | undefined> => {
+      await adapter.resumeGroup('new', 'acme');
+      expect([await adapter.signals(job!.id), await adapter.groups('new')]).toMatchObject([[], { groups: [{ waiting: 1, slots: 1 }] }]);
+      await adapter.save(job!, 'step', '', { note: 'note' });
+      return (await adapter.saved(job!.id, { of: 'steps' })).values[0]!.note;
+    };
+    expect(await useHarmlessly()).toBeUndefined();
+    await expect(use(adapter, job!)).rejects.toMatchObject({ field, message: expect.stringContaining('orchd postgres migrate') });
+    await migrateSchema({ url: server.url(), schema });
+    await expect(adapter.signal('missing', 'go', '')).rejects.toMatchObject({ code: 'not_found' });
+    expect([await useHarmlessly(), await format()]).toEqual(['note', [{ version: 2, schema_version: 3 }]]);
+    await use(adapter, job!);
+    expect(await format()).toEqual([{ version: 3, schema_version: 3 }]);
   });
 
   it('works on version 1 for a role that may not upgrade it', async () => {
@@ -255,6 +288,7 @@ describePostgres('the versions of the schema', () => {
     await migrateSchema({ url: server.url(), schema });
     const owned = `SELECT relname FROM pg_class WHERE relnamespace = '${schema}'::regnamespace AND relkind = 'r' AND relowner = 'app'::regrole`;
     expect(await server.do(`${owned} ORDER BY 1`)).toEqual([
+      { relname: 'group_hold' },
       { relname: 'hint' },
       { relname: 'job' },
       { relname: 'record' },

@@ -7,16 +7,15 @@ import { isWorthRetrying, LOCK_NOT_AVAILABLE, sqlState } from '../connection/ser
 import { onServer } from '../connection/server-facts.js';
 import { inSchema } from '../connection/statement.sql.js';
 import type { Database } from '../postgres-options.js';
-import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, SET_VERSION_2 } from './composition-schema.sql.js';
-import { RECONCILE_FUNCTIONS } from './reconcile-functions.sql.js';
-import { COPY_PRIVILEGES, READ_FORMAT, SCHEMA_VERSION, UPGRADE_TO_3, type FormatRow } from './schema.sql.js';
+import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js';
+import { READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, type FormatRow } from './schema.sql.js';
 
 /** While `ALTER TABLE` waits for its lock, all other statements on the table queue up behind it. */
 const STALL_MS = 200;
 const RETRY_MS = 500;
 
 /** Blocks no writes. It waits longer than `deadlock_timeout`, after which PostgreSQL cancels an autovacuum that holds the table. */
-const DISPLACE_AUTOVACUUM = `SET LOCAL lock_timeout = '5s'; LOCK TABLE orchd.job IN SHARE UPDATE EXCLUSIVE MODE`;
+const displaceAutovacuum = (tables: string): string => `SET LOCAL lock_timeout = '5s'; LOCK TABLE ${tables} IN SHARE UPDATE EXCLUSIVE MODE`;
 const NO_TIMEOUTS = `SELECT set_config('statement_timeout', '0', false), set_config('lock_timeout', '0', false)`;
 const LIMIT_STALL = `SET LOCAL lock_timeout = ${STALL_MS}`;
 
@@ -63,7 +62,7 @@ class Upgrade {
       if ((await guard.query(inSchema(lock, this.database.schema))).rows.length === 0) return false;
       const version = await this.version();
       if (version < 2) await this.#upgradeTo2();
-      if (version < 3) await this.#query(`${LIMIT_STALL}; ${UPGRADE_TO_3}`);
+      if (version < 3) await this.#query(`${displaceAutovacuum('orchd.job, orchd.saved')}; ${LIMIT_STALL}; ${UPGRADE_TO_3}`);
       return true;
     } catch (error) {
       if (sqlState(error) !== LOCK_NOT_AVAILABLE && !isWorthRetrying(error)) throw error;
@@ -77,7 +76,7 @@ class Upgrade {
   async #upgradeTo2(): Promise<void> {
     // Several statements in one message run as one transaction, and no lock is held during a round trip.
     if ((await this.#query(`SELECT WHERE to_regclass('orchd.hint') IS NULL`)).length > 0)
-      await this.#query([DISPLACE_AUTOVACUUM, LIMIT_STALL, COMPOSITION_OBJECTS, RECONCILE_FUNCTIONS, COPY_PRIVILEGES].join(';\n'));
+      await this.#query(`${displaceAutovacuum('orchd.job')}; ${LIMIT_STALL}; ${START_UPGRADE_TO_2}`);
     for (const { name, kind, definition } of COMPOSITION_INDEXES) {
       const [index] = await this.#query<{ is_valid: boolean }>(
         `SELECT indisvalid AS is_valid FROM pg_index WHERE indexrelid = to_regclass('orchd.${name}')`,
@@ -87,7 +86,7 @@ class Upgrade {
       if (index !== undefined) await this.#query(`DROP INDEX CONCURRENTLY orchd.${name}`);
       await this.#query(`CREATE ${kind} CONCURRENTLY ${name} ON orchd.job ${definition}`);
     }
-    await this.#query(`${DISPLACE_AUTOVACUUM}; ${LIMIT_STALL}; ${SET_VERSION_2}`);
+    await this.#query(`${displaceAutovacuum('orchd.job')}; ${LIMIT_STALL}; ${SET_VERSION_2}`);
   }
 
   async #query<R>(text: string): Promise<R[]> {

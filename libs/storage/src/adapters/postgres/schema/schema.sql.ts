@@ -1,13 +1,12 @@
 import type { Statement } from '../connection/statement.sql.js';
 import { INSERT_FUNCTION } from '../enqueue/insert-function.sql.js';
-import { COMPOSITION_INDEXES, COMPOSITION_OBJECTS, ON_STATE_CHANGE, SET_VERSION_2 } from './composition-schema.sql.js';
-import { copyPrivileges } from './objects.sql.js';
+import { COMPOSITION_INDEXES, SET_VERSION_2, VERSION_2_OBJECTS, VERSION_3_OBJECTS } from './composition-schema.sql.js';
+import { GROUP_HOLD_FUNCTIONS } from './group-hold-functions.sql.js';
+import { copyPrivileges, type SchemaObject } from './objects.sql.js';
 import { RECONCILE_FUNCTIONS } from './reconcile-functions.sql.js';
+import { SIGNAL_FUNCTIONS } from './signal-functions.sql.js';
 
 export const SCHEMA_VERSION = 3;
-
-/** The version of the data, and the oldest schema that can hold it. Version 3 of the schema only replaces functions (ADR 0046). */
-export const DATA_VERSION = 2;
 
 export interface FormatRow {
   /** The version that a process must support to use the stored data. It is raised when a feature of that version is first used. */
@@ -27,17 +26,17 @@ SELECT coalesce((SELECT version FROM orchd.format), 1) AS version, coalesce(
 export const FORMAT: Statement = { lane: 'read', text: READ_FORMAT };
 
 /**
- * Raises the version of the data, and returns whether it has been raised. It skips the row if `orchd.enqueue` has locked it, because that
- * transaction may be waiting for the caller.
+ * Raises the version of the data to $1, and returns whether it has been raised. It skips the row if `orchd.enqueue` has locked it, because
+ * that transaction may be waiting for the caller.
  */
 export const RAISE_FORMAT: Statement = {
   lane: 'write',
   text: `
 WITH raised AS (
-  UPDATE orchd.format SET version = ${DATA_VERSION}
-  WHERE version IN (SELECT version FROM orchd.format WHERE version < ${DATA_VERSION} FOR UPDATE SKIP LOCKED) RETURNING version
+  UPDATE orchd.format SET version = $1
+  WHERE version IN (SELECT version FROM orchd.format WHERE version < $1 FOR UPDATE SKIP LOCKED) RETURNING version
 )
-SELECT EXISTS (SELECT FROM raised) OR NOT EXISTS (SELECT FROM orchd.format WHERE version < ${DATA_VERSION}) AS is_raised`,
+SELECT EXISTS (SELECT FROM raised) OR NOT EXISTS (SELECT FROM orchd.format WHERE version < $1) AS is_raised`,
 };
 
 /** The row is missing if the table has been truncated. */
@@ -46,8 +45,25 @@ ALTER TABLE orchd.format ALTER schema_version SET DEFAULT 3;
 INSERT INTO orchd.format SELECT 1 WHERE NOT EXISTS (SELECT FROM orchd.format);
 UPDATE orchd.format SET schema_version = DEFAULT`;
 
-/** Upgrades version 2 without locking the job table. The functions keep their owner and their privileges. */
-export const UPGRADE_TO_3 = [ON_STATE_CHANGE, RECONCILE_FUNCTIONS, `${INSERT_FUNCTION.sql};`, SET_VERSION_3].join('\n');
+/** Creates or replaces the objects that version 3 adds or changes. */
+const CURRENT_OBJECTS = [VERSION_3_OBJECTS, GROUP_HOLD_FUNCTIONS, SIGNAL_FUNCTIONS, RECONCILE_FUNCTIONS].join('\n');
+
+const named = (kind: SchemaObject['kind'], ...names: string[]): SchemaObject[] => names.map((name) => ({ kind, name }));
+
+const NEW_IN_2 = [
+  ...named('TABLE', 'hint', 'saved'),
+  ...named('FUNCTION', 'on_state_change', 'on_delete', 'take_hints', 'resolve_key', 'check_job', 'next_in_group', 'reconcile'),
+];
+const NEW_IN_3 = [
+  ...named('TABLE', 'group_hold'),
+  ...named('FUNCTION', 'readmit', 'hold_group', 'wake_groups', 'send_signal', 'pin_job', 'check_signals'),
+];
+
+/** The first step of the upgrade from version 1. It includes the objects of version 3, because the current functions need them. */
+export const START_UPGRADE_TO_2 = [VERSION_2_OBJECTS, CURRENT_OBJECTS, copyPrivileges([...NEW_IN_2, ...NEW_IN_3])].join('\n');
+
+/** A function that is replaced keeps its owner and its privileges. */
+export const UPGRADE_TO_3 = [CURRENT_OBJECTS, INSERT_FUNCTION.sql, copyPrivileges(NEW_IN_3), SET_VERSION_3].join(';\n');
 
 /** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
 const VERSION_1 = `
@@ -137,18 +153,9 @@ END $$;
 /** Creates the current version in an empty schema. schema-upgrade.ts reaches the same result from older versions. */
 export const CREATE_TABLES = [
   VERSION_1,
-  COMPOSITION_OBJECTS,
-  RECONCILE_FUNCTIONS,
+  VERSION_2_OBJECTS,
+  CURRENT_OBJECTS,
   ...COMPOSITION_INDEXES.map(({ name, kind, definition }) => `CREATE ${kind} ${name} ON orchd.job ${definition}`),
   SET_VERSION_2,
   SET_VERSION_3,
 ].join(';\n');
-
-const FUNCTIONS = ['on_state_change', 'on_delete', 'take_hints', 'resolve_key', 'check_job', 'next_in_group', 'reconcile'];
-
-/** Applies the privileges of the job table to the objects of version 2. */
-export const COPY_PRIVILEGES = copyPrivileges([
-  { kind: 'TABLE', name: 'hint' },
-  { kind: 'TABLE', name: 'saved' },
-  ...FUNCTIONS.map((name) => ({ kind: 'FUNCTION' as const, name })),
-]);
