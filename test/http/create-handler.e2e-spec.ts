@@ -50,7 +50,7 @@ describe.each([
   ['Hono', recipe('Hono')],
   ['node:http', NODE_HTTP],
   ['a route handler of Next.js', NEXT_ROUTE],
-])('createHandler in %s', (_name, program) => {
+])('createHandler in %s', (name, program) => {
   const host = started(program);
 
   it('runs a posted job, and reports it in the metrics', async () => {
@@ -66,6 +66,18 @@ describe.each([
   it.each([...SCOPES, ''])('allows the user "%s" only the calls of that scope', async (user) => {
     const answers = await Promise.all(CALLS.map(({ method, path, json }) => host.call(method, `/${path}`, user, json)));
     expect(answers.map(({ status }) => status)).toEqual(statusesFor(user));
+  });
+
+  it('passes on the value of a signal, or its absence', async () => {
+    await host.call('POST', '/jobs', 'enqueue', { ...LATER, id: 'signalled' });
+    // The parser of Express rejects a body that is not an object or an array.
+    const bodies = ['{"a":1}', '[]', undefined, ...(name === 'Express' ? [] : ['"12"', 'null'])];
+    for (const body of bodies) {
+      const response = await host.fetch('/jobs/signalled/signals/go', 'enqueue', { method: 'POST', headers: body ? JSON_TYPE : {}, body });
+      expect([response.status, await response.text()]).toEqual([201, '{"created":true}']);
+    }
+    const stored = await host.evaluate(`queue.internals.storage.signals('signalled')`);
+    expect(stored).toMatchObject(bodies.map((text = '') => ({ text })));
   });
 
   it("gives the queue's errors their statuses", async () => {
@@ -241,6 +253,10 @@ describe('createHandler, called directly', () => {
     expect(await post('/jobs', '{')).toMatchObject({ status: 400, code: 'malformed_request' });
     const large = JSON.stringify({ jobs: new Array(30).fill({ ...LATER, payload: 'x'.repeat(50_000) }) });
     expect(await post('/jobs/batch', large)).toMatchObject({ status: 201 });
+  });
+
+  it('accepts a POST whose Request has no body', async () => {
+    expect(await host.evaluate(`${fetching('/queues/other/pause', "method: 'POST'")}.then(({ status }) => status)`)).toBe(200);
   });
 
   it('rejects a body that is too large', async () => {

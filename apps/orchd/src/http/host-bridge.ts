@@ -96,7 +96,8 @@ export class HostBridge {
       const sent = httpRequest({ method, path, headers: endToEnd(headers), setHost: false, signal, createConnection }, resolve);
       sent.on('error', reject);
       if (body === null) {
-        sent.removeHeader('content-length');
+        // Without a length, Node would send a POST in chunks, which the server takes for a body.
+        sent.setHeader('content-length', 0);
         sent.end();
         return;
       }
