@@ -66,7 +66,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
     <ol>
       ${rows}
     </ol>
-    <small>Enqueued on ${dateTime(job.created_at)}.${scale.isShortened ? ' The bars of long waits are shortened.' : ''}</small>
+    <small>Enqueued on ${dateTime(job.created_at)}.${scale.isShortened ? ' Long periods are not drawn to scale.' : ''}</small>
   </section>`;
 }
 
@@ -85,7 +85,8 @@ export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { ac
   const run = () => perform(() => actOnOne('run', job));
   if (kind === 'sleep' || kind === 'delayed') return actionButton('Run now', run);
   if (kind === 'children') return actionButton('Stop waiting…', run);
-  if (signal === undefined || !access.scopes.includes('enqueue')) return nothing;
+  if (signal === undefined) return nothing;
+  if (!access.scopes.includes('enqueue')) return html`<small>Sending the signal requires the scope <code>enqueue</code>.</small>`;
   return button('Send signal…', () => perform(() => sendSignal(job.id, signal)), 'main');
 }
 

@@ -56,6 +56,10 @@ describe.each([
     expect((await api.call('GET', '/jobs/c/saved?of=steps', as('read'))).body.values).toMatchObject([
       { name: 'first', kind: 'signal', value: { seq: 1, value: { by: 'ada', pin: '[redacted]' } } },
     ]);
+    expect((await api.call('GET', '/jobs/c/timeline', as('read'))).body.entries).toContainEqual(
+      expect.objectContaining({ name: 'first', value: { by: 'ada', pin: '[redacted]' } }),
+    );
+    expect((await api.call('GET', '/jobs/missing/timeline', as('read'))).status).toBe(404);
     expect((await api.call('POST', '/jobs/c/run?keep_waiting=true', as('operate'))).body.waits_for).toBe('signal');
     expect((await api.call('POST', '/bulk/run?queue=c', as('operate'))).text).toContain('waiting for a signal');
   });
