@@ -150,5 +150,20 @@ describeWith([HISTORY], 'version 0.3.0', () => {
       await finishChild(running);
       await expectParentFirst(await open('released', 'Postgres', options));
     });
+
+    it('reads a step with a note and deletes it with its job, but fails to start after the first signal', async () => {
+      const options = { url: server.url(), schema: 'notes' };
+      const current = await open('current', 'Postgres', options);
+      await current.enqueue([job('a'), job('b')]);
+      const [lease] = await current.claim({ queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000 });
+      await current.save(lease!, 'step', '1', { note: 'note' });
+      await current.ack(lease!);
+      const released = await open('released', 'Postgres', options);
+      expect((await released.saved('a', { of: 'steps' })).values).toEqual([{ name: 'step', state: null, text: '1' }]);
+      await released.forget('a');
+      while ((await server.do('SELECT FROM notes.saved')).length > 0) await released.checkHealth();
+      await current.signal('b', 'go', '');
+      await expect(open('released', 'Postgres', options)).rejects.toThrow('written by a newer orchd');
+    });
   });
 });
