@@ -198,7 +198,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
       <td class="text">${gone.has(job.id) ? 'Has left this list' : summary(job, data)}${whatItIs(job)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
       <td class="n when">
-        ${(state === 'delayed' && RUNS_AFTER[job.waits_for ?? 'time']) || html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
+        ${(state === 'delayed' ? RUNS_AFTER[job.waits_for ?? 'time'] : null) ?? html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
       </td>
     </tr>`;
   };
