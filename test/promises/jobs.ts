@@ -1,5 +1,5 @@
 // The kinds of job. Each entry of KINDS has a handler, and a function that enqueues one job or a series of related jobs.
-import { defineJob } from 'orchd';
+import { defineJob, RateLimited } from 'orchd';
 import type { ChildOutcomes, CreateQueueOptions, HandlerContext, HandlerOptions, Job, JobRequest } from 'orchd';
 import { z } from 'zod';
 import type { SeededRandom } from '../harness/seeded-random.js';
@@ -8,6 +8,8 @@ import { HOUR_MS, PERSISTENT, type Operator } from './operator.js';
 
 export const LEASE_MS = 1000;
 export const EXPIRE_AFTER_MS = 100;
+export const QUOTA = { limit: 2, rate: { jobs: 2, perMs: 400 } };
+const VOTES = 2;
 
 /** What a process provides to its handlers. */
 export interface Host {
@@ -38,7 +40,9 @@ export const KINDS: Record<string, Kind> = {
   },
   import: {
     enqueue: (op) =>
-      op.enqueue({ type: 'import' }, { maxAttempts: 2, maxRequeues: op.random.pick([0, 1000]), removeOnDone: op.chance(0.5) }),
+      op.series(() =>
+        op.enqueue({ type: 'import' }, { maxAttempts: 2, maxRequeues: op.random.pick([0, 1000]), removeOnDone: op.chance(0.5) }),
+      ),
     async handle(run) {
       let cursor = (await run.ctx.cursor()) ?? 0;
       run.record('cursorRead', { cursor });
@@ -127,6 +131,39 @@ export const KINDS: Record<string, Kind> = {
     },
     handle: (run) => run.work(150),
   },
+  // The votes arrive at any point of the job's life. Another signal arrives too, which must neither wake the job nor end its sleep.
+  approval: {
+    async enqueue(op) {
+      const id = `approval-${op.newKey()}`;
+      const fields = { type: 'approval', timeoutMs: op.random.pick([60, HOUR_MS, HOUR_MS]), sleepMs: op.random.pick([0, 300]) };
+      await op.enqueue(fields, { id, removeOnDone: op.chance(0.5), ...(op.chance(0.3) && { group: { key: id, limit: 1 } }) });
+      let stored = 0;
+      for (let vote = 1; vote <= VOTES; vote++) {
+        await op.pause(op.random.pick([0, 20, 300]));
+        if (await op.signal(id, 'vote', vote)) stored++;
+        await op.signal(id, op.random.pick(['vote', 'votes']), vote);
+      }
+      if (stored === VOTES) op.round.signalled.add(id);
+    },
+    async handle(run) {
+      for (let wait = 0; wait < VOTES; wait++) {
+        const answer = await run.ctx.waitForSignal<number>(`vote ${wait}`, { signal: 'vote', timeoutMs: run.payload.timeoutMs });
+        run.record('signalled', { wait, vote: answer.timedOut ? null : answer.value });
+        if (wait === 0) await run.sleep();
+        await run.step(`count ${wait}`);
+      }
+    },
+  },
+  // Calls of an API with a quota per customer. The operator pauses some customers for a while.
+  call: {
+    async enqueue(op) {
+      const key = op.newKey();
+      await Promise.all(Array.from({ length: 8 }, () => op.enqueue({ type: 'call' }, { group: { key, ...QUOTA } })));
+      if (op.chance(0.5)) await op.pauseGroup(key, 1000);
+      if (op.chance(0.2)) await op.pause(500).then(() => op.resumeGroup(key));
+    },
+    handle: (run) => run.step('call', () => run.callApi()),
+  },
   // These jobs die in a queue that keeps only one dead job. That limit must not affect the queue `default`.
   noise: {
     enqueue: (op) => op.enqueue({ type: 'noise' }, { queue: 'noisy', maxAttempts: 1 }),
@@ -184,6 +221,11 @@ class Run {
     if (this.host.random.next() < failureRate) throw new Error(`failed in epoch ${this.job.epoch}`);
   }
 
+  async callApi(): Promise<void> {
+    await this.work(10);
+    if (this.host.random.next() < 0.1) throw new RateLimited(200, { scope: 'group' });
+  }
+
   async step(step: string, work = () => this.work()): Promise<void> {
     const savedBy = await this.ctx.step(step, async () => {
       this.record('stepStarted', { step });
@@ -237,7 +279,8 @@ export function workerOptions(host: Host): CreateQueueOptions {
     async function handle(job: Job<Payload>, ctx: HandlerContext): Promise<unknown> {
       const run = new Run(job, ctx, host);
       const { starts, payload, group } = job;
-      run.record('started', { starts, tenant: String(job.meta?.tenant), payload, group, waitedMs: job.startedAt! - job.runAt });
+      const startedAt = job.startedAt!;
+      run.record('started', { starts, tenant: String(job.meta?.tenant), payload, group, startedAt, waitedMs: startedAt - job.runAt });
       try {
         const result = await kind.handle(run);
         run.record('stopped', {});

@@ -8,7 +8,7 @@ export interface Delivery {
 }
 
 /** What a call does to its jobs. `reschedule` is an update of `runAt` or of the priority. */
-export type Verb = 'enqueue' | (typeof ANY_CHANGE)[number];
+export type Verb = 'enqueue' | 'signal' | 'pauseGroup' | 'resumeGroup' | (typeof ANY_CHANGE)[number];
 export const ANY_CHANGE = ['cancel', 'retry', 'run', 'update', 'reschedule', 'delete'] as const;
 
 export interface Request {
@@ -19,6 +19,12 @@ export interface Request {
   /** Whether the call can also change jobs of the tenant that it does not report. */
   readonly spreads?: boolean;
   readonly payload?: Payload;
+  /** The value of a signal. */
+  readonly vote?: number;
+  /** The key of the group that the call pauses or resumes. */
+  readonly group?: string;
+  /** A time before which the pause cannot expire. */
+  readonly until?: number;
   /** For a bulk action, its filter and options, and the tenant's jobs just before it. */
   readonly bulk?: { readonly olderThanMs?: number; readonly states?: readonly JobState[]; readonly before: readonly Seen[] };
 }
@@ -30,6 +36,8 @@ export interface Payload {
   /** The debounce key, the unique key, or the key of a group that must keep its order. */
   readonly key?: string;
   readonly sleepMs?: number;
+  /** The timeout of each wait for a signal. */
+  readonly timeoutMs?: number;
   readonly children?: readonly Child[];
   readonly isUpdated?: boolean;
 }
@@ -57,7 +65,7 @@ export interface Facts {
   waited: { job: string; serial: number; result?: unknown; code?: string };
   /** A listener has received the event `dead`. */
   announced: { job: string };
-  started: Delivery & { starts: number; tenant: string; payload: Payload; group?: JobGroup; waitedMs: number };
+  started: Delivery & { starts: number; tenant: string; payload: Payload; group?: JobGroup; startedAt: number; waitedMs: number };
   stopped: Delivery & { error?: string };
   stepStarted: Delivery & { step: string };
   stepStopped: Delivery & { step: string };
@@ -69,6 +77,8 @@ export interface Facts {
   cursorSaved: Delivery & { cursor: number };
   sleeps: Delivery & { until: number };
   woke: Delivery;
+  /** `ctx.waitForSignal` has returned. `vote` is null after a timeout. */
+  signalled: Delivery & { wait: number; vote: number | null };
   outcomesRead: Delivery & { outcomes: { id: string; state: JobState; resultLength?: number }[] };
 }
 
@@ -82,7 +92,7 @@ export function fileRecorder(file: string, by: string): Recorder {
   return (event, fact) => appendFileSync(file, `${JSON.stringify({ ...fact, event, by, at: Date.now() })}\n`);
 }
 
-export type Call = Request & Facts['answered'] & { readonly sent: number; readonly answered: number };
+export type Call = Request & Facts['answered'] & { readonly sent: number; readonly answered: number; readonly at: number };
 
 /** The run of a step that was then saved. The save proves that the delivery held its lease from `from` to `to`. */
 export type Work = Entry<'started'> & { readonly step: string; readonly from: number; readonly to: number };

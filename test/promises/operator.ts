@@ -22,6 +22,14 @@ export interface Fleet {
   close(): Promise<Line[]>;
 }
 
+/** What all actions of a round share. */
+export interface Round {
+  /** The last serial number. */
+  serial: number;
+  /** The jobs that have received every signal that they wait for. */
+  readonly signalled: Set<string>;
+}
+
 /** No round lasts this long, so only the operator can stop such a wait. */
 export const HOUR_MS = 3_600_000;
 export const PERSISTENT = { maxAttempts: 4, maxRequeues: 1000, backoff: { baseMs: 20, capMs: 100 } };
@@ -88,7 +96,7 @@ export class Operator {
     readonly fleet: Fleet,
     readonly random: SeededRandom,
     readonly tenant: string,
-    private readonly nextSerial: () => number,
+    readonly round: Round,
   ) {
     this.queue = fleet.queue;
   }
@@ -102,7 +110,7 @@ export class Operator {
   }
 
   newKey(): string {
-    return `key-${this.nextSerial()}`;
+    return `key-${++this.round.serial}`;
   }
 
   enqueue(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>, transaction?: Transaction): Promise<void> {
@@ -124,6 +132,26 @@ export class Operator {
       }
       jobs.push(waited.job);
     });
+  }
+
+  /** Resolves with true if the signal is stored. The vote is also the key, so sending it again is a repeat. */
+  async signal(job: string, name: string, vote: number): Promise<boolean> {
+    let isStored = false;
+    await this.#call({ verb: 'signal', job, ...(name === 'vote' && { vote }) }, async () => {
+      await this.queue.signal(job, name, name === 'vote' ? vote : -1, { key: `${name}-${vote}` });
+      isStored = true;
+    });
+    return isStored;
+  }
+
+  pauseGroup(group: string, forMs: number): Promise<void> {
+    return this.#call({ verb: 'pauseGroup', group, until: this.fleet.now() + forMs }, () =>
+      this.queue.pauseGroup('default', group, { forMs }),
+    );
+  }
+
+  resumeGroup(group: string): Promise<void> {
+    return this.#call({ verb: 'resumeGroup', group }, () => this.queue.resumeGroup('default', group));
   }
 
   /** Makes several calls in a row. If the storage keeps their order, a call does not wait for the previous one, as in a web server. */
@@ -174,7 +202,7 @@ export class Operator {
   }
 
   #request(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>): JobRequest & { payload: Payload } {
-    const payload = { ...fields, serial: this.nextSerial() };
+    const payload = { ...fields, serial: ++this.round.serial };
     const { type } = payload;
     const id = options.unique || options.debounce ? undefined : `${type}-${payload.serial}`;
     return { ...PERSISTENT, id, type, meta: { tenant: this.tenant }, ...options, payload };
@@ -182,7 +210,7 @@ export class Operator {
 
   /** @param send adds the ids of the jobs that it changes to `jobs`, and can resolve with the epoch of its job */
   async #call(request: Omit<Request, 'tenant'>, send: (jobs: string[]) => Promise<number | void>): Promise<void> {
-    const call = this.nextSerial();
+    const call = ++this.round.serial;
     const jobs: string[] = [];
     this.fleet.record('sent', { call, tenant: this.tenant, ...request });
     try {

@@ -1,9 +1,9 @@
 // The promises of the manual, as checks of a ledger. A check yields one case for each time that its promise applied, and skips whatever
 // the manual allows. It must hold for any timing, so it compares epochs and positions in the ledger, and trusts only saved work: a worker
 // that has lost its lease can record anything at any later time.
-import { EXPIRE_AFTER_MS } from './jobs.js';
-import { ANY_CHANGE, type Call, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
-import { isFinished, isParked } from './operator.js';
+import { EXPIRE_AFTER_MS, QUOTA } from './jobs.js';
+import { ANY_CHANGE, type Call, type Entry, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
+import { HOUR_MS, isFinished, isParked } from './operator.js';
 
 type Case = readonly [isKept: boolean, ...jobs: string[]];
 
@@ -105,6 +105,53 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
     }
   },
 
+  *'A rated group starts at most 2 * jobs + limit jobs in any period'(ledger) {
+    const { limit, rate } = QUOTA;
+    for (const [key, starts] of ratedStarts(ledger)) {
+      if (isResumed(ledger, key)) continue;
+      for (const { startedAt: from } of starts) {
+        const inPeriod = starts.filter(({ startedAt }) => from <= startedAt && startedAt < from + rate.perMs - ROUNDING_MS);
+        yield [inPeriod.length <= 2 * rate.jobs + limit, ...inPeriod.map(({ job }) => job)];
+      }
+    }
+  },
+
+  *'A paused group starts only the jobs that already have a slot'(ledger) {
+    const starts = ratedStarts(ledger);
+    for (const { group, at, until } of ledger.confirmed('pauseGroup')) {
+      if (isResumed(ledger, group!)) continue;
+      const inPause = starts.get(group!)?.filter(({ startedAt }) => at + ROUNDING_MS < startedAt && startedAt < until! - ROUNDING_MS) ?? [];
+      const jobs = inPause.map(({ job }) => job);
+      yield [jobs.length <= QUOTA.limit && new Set(jobs).size === jobs.length, ...jobs];
+    }
+  },
+
+  *'A wait for a signal has one outcome, and no two waits take the same signal'(ledger) {
+    for (const { job, wait, vote } of ledger.all('signalled')) {
+      const isConsistent = (other: { wait: number; vote: number | null }): boolean =>
+        other.wait === wait ? other.vote === vote : vote === null || other.vote !== vote;
+      yield [ledger.all('signalled', job).every(isConsistent), job];
+    }
+  },
+
+  *'Waits take the signals of their name in order, and skip none'(ledger) {
+    for (const { job, wait, vote } of ledger.all('signalled')) {
+      if (vote === null) continue;
+      const calls = ledger.calls.filter((call) => call.job === job && call.vote !== undefined && call.outcome !== 'rejected');
+      const sent = calls.find((call) => call.vote === vote)?.sent;
+      const older = calls.filter((call) => call.outcome === 'ok' && call.answered < sent!);
+      const isTaken = (call: Call): boolean => ledger.all('signalled', job).some((other) => other.wait < wait && other.vote === call.vote);
+      yield [sent !== undefined && older.every(isTaken), job];
+    }
+  },
+
+  *'A wait for a signal lasts until its timeout unless the job is run now'(ledger) {
+    for (const { job, epoch, seq, vote } of ledger.all('signalled')) {
+      const isLong = ledger.all('started', job)[0]!.payload.timeoutMs === HOUR_MS;
+      if (isLong && !mayStopWaiting(ledger, job, epoch, seq)) yield [vote !== null, job];
+    }
+  },
+
   *'A group of 1 keeps its order through sleeps and backoffs'(ledger) {
     const isAccepted = (job: string): boolean => ledger.changes(job, ['enqueue'])[0]?.outcome === 'ok';
     for (const [earlier, later] of successors(ledger, 'message', ['retry', 'update', 'reschedule'])) {
@@ -198,10 +245,10 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
     }
   },
 
-  *'A bulk "run now" leaves sleeping jobs alone'(ledger) {
+  *'A bulk "run now" leaves jobs alone that sleep or wait for a signal'(ledger) {
     for (const call of bulkCalls(ledger, 'run')) {
       for (const job of call.bulk!.before.filter(isParked)) {
-        const isAsleep = ledger.all('sleeps', job.id).length > 0;
+        const isAsleep = job.waitsFor === 'signal' || ledger.all('sleeps', job.id).length > 0;
         if (isAsleep && isOnlyChange(ledger, call, [job], call.answered)) yield [!call.jobs.includes(job.id), job.id];
       }
     }
@@ -260,6 +307,20 @@ function* withoutOverlap(ledger: Ledger, type: string): Iterable<Case> {
   for (const [earlier, later] of successors(ledger, type, ['retry'])) {
     yield [!ledger.work.some(({ job, to }) => job === earlier.job && to > later.from), earlier.job, later.job];
   }
+}
+
+/** The deliveries of each group that has a rate. */
+function ratedStarts(ledger: Ledger): Map<string, Entry<'started'>[]> {
+  const starts = new Map<string, Entry<'started'>[]>();
+  for (const start of ledger.all('started')) {
+    if (start.group?.rate) starts.set(start.group.key, [...(starts.get(start.group.key) ?? []), start]);
+  }
+  return starts;
+}
+
+/** Resuming a group also clears what it has used of its rate. */
+function isResumed(ledger: Ledger, key: string): boolean {
+  return ledger.calls.some(({ verb, group }) => verb === 'resumeGroup' && group === key);
 }
 
 function bulkCalls(ledger: Ledger, ...verbs: Verb[]): Call[] {

@@ -1,3 +1,4 @@
+import type { Job } from 'orchd';
 import { SeededRandom } from '../harness/seeded-random.js';
 import { KINDS } from './jobs.js';
 import { Ledger, type Line } from './ledger.js';
@@ -18,8 +19,8 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
   const errors: unknown[] = [];
   const tasks: Promise<unknown>[] = [];
   const spawn = (task: Promise<unknown>): number => tasks.push(task.catch((error: unknown) => errors.push(error)));
-  let serial = 0;
-  const operator = (tenant: string): Operator => new Operator(fleet, fork(), tenant, () => ++serial);
+  const round = { serial: 0, signalled: new Set<string>() };
+  const operator = (tenant: string): Operator => new Operator(fleet, fork(), tenant, round);
 
   let isDisrupting = true;
   const startFlurry = (): number => spawn(flurry(operator('flurry')));
@@ -49,7 +50,7 @@ async function disrupt(fleet: Fleet, random: SeededRandom, startFlurry: () => vo
   }
 }
 
-/** Runs the jobs that wait for an hour. Jobs that wait for their children or their group must continue by themselves. */
+/** Runs the jobs that wait for an hour. Jobs that wait for their children, their group or a signal that was sent must continue by themselves. */
 async function drain(op: Operator): Promise<void> {
   const { fleet, queue } = op;
   if (fleet.usesRealTime) {
@@ -68,7 +69,8 @@ async function drain(op: Operator): Promise<void> {
       }
       return;
     }
-    const parked = jobs?.filter((job) => isParked(seen(job, now))) ?? [];
+    const isSignalled = ({ id, waitsFor }: Job): boolean => waitsFor === 'signal' && op.round.signalled.has(id);
+    const parked = jobs?.filter((job) => isParked(seen(job, now)) && !isSignalled(job)) ?? [];
     await Promise.all(parked.map((job) => op.onJob(job, 'run', () => queue.runNow(job.id))));
   }
 }
