@@ -46,10 +46,10 @@ function rateMeter(runMs, most) {
 }
 
 /** Returns no-op jobs per second. Only the first half of the jobs run, so that every job in a group admits another one. */
-export async function groupRate({ settings, jobs, groups, runMs }) {
+export async function groupRate({ settings, jobs, groups, runMs, rate }) {
   let meter;
   const { queue, pool } = await openQueue(settings, { job: () => meter.handler() });
-  const job = (n) => ({ type: 'job', payload: PAYLOAD, ...(groups > 0 && { group: { key: `tenant-${n % groups}`, limit: 1 } }) });
+  const job = (n) => ({ type: 'job', payload: PAYLOAD, ...(groups > 0 && { group: { key: `tenant-${n % groups}`, limit: 1, rate } }) });
   await inBatches(jobs, job, (batch) => queue.enqueueMany(batch));
   meter = rateMeter(runMs, jobs / 2);
   pool.start();

@@ -4,10 +4,10 @@ import { figure } from '../lib/report.mjs';
 import { median } from '../lib/statistics.mjs';
 import { STORAGES } from './storages.mjs';
 
-const ratio = (values, baseline) => median(values.map((value, round) => value / baseline[round]));
+export const ratio = (values, baseline) => median(values.map((value, round) => value / baseline[round]));
 
 /** Resolves with the result of `measure` for each storage. */
-async function onEachStorage(progress, what, measure) {
+export async function onEachStorage(progress, what, measure) {
   const results = {};
   for (const storage of STORAGES) {
     progress(`${what}: ${storage}`);

@@ -28,7 +28,8 @@ export async function startPostgres(folder) {
     async empty() {
       const client = new pg.Client({ connectionString: urlOf(port) });
       await client.connect();
-      for (const schema of ['orchd', 'pgboss', 'graphile_worker', 'bullmq']) await client.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
+      for (const schema of ['orchd', 'pgboss', 'graphile_worker', 'bullmq', 'dbos'])
+        await client.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
       await client.query('CHECKPOINT');
       await client.end();
     },
