@@ -5,7 +5,7 @@ import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { BatchContext, BatchResults } from './batch-handler.js';
 import type { JobDefinition } from './define-job.js';
-import type { DefinitionContext, DurableContext } from './durable-context.js';
+import type { DefinitionContext, HandlerContext } from './durable-context.js';
 import {
   JOB_EVENT_METADATA,
   JOB_HANDLER_METADATA,
@@ -13,7 +13,7 @@ import {
   type JobEventMetadata,
   type JobHandlerMetadata,
 } from './handler-metadata.js';
-import type { BatchOptions, JobHandlerOptions, TransactionalContext } from './handler.js';
+import type { BatchOptions, JobHandlerOptions } from './handler.js';
 import type { JobEventFilter, JobEventName } from './job-events.js';
 
 /** Implement this in a handler class whose options are known only at startup, for example from Nest's `ConfigService`. */
@@ -73,7 +73,7 @@ function declareMethod(prototype: object, declared: JobHandlerMetadata): void {
 
 /** The decorator that {@link JobHandler} returns. For a type in {@link JobTypes}, it accepts only a method or a `handle` that matches. */
 export type HandlerDecorator<T extends string> = T extends keyof JobTypes
-  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: TransactionalContext & DurableContext) => ResultOf<T> | PromiseLike<ResultOf<T>>>
+  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: HandlerContext) => ResultOf<T> | PromiseLike<ResultOf<T>>>
   : ClassDecorator & MethodDecorator;
 
 /** The decorator that {@link JobHandler} returns with the option `batch`. */

@@ -12,7 +12,26 @@ import type { JobContext, TransactionalContext } from './handler.js';
  * immediately. Calls are identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can have
  * 1,000 names.
  */
-export interface HandlerContext extends DurableContext, TransactionalContext {}
+export interface HandlerContext extends DurableContext, TransactionalContext {
+  /**
+   * Waits like `ctx.sleep` for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
+   * has taken, even one that arrived before the job first ran. `T` is the type of the value, which is not validated.
+   *
+   * @param name identifies the wait, like the name of a step
+   * @param options.timeoutMs stops waiting after this many milliseconds, or when the job is run now. Defaults to no limit.
+   * @param options.signal the name of the signal, which several waits can share. Defaults to `name`. It is not an `AbortSignal`.
+   */
+  waitForSignal<T = unknown>(
+    this: void,
+    name: string,
+    options?: { readonly timeoutMs?: undefined; readonly signal?: string },
+  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
+  waitForSignal<T = unknown>(
+    this: void,
+    name: string,
+    options?: { readonly timeoutMs?: number; readonly signal?: string },
+  ): Promise<SignalOutcome<T>>;
+}
 
 /** The context of a definition's handler. It differs from {@link HandlerContext} only in the types that it infers. */
 export interface DefinitionContext extends HandlerContext {
@@ -27,7 +46,7 @@ export interface DefinitionContext extends HandlerContext {
     HandlerContext['children'];
 }
 
-/** The part of {@link HandlerContext} that adds steps, sleeps, children, signals and live messages to {@link JobContext}. */
+/** The part of {@link HandlerContext} that adds steps, sleeps, children and live messages to {@link JobContext}. */
 export interface DurableContext extends JobContext {
   /**
    * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
@@ -62,24 +81,6 @@ export interface DurableContext extends JobContext {
     requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
     options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
   ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
-  /**
-   * Waits like {@link sleep} for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
-   * has taken, even one that arrived before the job first ran. `T` is the type of the value, which is not validated.
-   *
-   * @param name identifies the wait, like the name of a step
-   * @param options.timeoutMs stops waiting after this many milliseconds, or when the job is run now. Defaults to no limit.
-   * @param options.signal the name of the signal, which several waits can share. Defaults to `name`. It is not an `AbortSignal`.
-   */
-  waitForSignal<T = unknown>(
-    this: void,
-    name: string,
-    options?: { readonly timeoutMs?: undefined; readonly signal?: string },
-  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
-  waitForSignal<T = unknown>(
-    this: void,
-    name: string,
-    options?: { readonly timeoutMs?: number; readonly signal?: string },
-  ): Promise<SignalOutcome<T>>;
   /** The outcomes of the children that this job was enqueued with. `R` is the type of their results. */
   outcomes<R = unknown>(this: void): ChildOutcomes<R>;
   /**

@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import type { DurableContext } from '../handler/durable-context.js';
+import type { HandlerContext } from '../handler/durable-context.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
 import type { JobRequest } from './job-request.js';
@@ -15,7 +15,7 @@ describe('the timeline of a job', () => {
   });
   afterEach(() => f.close());
 
-  async function start(handler: (ctx: DurableContext) => unknown, request: Partial<JobRequest> = {}): Promise<void> {
+  async function start(handler: (ctx: HandlerContext) => unknown, request: Partial<JobRequest> = {}): Promise<void> {
     f.registry.register('main', (_, ctx) => handler(ctx));
     await f.queue.enqueue({ id: 'job', type: 'main', ...request });
   }
@@ -72,7 +72,7 @@ describe('the timeline of a job', () => {
   });
 
   it('shows each attempt and the backoff, and does not number attempts from before a retry', async () => {
-    const fail = async (ctx: DurableContext) => {
+    const fail = async (ctx: HandlerContext) => {
       await ctx.step(`try ${f.clock.wallMs()}`, () => f.clock.advance(10));
       throw new Error('no luck');
     };
@@ -142,7 +142,7 @@ describe('the timeline of a job', () => {
   it('counts children per call without reading all of them', async () => {
     f.registry.register('good', () => 1);
     f.registry.register('bad', () => Promise.reject(new Error('torn page')));
-    const handler = async (ctx: DurableContext) => {
+    const handler = async (ctx: HandlerContext) => {
       await ctx.children('pages', [...many(2, 'good'), ...many(1, 'bad')]);
       await ctx.children('vectors', many(450, 'good', 60_000));
     };

@@ -6,9 +6,6 @@ import type { JobEntry, JobEvent, JobTable } from '../job-table/index.js';
 export const LOCAL_CAPABILITIES = {
   shared: false,
   storedLeases: true,
-  savedNotes: true,
-  groupHolds: true,
-  signals: true,
   ...BUILT_IN_CAPABILITIES,
 } as const;
 

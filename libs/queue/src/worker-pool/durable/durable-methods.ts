@@ -1,6 +1,6 @@
 import type { TransactionOption } from '@orchd/storage';
-import type { ChildOutcomes, DurableContext, SignalOutcome, StepContext } from '../../handler/durable-context.js';
-import type { JobContext } from '../../handler/handler.js';
+import type { ChildOutcomes, DurableContext, HandlerContext, SignalOutcome, StepContext } from '../../handler/durable-context.js';
+import type { TransactionalContext } from '../../handler/handler.js';
 import { parsePayload } from '../../job/job.js';
 import { reportLoss, type ContextPort, type WaitState } from '../run/context-port.js';
 import { failureText } from '../settle/failure-text.js';
@@ -17,10 +17,10 @@ const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
 
 type ChildrenOptions = NonNullable<Parameters<DurableContext['children']>[2]>;
-type SignalOptions = NonNullable<Parameters<DurableContext['waitForSignal']>[1]>;
+type SignalOptions = NonNullable<Parameters<HandlerContext['waitForSignal']>[1]>;
 
-/** The methods that `DurableContext` adds, for one delivery. They run where the handler runs, and use the storage through the port. */
-export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
+/** The durable methods of `HandlerContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
+export class DurableMethods implements Omit<HandlerContext, keyof TransactionalContext> {
   readonly #log: StepLog;
   readonly #signals: SignalWaits;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
@@ -65,7 +65,7 @@ export class DurableMethods implements Omit<DurableContext, keyof JobContext> {
   }) as DurableContext['children'];
 
   readonly waitForSignal = ((name: string, options?: SignalOptions) =>
-    handled(this.#waitForSignal(name, options ?? {}))) as DurableContext['waitForSignal'];
+    handled(this.#waitForSignal(name, options ?? {}))) as HandlerContext['waitForSignal'];
 
   readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null);
 

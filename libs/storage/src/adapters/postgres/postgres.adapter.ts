@@ -50,16 +50,7 @@ import { needOf } from './schema/composed-rows.js';
 import { prepareSchema, type PreparedServer } from './schema/migrations.js';
 import { SchemaState, type Need } from './schema/schema-state.js';
 
-const CAPABILITIES = {
-  kind: 'postgres',
-  shared: true,
-  persistent: true,
-  transactions: true,
-  savedNotes: true,
-  groupHolds: true,
-  signals: true,
-  ...BUILT_IN_CAPABILITIES,
-};
+const CAPABILITIES = { kind: 'postgres', shared: true, persistent: true, transactions: true, ...BUILT_IN_CAPABILITIES };
 
 const RETRY_OPEN_MS = 250;
 const SHARED_SESSIONS = 'a pooler in transaction mode does not forward notifications, so workers poll for jobs';

@@ -92,9 +92,6 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     shared: true,
     persistent: true,
     ...BUILT_IN_CAPABILITIES,
-    savedNotes: true,
-    groupHolds: true,
-    signals: true,
   };
 
   constructor(options: RedisStorageOptions = {}) {
