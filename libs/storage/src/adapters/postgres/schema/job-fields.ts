@@ -27,7 +27,6 @@ type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]>
 
 /** The fields that need version 2 or 3 of the schema. `children` is counted on request, and an import stores `saved` and `signals` separately. */
 type Version2 =
-  | 'awaitedSignal'
   | keyof typeof COMPOSED_FIELDS
   | keyof typeof REMOVAL_FIELDS
   | keyof typeof VERSION_2_STATE
