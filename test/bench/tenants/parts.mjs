@@ -14,7 +14,7 @@ export async function quota({ quick, measure, progress }) {
   }));
   const row = (storage, [variant, { calls, refused, mostRefusedInWindow, largeMs, smallMs, aloneMs }]) => [
     `${storage}, ${variant}`,
-    shown((100 * refused) / calls, 1, '%'),
+    `${shown((100 * refused) / calls, 1)}%`,
     mostRefusedInWindow,
     shown(largeMs / 1000, 1),
     `${shown(smallMs, 0)} (${shown(aloneMs, 0)})`,
