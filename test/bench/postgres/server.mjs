@@ -28,6 +28,10 @@ export async function startPostgres(folder) {
     async empty() {
       const client = new pg.Client({ connectionString: urlOf(port) });
       await client.connect();
+      // A statement of the previous measurement may still be running, and could deadlock with the DROP.
+      await client.query(
+        "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()",
+      );
       for (const schema of ['orchd', 'pgboss', 'graphile_worker', 'bullmq', 'dbos'])
         await client.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
       await client.query('CHECKPOINT');

@@ -28,7 +28,7 @@ function mockApi() {
 }
 
 /** Runs the jobs of a customer who exceeds the quota. A small customer is timed alone before, and again in the middle of that. */
-export async function quota({ settings, jobs, hasRate }) {
+export async function quota({ settings, jobs, rate }) {
   const api = mockApi();
   async function call({ group }) {
     const retryInMs = await api.call(group.key);
@@ -36,7 +36,7 @@ export async function quota({ settings, jobs, hasRate }) {
   }
   const queue = await createQueue({ ...settings, workers: 32, handlers: { call } });
   async function timed(key, count) {
-    const group = { key, limit: QUOTA.limit, ...(hasRate && { rate: { jobs: QUOTA.calls, perMs: QUOTA.perMs } }) };
+    const group = { key, limit: QUOTA.limit, ...(rate && { rate: { jobs: rate, perMs: QUOTA.perMs } }) };
     const start = performance.now();
     const added = await queue.enqueueMany(Array.from({ length: count }, () => ({ type: 'call', group })));
     for (const { id } of added) await queue.result(id);

@@ -9,8 +9,9 @@ import { QUOTA } from './measure.mjs';
 export async function quota({ quick, measure, progress }) {
   const jobs = quick ? 90 : 300;
   const runs = await onEachStorage(progress, 'quota', async (storage) => ({
-    both: await measure(storage, 'quota', { jobs, hasRate: true }),
-    '`RateLimited` alone': await measure(storage, 'quota', { jobs, hasRate: false }),
+    'no rate': await measure(storage, 'quota', { jobs }),
+    [`rate ${QUOTA.calls}`]: await measure(storage, 'quota', { jobs, rate: QUOTA.calls }),
+    [`rate ${QUOTA.calls - 2}`]: await measure(storage, 'quota', { jobs, rate: QUOTA.calls - 2 }),
   }));
   const row = (storage, [variant, { calls, refused, mostRefusedInWindow, largeMs, smallMs, aloneMs }]) => [
     `${storage}, ${variant}`,
@@ -23,8 +24,8 @@ export async function quota({ quick, measure, progress }) {
     title: 'An API with a quota per customer',
     about:
       `A mock API allows each customer ${QUOTA.calls} calls in a fixed window of ${shown(QUOTA.perMs, 0)} ms, and a call takes ${QUOTA.callMs} ms. A large ` +
-      `customer has ${jobs} jobs in a group with a limit of ${QUOTA.limit}. The handler throws \`RateLimited\` for the group after a 429, and "both" ` +
-      'adds the quota as `group.rate`. Meanwhile, a small customer runs 20 jobs. Its time on an idle queue is in parentheses. Each row is one run.',
+      `customer has ${jobs} jobs in a group with a limit of ${QUOTA.limit}. The handler throws \`RateLimited\` for the group after a 429. The rate is ` +
+      'the `jobs` of `group.rate` for the same period. Meanwhile, a small customer runs 20 jobs. Its time on an idle queue is in parentheses. Each row is one run.',
     columns: ['', '429s', 'most 429s per hold', 'large customer s', 'small customer ms'],
     rows: STORAGES.flatMap((storage) => Object.entries(runs[storage]).map((run) => row(storage, run))),
     runs,
