@@ -1,7 +1,6 @@
 // node tenants-child.mjs MEASUREMENT JSON: runs one measurement in its own process, and prints the result as one line of JSON.
-import { groupRate } from './composition/measure.mjs';
 import * as measurements from './tenants/measure.mjs';
 
 const [measurement, args] = process.argv.slice(2);
-console.log(JSON.stringify(await { groupRate, ...measurements }[measurement](JSON.parse(args))));
+console.log(JSON.stringify(await measurements[measurement](JSON.parse(args))));
 process.exit(0); // The measurements leave their workers running.

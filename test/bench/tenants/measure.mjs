@@ -5,6 +5,8 @@ import { setTimeout } from 'node:timers/promises';
 import { createQueue, RateLimited } from 'orchd';
 import { countPostgres, countRedis } from '../idle/counters.mjs';
 
+export { groupRate } from '../composition/measure.mjs';
+
 export const QUOTA = { calls: 30, perMs: 1000, limit: 4, callMs: 20 };
 const SMALL_JOBS = 20;
 const HOUR_MS = 3_600_000;
