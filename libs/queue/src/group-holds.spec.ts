@@ -165,6 +165,16 @@ describe('pauseGroup', () => {
     expect(calls).toEqual(['a1@0']);
   });
 
+  it('also holds a job that was given the hashed group of another job', async () => {
+    const key = 'k'.repeat(300);
+    await start({ call: { handle: record, groupLimit: 1 } });
+    await queue.pauseGroup('default', key);
+    await queue.enqueue({ id: 'a1', type: 'call', group: key });
+    const { group } = (await queue.get('a1'))!;
+    await queue.enqueueMany([group, group!.key].map((copied) => ({ type: 'call', group: copied })));
+    expect(await queue.drain()).toMatchObject({ done: 0, delayed: 3 });
+  });
+
   it('makes untilEmpty wait if the pause expires soon', async () => {
     await start({ call: record });
     await queue.pauseGroup('default', 'a', { forMs: 2000 });

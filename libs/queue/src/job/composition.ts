@@ -48,7 +48,7 @@ export function checkGroupRate(field: string, rate: GroupRate): GroupRate {
 function keyAndLimitOf(group: JobGroup | string, type: string, groupLimit: number | undefined): JobGroup {
   if (typeof group !== 'string') {
     checkMembers('group', group, ['key', 'limit', 'rate']);
-    return { key: storedKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
+    return { key: groupKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
   }
   if (groupLimit === undefined) {
     throw new InvalidArgumentError(
@@ -56,7 +56,7 @@ function keyAndLimitOf(group: JobGroup | string, type: string, groupLimit: numbe
       `must be { key, limit }, because this process knows no groupLimit for the handler of '${type}'`,
     );
   }
-  return { key: storedKey('group', group), limit: groupLimit };
+  return { key: groupKey('group', group), limit: groupLimit };
 }
 
 function uniqueOf(unique: UniqueRequest): UniqueRequest {
@@ -94,13 +94,18 @@ function checkMembers(field: string, value: object, known: readonly string[]): v
   if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, `is not an option of ${field}`);
 }
 
-/** Every key that orchd derives starts with this. A user's key that does so is hashed too, so the two kinds never collide. */
+/** Every key that orchd derives starts with this. A user's key that does so is hashed too, so the two kinds do not collide. */
 const RESERVED = 'orchd:';
 
 /** Returns a group key or unique key in the form that the storage holds. */
 export function storedKey(field: string, key: string): string {
   if (typeof key !== 'string' || key === '') throw new InvalidArgumentError(field, 'must be a non-empty string');
   return isStorable(key) && !key.startsWith(RESERVED) ? key : `${RESERVED}sha256:${digest(key)}`;
+}
+
+/** Keeps a hash that was copied from `job.group`. Hashing it again would create a second group with its own limit, rate and pause. */
+function groupKey(field: string, key: string): string {
+  return typeof key === 'string' && /^orchd:sha256:[\w-]{43}$/.test(key) ? key : storedKey(field, key);
 }
 
 /** Like `storedKey`, but also accepts a derived key, which a user may have copied from a stored job. */
