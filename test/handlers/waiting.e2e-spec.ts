@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import {
   createQueue,
@@ -45,6 +47,32 @@ function itWaitsForAnotherProcess(place: () => StorageSettings): void {
     await expect(queue.enqueueAndWait({ type: 'kept', payload: -1, removeOnDead: true })).rejects.toThrow('rejected');
     await queue.enqueueAndWait({ type: 'kept', payload: 1, removeOnDead: true });
     expect((await queue.list()).jobs.filter(({ type }) => ['kept', 'removed'].includes(type))).toMatchObject([{ result: 'x' }]);
+  });
+
+  it('gives every wait the outcome of a job from a plain enqueue that its worker removes', async () => {
+    const handle = ({ payload }: Job<number>) => {
+      if (payload < 0) throw new DiscardJob('rejected');
+      return 'é🙂'.repeat(payload);
+    };
+    const queue = await start({ plain: handle, gone: { handle, removeOnDone: true, removeOnDead: true } });
+    const other = await createQueue({ ...place(), log });
+    queues.push(other);
+    const { id } = await queue.enqueue({ type: 'plain', payload: 50_000, removeOnDone: true, delayMs: WEEK });
+    const waits = [queue.result(id), queue.result(id), other.result(id)];
+    await other.get(id);
+    await queue.runNow(id);
+    expect(await Promise.all(waits)).toEqual(Array(3).fill('é🙂'.repeat(50_000)));
+    expect(await queue.get(id)).toBeNull();
+    expect(await queue.result((await queue.enqueue({ type: 'gone', payload: 1 })).id)).toBe('é🙂');
+    await expect(queue.result((await queue.enqueue({ type: 'gone', payload: -1 })).id)).rejects.toThrow('rejected');
+  });
+
+  it('lets a process without workers exit after a wait, even if it does not close its queue', async () => {
+    await start({ greet: () => 'hello' });
+    const script = `require('orchd').createQueue(${JSON.stringify(place())}).then(async (queue) => {
+      console.log(await queue.result((await queue.enqueue({ type: 'greet', delayMs: 200 })).id));
+    });`;
+    expect((await promisify(execFile)(process.execPath, ['-e', script], { timeout: 25_000 })).stdout).toContain('hello');
   });
 
   it('gives all callers with the same key the result of one job', async () => {

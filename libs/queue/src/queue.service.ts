@@ -225,8 +225,8 @@ export class QueueService {
   }
 
   /**
-   * Adds a job, waits for it like {@link result}, and resolves with its result. Unlike those two calls, it also gets the outcome of a job with
-   * `removeOnDone` or `removeOnDead` that another process runs. After a timeout (30,000 ms by default) or an abort, the job continues.
+   * Adds a job, waits for it like {@link result}, and resolves with its result. It gets the outcome of a job with `removeOnDone` or
+   * `removeOnDead` even if the storage has no broadcasts. After a timeout (30,000 ms by default) or an abort, the job continues.
    */
   async enqueueAndWait<P, T extends string = string, C extends string = string>(
     request: JobRequestOf<T, P, C>,
@@ -235,8 +235,7 @@ export class QueueService {
     const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: is.duration(), signal: is.anything });
     signal?.throwIfAborted();
     const { id, created } = await this.enqueue<P, T, C>({ ...request, [AWAITED]: true }, { sentAs: request });
-    const record = await this.#poller.untilFinished(id, timeoutMs, signal);
-    const job = this.#removed.recall(id, record) ?? (record && toJob(record));
+    const { record, job } = await this.#poller.outcome(id, timeoutMs, signal);
     // The holder of the key came from a plain `enqueue` and has been removed. The key is free again, so the request gets its own job.
     if (job === null && !created && (request.unique ?? request.debounce)) return this.enqueueAndWait<P, T, C>(request, options);
     if (job?.finishedAt === null) signal?.throwIfAborted();
@@ -277,7 +276,7 @@ export class QueueService {
    * Resolves with the job when it is done, dead or cancelled, whichever process runs it, or with null if it does not exist.
    *
    * It also resolves after `timeoutMs` (30,000 by default), when `signal` fires and when the application shuts down. The job may then be
-   * unfinished, so check its `state`. A job that this process removed in the last minute is returned with its result, but without its payload.
+   * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload.
    */
   async waitFor<P = unknown, R = unknown>(
     id: string,
@@ -285,8 +284,7 @@ export class QueueService {
   ): Promise<Job<P, R> | null> {
     this.#ignored.check('waitFor', options, WAIT_OPTIONS);
     const timeoutMs = checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
-    const record = await this.#poller.untilFinished(id, timeoutMs, options.signal);
-    return (this.#removed.recall(id, record) as Job<P, R> | undefined) ?? (record && toJob<P, R>(record));
+    return (await this.#poller.outcome(id, timeoutMs, options.signal)).job as Job<P, R> | null;
   }
 
   /**
@@ -573,6 +571,7 @@ export class QueueService {
   #count(requests: readonly JobRequest[], outcomes: EnqueueOutcome[]): EnqueueOutcome[] {
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.#submitted++;
+      if (outcome.created && requests[i]!.id === undefined) this.#poller.generatedIds.add(outcome.id);
       const warning = !outcome.created && mergeWarning(requests[i]!, outcome, (id) => this.pool?.isRunning(id) === true);
       if (warning) this.#ignored.warn(warning);
     });

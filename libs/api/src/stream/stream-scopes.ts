@@ -10,16 +10,20 @@ const WORKER_RECORDS: readonly unknown[] = ['process', 'figures'];
 const FLEET_RECORDS: readonly unknown[] = [...WORKER_RECORDS, 'process-orders', 'queue-settings'];
 /** Workers take these records to announce dead jobs. They contain payloads, which a reader may not be allowed to see. */
 const DEATH_RECORDS = 'death';
+/** Workers keep the outcomes of removed jobs in these records, for the processes that wait for them. */
+const OUTCOME_RECORDS = 'outcome';
 
 const WORK: Allowed = ['work'];
 const READ: Allowed = ['read'];
 const READ_OR_WORK: Allowed = ['read', 'work'];
 const OPERATE: Allowed = ['operate'];
 
-/** A reader announces which jobs it watches, and only workers report their events. The other channels carry notifications that change nothing. */
+/** A reader announces which jobs it watches or waits for, and only workers report their events. The other channels carry notifications that change nothing. */
 const CHANNEL_SCOPES = new Map<unknown, Allowed>([
   ['watch', READ_OR_WORK],
   ['job-events', WORK],
+  ['job-waits', READ_OR_WORK],
+  ['jobs-finished', WORK],
 ]);
 
 /** The arguments have not been validated yet. */
@@ -81,5 +85,6 @@ function areChildren(jobs: readonly NewJob[], options: EnqueueOptions | undefine
 function isWorkerRecord(change: RecordChange | undefined): boolean {
   if (change?.kind === DEATH_RECORDS) return true;
   // A record that never expires would stay until an operator finds it.
-  return WORKER_RECORDS.includes(change?.kind) && !change!.durable && (change!.text === null || change!.ttlMs !== undefined);
+  const isWorkerKind = WORKER_RECORDS.includes(change?.kind) || change?.kind === OUTCOME_RECORDS;
+  return isWorkerKind && !change!.durable && (change!.text === null || change!.ttlMs !== undefined);
 }

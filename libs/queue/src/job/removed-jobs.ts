@@ -1,7 +1,7 @@
 import { systemClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { jobWith, parseStored, type Job } from './job.js';
 
-const KEEP_MS = 60_000;
+export const KEEP_MS = 60_000;
 /** The limits of one generation. Two generations are kept. */
 const MAX_JOBS = 10_000;
 const MAX_CHARACTERS = 8 * 2 ** 20;
@@ -10,9 +10,13 @@ const NO_LOG: readonly string[] = [];
 /** How a delivery finishes its job. The result is JSON. */
 export type FinalOutcome = ({ readonly state: 'done' } | Pick<Job, 'state' | 'attempts' | 'error'>) & { readonly result?: string | null };
 
-interface Entry {
+/** A finished job without its payload. Its result is still JSON, so that each reader gets its own copy. */
+export interface RemovedJob {
   readonly job: Job;
   readonly result: string | null;
+}
+
+interface Entry extends RemovedJob {
   readonly expiresAtMs: number;
 }
 
@@ -59,9 +63,18 @@ export class RemovedJobs {
   /** Returns the finished job, if `stored` shows that it was removed and its outcome is still known. */
   recall(id: string, stored: JobRecord | null): Job | undefined {
     if (stored !== null && !stored.emptied) return undefined;
-    const entry = this.#current.get(id) ?? this.#previous.get(id);
-    if (entry === undefined || entry.expiresAtMs <= this.clock.monoMs()) return undefined;
-    if (stored !== null && stored.epoch !== entry.job.epoch) return undefined;
-    return { ...entry.job, result: entry.result === null ? null : parseStored(entry.result) };
+    const entry = this.peek(id);
+    if (entry === undefined || (stored !== null && stored.epoch !== entry.job.epoch)) return undefined;
+    return withResult(entry);
   }
+
+  /** Returns the outcome, although the storage may not have recorded it. */
+  peek(id: string): RemovedJob | undefined {
+    const entry = this.#current.get(id) ?? this.#previous.get(id);
+    return entry !== undefined && entry.expiresAtMs > this.clock.monoMs() ? entry : undefined;
+  }
+}
+
+export function withResult({ job, result }: RemovedJob): Job {
+  return { ...job, result: result === null ? null : parseStored(result) };
 }

@@ -3,6 +3,7 @@ import { hasCode, systemClock } from '@orchd/storage';
 import type { JobError, JobRecord, NackDisposition, StorageAdapter, Transaction } from '@orchd/storage';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isAwaited, leaveRemovalToWaiter } from './awaited-job.js';
+import { KnownWaits } from './known-waits.js';
 import { RemovedJobs, type FinalOutcome } from './removed-jobs.js';
 
 /** A delivered job, and its handler if this process has one. */
@@ -48,14 +49,22 @@ function isRemoved(storage: StorageAdapter, { job, handler }: Delivered, option:
 }
 
 async function remembering(storage: StorageAdapter, job: JobRecord, outcome: FinalOutcome, send: () => Promise<void>): Promise<void> {
-  const removed = RemovedJobs.of(storage);
-  removed.add(job, outcome);
+  RemovedJobs.of(storage).add(job, outcome);
+  const waits = KnownWaits.of(storage);
   try {
+    // The outcome is shared first, so that a waiter finds it even if this process dies right after the removal.
+    if (waits.has(job.id)) await waits.keep(job.id);
     await send();
   } catch (error) {
-    if (!hasCode(error, 'outcome_unknown')) removed.forget(job.id);
+    if (!hasCode(error, 'outcome_unknown')) forgetOutcome(storage, job.id);
     throw error;
   }
+}
+
+/** Call this if the storage has not recorded the outcome of a job that was to be removed. */
+export function forgetOutcome(storage: StorageAdapter, id: string): void {
+  KnownWaits.of(storage).withdraw(id);
+  RemovedJobs.of(storage).forget(id);
 }
 
 export function isLastAttempt({ attempts, maxAttempts }: JobRecord): boolean {

@@ -1,4 +1,5 @@
 import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { KnownWaits } from '../job/known-waits.js';
 import { setTimeout } from '../real-timers.js';
 import { KnownInterest } from './interest.js';
 import { EVENT_CHANNEL, FINAL_STATES, type ParentEvent, type WorkerEvent } from './live-event.js';
@@ -20,11 +21,14 @@ export class LivePublisher {
   readonly #parents = new Set<string>();
   /** The position of each job's unsent progress, which a later report replaces. */
   readonly #progressAt = new Map<string, number>();
+  readonly #waits: KnownWaits;
   #isSending = false;
   #listening: Promise<(() => void) | null> | null = null;
   #retryAtMs: number | null = null;
 
-  private constructor(private readonly storage: StorageAdapter) {}
+  private constructor(private readonly storage: StorageAdapter) {
+    this.#waits = KnownWaits.of(storage);
+  }
 
   /** The pool and the workers that use HTTP share one publisher. */
   static of(storage: StorageAdapter): LivePublisher {
@@ -33,10 +37,10 @@ export class LivePublisher {
     return publisher;
   }
 
-  /** Starts to learn who is watching. A process that never calls this publishes nothing. It never rejects, and can be called repeatedly. */
+  /** Starts to learn who is watching or waiting. A process that never calls this publishes nothing. It never rejects, and can be called repeatedly. */
   async start(): Promise<void> {
     this.#retryAtMs = null;
-    this.#listening ??= this.#interest.listen(this.storage).catch(() => {
+    this.#listening ??= this.#listen().catch(() => {
       [this.#listening, this.#retryAtMs] = [null, performance.now() + RETRY_LISTEN_MS];
       return null;
     });
@@ -47,13 +51,16 @@ export class LivePublisher {
   async stop(): Promise<void> {
     const listening = this.#listening;
     [this.#listening, this.#retryAtMs] = [null, null];
-    await this.#broadcastUnsent();
+    await Promise.all([this.#broadcastUnsent(), this.#waits.idle()]);
     (await listening)?.();
   }
 
   state(job: Subject, state: JobState): void {
     if (this.#retryAtMs !== null && performance.now() >= this.#retryAtMs) void this.start();
-    if (job.parent != null && FINAL_STATES.includes(state)) this.#childFinished(job.parent);
+    if (FINAL_STATES.includes(state)) {
+      this.#waits.finished(job.id);
+      if (job.parent != null) this.#childFinished(job.parent);
+    }
     if (!this.#interest.covers(job)) return;
     this.#progressAt.delete(job.id);
     this.#add({ ...subjectOf(job), kind: 'state', state });
@@ -69,6 +76,15 @@ export class LivePublisher {
 
   message(job: Subject, json: string): void {
     if (this.#interest.covers(job)) this.#add({ ...subjectOf(job), kind: 'message', message: JSON.parse(json) as unknown });
+  }
+
+  async #listen(): Promise<() => void> {
+    const attempts = await Promise.allSettled([this.#interest.listen(this.storage), this.#waits.listen()]);
+    const stop = (): void => attempts.forEach((attempt) => attempt.status === 'fulfilled' && attempt.value());
+    const failure = attempts.find((attempt) => attempt.status === 'rejected');
+    if (failure === undefined) return stop;
+    stop();
+    throw failure.reason;
   }
 
   #childFinished(id: string): void {

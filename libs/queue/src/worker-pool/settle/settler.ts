@@ -5,9 +5,8 @@ import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js
 import type { Completion, DeliveryEndReason } from '../../handler/handler.js';
 import { errorOf } from '../../handler/job-events.js';
 import { expireJob } from '../../job/expiry.js';
-import { RemovedJobs } from '../../job/removed-jobs.js';
 import { ResultText, resultText } from '../../job/result-text.js';
-import { ackJob, isLastAttempt, nackJob, requeueJob, type Delivered } from '../../job/settle-job.js';
+import { ackJob, forgetOutcome, isLastAttempt, nackJob, requeueJob, type Delivered } from '../../job/settle-job.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import { Refusals, type QueueHolds } from '../claim/queue-holds.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../delivery-events.js';
@@ -159,7 +158,7 @@ export class Settler {
     };
     // In a state that is not listed here, the transaction was rolled back and a timeout or cancellation has settled the job.
     const onStored = (): void => {
-      if (stored !== null && stored.state !== 'done') RemovedJobs.of(this.storage).forget(job.id);
+      if (stored !== null && stored.state !== 'done') forgetOutcome(this.storage, job.id);
       if (stored !== null && stored.epoch !== job.epoch) this.counters.staleRejected++;
       else if (stored?.state === 'active') this.#threw(delivery, thrown);
       else if (stored === null || stored.state === 'done') {

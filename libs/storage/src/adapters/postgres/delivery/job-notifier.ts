@@ -85,6 +85,8 @@ export class JobNotifier {
     if (client === null) return this.#reconnectLater();
     if (!this.#isRunning) return closeClient(client);
     this.#client = client;
+    // A process that has only waited for a result must be able to exit.
+    (client as pg.Client & { unref(): void }).unref();
     client.on('notification', ({ channel, payload = '' }) => this.#channels.get(channel)?.receive(payload));
     client.on('error', () => void this.#drop(client));
     await setUpOwnSession(client, this.#options.database, NO_IDLE_TIMEOUT).catch(() => this.#drop(client));
