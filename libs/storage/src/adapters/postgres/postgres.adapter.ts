@@ -27,6 +27,7 @@ import { unusedParameterWarnings } from './connection/url-parameters.js';
 import { ClaimCalls } from './delivery/claim-calls.js';
 import { WAIT } from './delivery/claim.sql.js';
 import { DeliveryCalls, failure, type Settle } from './delivery/delivery-calls.js';
+import { isPlain } from './delivery/shared-acks.js';
 import { JobNotifier } from './delivery/job-notifier.js';
 import { Reconciler } from './delivery/reconciler.js';
 import { SavedCalls, stepRow } from './delivery/saved-calls.js';
@@ -73,8 +74,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   readonly #schema: SchemaState;
   readonly #watch: ServerWatch;
   readonly #outage: OutageGate;
-  /** The epoch of each job that this process holds, by id. Cancellations are only emitted for these leases. */
-  readonly #leases = new Map<string, number>();
+  /** The jobs that this process holds, by id. Cancellations are only emitted for these leases. */
+  readonly #leases = new Map<string, { readonly epoch: number; readonly isPlain: boolean }>();
   #connections!: PostgresConnections;
   #pending!: PendingClaims;
   #bookmarks!: Bookmarks;
@@ -160,8 +161,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const { reconcile } = this.#reconciler;
     const locks = new LockWaits(this.#clock);
     this.#enqueuer = new Enqueuer(run, locks, reconcile);
-    this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks);
     this.#deliveries = new DeliveryCalls(run, locks, reconcile);
+    this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks);
     this.#saved = new SavedCalls(run, locks);
     this.#signals = new SignalCalls(run, locks, reconcile);
     this.#groups = new GroupCalls(run, reconcile);
@@ -190,7 +191,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const [kind, subject = '', epoch] = payload.split(' ');
     const lease = { id: subject, epoch: Number(epoch) };
     if (kind === 'queue') this.#pending.wake(subject);
-    else if (kind === 'cancel' && this.#leases.get(lease.id) === lease.epoch) this.emit({ type: 'cancel_requested', lease });
+    else if (kind === 'cancel' && this.#leases.get(lease.id)?.epoch === lease.epoch) this.emit({ type: 'cancel_requested', lease });
   }
 
   protected override async doClose(): Promise<void> {
@@ -256,7 +257,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   async #claimNow(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await this.#claims.claim(request);
-    for (const { id, epoch } of reply.jobs) this.#leases.set(id, epoch);
+    for (const job of reply.jobs) this.#leases.set(job.id, { epoch: job.epoch, isPlain: isPlain(job) });
     return reply;
   }
 
@@ -284,7 +285,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       if (isHeld) return;
       throw leaseLost(lease);
     }
-    return this.#endDelivery(lease, () => this.#deliveries.ack(lease, result, remove));
+    const options = { remove, isPlain: this.#leases.get(lease.id)?.isPlain };
+    return this.#endDelivery(lease, () => this.#deliveries.ack(lease, result, options));
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
@@ -332,7 +334,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   #leaseEnded({ id, epoch }: Lease): void {
-    if (this.#leases.get(id) === epoch) this.#leases.delete(id);
+    if (this.#leases.get(id)?.epoch === epoch) this.#leases.delete(id);
   }
 
   protected override async doReap(limit: number): Promise<number> {

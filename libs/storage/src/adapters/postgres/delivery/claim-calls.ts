@@ -5,8 +5,10 @@ import type { PostgresConnections, Run } from '../connection/postgres-connection
 import type { Heads, Bookmarks } from '../old-snapshots/bookmarks.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
-import { CLAIM, CLAIM_FROM_BOOKMARKS, COUNT_ACTIVE, LOCK_RATE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
+import { CLAIM, CLAIM_AND_ACK, CLAIM_FROM_BOOKMARKS, CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK } from './claim.sql.js';
+import { COUNT_ACTIVE, LOCK_RATE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
 import type { Reconcile } from './reconciler.js';
+import { ackColumns, type SharedAcks } from './shared-acks.js';
 
 type ClaimRow = JobRow & {
   readonly until_due: number | null;
@@ -14,6 +16,7 @@ type ClaimRow = JobRow & {
   readonly has_hints: boolean;
   readonly contended: boolean;
   readonly heads?: string | null;
+  readonly acked?: string[];
 };
 
 /** If `isDue` or `hasHints` is true, a claim that was not prepared has delivered nothing. */
@@ -33,6 +36,7 @@ export class ClaimCalls {
     private readonly connections: PostgresConnections,
     private readonly reconcile: Reconcile,
     private readonly bookmarks: Bookmarks,
+    private readonly sharedAcks: SharedAcks,
   ) {}
 
   /** Calls `wake` for each queue in which a claim has reached `maxActive` since the last call. */
@@ -83,7 +87,7 @@ export class ClaimCalls {
 
   #attempt(request: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
     const { queue, rate, maxActive } = request;
-    if (rate === undefined && maxActive === undefined) return this.#claimJobs(this.connections.run, request, isPrepared);
+    if (!isLimited(request)) return this.#claimJobs(this.connections.run, request, isPrepared);
     return this.connections.transaction('worker', async (run) => {
       await run(LOCK_RATE, [queue]);
       const [allowed] = rate ? await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, rate.jobs, rate.perMs]) : [];
@@ -102,19 +106,8 @@ export class ClaimCalls {
     return (await run<{ jobs: number }>(COUNT_ACTIVE, [queue, this.bookmarks.latest.active]))[0]!.jobs;
   }
 
-  async #claimJobs(run: Run, { queue, limit, leaseMs, owner, types }: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
-    const { delayed, hint } = this.bookmarks.latest;
-    const bookmarks = this.bookmarks.ofQueue(queue);
-    const values = [queue, limit, leaseMs, owner, types ?? null, isPrepared, delayed, hint];
-    const rows = await (bookmarks === null
-      ? run<ClaimRow>(CLAIM, values)
-      : run<ClaimRow>(CLAIM_FROM_BOOKMARKS, [
-          ...values,
-          bookmarks.floor,
-          JSON.stringify(bookmarks.heads),
-          Object.keys(bookmarks.heads).sort(),
-        ]));
-    for (const { heads } of rows) if (heads) bookmarks!.advance(JSON.parse(heads) as Heads);
+  async #claimJobs(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
+    const rows = await this.#send(run, request, isPrepared);
     const { until_due, until_resumed, has_hints, contended, id } = rows[0]!;
     // If no job was claimed, the statement returns one row with a null id.
     const jobs: JobRecord[] = id === null ? [] : rows.map(decodeJob);
@@ -125,4 +118,33 @@ export class ClaimCalls {
       hasHints: has_hints,
     };
   }
+
+  async #send(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<ClaimRow[]> {
+    const { queue, limit, leaseMs, owner, types } = request;
+    const { delayed, hint } = this.bookmarks.latest;
+    const values = [queue, limit, leaseMs, owner, types ?? null, isPrepared, delayed, hint];
+    const bookmarks = this.bookmarks.ofQueue(queue);
+    if (bookmarks !== null) {
+      const { floor, heads, advance } = bookmarks;
+      const rows = await run<ClaimRow>(CLAIM_FROM_BOOKMARKS, [...values, floor, JSON.stringify(heads), Object.keys(heads).sort()]);
+      for (const row of rows) if (row.heads) advance(JSON.parse(row.heads) as Heads);
+      return rows;
+    }
+    const hasOneType = types?.length === 1;
+    // A limited claim runs in a transaction, which has not committed yet when this statement returns.
+    const taken = isLimited(request) ? null : this.sharedAcks.take();
+    if (taken === null) return run<ClaimRow>(hasOneType ? CLAIM_ONE_TYPE : CLAIM, values);
+    try {
+      const rows = await run<ClaimRow>(hasOneType ? CLAIM_ONE_TYPE_AND_ACK : CLAIM_AND_ACK, [...values, ...ackColumns(taken.acks)]);
+      taken.resolve(rows[0]!.acked!);
+      return rows;
+    } catch (error) {
+      taken.reject(error);
+      throw error;
+    }
+  }
+}
+
+function isLimited({ rate, maxActive }: ClaimRequest): boolean {
+  return rate !== undefined || maxActive !== undefined;
 }

@@ -2,7 +2,7 @@ import { LIMITS } from '../../../contract/index.js';
 import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
-import { IS_COMPOSED } from './settle.sql.js';
+import { ACK_PLAIN, IS_COMPOSED } from './settle.sql.js';
 
 const FROM_START = `
 -- Finds the types that have ready jobs, with one index lookup each. On a small table, min() would be planned as a full scan.
@@ -32,6 +32,14 @@ picked AS MATERIALIZED (
 )`;
 
 const readyJobs = (type: string): string => `orchd.job WHERE state = 'ready' AND queue = $1 AND job.type ${type}`;
+const nextOfOnlyType = `
+  SELECT id FROM ${readyJobs('= ($5::text[])[1]')} ORDER BY priority DESC, turn LIMIT coalesce((SELECT $2::bigint FROM allowed), 0)`;
+
+/** Picks the same jobs as {@link FROM_START} if $5 has one type. If it finds a job, it needs one index scan instead of four. */
+const OF_ONE_TYPE = `
+picked AS MATERIALIZED (${nextOfOnlyType} FOR UPDATE SKIP LOCKED),
+share AS (SELECT id FROM picked UNION ALL (${nextOfOnlyType}))`;
+
 const nextTypeInGap = `(SELECT type FROM ${readyJobs('> above')} AND type < below AND turn >= $9::bigint ORDER BY type LIMIT 1)`;
 
 /**
@@ -107,6 +115,15 @@ FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`;
  * `contended` means that ready jobs were visible, even if other claims took them first. `until_resumed` is the rest of a timed pause.
  */
 export const CLAIM: Statement = { name: 'orchd_claim', lane: 'worker', text: claim(FROM_START) };
+
+/** Like {@link CLAIM}, for a single type. */
+export const CLAIM_ONE_TYPE: Statement = { name: 'orchd_claim_one_type', lane: 'worker', text: claim(OF_ONE_TYPE) };
+
+const claimAndAck = (pick: string): string => claim(`${pick},${ACK_PLAIN}`, ', ARRAY(SELECT id FROM acked) AS acked');
+
+/* These also apply the acks of {@link ACK_PLAIN}, even if they deliver nothing. `acked` lists the jobs that are now done. */
+export const CLAIM_AND_ACK: Statement = { name: 'orchd_claim_and_ack', lane: 'worker', text: claimAndAck(FROM_START) };
+export const CLAIM_ONE_TYPE_AND_ACK: Statement = { name: 'orchd_claim_one_type_and_ack', lane: 'worker', text: claimAndAck(OF_ONE_TYPE) };
 
 /** Like {@link CLAIM}, while an old snapshot exists. */
 export const CLAIM_FROM_BOOKMARKS: Statement = {

@@ -13,10 +13,9 @@ import { decodeJob } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
 import type { Reconcile } from './reconciler.js';
 import { ACK, ACK_AND_DELETE, EXTEND, HELD, REAP, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './settle.sql.js';
+import { ackColumns, SharedAcks, type Ack } from './shared-acks.js';
 
-interface Ack {
-  readonly lease: Lease;
-  readonly result: string | null;
+interface BatchedAck extends Ack {
   readonly remove: boolean;
 }
 
@@ -64,7 +63,7 @@ export class DeliveryCalls {
   readonly #reconcile: Reconcile;
   /** The jobs whose delivery has just ended and left a hint. Their calls reconcile outside the batch, so that the next batch is not delayed. */
   readonly #hinted = new Set<string>();
-  readonly #acks = new CommandBatcher<Ack, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
+  readonly #acks = new CommandBatcher<BatchedAck, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
   readonly #deletions = new CommandBatcher<Lease, boolean>({
     send: (leases) => this.#deleteAll(leases),
     limit: JOBS_PER_STATEMENT,
@@ -81,6 +80,7 @@ export class DeliveryCalls {
   });
   /** Pending writes of progress and log lines, by job id. A delivery does not end until they are stored. */
   readonly #pendingNotes = new Map<string, Promise<unknown>>();
+  readonly sharedAcks = new SharedAcks();
   /** The time from the last reap until the earliest lease expires. */
   nextLeaseExpiryMs = 0;
 
@@ -90,9 +90,11 @@ export class DeliveryCalls {
     this.#reconcile = reconcile;
   }
 
-  async ack(lease: Lease, result: string | null, remove = false): Promise<boolean> {
+  /** If the job is known to be plain, a claim that is about to be sent may apply the ack. */
+  async ack(lease: Lease, result: string | null, { remove = false, isPlain = false } = {}): Promise<boolean> {
     await this.#pendingNotes.get(lease.id);
     if (remove && (await this.#deletions.push(lease))) return true;
+    if (isPlain && !remove && (await this.sharedAcks.offer({ lease, result }))) return true;
     const isDone = await this.#acks.push({ lease, result, remove });
     if (this.#hinted.delete(lease.id)) await this.#reconcile();
     return isDone;
@@ -139,7 +141,7 @@ export class DeliveryCalls {
 
   async idle(): Promise<void> {
     await this.#extends.idle();
-    await this.#deletions.idle();
+    await Promise.all([this.#deletions.idle(), this.sharedAcks.idle()]);
     await Promise.all([this.#acks.idle(), this.#settles.idle()]);
   }
 
@@ -155,7 +157,7 @@ export class DeliveryCalls {
     return leases.map(({ id }) => deleted.has(id));
   }
 
-  async #ackAll(acks: readonly Ack[]): Promise<(boolean | Error)[]> {
+  async #ackAll(acks: readonly BatchedAck[]): Promise<(boolean | Error)[]> {
     const rows = await this.#end<EndedRow & { state: string }>(ACK, [...ackColumns(acks), acks.map(({ remove }) => remove)]);
     const states = new Map(rows.map(({ id, state }) => [id, state]));
     const others = acks.filter(({ lease }) => !states.has(lease.id));
@@ -235,10 +237,6 @@ function idOf({ lease }: { readonly lease: Lease }): string {
 
 function keyOf({ id, epoch }: Lease): string {
   return `${id} ${epoch}`;
-}
-
-function ackColumns(acks: readonly Ack[]): unknown[][] {
-  return [acks.map(idOf), acks.map(({ lease }) => lease.epoch), acks.map(({ result }) => (result === null ? null : encodeText(result)))];
 }
 
 function settleColumns(settles: readonly Settle[]): unknown[][] {

@@ -28,6 +28,22 @@ WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_u
 RETURNING job.id, job.state, ${IS_COMPOSED}`,
 };
 
+/**
+ * The part of a claim that acks jobs, with their ids, epochs and results in $9 to $11. A claim must not wait for a lock, so this skips the jobs
+ * that are locked or that need the trigger. {@link ACK} settles those, and reports lost leases.
+ */
+export const ACK_PLAIN = `
+acked AS (
+  UPDATE orchd.job SET state = 'done', result = call.result, finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
+  FROM (
+    SELECT call.id, call.result FROM unnest($9::text[], $10::bigint[], $11::text[]) AS call (id, epoch, result)
+    JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL
+    WHERE NOT held.cancel_requested${sinceVersion2(` AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
+    FOR NO KEY UPDATE OF held SKIP LOCKED
+  ) AS call
+  WHERE ${matches('job.id', 'call.id')} RETURNING job.id
+)`;
+
 /** The cheap path of an ack with removal. It skips the jobs that need the trigger or a record, and {@link ACK} settles those. */
 export const ACK_AND_DELETE: Statement = {
   name: 'orchd_ack_and_delete',

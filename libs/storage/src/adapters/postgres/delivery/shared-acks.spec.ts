@@ -1,0 +1,104 @@
+import { setImmediate } from 'node:timers/promises';
+import pg from 'pg';
+import type { ClaimRequest, JobRecord } from '../../../contract/index.js';
+import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
+import { PostgresStorageAdapter } from '../postgres.adapter.js';
+
+describePostgres('an ack that is followed by a claim', () => {
+  let server: PostgresServer;
+  let adapter: PostgresStorageAdapter;
+  let queue: string;
+  let queues = 0;
+
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+    adapter = new PostgresStorageAdapter({ url: server.url() });
+    await adapter.open();
+  });
+
+  afterAll(async () => {
+    await adapter.close();
+    await server.stop();
+  });
+
+  const claim = (options: Partial<ClaimRequest> = {}) => adapter.claim({ queue, limit: 1, owner: 'spec', leaseMs: 60_000, ...options });
+
+  /** Enqueues two jobs in a new queue, and claims the first. */
+  async function start(options = {}): Promise<JobRecord> {
+    queue = `queue-${++queues}`;
+    await adapter.enqueue([1, 2].map(() => ({ queue, type: 'noop', payload: '{}', ...options })));
+    return (await claim())[0]!;
+  }
+
+  /** Makes the calls in the same order as a worker. */
+  function ackAndClaim(job: JobRecord, options?: Partial<ClaimRequest>): [Promise<void>, Promise<JobRecord[]>] {
+    const claimed = setImmediate().then(() => claim(options));
+    return [adapter.ack(job, '"result"'), claimed];
+  }
+
+  const commits = async (): Promise<number> =>
+    (await server.do(`SELECT DISTINCT xmin::text FROM orchd.job WHERE queue = '${queue}'`)).length;
+
+  it.each([[['noop']], [['noop', 'other']], [undefined]])('shares its commit if the claim has the types %j', async (types) => {
+    const job = await start();
+    const [, next] = await Promise.all(ackAndClaim(job, { types }));
+    expect(next).toMatchObject([{ state: 'active', starts: 1 }]);
+    expect(await adapter.get(job.id)).toMatchObject({ state: 'done', result: '"result"', finishedAt: expect.any(Number) as number });
+    expect(await commits()).toBe(1);
+  });
+
+  it('is applied if the claim delivers nothing', async () => {
+    const job = await start();
+    expect(await Promise.all(ackAndClaim(job, { types: ['other'] }))).toEqual([undefined, []]);
+    expect(await adapter.get(job.id)).toMatchObject({ state: 'done' });
+  });
+
+  it('stays out of the transaction of a limited claim', async () => {
+    await Promise.all(ackAndClaim(await start(), { maxActive: 2 }));
+    expect(await commits()).toBe(2);
+  });
+
+  it.each([
+    ['has a new epoch', 'epoch = epoch + 1', 'active'],
+    ['is being cancelled', 'cancel_requested = true', 'cancelled'],
+  ])('loses its lease if the job %s', async (_, change, state) => {
+    const job = await start();
+    await server.do(`UPDATE orchd.job SET ${change} WHERE id = '${job.id}'`);
+    const results = await Promise.allSettled(ackAndClaim(job));
+    expect(results).toMatchObject([{ reason: { code: 'lease_lost' } }, { value: [{ state: 'active' }] }]);
+    expect(await adapter.get(job.id)).toMatchObject({ state, result: null });
+  });
+
+  it('wins against a later ack with another result', async () => {
+    const job = await start();
+    const results = await Promise.allSettled([...ackAndClaim(job), adapter.ack(job, '"later"')]);
+    expect(results).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }, { reason: { code: 'lease_lost' } }]);
+  });
+
+  it('does not block the claim while a transaction has locked the job', async () => {
+    const job = await start();
+    const client = new pg.Client(server.url());
+    await client.connect();
+    await client.query('BEGIN');
+    await client.query('SELECT FROM orchd.job WHERE id = $1 FOR UPDATE', [job.id]);
+    const [acked, claimed] = ackAndClaim(job);
+    expect(await claimed.finally(() => client.end())).toHaveLength(1);
+    await acked;
+    expect(await adapter.get(job.id)).toMatchObject({ state: 'done', result: '"result"' });
+  });
+
+  it('frees the slot of a group before it resolves', async () => {
+    const job = await start({ group: { key: 'acme', limit: 1 } });
+    await Promise.all(ackAndClaim(job, { types: ['other'] }));
+    expect(await claim()).toHaveLength(1);
+  });
+
+  it('fails together with a claim that the server rejects, and can be repeated', async () => {
+    const job = await start();
+    await server.do(`ALTER TABLE orchd.job ADD CONSTRAINT no_claims CHECK (holder <> 'rejected')`);
+    const failure = { reason: { code: 'storage_unavailable' } };
+    expect(await Promise.allSettled(ackAndClaim(job, { owner: 'rejected' }))).toMatchObject([failure, failure]);
+    expect(await adapter.get(job.id)).toMatchObject({ state: 'active' });
+    await adapter.ack(job);
+  });
+});
