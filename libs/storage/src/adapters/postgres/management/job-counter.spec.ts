@@ -9,7 +9,10 @@ it('caches the counts of a large table and refreshes them in the background, and
   const counter = new JobCounter((async () => [{ queue: 'default', type: 'noop', state: 'ready', jobs, oldestAt: 0 }]) as Run, clock);
   await counter.counts();
   jobs = 6;
-  expect([await counter.counts(), ...(await counter.backlog())]).toMatchObject([{ ready: 1_000_000 }, { ready: 1_000_000 }]);
+  expect([await counter.counts(), ...(await counter.queueStates()).queues]).toMatchObject([
+    { ready: 1_000_000 },
+    { counts: { ready: 1_000_000 } },
+  ]);
   jobs = 900_000;
   clock.advance(10_000);
   expect(await counter.counts()).toMatchObject({ ready: 1_000_000 });

@@ -56,6 +56,29 @@ WHERE state = 'delayed' AND run_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::b
 GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`,
 };
 
+/** Every worker process reads the backlog periodically, so its cost must not grow with the length of a queue. */
+const BACKLOG_FRONT = 10_000;
+
+const nextReadyType = (condition: string): string =>
+  `SELECT queue, type FROM orchd.job WHERE state = 'ready' ${condition} ORDER BY queue, type LIMIT 1`;
+
+/** Finds each queue and type with one index lookup, and counts the jobs that would be delivered first. */
+const COUNT_BACKLOG: Statement = {
+  name: 'orchd_count_backlog',
+  lane: 'scan',
+  text: `
+WITH RECURSIVE types AS (
+  (${nextReadyType('')})
+  UNION ALL SELECT next.* FROM types, LATERAL (${nextReadyType('AND (queue, type) > (types.queue, types.type)')}) AS next
+)
+SELECT queue, type, least(jobs, ${BACKLOG_FRONT}) AS ready, "oldestAt", jobs > ${BACKLOG_FRONT} AS "hasMore" FROM types, LATERAL (
+  SELECT count(*) AS jobs, min(run_at) AS "oldestAt" FROM (
+    SELECT run_at FROM orchd.job WHERE state = 'ready' AND job.queue = types.queue AND job.type = types.type
+    ORDER BY priority DESC, turn LIMIT ${BACKLOG_FRONT + 1}
+  ) AS front
+) AS counted`,
+};
+
 export const WALL_TIME: Statement = { name: 'orchd_wall_time', lane: 'read', text: `SELECT ${NOW} AS now` };
 
 export const PAUSED: Statement = {
@@ -113,8 +136,7 @@ export class JobCounter {
   }
 
   async backlog(): Promise<Backlog[]> {
-    const ready = (await this.#groups(COUNT_BUSY)).filter(({ state }) => state === 'ready');
-    return sumBacklogs(ready.map(({ queue, type, jobs, oldestAt }) => ({ queue, type, ready: jobs, oldestAt, hasMore: false })));
+    return sumBacklogs(await this.run<Backlog>(COUNT_BACKLOG));
   }
 
   async pendingJobs(withinMs: number): Promise<PendingJobs> {

@@ -34,6 +34,19 @@ describePostgres('managing jobs on PostgreSQL', () => {
     return (rows[0] as { calls: number }).calls;
   }
 
+  it('counts only the front of a long backlog, and still finds the types and queues behind it', async () => {
+    const adapter = await open('backlog');
+    const jobs = Array.from({ length: 1000 }, () => JOB);
+    for (let i = 0; i < 10; i++) await adapter.enqueue(jobs);
+    expect(await adapter.backlog()).toMatchObject([{ ready: 10_000, hasMore: false }]);
+    await adapter.enqueue([JOB, { ...JOB, type: 'other' }, { ...JOB, queue: 'mail' }]);
+    expect(await adapter.backlog()).toMatchObject([
+      { queue: 'default', type: 'noop', ready: 10_000, hasMore: true },
+      { queue: 'default', type: 'other', ready: 1, hasMore: false },
+      { queue: 'mail', type: 'noop', ready: 1, hasMore: false },
+    ]);
+  });
+
   it('sends concurrent actions in few statements, and a locked job delays no other', async () => {
     const adapter = await open('bulk');
     const [locked, ...ids] = (await adapter.enqueue(Array.from({ length: 1000 }, () => JOB))).map(({ id }) => id);
