@@ -73,15 +73,19 @@ export class ApplicationTransaction {
   #inOrder<T>(work: () => Promise<T>): Promise<T> {
     const run = async (): Promise<T> => {
       // This is checked for every call, because a pool returns the same client object again, with or without a transaction.
-      await this.#query(ASSERT_IN_TRANSACTION, []).catch((error: unknown) => {
-        if (!isOutsideTransaction(error)) throw error;
-        throw new InvalidArgumentError('transaction', 'has not begun: pass the client on which you ran BEGIN, not a pool');
-      });
+      if (!isKnownToBeOpen(this.#transaction)) await this.#assertOpen();
       return work();
     };
     const call = (latestCalls.get(this.#transaction) ?? Promise.resolve()).then(run, run);
     latestCalls.set(this.#transaction, call);
     return call;
+  }
+
+  async #assertOpen(): Promise<void> {
+    await this.#query(ASSERT_IN_TRANSACTION, []).catch((error: unknown) => {
+      if (!isOutsideTransaction(error)) throw error;
+      throw new InvalidArgumentError('transaction', 'has not begun: pass the client on which you ran BEGIN, not a pool');
+    });
   }
 
   /** Runs a statement that ends in `asOpaqueResult`. Its column is read by position, because an ORM may have renamed it. */
@@ -101,6 +105,20 @@ export class ApplicationTransaction {
       throw transactionError(error, text);
     }
   }
+}
+
+/** What a client of a recent `pg` version knows about its session. Other drivers and the wrappers for ORMs have neither member. */
+interface SessionStatus {
+  readonly readyForQuery?: unknown;
+  readonly getTransactionStatus?: () => unknown;
+}
+
+/**
+ * The server reports the transaction status with every reply, so asking the client saves a round trip. The status is only current while no
+ * statement is running, because that statement may be a COMMIT.
+ */
+function isKnownToBeOpen(client: Transaction & SessionStatus): boolean {
+  return client.readyForQuery === true && client.getTransactionStatus?.() === 'T';
 }
 
 function insertKind(jobs: readonly CheckedJob[], areNew: boolean): InsertKind {

@@ -1,3 +1,4 @@
+import { jest } from '@jest/globals';
 import pg from 'pg';
 import type { JobRecord, NewJob, StorageAdapter } from '../../../contract/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
@@ -251,6 +252,25 @@ describePostgres("jobs in the application's transaction", () => {
     expect((await waiting).map(({ id }) => id)).toEqual([outcome!.id]);
     expect(await server.do(`SELECT FROM orchd.idle WHERE queue = 'quiet'`)).toEqual([]);
     await quiet.close();
+  });
+
+  it('take one statement on a pg client', async () => {
+    const transaction = await begun();
+    const query = jest.spyOn(transaction, 'query');
+    await adapter.enqueue([JOB], { transaction });
+    expect(query).toHaveBeenCalledTimes(1);
+    query.mockRestore();
+  });
+
+  it('are rejected for a client whose COMMIT is still running or has finished, and not stored', async () => {
+    const transaction = await begun();
+    const rejected = { code: 'invalid_argument', message: expect.stringContaining('has not begun') };
+    const committing = transaction.query('COMMIT');
+    await expect(adapter.enqueue([JOB], { transaction })).rejects.toMatchObject(rejected);
+    await committing;
+    await transaction.query('SELECT');
+    await expect(adapter.enqueue([JOB], { transaction })).rejects.toMatchObject(rejected);
+    expect(await idsOf()).toEqual([]);
   });
 
   it.each([
