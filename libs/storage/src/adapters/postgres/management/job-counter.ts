@@ -24,6 +24,11 @@ export const COUNT_ALL: Statement = {
   lane: 'scan',
   text: groups('true'),
 };
+/** Also reads the whole table, but computes less for each row. */
+const COUNT_STATES: Statement = {
+  lane: 'scan',
+  text: 'SELECT queue, state, count(*) AS jobs FROM orchd.job GROUP BY queue, state',
+};
 /** Reads only the partial indexes of these states, so its plan can be fixed. */
 export const COUNT_BUSY: Statement = {
   name: 'orchd_count_busy',
@@ -114,12 +119,12 @@ export class JobCounter {
 
   async counts(): Promise<JobCounts> {
     const counts = noJobs();
-    for (const { state, jobs } of await this.#groups(COUNT_ALL)) counts[state] += jobs;
+    for (const { state, jobs } of await this.#groups<StateCount>(COUNT_STATES)) counts[state] += jobs;
     return counts;
   }
 
   async queueStates(): Promise<QueueStates> {
-    return sumQueueStates(await this.#groups(COUNT_ALL));
+    return sumQueueStates(await this.#groups<StateCount>(COUNT_STATES));
   }
 
   async queues(): Promise<QueueCounts[]> {
@@ -143,29 +148,37 @@ export class JobCounter {
     return sumPending(await this.run<PendingCount>(COUNT_PENDING, [withinMs]));
   }
 
-  /** Returns the groups that the statement selects. A cached result may contain additional ones. */
-  async #groups(statement: Statement): Promise<Group[]> {
+  /** Returns the groups that the statement selects. A cached result may contain additional ones, and is also divided by type. */
+  async #groups<Row extends StateCount = Group>(statement: Statement): Promise<(Row | Group)[]> {
     if (this.#isLarge === null) await this.#cached();
-    return this.#isLarge ? this.#cached() : this.#count(statement);
+    return this.#isLarge ? this.#cached() : this.#count<Row>(statement);
   }
 
   async #cached(): Promise<Group[]> {
     const last = this.#last;
     const ageMs = this.clock.monoMs() - (last?.atMs ?? -Infinity);
     if (last !== null && ageMs < CACHE_MS) return last.groups;
-    this.#counting ??= this.#count(COUNT_ALL).finally(() => (this.#counting = null));
+    this.#counting ??= this.#countAll().finally(() => (this.#counting = null));
     if (last === null || ageMs >= STALE_MS) return this.#counting;
     this.#counting.catch(() => (this.#last = null)); // The next call reports the error.
     return last.groups;
   }
 
-  async #count(statement: Statement): Promise<Group[]> {
+  async #count<Row extends StateCount>(statement: Statement): Promise<Row[]> {
+    const rows = await this.run<Row>(statement);
+    if (areMany(rows)) this.#isLarge = true;
+    return rows;
+  }
+
+  async #countAll(): Promise<Group[]> {
     const atMs = this.clock.monoMs();
-    const groups = await this.run<Group>(statement);
-    const isLarge = groups.reduce((sum, { jobs }) => sum + jobs, 0) >= MANY_JOBS;
-    if (isLarge || statement === COUNT_ALL) this.#isLarge = isLarge;
-    if (!this.#isLarge) this.#last = null;
-    else if (statement === COUNT_ALL) this.#last = { groups, atMs };
+    const groups = await this.run<Group>(COUNT_ALL);
+    this.#isLarge = areMany(groups);
+    this.#last = this.#isLarge ? { groups, atMs } : null;
     return groups;
   }
+}
+
+function areMany(counts: readonly StateCount[]): boolean {
+  return counts.reduce((sum, { jobs }) => sum + jobs, 0) >= MANY_JOBS;
 }
