@@ -15,6 +15,8 @@ const ZEROES = Buffer.alloc(4096);
 /** V8 allocates fresh memory for every string above 128 KiB, which was measured to be 15 times slower. */
 const PIECE_BYTES = 64 * 1024;
 const LINE_FEED = 10;
+/** Full segments differ slightly in size, so a buffer that is a little larger than one of them fits the others. */
+const HEADROOM = 1.125;
 
 /** The content of one segment file in memory. It decodes single batches, and `recovery.ts` checks their sequence. */
 export class SegmentImage {
@@ -38,13 +40,14 @@ export class SegmentImage {
   /**
    * Rejects after a read error or if the file is too large to be a segment. Neither must be mistaken for the end of the log.
    *
-   * @param used A buffer to reuse if it has the right length.
+   * @param used The bytes of an earlier image, whose memory is reused if it is large enough.
    */
   static async read(fs: FileSystem, folder: string, segment: number, used?: Buffer): Promise<SegmentImage> {
     return withSegment(fs, folder, segment, async (file) => {
       const size = await file.size();
       if (size > MAX_FILE_BYTES) throw new Error(`${size} bytes is too large for a segment`);
-      const bytes = used?.length === align(size) ? used : Buffer.allocUnsafe(align(size));
+      const fits = used !== undefined && used.buffer.byteLength >= align(size);
+      const bytes = Buffer.from(fits ? used.buffer : Buffer.allocUnsafeSlow(align(size * HEADROOM)).buffer, 0, align(size));
       const count = await file.read(bytes.subarray(0, size), 0);
       if (count !== size) throw new Error(`only ${count} of ${size} bytes could be read`);
       bytes.fill(0, size);
