@@ -5,7 +5,7 @@ import { WalStorageAdapter } from '@orchd/storage/wal';
 import { MemoryFileSystem } from '../../libs/storage/src/adapters/wal/log/disk/memory-file-system.fixture.js';
 import type { MemoryDisk } from '../../libs/storage/src/adapters/wal/log/disk/memory-disk.fixture.js';
 import type { SimulatedComposition, Task } from './simulated-composition.js';
-import type { SimulatedLedger } from './simulated-ledger.js';
+import { resultOf, type SimulatedLedger } from './simulated-ledger.js';
 
 const WORKERS = 4;
 const HB_TIMEOUT_MS = 200;
@@ -42,7 +42,7 @@ export class SimulatedBoot {
     const registry = new HandlerRegistry();
     registry.register('work', (job, ctx) => {
       if (!this.dead) world.ledger.delivered(job.id, ctx.epoch);
-      return this.#work(ctx);
+      return this.#work(ctx).then(() => resultOf(job.id, ctx.epoch));
     });
     registry.register('composed', async (job: Job, ctx) => {
       const continues = await world.composition.handle(this, { id: job.id, epoch: ctx.epoch }, job.payload as Task);

@@ -12,6 +12,11 @@ interface Line {
   delivered: number;
 }
 
+/** Returns the result of a delivery. Half of the results are large enough to be kept on disk. */
+export function resultOf(id: string, epoch: number): object {
+  return { epoch, text: /[02468]$/.test(id) ? `${id} ž`.repeat(30) : '' };
+}
+
 /** The client's record of a round. It is updated before every request and after every response, and later compared with the storage. */
 export class SimulatedLedger {
   readonly #lines = new Map<string, Line>();
@@ -66,7 +71,7 @@ export class SimulatedLedger {
     assert.ok(line.fate !== 'refused', `${id} was refused and is there all the same (R15)`);
     assert.equal(record.payload, line.payload, `${id} has the payload that was sent`);
     if (record.state === 'done') {
-      assert.equal(record.result, JSON.stringify({ epoch: record.epoch }), `${id} has the result of the delivery that counts (I4)`);
+      assert.equal(record.result, JSON.stringify(resultOf(id, record.epoch)), `${id} has the result of the delivery that counts (I4)`);
     }
     if (before !== null) {
       assert.ok(record.epoch >= before.epoch, `the epoch of ${id} went from ${before.epoch} to ${record.epoch} (I4)`);

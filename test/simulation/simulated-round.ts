@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import type { JobRecord } from '@orchd/storage';
+import { hasCode, type JobRecord } from '@orchd/storage';
 import { ManualClock } from '@orchd/storage/testing';
 import { MemoryDisk } from '../../libs/storage/src/adapters/wal/log/disk/memory-disk.fixture.js';
 import { assertSound } from '../../libs/storage/src/testing/invariants.js';
@@ -35,6 +35,8 @@ export class SimulatedRound {
   /** The share of steps that use groups, unique keys, children, steps or signals. Some rounds use none of them. */
   readonly #composedShare: number;
   readonly #segmentBytes: number;
+  /** Only some rounds do, because a read causes a sync, which leaves less for a power cut to lose. */
+  readonly #readsInEveryStep: boolean;
   readonly #trace: string[] = [];
   #serial = 0;
   #failure: Error | null = null;
@@ -44,6 +46,7 @@ export class SimulatedRound {
     this.#random = () => numbers.next();
     this.#composedShare = this.#below(3) / 3;
     this.#segmentBytes = 4096 * (1 + this.#below(4));
+    this.#readsInEveryStep = this.#below(3) === 0;
   }
 
   /** The events of the round, for the failure message. */
@@ -66,6 +69,7 @@ export class SimulatedRound {
     );
     for (let step = 0; opened && !boot.dead && step < STEPS_OF_A_BOOT; step++) {
       this.#act(boot);
+      if (this.#readsInEveryStep) this.#listFinished(boot);
       await boot.pass(this.#below(4) === 0 ? this.#below(400) : this.#below(20));
     }
     this.#disk.capacityBytes = Infinity;
@@ -88,8 +92,11 @@ export class SimulatedRound {
       syncFails = false; // As on Linux, the next sync succeeds without the data that this one lost.
       throw Object.assign(new Error('EIO: a sync'), { code: 'EIO' });
     };
-    boot.fs.fault = ({ number }) => {
-      if (number !== strikesAt || boot.dead) return undefined;
+    let calls = 0;
+    boot.fs.fault = ({ method }) => {
+      // Reads of finished jobs are not counted, because there are so many that few faults would strike a write.
+      if (method === 'readNow') return fault === 'EIO' && this.#below(20) === 0 ? fault : undefined;
+      if (++calls !== strikesAt || boot.dead) return undefined;
       this.#say(`${fault} strikes`);
       if (fault === 'EIO' || fault === 'short') return fault;
       if (fault === 'late EIO') syncFails = true;
@@ -120,7 +127,7 @@ export class SimulatedRound {
   #enqueue(boot: SimulatedBoot): void {
     const jobs = Array.from({ length: 1 + this.#below(4) }, () => {
       const id = `job-${++this.#serial}`;
-      const payload = { n: this.#serial, text: 'x'.repeat(this.#below(300)) };
+      const payload = { n: this.#serial, text: 'x'.repeat(this.#below(600)) };
       this.#ledger.sent(id, JSON.stringify(payload));
       const delayMs = this.#below(3) === 0 ? this.#below(500) : 0;
       return {
@@ -153,8 +160,24 @@ export class SimulatedRound {
       (record) => {
         if (!boot.dead && (known || record !== null)) this.#observe(id, record);
       },
-      () => undefined, // The read failed with a 503, so nothing was shown.
+      (error: unknown) => this.#readFailed(error),
     );
+  }
+
+  /** Payloads and results of finished jobs are read from disk. Reading them in every step covers every phase of a compaction. */
+  #listFinished(boot: SimulatedBoot): void {
+    const state = (['done', 'dead', 'cancelled'] as const)[this.#below(3)];
+    boot.storage.list({ state, type: 'work' }).then(
+      ({ jobs }) => {
+        if (!boot.dead) for (const job of jobs) this.#observe(job.id, job);
+      },
+      (error: unknown) => this.#readFailed(error),
+    );
+  }
+
+  /** A read may fail because of a fault. No fault changes written bytes or deletes a segment, so either error means a wrong location. */
+  #readFailed(error: unknown): void {
+    if (hasCode(error, 'storage_damaged') || String(error).includes('ENOENT')) this.#failure ??= error as Error;
   }
 
   #quietly(what: string, call: (id: string) => Promise<unknown>): void {

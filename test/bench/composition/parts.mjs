@@ -100,7 +100,7 @@ export async function manyChildren({ quick, measure, progress }) {
     title: 'The memory of a large family',
     about:
       'The largest live heap of the process in MB, sampled after a garbage collection while the children run and while the parent reads their ' +
-      'outcomes, in one run. The write-ahead log keeps all jobs in memory, so its heap grows with the number of children.',
+      'outcomes, in one run. The write-ahead log keeps an entry for every job in memory, so its heap grows with the number of children.',
     columns: ['', ...sizes.map((count) => `${shown(count, 0)} children`)],
     rows: STORAGES.map((storage) => [storage, ...runs[storage].map(({ heapMb }) => shown(heapMb, 0))]),
     runs,

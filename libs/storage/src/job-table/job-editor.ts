@@ -19,6 +19,7 @@ export class JobEditor {
     const { id, state, epoch } = entry;
     if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead`);
     if (entry.keys?.emptied) throw jobIsEmptied(id);
+    entry.loadTexts();
     const event: RedriveEvent = { kind: 'redrive', id, epoch, at: now.wall, turn: this.jobs.states.lastTurn + 1 };
     const { runAt } = entry;
     // A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
@@ -34,7 +35,7 @@ export class JobEditor {
   }
 
   /** Throws `not_finished`, `already_finished` or `conflict`. */
-  update(entry: JobEntry, { payload = entry.payload, priority = entry.priority, runAt }: JobUpdate, now: Now): PutEvent {
+  update(entry: JobEntry, { payload, priority = entry.priority, runAt }: JobUpdate, now: Now): PutEvent {
     const { id, state } = entry;
     if (state === 'active') throw jobIsRunning(id);
     if (entry.keys?.emptied) throw jobIsEmptied(id);
@@ -43,8 +44,9 @@ export class JobEditor {
     }
     const isDelay = runAt !== undefined && runAt > now.wall;
     if (isDelay && entry.waitsFor === 'group' && entry.keys!.group!.limit === 1 && entry.hasStarted) throw jobWaitsForSlot(id);
+    entry.loadTexts();
     return this.jobs.rewrite(entry, () => {
-      entry.payload = payload;
+      if (payload !== undefined) entry.payload = payload;
       if (priority !== entry.priority) this.#setPriority(entry, priority);
       if (isDelay) this.#delay(entry, runAt, now);
       else if (runAt !== undefined && entry.timer !== null) this.#runNow(entry, now);

@@ -1,6 +1,7 @@
 import type { BackoffBounds, CheckedJob, GroupRate, JobGroup, JobRecord, JobState } from '../contract/index.js';
 import { LIMITS, type LeaseHolder, type RecordedError, type WaitReason } from '../contract/index.js';
 import { copyExtras, EXTRA_FIELDS, hasExtras, type FieldsIn, type JobExtras } from './job-fields.js';
+import { isStored, type StoredText } from './stored-text.js';
 
 /** The settings that many jobs have in common. Those jobs share one object, which keeps a waiting job small. */
 export type JobOptions = Required<Pick<CheckedJob, FieldsIn<'options'>>>;
@@ -49,10 +50,12 @@ export interface SettleMark {
   readonly digest: number;
 }
 
-type RecordDetail = { -readonly [F in Exclude<FieldsIn<'detail'>, 'earlierErrors'>]-?: JobRecord[F] };
+type RecordDetail = { -readonly [F in Exclude<FieldsIn<'detail'>, 'earlierErrors' | 'result'>]-?: JobRecord[F] };
 
 /** The fields that a job has from its first delivery on. */
 export interface JobDetail extends RecordDetail {
+  /** `JobEntry.result` returns the text. */
+  result: string | StoredText | null;
   /** When the job finished, on the storage's monotonic clock (see `Now`). Pruning uses it. */
   finishedMono: number;
   /** The failures before `error`, oldest first, or null if there were none. */
@@ -116,6 +119,8 @@ export class JobEntry {
   /** Maintained by the journal: the segment and size of the job's latest full record. `segment` is 0 while it is being written. */
   segment = 0;
   recordBytes = 0;
+  /** Maintained by the journal: the offset in the segment at which that record ends, or 0 if it is not known. */
+  recordEnd = 0;
   /** Maintained by `JobStore`: the last result of `measure`, or 0 while the job is not in the table. */
   memoryBytes = 0;
   /** Only a delayed job has a timer. A delayed job without one is parked in the wait queue of its group. */
@@ -128,11 +133,26 @@ export class JobEntry {
   constructor(
     readonly id: string,
     public options: JobOptions,
-    public payload: string,
+    public heldPayload: string | StoredText,
     readonly createdAt: number,
     public runAt: number,
     public keys: JobKeys | null,
   ) {}
+
+  /** The payload of a finished job may have to be read from disk, which can throw. */
+  get payload(): string {
+    return isStored(this.heldPayload) ? this.heldPayload.read(this.id) : this.heldPayload;
+  }
+
+  set payload(payload: string) {
+    this.heldPayload = payload;
+  }
+
+  /** The result may have to be read from disk, which can throw. */
+  get result(): string | null {
+    const result = this.detail?.result ?? null;
+    return isStored(result) ? result.read(this.id) : result;
+  }
 
   get queue(): string {
     return this.options.queue;
@@ -182,10 +202,16 @@ export class JobEntry {
     return (this.detail ??= { ...NO_DETAIL });
   }
 
-  /** Estimates the job's memory use, in bytes. */
+  /** Brings the payload and the result into memory. Call it before a finished job is changed, because it can throw. */
+  loadTexts(): void {
+    this.heldPayload = this.payload;
+    if (this.detail !== null) this.detail.result = this.result;
+  }
+
+  /** Estimates the job's memory use, in bytes. Texts on disk count too, so that the memory limit also bounds the size of the log. */
   measure(): number {
-    const { payload, keys, detail } = this;
-    let bytes = JOB_BYTES + sizeOf(payload);
+    const { heldPayload, keys, detail } = this;
+    let bytes = JOB_BYTES + sizeOf(heldPayload);
     if (keys !== null) for (const field of EXTRA_FIELDS) if (keys[field] !== undefined) bytes += EXTRA_BYTES + sizeOfExtra(keys[field]);
     if (detail === null) return bytes;
     bytes +=
@@ -195,11 +221,14 @@ export class JobEntry {
     return bytes;
   }
 
-  toRecord(): JobRecord {
-    const { id, epoch, payload, state, createdAt, runAt, keys } = this;
+  /** @param isBrief Leaves out a payload or result that is on disk. */
+  toRecord(isBrief = false): JobRecord {
+    const { id, epoch, state, createdAt, runAt, keys } = this;
     const { queue, type, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = this.options;
     const detail = this.detail ?? NO_DETAIL;
-    const { starts, attempts, requeues, releases, cancelRequested, startedAt, finishedAt, progress, log, result, error } = detail;
+    const { starts, attempts, requeues, releases, cancelRequested, startedAt, finishedAt, progress, log, error } = detail;
+    const payload = isBrief && isStored(this.heldPayload) ? '' : this.payload;
+    const result = isBrief && isStored(detail.result) ? null : this.result;
     const record: { -readonly [F in keyof JobRecord]: JobRecord[F] } = {
       id,
       epoch,
@@ -243,8 +272,9 @@ function sizeOfExtra(value: unknown): number {
 }
 
 /** V8 uses two bytes per character if a string has any character outside Latin-1. */
-export function sizeOf(text: string | null | undefined): number {
+export function sizeOf(text: string | StoredText | null | undefined): number {
   if (text == null) return 0;
+  if (isStored(text)) return text.bytes;
   return /[^\0-\xff]/.test(text) ? 2 * text.length : text.length;
 }
 

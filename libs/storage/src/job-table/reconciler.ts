@@ -147,10 +147,11 @@ export function needsSlot(entry: JobEntry): boolean {
   return entry.keys?.group !== undefined && !holdsSlot(entry);
 }
 
-function outcomeOf({ id: name, state, detail, keys }: JobEntry): SavedValue {
+function outcomeOf(child: JobEntry): SavedValue {
+  const { id: name, state, detail, keys } = child;
   if (state === 'cancelled') return { name, state, text: null };
   // This is needed only if the log has lost the outcome that was saved before the job was emptied.
   if (state === 'done' && keys!.emptied) return { name, state, text: null, omitted: true };
-  const text = state === 'done' ? detail!.result : (detail!.error?.message ?? null);
+  const text = state === 'done' ? child.result : (detail!.error?.message ?? null);
   return text === null || fitsSavedValue(text) ? { name, state, text } : { name, state, text: null, omitted: true };
 }

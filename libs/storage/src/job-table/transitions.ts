@@ -58,7 +58,7 @@ export function applyEmptying(entry: JobEntry): void {
   const detail = entry.ensureDetail();
   entry.payload = EMPTIED_PAYLOAD;
   entry.keys!.emptied = true;
-  if (entry.keys!.parentLink === undefined || fitsSavedValue(detail.result ?? '')) detail.result = null;
+  if (entry.keys!.parentLink === undefined || fitsSavedValue(entry.result ?? '')) detail.result = null;
   detail.progress = null;
   detail.log = [];
 }

@@ -8,6 +8,8 @@ import type { Journal } from './journal.js';
 const READ_TIMEOUT_MS = 1000;
 /** How many jobs a list examines before yielding to the event loop. */
 const LIST_STEP = 5000;
+/** How many jobs a list returns before yielding, if their payloads and results may have to be read from disk. */
+const READ_STEP = 100;
 
 /** Answers reads from the table, once what they return is durable (R14). */
 export class JobReader {
@@ -44,10 +46,11 @@ export class JobReader {
     const limit = query.limit ?? 100;
     const jobs: JobRecord[] = [];
     const untilMs = this.clock.monoMs() + (query.patienceMs ?? Infinity);
+    const step = query.brief || !this.journal.capabilities.persistent ? limit : READ_STEP;
     let cursor = query.cursor ?? null;
     for (;;) {
-      const { matches, rest } = scanJobs(this.table.jobs, query, cursor, limit - jobs.length, LIST_STEP);
-      for (const entry of matches) jobs.push(entry.toRecord());
+      const { matches, rest } = scanJobs(this.table.jobs, query, cursor, Math.min(step, limit - jobs.length), LIST_STEP);
+      for (const entry of matches) jobs.push(entry.toRecord(query.brief));
       cursor = rest;
       if (rest === null || jobs.length === limit || this.clock.monoMs() >= untilMs) break;
       await nextTurn();

@@ -25,6 +25,7 @@ export interface LocalStorageOptions {
   /**
    * How much memory the jobs may use. Above the limit, the oldest finished jobs are deleted. If that is not enough, enqueues are rejected
    * with `storage_full`. Default: a third of V8's heap limit, which leaves room to replay a log that also holds deleted jobs.
+   * Payloads and results that the write-ahead log keeps on disk count too.
    */
   readonly maxMemoryBytes?: number;
   /** @internal Returns true if the caller requeues the jobs of dead processes. Otherwise `open` requeues all leases that never expire. */

@@ -2,6 +2,7 @@ import { JobEntry, type JobTable, type StandaloneEntry } from '../../job-table/i
 import { encodeJob } from './job-codec.js';
 import type { LogExtent, WriteReceipt } from './log/write-ahead-log.js';
 import { encodeEvent } from './record-codec.js';
+import type { TextEvictor } from './text-evictor.js';
 import { setImmediate } from '../../contract/real-time.js';
 
 /** A job or a standalone entry, such as a saved value. Each knows the location and size of its latest full record. */
@@ -38,6 +39,7 @@ const STEP_SCAN = 2000;
 export class Compactor {
   readonly #table: JobTable;
   readonly #log: CompactedLog;
+  readonly #evictor: TextEvictor;
   /** How many latest full records each segment holds. */
   readonly #live = new Map<number, number>();
   /** The standalone entries among them. Jobs are found with the cursor instead, which needs no memory per job. */
@@ -50,9 +52,10 @@ export class Compactor {
   #askedAgain = false;
   #stopped = false;
 
-  constructor(table: JobTable, log: CompactedLog) {
+  constructor(table: JobTable, log: CompactedLog, evictor: TextEvictor) {
     this.#table = table;
     this.#log = log;
+    this.#evictor = evictor;
   }
 
   /** The total size of the latest full records. */
@@ -87,7 +90,7 @@ export class Compactor {
 
   /**
    * Starts compacting in the background if the log is too large. Call it whenever the log has grown or jobs were deleted. Errors are
-   * ignored here, because the log reports its own failures.
+   * ignored here, because failed writes and reads are reported where they occur.
    */
   compact(): void {
     this.#askedAgain = this.#running !== null;
@@ -149,18 +152,21 @@ export class Compactor {
     return (this.#live.get(segment) ?? 0) > 0;
   }
 
-  /** Resolves when all jobs of the segment have durable copies. */
+  /** Resolves when all jobs of the segment have durable copies. Rejects if a job cannot be read, but only after the pending copies. */
   async #copyAll(segment: number): Promise<void> {
     const copies: Promise<void>[] = [];
-    while (this.#hasLiveRecords(segment) && !this.#stopped) {
-      const copy = this.#copyStandalone(segment) ?? this.#copyJobs(segment);
-      // The error is reported when the promise is awaited.
-      copy?.catch(() => undefined);
-      if (copy) copies.push(copy);
-      if (copies.length >= STEPS_AHEAD) await copies.shift();
-      await new Promise((resolve) => setImmediate(resolve));
+    try {
+      while (this.#hasLiveRecords(segment) && !this.#stopped) {
+        const copy = this.#copyStandalone(segment) ?? this.#copyJobs(segment);
+        // The error is reported when the promise is awaited.
+        copy?.catch(() => undefined);
+        if (copy) copies.push(copy);
+        if (copies.length >= STEPS_AHEAD) await copies.shift();
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    } finally {
+      await Promise.all(copies);
     }
-    await Promise.all(copies);
   }
 
   /** Copies one step of standalone entries. Returns null if the segment has none left. */
@@ -183,33 +189,41 @@ export class Compactor {
     const records: string[] = [];
     let chars = 0;
     let seen = 0;
-    let last: string | null = null;
+    let hasRoom = true;
     this.#table.jobs.walk(this.#cursor, (entry) => {
       if (entry.segment === segment) {
+        // If this throws, the next run starts with the same job, and fails before it has done any work.
+        entry.loadTexts();
         const record = encodeJob(entry);
         records.push(record);
         chars += record.length;
         copied.push(entry);
       }
-      if (++seen < STEP_SCAN && copied.length < STEP_RECORDS && chars < STEP_CHARS) return true;
-      last = entry.id;
-      return false;
+      this.#cursor = entry.id;
+      hasRoom = ++seen < STEP_SCAN && copied.length < STEP_RECORDS && chars < STEP_CHARS;
+      return hasRoom;
     });
-    this.#cursor = last;
+    if (hasRoom) this.#cursor = null;
     return copied.length === 0 ? null : this.#copy(copied, records);
   }
 
   /** An entry belongs to no segment until its copy is durable. Meanwhile it can be deleted (`recordBytes` is 0) or replaced. */
   async #copy(copied: readonly LiveRecord[], records: readonly string[]): Promise<void> {
     const batch = this.#log.append(records, 'compactor');
+    const sizes = records.map((record) => Buffer.byteLength(record));
+    const evictions: (() => void)[] = [];
+    let end = sizes.reduce((start, bytes) => start - bytes, batch.bodyBytes);
     for (const [i, entry] of copied.entries()) {
-      const bytes = Buffer.byteLength(records[i]!);
+      const bytes = sizes[i]!;
+      end += bytes;
+      if (entry instanceof JobEntry) evictions.push(this.#evictor.rewriting(entry, { record: records[i]!, batch, end }));
       this.#liveBytes += bytes - entry.recordBytes;
       entry.recordBytes = bytes;
       this.#leave(entry);
     }
     await batch.durable();
     for (const entry of copied) if (entry.recordBytes > 0 && entry.segment === 0) this.#enter(entry, batch.segment);
+    for (const evict of evictions) evict();
   }
 
   #enter(entry: LiveRecord, segment: number): void {

@@ -20,7 +20,15 @@ const NAMED_FIELDS = new Set<string>([...NAMED_EXTRAS, ...OTHER_NAMES]);
 type Keys = [dedupeKey: string | null, fingerprint: string | null, meta?: JobMeta];
 type Counters = [epoch: number, starts: number, attempts: number, requeues: number, releases: number, turn: number];
 type History = [...Counters, ...unknown[]];
-type Identity = [kind: string, id: string, queue: string, type: string, payload: string, priority: number, state: JobState];
+type Identity = [
+  kind: string,
+  id: string,
+  queue: string,
+  type: string,
+  payload: JobEntry['heldPayload'],
+  priority: number,
+  state: JobState,
+];
 type Times = [createdAt: number, runAt: number, delayMs: number, instant: number];
 type Limits = [maxAttempts: number, maxRequeues: number, timeoutMs: number, custom: number, baseMs: number, capMs: number];
 type JobFields = [...Identity, ...Times, ...Limits, keys?: Keys | 0, history?: History | 0, named?: NamedFields];
@@ -103,8 +111,8 @@ function encodeHistory(entry: JobEntry): string {
   if (detail === null) return JSON.stringify([epoch, 0, 0, 0, 0, turn]);
   const { starts, attempts, requeues, releases } = detail;
   const counters = [epoch, starts, attempts, requeues, releases, turn];
-  const { cancelRequested, startedAt, finishedAt, finishedMono, progress, log, result, error, mark, earlierErrors } = detail;
-  const rest = [cancelRequested, startedAt, finishedAt, round(finishedMono), progress, log, result, error, mark];
+  const { cancelRequested, startedAt, finishedAt, finishedMono, progress, log, error, mark, earlierErrors } = detail;
+  const rest = [cancelRequested, startedAt, finishedAt, round(finishedMono), progress, log, entry.result, error, mark];
   if (detail.holder !== null) return JSON.stringify([...counters, ...rest, earlierErrors, detail.holder, detail.owner]);
   return JSON.stringify(earlierErrors === null ? [...counters, ...rest] : [...counters, ...rest, earlierErrors]);
 }

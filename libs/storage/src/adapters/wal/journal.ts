@@ -13,9 +13,12 @@ import type { FileSystem } from './log/disk/file-system.js';
 import { nodeFileSystem } from './log/disk/node-file-system.js';
 import { WriteAheadLog, type LogState } from './log/write-ahead-log.js';
 import { encodeJob, recordBytes } from './job-codec.js';
-import { encodeEvent, RecordDecoder } from './record-codec.js';
+import { encodeEvent } from './record-codec.js';
 import { RecentDeletions } from './recent-deletions.js';
 import { RecordsFile } from './records-file.js';
+import { Replayer, wholeEntryOf } from './replayer.js';
+import { SegmentFiles } from './segment-texts.js';
+import { TextEvictor } from './text-evictor.js';
 
 export type FsyncMode = 'always' | 'interval' | 'never';
 
@@ -82,6 +85,7 @@ export class FolderJournal implements Journal {
   #log: WriteAheadLog | null = null;
   #compactor: Compactor | null = null;
   #table!: JobTable;
+  #evictor!: TextEvictor;
   #failure: OrchdError | null = null;
   #isFull = false;
   /** True if a write was rejected. The owner is then notified when writes are accepted again. */
@@ -108,11 +112,19 @@ export class FolderJournal implements Journal {
     this.#failure = null;
     this.#isFull = false;
     const deletions = new RecentDeletions(this.#options.clock ?? realClock);
-    const log = await this.#replayInto(table, deletions, owner);
+    const { dir, fs = nodeFileSystem, warn = () => undefined } = this.#options;
+    const files = new SegmentFiles(fs, dir, warn);
+    const replayer = new Replayer(table, deletions, files);
+    const log = await this.#replayWith(replayer, owner);
+    await replayer.loadPayloads().catch(async (error: unknown) => {
+      await log.close().catch(() => undefined);
+      throw error;
+    });
     if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
-    await this.records.load(this.#options.warn ?? (() => undefined));
+    await this.records.load(warn);
     table.jobs.raiseEpochFloor(log.epochFloor);
-    const compactor = new Compactor(table, log);
+    this.#evictor = new TextEvictor(files);
+    const compactor = new Compactor(table, log, this.#evictor);
     const { jobs } = table;
     const { groups } = jobs.states;
     for (const entries of [jobs.all(), jobs.schedules.all(), jobs.families.all().flatMap((family) => family.entries()), groups.times()]) {
@@ -143,9 +155,18 @@ export class FolderJournal implements Journal {
   append(event: JobEvent): WriteReceipt {
     const record = encodeEvent(event);
     const batch = this.#open.append(record);
+    const appended = { record, batch, end: batch.bodyBytes };
+    if (event.kind === 'settle' || event.kind === 'cancel') {
+      const job = this.#table.jobs.get(event.id);
+      if (job !== undefined) this.#evictor.finished(job, appended);
+    }
     const entry = wholeEntryOf(this.#table, event);
     if (entry === undefined) return batch;
-    const register = (): void => this.#register(entry, batch.segment, Buffer.byteLength(record));
+    const evict = entry instanceof JobEntry ? this.#evictor.rewriting(entry, appended) : undefined;
+    const register = (): void => {
+      this.#register(entry, batch.segment, Buffer.byteLength(record));
+      evict?.();
+    };
     if (event.kind === 'groupTime') {
       // An admission must not cause a sync or an early write. The previous record is safe, because the log syncs before it removes a segment.
       batch.afterWrite(register);
@@ -162,6 +183,7 @@ export class FolderJournal implements Journal {
     const records: string[] = [];
     const fresh: JobEntry[] = [];
     const others: [entry: JobEntry | StandaloneEntry, recordBytes: number][] = [];
+    const located: { entry: JobEntry; isFresh: boolean; record: string; end: number }[] = [];
     let bytes = 0;
     for (const entry of entries) {
       const record = encodeJob(entry);
@@ -171,8 +193,10 @@ export class FolderJournal implements Journal {
       const holder = entry.keys?.unique === undefined ? undefined : jobs.get(entry.id);
       if (holder === undefined) fresh.push(entry);
       else others.push([holder, entry.recordBytes]);
+      const isFresh = holder === undefined;
+      if (!isFresh || this.#evictor.hasLargeText(entry)) located.push({ entry: holder ?? entry, isFresh, record, end: bytes });
       // The saved values and signals of a replaced job are in the log already.
-      const family = holder === undefined ? jobs.families.find(entry) : undefined;
+      const family = isFresh ? jobs.families.find(entry) : undefined;
       if (family === undefined) continue;
       for (const value of family.entries()) {
         const valueRecord = encodeEvent(value.toEvent());
@@ -184,9 +208,14 @@ export class FolderJournal implements Journal {
     }
     // A replacement is applied immediately, so a full disk must not reject it later.
     const batch = this.#open.append(records, fresh.length === entries.length ? 'enqueue' : 'settle', bytes);
+    const evictions = located.map(({ entry, isFresh, record, end }) => {
+      const appended = { record, batch, end: batch.bodyBytes - bytes + end };
+      return isFresh ? () => this.#evictor.stored(entry, appended) : this.#evictor.rewriting(entry, appended);
+    });
     return afterDurable(batch, () => {
       for (const entry of fresh) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
       for (const [entry, size] of others) this.#register(entry, batch.segment, size);
+      for (const evict of evictions) evict();
     });
   }
 
@@ -221,10 +250,9 @@ export class FolderJournal implements Journal {
     return this.#log!;
   }
 
-  async #replayInto(table: JobTable, deletions: RecentDeletions, owner: JournalOwner): Promise<WriteAheadLog> {
+  async #replayWith(replayer: Replayer, owner: JournalOwner): Promise<WriteAheadLog> {
     const { dir, fsync = 'always', segmentBytes = DEFAULT_SEGMENT_BYTES, maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#options;
     const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = realClock, newSalt } = this.#options;
-    const decoder = new RecordDecoder();
     try {
       return await WriteAheadLog.open(
         {
@@ -250,13 +278,7 @@ export class FolderJournal implements Journal {
           newSalt,
         },
         {
-          records: (lines, segment) => {
-            for (const line of lines) {
-              const event = decoder.decode(line);
-              deletions.replay(event, table);
-              applyLine(table, event, segment, line);
-            }
-          },
+          records: (lines, segment, body) => replayer.records(lines, segment, body),
           progress: (done, total) => {
             // It is safe to give up here, because nothing has been written yet.
             if (owner.isClosing()) throw new OrchdError('not_open', 'the log was closed before it was replayed');
@@ -338,21 +360,4 @@ export class FolderJournal implements Journal {
 function afterDurable(batch: WriteReceipt, callback: () => void): WriteReceipt {
   const durable = batch.durable().then(callback);
   return { written: () => batch.written(), durable: () => durable };
-}
-
-/** Returns the job or standalone entry of which an applied event is the latest full record. */
-function wholeEntryOf({ jobs }: JobTable, event: JobEvent): JobEntry | StandaloneEntry | undefined {
-  if (event.kind === 'put') return event.entry;
-  if (event.kind === 'schedule') return jobs.schedules.get(event.name);
-  if (event.kind === 'groupTime') return jobs.states.groups.timeOf(event.queue, event.key);
-  if (event.kind === 'signal') return jobs.families.find(event)?.signals?.get(event.signal.seq);
-  return event.kind === 'save' ? jobs.families.find(event)?.find(event.value) : undefined;
-}
-
-function applyLine(table: JobTable, event: JobEvent, segment: number, line: string): void {
-  table.jobs.apply(event);
-  const kept = wholeEntryOf(table, event);
-  if (kept === undefined) return;
-  kept.segment = segment;
-  kept.recordBytes = Buffer.byteLength(line) + 1;
 }

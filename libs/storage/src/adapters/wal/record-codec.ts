@@ -89,7 +89,10 @@ export class RecordDecoder {
   }
 
   decode(line: string): JobEvent {
-    const fields = fieldsOf(line);
+    return this.eventOf(fieldsOf(line));
+  }
+
+  eventOf(fields: unknown[]): JobEvent {
     switch (fields[0]) {
       case 'j':
       case 'J':

@@ -6,7 +6,7 @@ export const PAYLOAD_SEPARATOR = '\t';
 /** The array holds one of these in place of the payload. The payload follows unchanged, or as JSON if it contains a line feed. */
 export const PLAIN = 0;
 export const IN_JSON = 1;
-const PAYLOAD_AT = 4;
+export const PAYLOAD_AT = 4;
 
 /** Parses a record into its array, with the payload in place. Throws `storage_damaged`. */
 export function fieldsOf(line: string): unknown[] {

@@ -5,7 +5,7 @@ import { GroupCommit } from './write/group-commit.js';
 import type { LogExtent, LogOptions, LogState, LogStats } from './log-options.js';
 import { nextEpochFloor, openFolder, segmentFileBytes, type OpenedFolder } from './recovery/opening.js';
 import { SegmentAllocator } from './segments/segment-allocator.js';
-import type { Replay } from './recovery/recovery.js';
+import type { Replay, ReplayedBody } from './recovery/recovery.js';
 import { SegmentChain } from './segments/segment-chain.js';
 import { HEADER_BYTES } from './segments/segment-header.js';
 import { SpareSegments } from './segments/spare-segments.js';
@@ -14,7 +14,7 @@ import { LogTimers } from './write/log-timers.js';
 import type { WriteReceipt, Reserve, PendingBatch } from './write/pending-batch.js';
 import { BatchQueue } from './write/batch-queue.js';
 
-export type { WriteReceipt, LogExtent, LogOptions, LogState, LogStats, Replay, Reserve };
+export type { WriteReceipt, LogExtent, LogOptions, LogState, LogStats, Replay, ReplayedBody, Reserve };
 
 const MAX_BATCH_BYTES = 2 ** 20;
 const BATCHES_PER_SEGMENT = 4;

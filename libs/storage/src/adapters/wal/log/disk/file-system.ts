@@ -23,6 +23,11 @@ export interface FileSystem {
    * undefined if another process holds a conflicting lock.
    */
   openLocked(path: string, sharing: 'exclusive' | 'shared'): Promise<OpenFile | undefined>;
+  /**
+   * Opens a file, fills `into` from `position` and closes the file, all without yielding. Returns the byte count, which is smaller only at the
+   * end of the file. Without this method, the payloads and results of finished jobs stay in memory.
+   */
+  readNow?(path: string, into: Buffer, position: number): number;
   /** Creates a hard link. Fails with `EEXIST` instead of replacing a file. */
   link(from: string, to: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;

@@ -75,6 +75,13 @@ export class MemoryFileSystem implements FileSystem {
     return new MemoryFile(this, path, inode, true);
   }
 
+  readNow(path: string, into: Buffer, position: number): number {
+    this.enterNow('readNow', path);
+    return this.#inode(path)
+      .cache.subarray(position, position + into.length)
+      .copy(into);
+  }
+
   async link(from: string, to: string): Promise<void> {
     await this.enter('link', to);
     if (this.disk.names.has(to)) throw systemError('EEXIST', to);

@@ -33,6 +33,21 @@ export const nodeFileSystem: FileSystem = {
     return descriptor === undefined ? undefined : new NodeFile(descriptor);
   },
 
+  readNow(file, into, position) {
+    const descriptor = fs.openSync(file, O_RDONLY);
+    try {
+      let filled = 0;
+      while (filled < into.length) {
+        const count = fs.readSync(descriptor, into, filled, into.length - filled, position + filled);
+        if (count === 0) break;
+        filled += count;
+      }
+      return filled;
+    } finally {
+      fs.closeSync(descriptor);
+    }
+  },
+
   link: (from, to) => fs.promises.link(from, to),
   rename: (from, to) => fs.promises.rename(from, to),
   unlink: (file) => fs.promises.unlink(file),

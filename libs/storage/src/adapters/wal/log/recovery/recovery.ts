@@ -8,9 +8,16 @@ import type { FileSystem } from '../disk/file-system.js';
 import { HEADER_BYTES } from '../segments/segment-header.js';
 import { readAhead, readHeader, type SegmentImage } from '../segments/segment-reader.js';
 
+/** The location of a batch's records in the content of its segment. The buffer is reused for a later segment. */
+export interface ReplayedBody {
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
+
 export interface Replay {
   /** Receives the records of one batch, in log order and without line feeds. If it throws, opening fails. */
-  records(lines: string[], segment: number): void | Promise<void>;
+  records(lines: string[], segment: number, body: ReplayedBody): void | Promise<void>;
   progress?(doneBytes: number, totalBytes: number): void;
 }
 
@@ -160,7 +167,8 @@ export class Recovery {
       throw error;
     };
     try {
-      return this.replay.records(image.linesOf(batch), image.segment)?.catch(locate);
+      const body = { bytes: image.bytes, start: batch.bodyStart, end: batch.bodyEnd };
+      return this.replay.records(image.linesOf(batch), image.segment, body)?.catch(locate);
     } catch (error) {
       locate(error);
     }

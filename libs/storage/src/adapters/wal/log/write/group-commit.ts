@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../contract/clock.js';
 import { OrchdError } from '../../../../contract/errors.js';
 import { clearImmediate, setImmediate } from '../../../../contract/real-time.js';
-import { batchBytes, BatchKind } from '../segments/batch-codec.js';
+import { batchBytes, BatchKind, FRAME_BYTES } from '../segments/batch-codec.js';
 import { isTransient, unavailable } from '../recovery/damage.js';
 import type { SegmentAllocator, ShortWrite } from '../segments/segment-allocator.js';
 import type { SegmentChain } from '../segments/segment-chain.js';
@@ -229,6 +229,7 @@ export class GroupCommit {
     for (let batch: PendingBatch | undefined = first; batch;) {
       queue.remove(batch);
       this.#inFlight.push(batch);
+      batch.bodyAt = current.offset + end + FRAME_BYTES;
       encode(batch.kind, batch.count, batch.body, batch.bodyBytes);
       const next: PendingBatch | undefined = queue.first;
       batch = next && end + next.bytes <= buffer.length && allocator.fitsHere(next, end) ? next : undefined;

@@ -14,6 +14,10 @@ export interface WriteReceipt {
   afterWrite(callback: () => void): void;
   /** The segment that holds the batch, or -1 until it is written. */
   readonly segment: number;
+  /** The offset of the batch's body in that segment, once it is written. */
+  readonly bodyAt: number;
+  /** The size of the body so far. Directly after an append, this is the offset in the body at which its records end. */
+  readonly bodyBytes: number;
 }
 
 const PIECE_CHARS = 32 * 1024;
@@ -26,6 +30,7 @@ export interface Deferred {
 
 export class PendingBatch implements WriteReceipt {
   segment = -1;
+  bodyAt = -1;
   /** The records, joined into small pieces, because V8 allocates fresh memory for every string above 128 KiB. */
   body: string[] = [];
   bodyBytes = 0;
