@@ -3,6 +3,7 @@ import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
+import { largePayloads } from './restart/large-payloads.mjs';
 import { restart } from './restart/measure.mjs';
 
 const { quick } = readOptions(['restart']);
@@ -12,4 +13,5 @@ const progress = (what) => process.stderr.write(`${what}\n`);
 const child = (measurement, args) => runScript('restart-child.mjs', [measurement, JSON.stringify(args)]);
 
 report.add(await restart({ work, quick, child, progress }));
+report.add(await largePayloads({ work, quick, child, progress }));
 report.finish({ keep: !quick });

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { cpSync, readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import { payload, TYPE } from '../in-process/jobs.mjs';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
@@ -12,25 +11,37 @@ import { median } from '../lib/statistics.mjs';
 
 /** The finished jobs are the default retention. More jobs than that have run, so the log also holds pruned jobs and copies. */
 const LOGS = {
-  waiting: { jobs: 1_000_000, runs: 0, rounds: 3 },
-  finished: { jobs: 100_000, runs: 250_000, rounds: 3 },
+  waiting: { jobs: 1_000_000, runs: 0, rounds: 1 },
+  finished: { jobs: 100_000, runs: 250_000, rounds: 1 },
 };
 const BATCH = 1000;
 const CLAIM = { queue: 'default', limit: 4, owner: 'bench', leaseMs: 60_000 };
 
+/** A static import would load this checkout's packages into a process that measures the memory of another checkout. */
+const loadJobs = () => import('../in-process/jobs.mjs');
+
 /** @param checkout The root of another built checkout of orchd. Defaults to this one. */
-async function loadStorage(checkout, dataDir) {
-  const entry = checkout ? pathToFileURL(createRequire(join(checkout, 'package.json')).resolve('@orchd/storage')) : '@orchd/storage';
-  const { createStorage } = await import(entry);
-  return createStorage({ storage: 'wal', dataDir });
+export function loadPackage(checkout, name) {
+  return import(checkout ? pathToFileURL(createRequire(join(checkout, 'package.json')).resolve(name)) : name);
+}
+
+export async function loadStorage(checkout, dataDir, settings = {}) {
+  const { createStorage } = await loadPackage(checkout, '@orchd/storage');
+  return createStorage({ storage: 'wal', dataDir, ...settings });
 }
 
 /** Runs in the child. Writes a log that holds this many waiting jobs or, if jobs are run, this many finished ones. */
-export async function fill({ folder, jobs, runs }) {
+export async function fill({ folder, jobs, runs, padding }) {
+  const { payload, TYPE } = await loadJobs();
+  const text = padding && 'x'.repeat(padding);
   const storage = await loadStorage(undefined, folder);
   await storage.open();
   for (let n = 0; n < (runs || jobs); n += BATCH) {
-    const batch = Array.from({ length: BATCH }, (_, i) => ({ queue: 'default', type: TYPE, payload: JSON.stringify(payload(n + i)) }));
+    const batch = Array.from({ length: BATCH }, (_, i) => ({
+      queue: 'default',
+      type: TYPE,
+      payload: JSON.stringify({ ...payload(n + i), text }),
+    }));
     await storage.enqueue(batch);
     if (runs === 0) continue;
     const claims = await Promise.all(Array.from({ length: BATCH / CLAIM.limit }, () => storage.claim(CLAIM)));
@@ -72,7 +83,7 @@ export async function parse({ folder }) {
   return { seconds, cpuSeconds };
 }
 
-async function timed(action) {
+export async function timed(action) {
   const [start, before] = [performance.now(), process.cpuUsage()];
   await action();
   const { user, system } = process.cpuUsage(before);
@@ -81,6 +92,7 @@ async function timed(action) {
 
 /** Gives Redis as many BullMQ jobs, and resolves with the time that a restart needs to load them. */
 async function redisLoad(work, { jobs, runs }) {
+  const { payload, TYPE } = await loadJobs();
   const { Queue, Worker } = await import('bullmq');
   const { startRedis } = await import('../rivals/redis-server.mjs');
   const { folder, remove } = freshFolder(work);
@@ -106,7 +118,7 @@ async function redisLoad(work, { jobs, runs }) {
   return { seconds, cpuSeconds: cpu.reduce((sum, [, value]) => sum + Number(value), 0) };
 }
 
-const versionOf = (checkout) => JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version;
+export const versionOf = (checkout) => JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version;
 
 /** Measures how long a start takes. `BENCH_BASELINE` can be the root of another built checkout, which is then measured too. */
 export async function restart({ work, quick, child, progress }) {
@@ -142,7 +154,7 @@ export async function restart({ work, quick, child, progress }) {
   return {
     title: 'The time to open a log',
     about:
-      'The median time of `open()` in a new process, with the log in the page cache and payloads of about 100 bytes. CPU time includes the ' +
+      'The time of `open()` in a new process, with the log in the page cache and payloads of about 100 bytes. CPU time includes the ' +
       'threads of the garbage collector. Redis is timed from its start until it has loaded its append-only file and accepts connections.' +
       (checkout ? ' `BENCH_BASELINE` pointed to a built checkout of the other version of orchd.' : ''),
     columns: ['log', '', 'seconds', 'CPU seconds', 'times JSON.parse'],
