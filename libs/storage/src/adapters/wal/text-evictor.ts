@@ -3,7 +3,7 @@ import type { WriteReceipt } from './log/write-ahead-log.js';
 import { SegmentText, type SegmentFiles } from './segment-texts.js';
 
 /** A record in a batch. `end` is the offset in the batch's body at which it ends. */
-export interface AppendedRecord {
+interface AppendedRecord {
   readonly record: string;
   readonly batch: WriteReceipt;
   readonly end: number;
