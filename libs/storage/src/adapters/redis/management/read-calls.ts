@@ -19,7 +19,8 @@ const PENDING_JOBS = 2000;
 type BacklogPart = readonly [type: string, ready: number, oldestAt: string];
 type GroupReply = readonly [key: string, waiting: number, slots: number, oldestAt: number | null, until: number | null, GroupHoldReason];
 type SignalReply = readonly [seq: string, at: string, name: string, key: string, text: string];
-type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][]];
+type Totals = readonly [delayed: number, done: number, dead: number, cancelled: number];
+type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][], totals: Totals];
 
 export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patienceMs'> {
   readonly cursor: string | null;
@@ -135,10 +136,12 @@ export class ReadCalls {
 
   /** Only ready and active jobs are indexed by queue, so jobs in the other states are examined one by one. */
   async queueStates(): Promise<QueueStates> {
-    const [totals, used] = await Promise.all([this.counts(), this.queues()]);
+    const [used, , , [delayed, done, dead, cancelled]] = (await this.#runner.run(queues, [])) as QueuesReply;
+    const totals = { delayed, done, dead, cancelled };
     const parts: StateCount[] = [];
-    for (const { queue, ready, active } of used)
+    for (const [queue, ready, active] of used) {
       parts.push({ queue, state: 'ready', jobs: ready }, { queue, state: 'active', jobs: active });
+    }
     const others = ['delayed', 'done', 'dead', 'cancelled'] as const;
     for (const state of others) {
       for (let rank = 0; rank < Math.min(totals[state], BY_QUEUE.jobs); rank += BY_QUEUE.stepSize) {

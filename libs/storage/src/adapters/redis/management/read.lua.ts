@@ -82,9 +82,9 @@ return sizes
 /**
  * Counts ready, active and parked jobs by queue.
  *
- * - Reads: `lanes`, the streams, `paused`, `paused-until`, `parked`, `delayed`.
- * - Reply: the ready and active jobs of each queue that has a stream, each paused queue with the expiry of its pause, and the
- *   parked jobs of each queue that has any.
+ * - Reads: `lanes`, the streams, `paused`, `paused-until`, `parked`, and the sorted sets of delayed and finished jobs.
+ * - Reply: the ready and active jobs of each queue that has a stream, each paused queue with the expiry of its pause, the parked jobs of
+ *   each queue that has any, and the total numbers of delayed, done, dead and cancelled jobs.
  */
 export const queues = script(
   'queues',
@@ -103,7 +103,9 @@ local parked = {}
 for index, queue in ipairs(redis.call('SMEMBERS', NS .. 'parked')) do
   parked[index] = { queue, redis.call('ZCOUNT', DELAYED, parked_score(queue), parked_score(queue)) }
 end
-return { queues, paused, parked }
+local totals = {}
+for index, key in ipairs({ DELAYED, DONE, DEAD, CANCELLED }) do totals[index] = redis.call('ZCARD', key) end
+return { queues, paused, parked, totals }
 `,
 );
 
