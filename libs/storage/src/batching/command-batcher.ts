@@ -10,6 +10,8 @@ export interface BatcherOptions<Op, Reply> {
   readonly weigh?: (op: Op) => number;
   /** Ops with the same key are sent in separate batches, in order. */
   readonly keyOf?: (op: Op) => string;
+  /** Returns how many of the waiting ops, at least one, form the first of two concurrent batches. Default: half of them. */
+  readonly firstHalf?: (ops: readonly Op[]) => number;
   /** Several batchers can share a limiter. By default, one batch is in flight at a time. */
   readonly limiter?: ConcurrencyLimiter;
   /** New ops fail with `storage_busy` and this message while an earlier one has waited longer than `afterMs` to be sent. */
@@ -108,7 +110,7 @@ export class CommandBatcher<Op, Reply> {
   #take(): Waiting<Op, Reply>[] {
     const { limit, keyOf } = this.#options;
     const count = this.#waiting.length - this.#first;
-    const end = this.#first + (this.#limiter.shouldSplit && this.#isWorthHalving() ? Math.ceil(count / 2) : count);
+    const end = this.#first + (this.#limiter.shouldSplit && this.#isWorthHalving() ? this.#firstHalf(count) : count);
     const batch: Waiting<Op, Reply>[] = [];
     const postponed: Waiting<Op, Reply>[] = [];
     const keys = new Set<string>();
@@ -127,6 +129,10 @@ export class CommandBatcher<Op, Reply> {
       this.#first = 0;
     }
     return batch;
+  }
+
+  #firstHalf(count: number): number {
+    return this.#options.firstHalf?.(this.#waiting.slice(this.#first).map(({ op }) => op)) ?? Math.ceil(count / 2);
   }
 
   #isWorthHalving(): boolean {

@@ -23,11 +23,18 @@ import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
 import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
-import { claimAll, createClaims, type ClaimStep, type ClaimStepReply } from './delivery/claim-calls.js';
-import { deliver } from './delivery/deliver.lua.js';
+import { createClaims, type ClaimStep, type ClaimStepReply } from './delivery/claim-calls.js';
 import { ackAndRemoveOp, ackOp, DeliveryReply, extendOp, leaseLost, nackOp, progressOp, releaseOp } from './delivery/delivery-ops.js';
-import { holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp, weighOp } from './delivery/delivery-ops.js';
+import { holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp } from './delivery/delivery-ops.js';
 import type { DeliveryOp } from './delivery/delivery-ops.js';
+import {
+  exchangeAll,
+  isOperation,
+  splitBetweenClaims,
+  weighWorkerCall,
+  type WorkerCall,
+  type WorkerReply,
+} from './delivery/exchange-calls.js';
 import { HeldLeases } from './delivery/held-leases.js';
 import { JobNotifier } from './delivery/job-notifier.js';
 import { Reaper } from './delivery/reaper.js';
@@ -73,8 +80,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   /** Limits concurrent listings, because their replies can be large and all other replies queue behind them. */
   readonly #largeReads: ReadCalls;
   readonly #enqueues: CommandBatcher<EnqueueCall, EnqueueReply>;
-  readonly #claims: CommandBatcher<ClaimStep, ClaimStepReply>;
-  readonly #deliveries: CommandBatcher<DeliveryOp, number>;
+  readonly #workerCalls: CommandBatcher<WorkerCall, WorkerReply>;
   readonly #actions: JobActions;
   readonly #timedReads: ScriptRunner;
   readonly #pending: PendingClaims;
@@ -122,7 +128,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
     const run: typeof commands.run = (script, args) => {
       // An idle worker claims, reaps and prunes, which must not keep the probe running.
-      if (script.mode === 'write' || script === deliver) probe.schedule();
+      if (script.mode === 'write') probe.schedule();
       return connections.run(script, args).catch((error: unknown) => {
         // A script that failed partway may have left a job out of its indexes.
         if (hasCode(error, 'outcome_unknown') && replyCode(error.cause) !== '') repair();
@@ -144,8 +150,15 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const limiter = new ConcurrencyLimiter(() => (connections.durability === 'fsync' ? MAX_IN_FLIGHT_SYNCED : MAX_IN_FLIGHT));
     const shared = { limiter, limit: MAX_WEIGHT };
     this.#enqueues = new CommandBatcher({ ...shared, send: (calls) => enqueueAll(runner, calls), weigh: weighCall, busy: ENQUEUES_BUSY });
-    this.#deliveries = new CommandBatcher({ ...shared, send: (ops) => run(deliver, ops.flat()) as Promise<number[]>, weigh: weighOp });
-    this.#claims = new CommandBatcher({ ...shared, send: (ops) => claimAll(runner, processId, ops, repair), weigh: ({ limit }) => limit });
+    this.#workerCalls = new CommandBatcher({
+      ...shared,
+      weigh: weighWorkerCall,
+      firstHalf: splitBetweenClaims,
+      send: (calls) => {
+        if (calls.some(isOperation)) probe.schedule();
+        return exchangeAll(runner, processId, calls, repair);
+      },
+    });
     this.#actions = new JobActions(runner, limiter, (id) => this.emit({ type: 'ended', id }));
     this.#notifier = new JobNotifier({
       blocking,
@@ -157,7 +170,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       onCancelRequested: (lease) => held.has(lease) && this.emit({ type: 'cancel_requested', lease }),
     });
     const release = (job: JobRecord): Promise<void> => this.doRelease(job, 0);
-    this.#pending = createClaims({ steps: this.#claims, notifier: this.#notifier, probe, held, clock, release });
+    const send = (step: ClaimStep): Promise<ClaimStepReply> => this.#workerCalls.push(step) as Promise<ClaimStepReply>;
+    this.#pending = createClaims({ send, notifier: this.#notifier, probe, held, clock, release });
     this.#reaper = new Reaper({
       runner,
       held,
@@ -220,7 +234,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   protected override async doClose(): Promise<void> {
     this.#pending.close();
     await this.#outage.close();
-    await Promise.all([this.#enqueues.idle(), this.#claims.idle(), this.#deliveries.idle(), this.#actions.idle(), this.#notifier.stop()]);
+    await Promise.all([this.#enqueues.idle(), this.#workerCalls.idle(), this.#actions.idle(), this.#notifier.stop()]);
     await this.#repair.stop();
     await this.#connections.close();
     this.#held.clear();
@@ -242,8 +256,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const sentAtMs = this.#clock.monoMs();
     const replies = requests.map((request) => {
       const progress = progressOp(request);
-      if (progress !== null) this.#deliveries.push(progress).catch(() => undefined); // The extend in the same batch reports any failure.
-      return this.#deliveries.push(extendOp(request.lease, leaseMs));
+      if (progress !== null) this.#workerCalls.push(progress).catch(() => undefined); // The extend in the same batch reports any failure.
+      return this.#workerCalls.push(extendOp(request.lease, leaseMs));
     });
     const outcomes = await Promise.all(replies);
     return outcomes.map((outcome, i) => {
@@ -290,7 +304,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override async doSave(lease: Lease, name: string, text: string, _transaction?: Transaction, note?: string): Promise<void> {
-    const reply = await this.#outage.urgently(() => this.#deliveries.push(saveOp(lease, name, text, note)));
+    const reply = await this.#outage.urgently(() => this.#workerCalls.push(saveOp(lease, name, text, note)));
     if (reply === DeliveryReply.lost) throw leaseLost(lease);
   }
 
@@ -428,7 +442,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   async #settle(lease: Lease, op: DeliveryOp): Promise<void> {
-    const reply = await this.#outage.urgently(() => this.#deliveries.push(op));
+    const reply = await this.#outage.urgently(() => this.#workerCalls.push(op));
     const limitedQueue = this.#held.ended(lease);
     if (limitedQueue !== undefined) this.#pending.wake(limitedQueue);
     this.emit({ type: 'ended', id: lease.id });

@@ -1,8 +1,8 @@
 import { hasCode, OrchdError, type Clock, type Durability, type Lease } from '../../../contract/index.js';
 import { OutageGate } from '../../../outage/outage-gate.js';
 import { checkOutageWait } from '../../../settings/storage.settings.js';
-import { deliver } from '../delivery/deliver.lua.js';
 import { releaseOp } from '../delivery/delivery-ops.js';
+import { exchangeAll } from '../delivery/exchange-calls.js';
 import type { HeldLeases } from '../delivery/held-leases.js';
 import { BLOCK_MS } from '../delivery/job-notifier.js';
 import type { Script } from '../lua/script.js';
@@ -185,8 +185,9 @@ export class RedisConnections {
       const lease = { id: flat[at]!, epoch: Number(flat[at + 1]) };
       if (!held.has(lease)) unknown.push(lease);
     }
-    const releases = unknown.flatMap((lease) => releaseOp(lease, 0));
-    if (releases.length > 0) await connection.run(deliver, releases);
+    const releases = unknown.map((lease) => releaseOp(lease, 0));
+    const replies = releases.length > 0 ? await exchangeAll(connection, processId, releases, repair) : [];
+    if (replies[0] instanceof Error) throw replies[0];
     if (restarted || missing > 0) repair();
     warn('reconnected to Redis', { restarted, durability: this.#durability, jobs_given_back: unknown.length });
   }

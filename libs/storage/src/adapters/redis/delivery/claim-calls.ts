@@ -1,11 +1,9 @@
-import type { CommandBatcher } from '../../../batching/command-batcher.js';
 import type { ClaimRequest, Clock, JobRecord } from '../../../contract/index.js';
 import { PendingClaims, type ClaimReply } from '../../../long-poll/pending-claims.js';
 import type { WriteProbe } from '../connection/write-probe.js';
-import { MAX_WEIGHT, type ScriptRunner } from '../lua/script.js';
+import { MAX_WEIGHT } from '../lua/script.js';
 import { encodeOwner } from '../schema/format.js';
 import { decodeClaimed, type ClaimedJob } from '../schema/record-codec.js';
-import { claim } from './claim.lua.js';
 import type { HeldLeases } from './held-leases.js';
 import type { JobNotifier, StreamEnds } from './job-notifier.js';
 
@@ -14,17 +12,17 @@ const SWEEP_MS = 2500;
 /** How often a process that only waits for jobs checks the server and the namespace. */
 const IDLE_PROBE_MS = 9000;
 
-/** One request to the claim script. A large or waiting claim consists of several. */
+/** One request to `serve_claims`. A large or waiting claim consists of several. */
 export interface ClaimStep extends ClaimRequest {
   /** Whether to promote due jobs first. Only the first step of a large claim does. */
   readonly promote: boolean;
 }
 
 /**
- * The claim script's reply to one step. An empty duration means never. Null means that the step must be repeated, because earlier steps
- * filled the reply or too many jobs of other types were in the way.
+ * The reply to one step. An empty duration means never. Null means that the step must be repeated, because earlier steps filled the reply
+ * or too many jobs of other types were in the way.
  */
-type RawClaimReply = readonly [jobs: readonly ClaimedJob[], untilDue: string, ends: readonly string[], untilAllowed: string] | null;
+export type RawClaimReply = readonly [jobs: readonly ClaimedJob[], untilDue: string, ends: readonly string[], untilAllowed: string] | null;
 
 export interface ClaimStepReply {
   readonly raw: RawClaimReply;
@@ -37,7 +35,7 @@ interface DecodedStep extends ClaimReply {
 }
 
 interface ClaimerParts {
-  readonly steps: CommandBatcher<ClaimStep, ClaimStepReply>;
+  readonly send: (step: ClaimStep) => Promise<ClaimStepReply>;
   readonly notifier: JobNotifier;
   readonly probe: WriteProbe;
   readonly held: HeldLeases;
@@ -68,7 +66,7 @@ export function createClaims(parts: ClaimerParts): PendingClaims {
 }
 
 /** Splits a large claim into steps so that no script blocks Redis. It stops at the first step that finds fewer jobs than requested. */
-async function claimNow({ steps, notifier, held, clock }: ClaimerParts, request: ClaimRequest): Promise<ClaimReply> {
+async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: ClaimRequest): Promise<ClaimReply> {
   notifier.start();
   const jobs: JobRecord[] = [];
   for (;;) {
@@ -76,7 +74,7 @@ async function claimNow({ steps, notifier, held, clock }: ClaimerParts, request:
     const sentAtMs = clock.monoMs();
     let reply: DecodedStep | null;
     try {
-      reply = decodeStep(await steps.push({ ...request, limit, promote: jobs.length === 0 }), request.owner);
+      reply = decodeStep(await send({ ...request, limit, promote: jobs.length === 0 }), request.owner);
     } catch (error) {
       if (jobs.length > 0) return { jobs, lookAgainInMs: null };
       throw error;
@@ -90,13 +88,8 @@ async function claimNow({ steps, notifier, held, clock }: ClaimerParts, request:
   }
 }
 
-/** Runs the steps of several claims in one script call. The claims decode their own replies, after the next batch has been sent. */
-export async function claimAll(
-  runner: ScriptRunner,
-  processId: string,
-  steps: readonly ClaimStep[],
-  onMissingStream: () => void,
-): Promise<ClaimStepReply[]> {
+/** Returns the arguments of `serve_claims` in claim.lua.ts. */
+export function encodeClaims(processId: string, steps: readonly ClaimStep[]): string[] {
   const args = [processId];
   for (const { queue, limit, leaseMs, owner, promote, rate, maxActive, types } of steps) {
     args.push(
@@ -111,9 +104,7 @@ export async function claimAll(
       types === undefined ? '' : ` ${types.toSorted().join(' ')} `,
     );
   }
-  const [claimedAt, streamWasMissing, ...replies] = (await runner.run(claim, args)) as [string, number, ...RawClaimReply[]];
-  if (streamWasMissing === 1) onMissingStream();
-  return replies.map((raw) => ({ raw, claimedAt }));
+  return args;
 }
 
 function decodeStep({ raw, claimedAt }: ClaimStepReply, owner: string): DecodedStep | null {

@@ -1,8 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { REPLY_BUDGET } from '../lua/job.lua.js';
-import { JOB_ACCESS, TRANSITION_RULES } from '../lua/parts.js';
-import { ARGUMENTS, EPOCHS } from '../lua/prelude.lua.js';
-import { lazyModule, script } from '../lua/script.js';
+import { TRANSITION_RULES } from '../lua/parts.js';
+import { lazyModule, scopedFunction } from '../lua/script.js';
 import { PAUSE_EXPIRY } from '../management/pause.lua.js';
 import { TAKE_READY } from './take-ready.lua.js';
 
@@ -24,10 +23,9 @@ const TRANSITIONS_ON_DEMAND = lazyModule('transitions', ['make_due', 'groups', '
  *   rate limits) and `past:...` (how far a claim for specific types has scanned a stream).
  * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim.
  */
-export const claim = script(
-  'claim',
-  'drain',
-  [...JOB_ACCESS, TRANSITIONS_ON_DEMAND, ARGUMENTS, EPOCHS, REPLY_BUDGET, PAUSE_EXPIRY, TAKE_READY],
+export const SERVE_CLAIMS = scopedFunction(
+  'serve_claims()',
+  [TRANSITIONS_ON_DEMAND, REPLY_BUDGET, PAUSE_EXPIRY, TAKE_READY],
   `
 -- Records the combinations of queue and types that an earlier claim of this call has drained.
 local drained = {}

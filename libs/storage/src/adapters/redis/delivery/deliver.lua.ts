@@ -1,8 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { DeliveryReply } from './delivery-ops.js';
-import { script } from '../lua/script.js';
-import { STATE_MACHINE } from '../lua/parts.js';
-import { ARGUMENTS, EPOCHS } from '../lua/prelude.lua.js';
+import { scopedFunction } from '../lua/script.js';
+import { TRANSITION_RULES } from '../lua/parts.js';
 import { REMOVALS } from '../lua/removal.lua.js';
 import { SIGNALS } from '../lua/signals.lua.js';
 import { FAILURES } from '../lua/transitions.lua.js';
@@ -17,10 +16,9 @@ import { FAILURES } from '../lua/transitions.lua.js';
  *   jobs' groups and parents.
  * - Reply: a `DeliveryReply` for each operation.
  */
-export const deliver = script(
-  'deliver',
-  'drain',
-  [...STATE_MACHINE, ARGUMENTS, EPOCHS, FAILURES, REMOVALS, SIGNALS],
+export const APPLY_OPERATIONS = scopedFunction(
+  'apply_operations(last_arg)',
+  [...TRANSITION_RULES, FAILURES, REMOVALS, SIGNALS],
   `
 local LOST, HELD, CANCEL_REQUESTED = ${DeliveryReply.lost}, ${DeliveryReply.held}, ${DeliveryReply.cancelRequested}
 -- The field "mark" records how the last delivery was settled: one of these letters, followed by a digest of the arguments.
@@ -210,8 +208,8 @@ function operations.save(id, epoch)
 end
 
 local replies = {}
-for name in next_arg do
-  local id, epoch = next_arg(), next_arg()
+while args_read < last_arg do
+  local name, id, epoch = next_arg(), next_arg(), next_arg()
   replies[#replies + 1] = operations[name](id, epoch)
 end
 call_in_slices('ZADD', LEASES, extended_leases)

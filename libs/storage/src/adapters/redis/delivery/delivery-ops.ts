@@ -19,10 +19,10 @@ type Operation =
   | 'progress'
   | 'save';
 
-/** One operation of the deliver script. */
+/** One operation of `apply_operations` in deliver.lua.ts. */
 export type DeliveryOp = readonly [operation: Operation, id: string, epoch: string, ...args: string[]];
 
-/** The deliver script's reply to an operation. `held` also means that a job was settled. */
+/** The reply to an operation. `held` also means that a job was settled. */
 export const DeliveryReply = { lost: 0, held: 1, cancelRequested: 2 } as const;
 
 /** Arguments up to this length are stored as they are, because their hash would be no shorter. */

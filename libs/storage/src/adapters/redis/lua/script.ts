@@ -38,6 +38,15 @@ export function script(name: string, mode: ScriptMode, parts: readonly string[],
   return { name, mode, source, sha: createHash('sha1').update(source).digest('hex') };
 }
 
+/** Wraps shared parts and a body in a Lua function. The parts cost nothing unless the function is called, and their state is its own. */
+export function scopedFunction(signature: string, parts: readonly string[], body: string): string {
+  return `
+local function ${signature}
+${indent([...parts, body].join(''))}
+end
+`;
+}
+
 /**
  * Wraps Lua code in a function called `name`, which runs the code on its first call and returns a table with the exported locals. The
  * variable `<name>_loaded` holds that table, and is nil until then.
@@ -50,9 +59,13 @@ export function lazyModule(name: string, exports: readonly string[], code: strin
 local ${name}_loaded = nil
 local function ${name}()
   if ${name}_loaded then return ${name}_loaded end
-${code.replace(/^(?=.)/gm, '  ')}
+${indent(code)}
   ${name}_loaded = { ${exports.map((local) => `${local} = ${local}`).join(', ')} }
   return ${name}_loaded
 end
 `;
+}
+
+function indent(code: string): string {
+  return code.replace(/^(?=.)/gm, '  ');
 }

@@ -12,7 +12,7 @@ type PackedHash = string | readonly string[];
 export type JobReply = readonly [id: string, hash: PackedHash, external: ExternalFields];
 
 /**
- * A job as the claim script returns it: its hash before the claim, and what the claim changed. A job
+ * A job as `serve_claims` returns it: its hash before the claim, and what the claim changed. A job
  * that has only a short payload and was never delivered is one string, which is the fastest to read: `<epoch> <id> <the field new>`, a line
  * feed, and the payload.
  */
