@@ -9,10 +9,12 @@ export const MODES = {
   always: { title: 'appendfsync always', args: ['--appendonly', 'yes', '--appendfsync', 'always'] },
 };
 
-/** Starts a Redis server on a free port. It is removed by `stop`, or when this process exits. */
+const EVERY_SECOND = { args: ['--appendonly', 'yes', '--appendfsync', 'everysec'] };
+
+/** Starts a Redis server on a free port, in one of the `MODES` or with `everysec`. It is removed by `stop`, or when this process exits. */
 export async function startRedis(mode, folder) {
   const port = await freePort();
-  const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', ...MODES[mode].args];
+  const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', ...(MODES[mode] ?? EVERY_SECOND).args];
   const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const kill = () => child.kill('SIGKILL');
   process.once('exit', kill);
