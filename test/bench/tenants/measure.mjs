@@ -9,6 +9,7 @@ export { groupRate } from '../composition/measure.mjs';
 
 export const QUOTA = { calls: 30, perMs: 1000, limit: 4, callMs: 20 };
 const SMALL_JOBS = 20;
+const BATCH = 1000;
 const HOUR_MS = 3_600_000;
 
 /** An API that allows each customer a number of calls in a fixed window. `call` resolves with the delay of a 429, or with 0. */
@@ -51,26 +52,32 @@ export async function quota({ settings, jobs, rate }) {
   return { ...api.counts, calls: api.counts.calls - SMALL_JOBS, largeMs, smallMs, aloneMs };
 }
 
-/** Returns the CPU time and the requests of an idle process in which `count` jobs wait for a delay, for their group's rate or for a signal. */
-export async function idle({ settings, waitsFor, count, idleMs }) {
-  let started = 0;
-  const job = async (_, ctx) => {
-    started++;
-    if (waitsFor === 'signal') await ctx.waitForSignal('go');
-  };
-  const proxy = settings.postgresUrl && (await countPostgres(Number(new URL(settings.postgresUrl).port)));
-  const open = (more) => createQueue({ ...settings, ...more, workers: 64, handlers: { job } });
-  const filler = await open();
+/** Makes `count` groups or jobs wait. It calls the storage directly, which is several times faster than running handlers. */
+async function fill(settings, waitsFor, count) {
+  const queue = await createQueue(settings);
+  const { storage } = queue;
   // The first job of a rated group uses up the rate, and the second waits.
-  const rated = (n) => ({ type: 'job', removeOnDone: true, group: { key: `tenant-${n}`, limit: 2, rate: { jobs: 1, perMs: HOUR_MS } } });
-  const requests = { time: () => [{ type: 'job', delayMs: HOUR_MS }], group: (n) => [rated(n), rated(n)], signal: () => [{ type: 'job' }] };
-  for (let first = 0; first < count; first += 1000) {
-    await filler.enqueueMany(Array.from({ length: 1000 }, (_, i) => requests[waitsFor](first + i)).flat());
+  const rated = (n) => ({ type: 'job', group: { key: `tenant-${n}`, limit: 2, rate: { jobs: 1, perMs: HOUR_MS } } });
+  const requestsOf = (n) => (waitsFor === 'group' ? [rated(n), rated(n)] : [{ type: 'job' }]);
+  const settle = (job) =>
+    waitsFor === 'group' ? storage.ack(job, null, { remove: true }) : storage.release(job, { forSignal: { name: 'go', seen: 0 } });
+  for (let settled = 0; settled < count;) {
+    await queue.enqueueMany(Array.from({ length: BATCH }, (_, i) => requestsOf(settled + i)).flat());
+    for (const end = settled + BATCH; settled < end;) {
+      const jobs = await storage.claim({ queue: 'default', limit: BATCH, owner: 'bench', leaseMs: HOUR_MS, waitMs: 1000 });
+      await Promise.all(jobs.map(settle));
+      settled += jobs.length;
+    }
   }
-  while (waitsFor !== 'time' && started < count) await setTimeout(100);
-  await filler.close();
+  await queue.close();
+}
 
-  await open(proxy && { postgresUrl: settings.postgresUrl.replace(/:\d+\//, `:${proxy.port}/`) });
+/** Returns the CPU time and the requests of an idle process in which `count` groups wait for their rate, or `count` jobs for a signal. */
+export async function idle({ settings, waitsFor, count, idleMs }) {
+  await fill(settings, waitsFor, count);
+  const proxy = settings.postgresUrl && (await countPostgres(Number(new URL(settings.postgresUrl).port)));
+  const throughProxy = proxy && { postgresUrl: settings.postgresUrl.replace(/:\d+\//, `:${proxy.port}/`) };
+  await createQueue({ ...settings, ...throughProxy, workers: 64, handlers: { job: () => undefined } });
   globalThis.gc();
   await setTimeout(idleMs / 2);
   const counter = proxy ?? (settings.redisUrl && (await countRedis(Number(new URL(settings.redisUrl).port))));

@@ -53,7 +53,7 @@ export async function rates({ repeats, quick, measure, progress }) {
 export async function idle({ quick, measure, progress }) {
   const [count, idleMs] = quick ? [1000, 2000] : [100_000, 10_000];
   const runs = await onEachStorage(progress, 'idle', async (storage) => [
-    await measure(storage, 'idle', { waitsFor: 'time', count: 0, idleMs }),
+    await measure(storage, 'idle', { count: 0, idleMs }),
     await measure(storage, 'idle', { waitsFor: 'group', count, idleMs }),
     await measure(storage, 'idle', { waitsFor: 'signal', count, idleMs }),
   ]);
