@@ -7,7 +7,7 @@ const REQUEST = { type: 'job', payload: PAYLOAD };
 
 export const LIBRARIES = {
   orchd: async (settings) => orchd(await import('orchd'), settings),
-  baseline: (settings) => orchd(createRequire(join(process.env.BENCH_BASELINE, 'package.json'))('orchd'), settings),
+  baseline: (settings) => orchd({ createQueue: baselineQueue }, settings),
 
   async BullMQ({ redisUrl, postgresUrl }) {
     const { createPostgresBackend, Queue, QueueEvents, Worker } = await import('bullmq');
@@ -50,6 +50,19 @@ async function orchd({ createQueue }, settings) {
       return () => worker.close();
     },
   };
+}
+
+/** Uses the classes of the checkout in `BENCH_BASELINE`, because version 0.2.0 has no `createQueue`. */
+async function baselineQueue({ workers, handlers, ...settings }) {
+  const load = createRequire(join(process.env.BENCH_BASELINE, 'package.json'));
+  const { HandlerRegistry, QueueService, WorkerPool } = load('@orchd/queue');
+  const storage = await load('@orchd/storage').createStorage(settings);
+  await storage.open();
+  const registry = new HandlerRegistry();
+  registry.register('job', handlers.job);
+  const pool = new WorkerPool(storage, registry, { workers });
+  pool.start();
+  return new QueueService(storage, registry, {}, pool);
 }
 
 async function graphile({ postgresUrl: connectionString }, options) {

@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { ratio } from '../composition/parts.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
@@ -53,6 +55,10 @@ export async function small(context) {
   };
 }
 
+function baselineVersion() {
+  return JSON.parse(readFileSync(join(process.env.BENCH_BASELINE, 'package.json'), 'utf8')).version;
+}
+
 export async function busy(context) {
   const hasBaseline = process.env.BENCH_BASELINE !== undefined;
   const contenders = {
@@ -62,7 +68,7 @@ export async function busy(context) {
   };
   const about =
     'Each caller enqueues one job at a time while the workers run them. The time lasts until the last job has run.' +
-    (hasBaseline ? ' The baseline is the other version of orchd that `BENCH_BASELINE` pointed to.' : '');
+    (hasBaseline ? ` The baseline is orchd ${baselineVersion()}, to which \`BENCH_BASELINE\` pointed.` : '');
   return section('32 callers and 16 workers', about, await compare(context, 'busy', contenders));
 }
 

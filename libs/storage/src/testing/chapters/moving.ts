@@ -225,7 +225,7 @@ export const moving: KitChapter = {
           [
             await delayed('later', at + HOUR_MS, null),
             await delayed('overdue', at - 10, null),
-            await delayed('short', at + HOUR_MS, 200),
+            await delayed('short', at + HOUR_MS, 1500),
             await delayed('most overdue', at - 20, 1000),
           ].map((job) => ({ ...job, id: job.id.replace(' ', '-') })),
         );
@@ -233,7 +233,7 @@ export const moving: KitChapter = {
         assert.deepEqual([...due].sort(), ['most-overdue', 'overdue']);
         assert.equal((await bench.adapter.counts()).delayed, 2);
         assert.deepEqual(
-          (await bench.during(bench.claim({ waitMs: 2000, limit: 2 }), 2000, 'the claim')).map(({ id }) => id),
+          (await bench.during(bench.claim({ waitMs: 3000, limit: 2 }), 3000, 'the claim')).map(({ id }) => id),
           ['short'],
         );
       },
