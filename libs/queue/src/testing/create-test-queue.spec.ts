@@ -163,3 +163,13 @@ describe('createTestQueue', () => {
     await expect(queue.advance(-1)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 });
+
+it.each([
+  ['done', () => 1],
+  ['dead', () => Promise.reject(new Error('failed'))],
+])('runs a job to completion that is removed when it is %s', async (state, finish) => {
+  await start({ handlers: { nap: (_job, ctx) => ctx.sleep('nap', 1000).then(finish) } });
+  const { id } = await queue.enqueue({ type: 'nap', maxAttempts: 1, removeOnDone: true, removeOnDead: true });
+  expect(await queue.runToCompletion(id)).toMatchObject({ state });
+  expect(await queue.get(id)).toBeNull();
+});

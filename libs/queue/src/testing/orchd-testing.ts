@@ -66,9 +66,11 @@ export class OrchdTesting {
    */
   async waitFor<P = unknown>(jobId: string): Promise<Job<P>> {
     const isOver = (job: Job | null): boolean => job === null || FINAL.includes(job.state);
+    // Unlike `get`, this also finds a job that was removed when it finished.
+    const read = (): Promise<Job<P> | null> => this.queue.waitFor<P>(jobId, { timeoutMs: 0 });
     for (;;) {
-      await this.#settle(async () => isOver(await this.queue.get(jobId)));
-      const job = await this.queue.get<P>(jobId);
+      await this.#settle(async () => isOver(await read()));
+      const job = await read();
       if (job === null) throw new Error(`job ${jobId} does not exist`);
       if (isOver(job)) return job;
       const dueAt = job.state === 'delayed' && job.waitsFor === undefined ? job.runAt : await this.#nextDelayAt();

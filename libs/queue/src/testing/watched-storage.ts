@@ -64,6 +64,14 @@ export class WatchedStorage extends MemoryStorageAdapter {
     return this.#notifyAfter(super.doNack(lease, error, disposition));
   }
 
+  protected override doAckAndRemove(lease: Lease, result: string | null): Promise<void> {
+    return this.#notifyAfter(super.doAckAndRemove(lease, result));
+  }
+
+  protected override doNackAndRemove(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
+    return this.#notifyAfter(super.doNackAndRemove(lease, error, disposition));
+  }
+
   protected override doRelease(lease: Lease, inMs: number): Promise<void> {
     return this.#notifyAfter(super.doRelease(lease, inMs));
   }
