@@ -43,7 +43,9 @@ export async function small({ settings, library, runMs }) {
   for (; waiting < BACKLOG; waiting += 1000) await queue.enqueueMany(1000);
   if (queue.count) rates.count = await rateOf(() => enqueue().then(async () => expectEqual((await queue.count()) > 0, true)), { runMs });
   for (const workers of [1, 4]) {
-    const stop = await queue.work(workers, async () => void waiting--);
+    const stop = await queue.work(workers, async () => {
+      waiting--;
+    });
     await setTimeout(0.8 * runMs);
     const [before, start] = [waiting, performance.now()];
     await setTimeout(runMs);
@@ -58,7 +60,9 @@ export async function small({ settings, library, runMs }) {
 async function underLoad({ settings, library, runMs }, submit) {
   const queue = await LIBRARIES[library](settings);
   let open = 0;
-  await queue.work(WORKERS, async () => void open--);
+  await queue.work(WORKERS, async () => {
+    open--;
+  });
   const call = (caller) => {
     open++;
     return submit(queue, caller);

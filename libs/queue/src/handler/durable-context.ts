@@ -90,9 +90,15 @@ export interface DurableContext extends JobContext {
   send(this: void, message: unknown): void;
 }
 
-/** A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. */
-export type HandlerFunction<P = unknown, R = unknown> = {
-  handle(job: Job<P>, ctx: DurableContext & TransactionalContext): R | PromiseLike<R>;
+/** The default context of the handler types. It has no `waitForSignal`, so that a test can still call a handler with a mock of 0.3.0. */
+export type BaseContext = DurableContext & TransactionalContext;
+
+/**
+ * A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. To call
+ * `ctx.waitForSignal`, pass {@link HandlerContext} as `Context`.
+ */
+export type HandlerFunction<P = unknown, R = unknown, Context extends BaseContext = BaseContext> = {
+  handle(job: Job<P>, ctx: Context): R | PromiseLike<R>;
 }['handle'];
 
 /** The argument of a step's function. */

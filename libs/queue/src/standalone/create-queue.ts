@@ -3,7 +3,7 @@ import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
 import { checkObject, createStorageFor } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
-import type { HandlerFunction } from '../handler/durable-context.js';
+import type { BaseContext, HandlerContext, HandlerFunction } from '../handler/durable-context.js';
 import type { BatchOptions, Handler, HandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
@@ -22,10 +22,10 @@ const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a 
  * A handler for `createQueue`: a function, or the `file:` URL of a module that runs in a thread. To set options, pass an object with the
  * function as `handle` or the URL as `module`. A batch handler is an object with `batch` and `handleBatch`.
  */
-export type HandlerDefinition<P = unknown, R = unknown> =
-  | HandlerFunction<P, R>
+export type HandlerDefinition<P = unknown, R = unknown, Context extends BaseContext = BaseContext> =
+  | HandlerFunction<P, R, Context>
   | URL
-  | (HandlerOptions & { readonly handle: HandlerFunction<P, R> })
+  | (HandlerOptions & { readonly handle: HandlerFunction<P, R, Context> })
   | (HandlerOptions & { readonly module: URL })
   | (HandlerOptions & BatchHandler<P, R> & { readonly batch: BatchOptions });
 
@@ -33,10 +33,10 @@ export type HandlerDefinition<P = unknown, R = unknown> =
  * Handlers by job type. The payload is checked for the types that `JobTypes` declares, and is `any` for the others. If `JobTypes` is strict,
  * other types do not compile.
  */
-export type HandlerDefinitions = {
-  readonly [T in DeclaredType]?: HandlerDefinition<PayloadOf<T>, ResultOf<T>>;
+export type HandlerDefinitions<Context extends BaseContext = BaseContext> = {
+  readonly [T in DeclaredType]?: HandlerDefinition<PayloadOf<T>, ResultOf<T>, Context>;
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each handler chooses its own payload type
-} & (JobTypes extends { strict: true } ? unknown : Readonly<Record<string, HandlerDefinition<any>>>);
+} & (JobTypes extends { strict: true } ? unknown : Readonly<Record<string, HandlerDefinition<any, unknown, Context>>>);
 
 /** Throws `invalid_argument` for an invalid handler or option. */
 function registerAll(registry: HandlerRegistry, handlers: HandlerDefinitions | readonly DefinedHandler[]): void {
@@ -78,7 +78,7 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
    * An array of `definition.handler(fn)`, or an object with a handler for each job type. Without this option, the process has no workers
    * and only enqueues and manages jobs.
    */
-  readonly handlers?: HandlerDefinitions | readonly DefinedHandler[];
+  readonly handlers?: HandlerDefinitions<HandlerContext> | readonly DefinedHandler[];
   /**
    * How many jobs of the queue `default` run at a time. Defaults to 16. With 0 the process has no workers, and `handlers` only supplies the
    * defaults for the jobs that it enqueues.

@@ -36,7 +36,7 @@ describe('the payloads and results of finished jobs', () => {
   /** Writes and deletes a job, which gives the compactor a reason to run. */
   async function churn(): Promise<void> {
     await fixture.adapter.enqueue([{ id: 'churn', queue: 'churn', type: 'any', payload: 'c'.repeat(4000) }]);
-    await fixture.adapter.deleteJob('churn', ['ready']);
+    await fixture.adapter.deleteJob('churn');
     await setImmediate();
   }
 
@@ -147,7 +147,7 @@ describe('the payloads and results of finished jobs', () => {
     await expect(fixture.adapter.redrive('a')).rejects.toMatchObject(DAMAGED);
     await expect(fixture.adapter.updateJob('a', { priority: 1 })).rejects.toMatchObject(DAMAGED);
     expect(await fixture.adapter.counts()).toMatchObject({ dead: 1, ready: 0 });
-    await fixture.adapter.deleteJob('a', ['dead']);
+    await fixture.adapter.deleteJob('a');
     await compactFirstSegment();
     await fixture.reopen();
     expect((await fixture.adapter.list({ queue: 'default' })).jobs).toMatchObject([jobOf('b')]);
