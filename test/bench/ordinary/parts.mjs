@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
 import { ratio } from '../composition/parts.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
@@ -55,8 +54,9 @@ export async function small(context) {
   };
 }
 
-function baselineVersion() {
-  return JSON.parse(readFileSync(join(process.env.BENCH_BASELINE, 'package.json'), 'utf8')).version;
+/** The version in package.json would be ambiguous, because 0.2.0 still called itself 0.1.0. */
+function baselineCommit() {
+  return execFileSync('git', ['rev-parse', 'HEAD'], { cwd: process.env.BENCH_BASELINE, encoding: 'utf8' }).slice(0, 7);
 }
 
 export async function busy(context) {
@@ -68,7 +68,7 @@ export async function busy(context) {
   };
   const about =
     'Each caller enqueues one job at a time while the workers run them. The time lasts until the last job has run.' +
-    (hasBaseline ? ` The baseline is orchd ${baselineVersion()}, to which \`BENCH_BASELINE\` pointed.` : '');
+    (hasBaseline ? ` The baseline is orchd at commit ${baselineCommit()}, to which \`BENCH_BASELINE\` pointed.` : '');
   return section('32 callers and 16 workers', about, await compare(context, 'busy', contenders));
 }
 

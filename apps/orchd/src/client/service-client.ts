@@ -110,13 +110,18 @@ export class ServiceClient {
     try {
       return JSON.parse(text);
     } catch {
-      throw new ServiceUnreachable(`${this.base} does not look like orchd: its response is not JSON`);
+      throw this.#notOrchd('its response is not JSON');
     }
+  }
+
+  #notOrchd(reason: string): Error {
+    const advice = 'If an application serves the API under a path, add that path to --url or ORCHD_URL';
+    return new ServiceUnreachable(`${this.base} does not look like orchd: ${reason}. ${advice}`);
   }
 
   #rejection(status: number, text: string): Error {
     const body = this.#parse(text) as { code?: string; message?: string } | null;
-    if (typeof body?.code !== 'string') return new ServiceUnreachable(`${this.base} does not look like orchd: it responded with ${status}`);
+    if (typeof body?.code !== 'string') return this.#notOrchd(`it responded with ${status}`);
     const advice = status === 401 ? '. Pass the token with --token or ORCHD_API_TOKEN' : '';
     return new ServiceRejection(status, body.code, `${body.message ?? body.code}${advice}`);
   }

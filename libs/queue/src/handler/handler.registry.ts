@@ -104,7 +104,12 @@ function checkModule(type: string, { protocol }: URL, runIn: RunIn): void {
     throw new InvalidArgumentError('runIn', `of '${type}' must be 'thread' or 'process', because its handler is a module file`);
 }
 
-function checkObject(type: string, target: Handler | null | undefined, runIn: RunIn): void {
+function checkObject(type: string, target: Handler | string | null | undefined, runIn: RunIn): void {
+  if (typeof target === 'string')
+    throw new InvalidArgumentError(
+      'module',
+      `of '${type}' must be a URL instead of a string, such as new URL('./job.js', import.meta.url)`,
+    );
   if (runIn !== 'inline') {
     throw new InvalidArgumentError('runIn', `of '${type}' is '${runIn}', which needs the URL of a module file instead of an object`);
   }

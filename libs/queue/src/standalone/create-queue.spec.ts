@@ -156,6 +156,7 @@ describe('createQueue', () => {
     [{ handlers: { job: { queue: 'mail' } } }, "handler: of 'job' must have a method"],
     [{ handlers: { job: { handle: () => null, attempts: 3 } } }, 'attempts'],
     [{ handlers: { job: { handle: () => null, module: new URL('file:///a.js') } } }, 'cannot be combined with handle'],
+    [{ handlers: { job: { module: './job.js', runIn: 'thread' } } }, "module: of 'job' must be a URL instead of a string"],
     [{ remoteHandlers: ['video'] }, 'remoteHandlers'],
     [{ queues: { mail: { maxAttempts: 3 } } }, 'queues.mail.maxAttempts: is an option of jobs, so it belongs in defaults'],
   ])('rejects %j, and leaves the directory unlocked', async (options, message) => {

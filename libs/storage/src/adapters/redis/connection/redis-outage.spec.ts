@@ -249,6 +249,20 @@ describeRedis('the adapter during a Redis outage', () => {
     expect(await code(adapter.ack(job!))).toBe('lease_lost');
   });
 
+  it('recovers both halves of a settle and a claim whose shared reply was lost', async () => {
+    const { adapter, wire } = await redis.space.opened({ commandTimeoutMs: TIMEOUT_MS });
+    await add(adapter, { id: 'first' });
+    await add(adapter, { id: 'second' });
+    const [first] = await take(adapter);
+    wire.mute();
+    expect(await Promise.all([code(adapter.ack(first!)), code(take(adapter))])).toEqual(['outcome_unknown', 'outcome_unknown']);
+    wire.heal();
+    await writable(adapter);
+    expect(await adapter.get('first')).toMatchObject({ state: 'done', starts: 1, releases: 0 });
+    await adapter.ack(first!);
+    expect(await take(adapter)).toMatchObject([{ id: 'second', starts: 2, releases: 1, attempts: 0 }]);
+  });
+
   it('reconnects when the server has become a replica, and rejects calls in the meantime', async () => {
     const { adapter } = await redis.space.opened({ outageWaitMs: 0 });
     await add(adapter);
