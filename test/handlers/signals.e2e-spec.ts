@@ -228,8 +228,12 @@ describe('signals in memory', () => {
 
 describe('signals on the WAL', () => {
   const folders = new ServiceFixture('file');
-  useQueue(() => ({ storage: 'wal', dataDir: folders.folder() }));
-  itDeliversSignals();
+
+  // The hooks of an inner block run first, so the queue is closed before its directory is deleted.
+  describe('with a queue', () => {
+    useQueue(() => ({ storage: 'wal', dataDir: folders.folder() }));
+    itDeliversSignals();
+  });
 });
 
 describeWith([REDIS], 'signals on Redis', () => {

@@ -90,14 +90,11 @@ export interface DurableContext extends JobContext {
   send(this: void, message: unknown): void;
 }
 
-/** The default context of the handler types. It has no `waitForSignal`, so that a test can still call a handler with a mock of 0.3.0. */
-export type BaseContext = DurableContext & TransactionalContext;
-
 /**
  * A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. To call
- * `ctx.waitForSignal`, pass {@link HandlerContext} as `Context`.
+ * `ctx.waitForSignal`, pass {@link HandlerContext} as `Context`. The default lacks that method, so that mocks written for 0.3.0 still compile.
  */
-export type HandlerFunction<P = unknown, R = unknown, Context extends BaseContext = BaseContext> = {
+export type HandlerFunction<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> = {
   handle(job: Job<P>, ctx: Context): R | PromiseLike<R>;
 }['handle'];
 

@@ -3,8 +3,8 @@ import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
 import { checkObject, createStorageFor } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
-import type { BaseContext, HandlerContext, HandlerFunction } from '../handler/durable-context.js';
-import type { BatchOptions, Handler, HandlerOptions } from '../handler/handler.js';
+import type { DurableContext, HandlerContext, HandlerFunction } from '../handler/durable-context.js';
+import type { BatchOptions, Handler, HandlerOptions, TransactionalContext } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
 import type { DeclaredType, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
@@ -22,7 +22,7 @@ const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a 
  * A handler for `createQueue`: a function, or the `file:` URL of a module that runs in a thread. To set options, pass an object with the
  * function as `handle` or the URL as `module`. A batch handler is an object with `batch` and `handleBatch`.
  */
-export type HandlerDefinition<P = unknown, R = unknown, Context extends BaseContext = BaseContext> =
+export type HandlerDefinition<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> =
   | HandlerFunction<P, R, Context>
   | URL
   | (HandlerOptions & { readonly handle: HandlerFunction<P, R, Context> })
@@ -33,7 +33,7 @@ export type HandlerDefinition<P = unknown, R = unknown, Context extends BaseCont
  * Handlers by job type. The payload is checked for the types that `JobTypes` declares, and is `any` for the others. If `JobTypes` is strict,
  * other types do not compile.
  */
-export type HandlerDefinitions<Context extends BaseContext = BaseContext> = {
+export type HandlerDefinitions<Context = DurableContext & TransactionalContext> = {
   readonly [T in DeclaredType]?: HandlerDefinition<PayloadOf<T>, ResultOf<T>, Context>;
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- each handler chooses its own payload type
 } & (JobTypes extends { strict: true } ? unknown : Readonly<Record<string, HandlerDefinition<any, unknown, Context>>>);
