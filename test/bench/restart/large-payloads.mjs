@@ -72,7 +72,7 @@ export async function largePayloads({ work, quick, child, progress }) {
     title,
     about:
       'Medians for a process that opens a shared directory. RSS is sampled directly after the start. The takeover is the slowest enqueue of ' +
-      'a second process while the first one stops. The search is for a text that no job has, and the list returns 100 whole jobs.',
+      'a second process while the first one stops. The search matches no job, and the list returns 100 whole jobs.',
     columns: ['', 'start, s', 'RSS, MB', 'takeover, s', 'search, ms', 'list, ms'],
     rows: Object.keys(runs).map((side) => [
       side,
