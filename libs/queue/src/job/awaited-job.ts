@@ -9,7 +9,7 @@ import { firstSaved } from './saved-values.js';
 /** Marks the request of `enqueueAndWait`. A symbol is copied when middleware spreads the request, and is not part of its fingerprint. */
 export const AWAITED = Symbol('awaited');
 /** The name of the value that a worker saves on an awaited job that its handler would have removed. */
-export const REMOVAL_REQUEST = 'orchd:remove';
+const REMOVAL_REQUEST = 'orchd:remove';
 
 /** Returns the fields that move a new job's removal options into its metadata, as a list of states. */
 export function awaitedFields({ meta = {}, removeOnDone, removeOnDead }: NewJob, capabilities: StorageCapabilities): Partial<NewJob> {

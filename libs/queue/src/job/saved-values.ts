@@ -1,6 +1,6 @@
 import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
 import { parseStored } from './job.js';
-import { readStep, type SavedFailure, type StepKind } from './step-format.js';
+import { readStep, withoutReserved, type SavedFailure, type StepKind } from './step-format.js';
 
 /** Selects a page of `QueueService.saved`. */
 export interface SavedListQuery {
@@ -42,7 +42,7 @@ export interface SavedList {
 /** Resolves with a page for `QueueService.saved`. */
 export async function listSaved(storage: StorageAdapter, id: string, query: SavedListQuery): Promise<SavedList> {
   const { values, nextCursor } = await storage.saved(id, query);
-  return { values: values.flatMap((value) => (value.state === null ? stepEntries(value) : toSavedEntry(value))), nextCursor };
+  return { values: query.of === 'steps' ? withoutReserved(values).flatMap(stepEntries) : values.map(toSavedEntry), nextCursor };
 }
 
 /** A forgotten failure has no entry. */

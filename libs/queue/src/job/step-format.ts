@@ -48,6 +48,11 @@ export interface Step {
 const PLAIN_NAME = /^[ -~]{1,240}$/;
 const KEY = /^(step|sleep|children|signal|cursor|failure)([:#])(.*)$/;
 
+/** Drops the values that orchd saves for its own use. Their names start with `orchd:`, which the key of a step never does. */
+export function withoutReserved<T extends { readonly name: string }>(values: readonly T[]): T[] {
+  return values.filter(({ name }) => !name.startsWith('orchd:'));
+}
+
 /** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */
 export function stepKey(kind: StoredKind, name: string): string {
   return PLAIN_NAME.test(name) ? `${kind}:${name}` : `${kind}#${hash('sha256', stringify(name), 'base64url')}`;

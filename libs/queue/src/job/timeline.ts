@@ -1,10 +1,9 @@
 // Reconstructs what happened to a job from its record, its saved values and its signals. Nothing is stored for the timeline alone.
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage';
-import { REMOVAL_REQUEST } from './awaited-job.js';
 import { childProgress } from './child-progress.js';
 import { parseStored } from './job.js';
 import { savedValues } from './saved-values.js';
-import { readStep, type SavedFailure, type StoredKind } from './step-format.js';
+import { readStep, withoutReserved, type SavedFailure, type StoredKind } from './step-format.js';
 import { readNote, type StepNote } from './step-note.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
 
@@ -73,9 +72,9 @@ async function readSaved(storage: StorageAdapter, id: string): Promise<Saved[]> 
   if (!storage.capabilities.steps) return [];
   const saved: Saved[] = [];
   for await (const page of savedValues(storage, id, { of: 'steps' })) {
-    for (const { name: key, text, note } of page) {
+    for (const { name: key, text, note } of withoutReserved(page)) {
       const { kind, name, json } = readStep(key, text ?? '');
-      if (key === REMOVAL_REQUEST || (kind === 'failure' && json === '')) continue;
+      if (kind === 'failure' && json === '') continue;
       const isLarge = json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor');
       saved.push({ kind, name, value: json === '' || isLarge ? undefined : parseStored(json), isLarge, note: readNote(note) });
     }

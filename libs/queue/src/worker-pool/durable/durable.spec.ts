@@ -39,6 +39,18 @@ describe('a durable handler', () => {
     return f.record(id);
   }
 
+  it('neither lists nor counts the values that orchd saves for itself', async () => {
+    const id = await f.enqueueRaw({ type: 'main' });
+    const [lease] = await f.storage.claim({ queue: 'default', limit: 1, owner: 'other', leaseMs: HOUR });
+    await f.storage.save(lease!, 'orchd:fact', '');
+    await f.storage.release(lease!);
+    const names = Array.from({ length: 1000 }, (_, i) => `orchd:${i}`);
+    f.registry.register('main', async (_, ctx) => (await Promise.all(names.map((name) => ctx.step(name, () => 1)))).length);
+    expect(await resultOf(id)).toBe(1000);
+    expect((await f.queue.saved(id, { of: 'steps', limit: 2 })).values).toMatchObject([{ name: 'orchd:0' }]);
+    expect((await f.queue.timeline(id))!.entries.filter(({ kind }) => kind === 'step')).toHaveLength(1000);
+  });
+
   describe('with inheritMeta', () => {
     beforeEach(() => {
       f.storage.capabilities = { ...f.storage.capabilities, meta: true };

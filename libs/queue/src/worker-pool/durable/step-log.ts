@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { SavedPage, Transaction } from '@orchd/storage';
 import { JobSuspended } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
-import { readStep, stepKey, stepText, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
+import { readStep, stepKey, stepText, withoutReserved, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
 import { nextTurn } from '../../real-timers.js';
 import type { ContextPort } from '../run/context-port.js';
 import { fatal, invalidArgument, StepFailures, strictJson, waitCall } from './errors.js';
@@ -174,7 +174,7 @@ export class StepLog {
     const saved = new Map<string, string>();
     for (let cursor: string | null = ''; cursor !== null;) {
       const page: SavedPage = await this.port.call('listSteps', { cursor });
-      for (const { name: key, text } of page.values) {
+      for (const { name: key, text } of withoutReserved(page.values)) {
         const { kind, json } = readStep(key, text ?? '');
         saved.set(key, json);
         if (kind !== 'cursor' && kind !== 'failure') this.#keys.add(key);
