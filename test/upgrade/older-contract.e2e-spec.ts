@@ -37,6 +37,19 @@ async function expectNewerOptionsRejected(storage: StorageAdapter): Promise<void
   expect((await storage.list()).jobs).toMatchObject([{ id: 'a', state: 'active' }]);
 }
 
+async function expectAckBroadcast(storage: StorageAdapter): Promise<void> {
+  let onMessage!: (text: string) => void;
+  const received = new Promise((resolve) => (onMessage = resolve));
+  await storage.onBroadcast('news', onMessage);
+  await storage.enqueue([{ ...JOB, queue: 'acks' }]);
+  const job = (await storage.claim({ ...CLAIM, queue: 'acks' }))[0]!;
+  const ack = (epoch: number, channel: string, text: string) => storage.ack({ id: job.id, epoch }, null, { broadcast: { channel, text } });
+  await expect(ack(job.epoch, 'a b', 'invalid')).rejects.toMatchObject({ field: 'broadcast.channel' });
+  await expect(ack(job.epoch + 1, 'news', 'lost')).rejects.toMatchObject({ code: 'lease_lost' });
+  await ack(job.epoch, 'news', 'acked');
+  expect(await received).toBe('acked');
+}
+
 describeWith([HISTORY], 'the contract of version 0.3.0', () => {
   const adapters: StorageAdapter[] = [];
   let directory: string;
@@ -76,6 +89,7 @@ describeWith([HISTORY], 'the contract of version 0.3.0', () => {
     await expect(storage.pauseGroup('q', 'acme')).rejects.toThrow('cannot rate limit, pause or list a group');
     await expect(storage.enqueue(null as never)).rejects.toMatchObject({ field: 'jobs' });
     expect((await storage.pendingJobs(0)).queues).toEqual([{ queue: 'q', active: 1, waiting: 0 }]);
+    await expectAckBroadcast(storage);
   });
 
   it('is sent no newer option while it serves a client of this version, which has all features once it has taken over', async () => {
@@ -84,6 +98,7 @@ describeWith([HISTORY], 'the contract of version 0.3.0', () => {
     await expectNewerOptionsRejected(client);
     await expect(client.signal('a', 'go', '')).rejects.toThrow('"signal" is unknown to the server');
     await expect(client.pauseGroup('q', 'acme')).rejects.toThrow('"pauseGroup" is unknown to the server');
+    await expectAckBroadcast(client);
     await owner.close();
     expect(await client.signal('a', 'go', '')).toBe(true);
   });

@@ -26,7 +26,7 @@ import { HttpProblem } from '../http/http-problem.js';
 import { Redaction } from '../access/redaction.js';
 import { HeldJobs } from './held-jobs.js';
 import { StreamAudit } from './stream-audit.js';
-import { scopesOfCall } from './stream-scopes.js';
+import { scopesOfAckBroadcast, scopesOfCall, type Allowed } from './stream-scopes.js';
 
 /** A handler that asks for a longer pause of its queue or its group runs again after this long, and can then ask again. */
 const MAX_WORKER_PAUSE_MS = 3_600_000;
@@ -79,9 +79,8 @@ export class StorageStream {
     const isMasked = this.redaction.appliesTo(request);
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);
-      if (!scopes.some((scope) => caller.scopes.includes(scope))) {
-        throw new OrchdError('forbidden', `${name}: ${scopeProblem(caller, scopes[0])!.message}`);
-      }
+      requireScope(caller, name, scopes);
+      if (name === 'ack') requireScope(caller, 'broadcast', scopesOfAckBroadcast(args));
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
       if (name === 'release' && !caller.scopes.includes('operate')) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
       if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {
@@ -163,6 +162,11 @@ export class StorageStream {
       return '"[redacted]"';
     }
   }
+}
+
+function requireScope(caller: Caller, name: CallName, scopes: Allowed): void {
+  if (scopes.some((scope) => caller.scopes.includes(scope))) return;
+  throw new OrchdError('forbidden', `${name}: ${scopeProblem(caller, scopes[0])!.message}`);
 }
 
 function withShortHold(options: ReleaseOptions | undefined): ReleaseOptions | undefined {

@@ -1,8 +1,8 @@
-import type { CallName, EnqueueOptions, NewJob, PauseOptions, RecordChange } from '@orchd/storage';
+import type { AckOptions, CallName, EnqueueOptions, NewJob, PauseOptions, RecordChange } from '@orchd/storage';
 import { SCOPES, type Scope } from '../access/caller.js';
 
 /** Any one of these scopes allows the call. */
-type Allowed = readonly [Scope, ...Scope[]];
+export type Allowed = readonly [Scope, ...Scope[]];
 
 /** Workers write these kinds of shared records about themselves. The others, such as queue settings, require `operate`. */
 const WORKER_RECORDS: readonly unknown[] = ['process', 'figures'];
@@ -75,6 +75,12 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
 export function scopesOfCall(name: CallName, args: readonly unknown[]): Allowed {
   const scopes = CALL_SCOPES[name];
   return typeof scopes === 'function' ? scopes(args) : scopes;
+}
+
+/** Like {@link scopesOfCall}, for the broadcast that an ack can carry. */
+export function scopesOfAckBroadcast([, , options]: readonly unknown[]): Allowed {
+  const broadcast = (options as AckOptions | undefined)?.broadcast;
+  return broadcast == null ? WORK : scopesOfCall('broadcast', [broadcast.channel]);
 }
 
 /** The storage accepts such a batch only if the caller holds the lease, and every job descends from the leased one. */

@@ -1,3 +1,4 @@
+import { checkAckBroadcast } from '../contract/ack-options.js';
 import { checkRemove } from '../contract/arguments.js';
 import { checkJobSupported, requireCapability } from '../contract/capabilities.js';
 import { matchesFilters } from '../contract/job-management.js';
@@ -11,7 +12,9 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
  * default implementations. It also starts to reject or apply the options that its copy would ignore.
  */
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
-  if (!('call' in adapter) || 'doWaitForSignal' in (adapter as object)) return adapter;
+  if (!('call' in adapter) || (adapter as object) instanceof StorageAdapter) return adapter;
+  addAckBroadcast(adapter);
+  if ('doWaitForSignal' in (adapter as object)) return adapter;
   const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {
     for (const [name, method] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
@@ -26,6 +29,15 @@ export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   }
   if (lacksComposition) addEarlierOptions(adapter);
   return adapter;
+}
+
+function addAckBroadcast(adapter: StorageAdapter): void {
+  const ack = adapter.ack.bind(adapter);
+  adapter.ack = async (lease, result, options) => {
+    const broadcast = checkAckBroadcast(options);
+    await ack(lease, result, broadcast === undefined ? options : { ...options, broadcast: undefined });
+    if (broadcast !== undefined) adapter.broadcast(broadcast.channel, broadcast.text).catch(() => undefined);
+  };
 }
 
 /** Handles the options that the contract of version 0.3 knows, for a copy that is older still. */

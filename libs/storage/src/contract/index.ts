@@ -1,3 +1,4 @@
+export type { AckBroadcast, AckOptions } from './ack-options.js';
 export { fitsSavedValue, isExtendedSchedule, tooManySchedules } from './arguments.js';
 export { checkJobSupported, leasesExpire, requireCapability } from './capabilities.js';
 export { inCleanContext } from './clean-context.js';
@@ -14,7 +15,7 @@ export { sumPending, type PendingCount, type PendingJobs } from './pending-jobs.
 export { realClock } from './real-time.js';
 export { DEFAULT_BACKOFF, backoffDelayMs } from './retries.js';
 export { BroadcastListeners, DEATH_NOTICES, RecordTable } from './shared-records.js';
-export type { BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
+export type { Broadcast, BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 export { jobTakesNoSignals, SIGNAL_NAME_PATTERN, tooManySignals } from './signals.js';
 export type { CheckedSignalQuery, NewSignal, SignalOptions, SignalQuery, StoredSignal } from './signals.js';
 export { StorageAdapter } from './storage-adapter.js';

@@ -39,6 +39,14 @@ export interface RecordChange {
   readonly durable?: boolean;
 }
 
+/** A message for the listeners of a channel in all processes. */
+export interface Broadcast {
+  /** It has 1 to 32 lowercase letters or hyphens. */
+  readonly channel: string;
+  /** It has at most 7,000 bytes as UTF-8. */
+  readonly text: string;
+}
+
 /** Receives the messages of one channel. It must not throw. */
 export type BroadcastListener = (text: string) => void;
 
@@ -68,9 +76,9 @@ export function checkRecordChange(change: RecordChange): void {
   checkFlag('durable', durable);
 }
 
-export function checkBroadcast(channel: string, text: string): void {
-  checkKind('channel', channel);
-  checkBytes('text', text, LIMITS.broadcastBytes);
+export function checkBroadcast(channel: string, text: string, fieldPrefix = ''): void {
+  checkPattern(`${fieldPrefix}channel`, channel, KIND_PATTERN);
+  checkBytes(`${fieldPrefix}text`, text, LIMITS.broadcastBytes);
 }
 
 /** Also rejects U+0000, which PostgreSQL can neither store nor send. JSON never contains it unescaped. */

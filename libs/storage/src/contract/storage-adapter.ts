@@ -1,3 +1,4 @@
+import { checkAckBroadcast, type AckBroadcast, type AckOptions } from './ack-options.js';
 import { checkClaim, checkDelete, checkError, checkExtend, checkList, checkNack, checkPrune, checkRemove, checkSave } from './arguments.js';
 import { checkRelease, checkSavedQuery, checkTransaction, checkUpdate } from './arguments.js';
 import { requireCapability } from './capabilities.js';
@@ -13,7 +14,7 @@ import type { SignalOptions, SignalQuery, StoredSignal } from './signals.js';
 import { StorageCoordination } from './storage-coordination.js';
 import type { ClaimRequest, EnqueueOptions, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, NewJob, PauseOptions, PrunePolicy, QueueCounts, ReleaseOptions } from './storage-types.js';
-import type { RequeueReason, SavedPage, SavedQuery, SaveOptions, TransactionOption } from './storage-types.js';
+import type { RequeueReason, SavedPage, SavedQuery, SaveOptions } from './storage-types.js';
 import { checkChoice, checkDuration, checkId, checkInteger, checkKey, checkLease, checkLimit } from './value-checks.js';
 import { checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
 
@@ -76,14 +77,18 @@ export abstract class StorageAdapter extends StorageCoordination {
    * Pass `remove` for a job that is removed when it is done. Outside a transaction, the call then also succeeds if the job no longer exists,
    * so that it can be repeated (R27).
    */
-  ack(lease: Lease, result: string | null = null, { transaction, remove }: TransactionOption & RemoveOption = {}): Promise<void> {
+  ack(lease: Lease, result: string | null = null, options: AckOptions = {}): Promise<void> {
+    const { transaction, remove } = options;
     return this.call(() => {
+      const broadcast = checkAckBroadcast(options);
       checkTransaction(this.capabilities, transaction);
       checkLease(lease);
       if (result !== null) checkText('result', result);
-      if (!checkRemove(this.capabilities, remove)) return this.doAck(lease, result, transaction);
-      const acked = this.doAckAndRemove(lease, result, transaction);
-      return transaction === undefined ? unlessRemoved(acked, () => this.doGet(lease.id)) : acked;
+      const removes = checkRemove(this.capabilities, remove);
+      let acked = removes ? this.doAckAndRemove(lease, result, transaction, broadcast) : this.doAck(lease, result, transaction, broadcast);
+      // An ack that only finds the job gone sends nothing, because another delivery may have finished the job.
+      if (broadcast !== undefined) acked = acked.then(() => sendUnlessSent(broadcast, (channel, text) => this.doBroadcast(channel, text)));
+      return removes && transaction === undefined ? unlessRemoved(acked, () => this.doGet(lease.id)) : acked;
     }, transaction);
   }
 
@@ -363,6 +368,11 @@ export abstract class StorageAdapter extends StorageCoordination {
       return this.doSignals(id, checkSignalQuery(query)).then((signals) => signals.map(hideGeneratedKey));
     });
   }
+}
+
+/** The ack does not wait for the message, which could take as long as an outage. */
+function sendUnlessSent({ channel, text, isSent }: AckBroadcast, send: (channel: string, text: string) => Promise<void>): void {
+  if (!isSent) new Promise((resolve) => resolve(send(channel, text))).catch(() => undefined);
 }
 
 /** A removed job leaves no record of its last settle, so a repeat is recognized only by the fact that the job is gone. */

@@ -1,3 +1,4 @@
+import type { AckBroadcast } from './ack-options.js';
 import { unsupported } from './capabilities.js';
 import { inCleanContext } from './clean-context.js';
 import { MAX_TIMER_MS, systemClock } from './clock.js';
@@ -85,7 +86,8 @@ export abstract class StorageBackend {
   protected abstract doEnqueue(jobs: readonly CheckedJob[], transaction?: Transaction): Promise<EnqueueOutcome[]>;
   protected abstract doClaim(request: ClaimRequest): Promise<JobRecord[]>;
   protected abstract doExtend(requests: readonly ExtendRequest[], leaseMs: number): Promise<ExtendOutcome[]>;
-  protected abstract doAck(lease: Lease, result: string | null, transaction?: Transaction): Promise<void>;
+  /** An adapter can ignore `broadcast`, unless it can send the message in the same write. */
+  protected abstract doAck(lease: Lease, result: string | null, transaction?: Transaction, broadcast?: AckBroadcast): Promise<void>;
   protected abstract doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void>;
   protected abstract doRelease(lease: Lease, inMs: number): Promise<void>;
   protected abstract doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void>;
@@ -146,7 +148,7 @@ export abstract class StorageBackend {
   }
 
   /** Implements `ack` with `remove`. Override this for the `retention` capability. */
-  protected doAckAndRemove(_lease: Lease, _result: string | null, _transaction?: Transaction): Promise<void> {
+  protected doAckAndRemove(_lease: Lease, _result: string | null, _transaction?: Transaction, _broadcast?: AckBroadcast): Promise<void> {
     return Promise.reject(unsupported(this.capabilities, 'retention', 'remove'));
   }
 

@@ -1,5 +1,5 @@
 import { hasCode, OrchdError } from '../contract/index.js';
-import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
+import type { AckOptions, EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '../contract/index.js';
 import { GENERATED_KEY_PREFIX } from '../contract/signals.js';
 import { invoke, type CallName } from './protocol.js';
 
@@ -21,6 +21,8 @@ type RepeatedSignal = readonly [id: string, name: string, text: string, options:
 /** Executes a call whose arguments have the form in which the stream carries them. It starts before this function returns. */
 export function execute(storage: ServableStorage, name: CallName, args: readonly unknown[]): Promise<unknown> {
   if (name === 'signal' && args[4] === true) return signalAgain(storage, ...(args as RepeatedSignal));
+  // Version 0.4 ignores the broadcast of an ack, so the response confirms that the client need not send it.
+  if (name === 'ack' && (args[2] as AckOptions | undefined)?.broadcast !== undefined) return invoke(storage, name, args).then(() => true);
   const isRepeat = name === 'enqueue' && args[2] !== undefined;
   return isRepeat ? enqueueAgain(storage, ...(args as RepeatedEnqueue)) : invoke(storage, name, args);
 }

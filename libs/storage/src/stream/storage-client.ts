@@ -1,3 +1,4 @@
+import { checkAckBroadcast } from '../contract/ack-options.js';
 import type { BroadcastListener, ClaimRequest, JobRecord, Lease, StorageCapabilities, StorageEvent } from '../contract/index.js';
 import type { StorageHealth } from '../contract/index.js';
 import { clearInterval, clearTimeout, setInterval, setTimeout, sleep } from '../contract/real-time.js';
@@ -69,7 +70,7 @@ export class StorageClient {
   async call(name: CallName, args: readonly unknown[]): Promise<unknown> {
     if (name === 'claim') return this.#claim(args[0] as ClaimRequest);
     if (name === 'onBroadcast') return this.#listen(args[0] as string, args[1] as BroadcastListener);
-    const value = await this.#send(name, args);
+    const value = await (name === 'ack' ? this.#ack(args) : this.#send(name, args));
     if (CALLS[name].ends) this.options.emit({ type: 'ended', id: typeof args[0] === 'string' ? args[0] : (args[0] as Lease).id });
     return value === null && !NULLABLE.has(name) ? undefined : value;
   }
@@ -94,6 +95,15 @@ export class StorageClient {
 
   #send(name: CallName, args: readonly unknown[]): Promise<unknown> {
     return this.#calls.add(outgoingCall(this.options.capabilities(), name, args));
+  }
+
+  #ack(args: readonly unknown[]): Promise<unknown> {
+    const broadcast = checkAckBroadcast(args[2] ?? {});
+    const response = this.#send('ack', args);
+    if (broadcast === undefined) return response;
+    return response.then((isSent) => {
+      if (isSent !== true) this.#send('broadcast', [broadcast.channel, broadcast.text]).catch(() => undefined);
+    });
   }
 
   /** An aborted claim resolves immediately. If the server has already taken jobs for it, they are released when its response arrives. */

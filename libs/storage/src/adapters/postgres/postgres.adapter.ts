@@ -14,7 +14,15 @@ import type {
 } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth, Transaction } from '../../contract/index.js';
-import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
+import type {
+  AckBroadcast,
+  CheckedSignalQuery,
+  GroupList,
+  MovedGroupHold,
+  NewSignal,
+  SignalWait,
+  StoredSignal,
+} from '../../contract/index.js';
 import { sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';
@@ -267,17 +275,28 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return outcomes;
   }
 
-  protected override doAck(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
-    return this.#ack(lease, result, transaction, false);
+  protected override doAck(lease: Lease, result: string | null, transaction?: Transaction, broadcast?: AckBroadcast): Promise<void> {
+    return this.#ack(lease, result, transaction, false, broadcast);
   }
 
-  protected override async doAckAndRemove(lease: Lease, result: string | null, transaction?: Transaction): Promise<void> {
+  protected override async doAckAndRemove(
+    lease: Lease,
+    result: string | null,
+    transaction?: Transaction,
+    broadcast?: AckBroadcast,
+  ): Promise<void> {
     const prepare = (): Promise<void> => this.#schema.prepareForRemoval(this.#connections.run, transaction !== undefined);
     await (transaction === undefined ? this.#outage.urgently(prepare) : prepare());
-    return this.#ack(lease, result, transaction, true);
+    return this.#ack(lease, result, transaction, true, broadcast);
   }
 
-  async #ack(lease: Lease, result: string | null, transaction: Transaction | undefined, remove: boolean): Promise<void> {
+  async #ack(
+    lease: Lease,
+    result: string | null,
+    transaction: Transaction | undefined,
+    remove: boolean,
+    broadcast?: AckBroadcast,
+  ): Promise<void> {
     if (transaction !== undefined) {
       const isHeld = await new ApplicationTransaction(transaction, this.#schema).ack(lease, result, remove);
       // The row lock now blocks cancellations. After a rollback, the next renewal reports them instead.
@@ -285,8 +304,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       if (isHeld) return;
       throw leaseLost(lease);
     }
-    const options = { remove, isPlain: this.#leases.get(lease.id)?.isPlain };
-    return this.#endDelivery(lease, () => this.#deliveries.ack(lease, result, options));
+    const notification = broadcast && this.#broadcaster.encode(broadcast, lease.id);
+    const options = { remove, isPlain: this.#leases.get(lease.id)?.isPlain, notification };
+    await this.#endDelivery(lease, () => this.#deliveries.ack(lease, result, options));
+    if (broadcast === undefined) return;
+    broadcast.isSent = true;
+    this.#broadcaster.onSent(broadcast);
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {

@@ -17,7 +17,7 @@ import type {
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth } from '../../contract/index.js';
 import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
-import type { Transaction } from '../../contract/index.js';
+import type { AckBroadcast, Transaction } from '../../contract/index.js';
 import { setImmediate } from '../../contract/real-time.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
@@ -25,7 +25,7 @@ import { RedisConnections } from './connection/redis-connections.js';
 import { replyCode } from './connection/reply-errors.js';
 import { createClaims, type ClaimStep, type ClaimStepReply } from './delivery/claim-calls.js';
 import { ackAndRemoveOp, ackOp, DeliveryReply, extendOp, leaseLost, nackOp, progressOp, releaseOp } from './delivery/delivery-ops.js';
-import { holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp } from './delivery/delivery-ops.js';
+import { andPublishOp, holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp } from './delivery/delivery-ops.js';
 import type { DeliveryOp } from './delivery/delivery-ops.js';
 import {
   exchangeAll,
@@ -271,16 +271,21 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     });
   }
 
-  protected override doAck(lease: Lease, result: string | null): Promise<void> {
-    return this.#settle(lease, ackOp(lease, result));
+  protected override doAck(lease: Lease, result: string | null, _transaction?: Transaction, broadcast?: AckBroadcast): Promise<void> {
+    return this.#settle(lease, ackOp(lease, result), broadcast);
   }
 
   protected override doNack(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
     return this.#settle(lease, nackOp(lease, error, disposition));
   }
 
-  protected override doAckAndRemove(lease: Lease, result: string | null): Promise<void> {
-    return this.#settle(lease, ackAndRemoveOp(lease, result));
+  protected override doAckAndRemove(
+    lease: Lease,
+    result: string | null,
+    _transaction?: Transaction,
+    broadcast?: AckBroadcast,
+  ): Promise<void> {
+    return this.#settle(lease, ackAndRemoveOp(lease, result), broadcast);
   }
 
   protected override doNackAndRemove(lease: Lease, error: JobError, disposition: NackDisposition): Promise<void> {
@@ -441,8 +446,14 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     throw new InvalidArgumentError('queue', `cannot be paused: the limit of ${LIMITS.pausedQueues} paused queues has been reached`);
   }
 
-  async #settle(lease: Lease, op: DeliveryOp): Promise<void> {
-    const reply = await this.#outage.urgently(() => this.#workerCalls.push(op));
+  async #settle(lease: Lease, op: DeliveryOp, broadcast?: AckBroadcast): Promise<void> {
+    const { broadcaster } = this.#connections;
+    const message = broadcast && broadcaster.encode(broadcast.channel, broadcast.text);
+    const reply = await this.#outage.urgently(() => this.#workerCalls.push(message ? andPublishOp(op, ...message) : op));
+    if (broadcast !== undefined && reply === DeliveryReply.published) {
+      broadcast.isSent = true;
+      broadcaster.onPublished(broadcast.channel, broadcast.text);
+    }
     const limitedQueue = this.#held.ended(lease);
     if (limitedQueue !== undefined) this.#pending.wake(limitedQueue);
     this.emit({ type: 'ended', id: lease.id });

@@ -99,6 +99,16 @@ export const managementMutations: readonly Mutation[] = [
     fault: (sound) => ({ changeRecord: (change) => sound.changeRecord({ ...change, ttlMs: change.ttlMs && 3_600_000 }) }),
   },
   {
+    name: 'the broadcast of an ack is sent even if the ack fails',
+    noticedBy: broadcasts,
+    rule: 'of an ack are not sent if the lease was lost',
+    walk: false,
+    fault: (sound) => ({
+      ack: (lease, result, { broadcast, ...options } = {}) =>
+        sound.ack(lease, result, options).finally(() => broadcast && sound.broadcast(broadcast.channel, broadcast.text)),
+    }),
+  },
+  {
     name: 'equal broadcasts are merged, as NOTIFY merges them within a transaction',
     noticedBy: broadcasts,
     rule: 'reach every listener of the channel once and in order',

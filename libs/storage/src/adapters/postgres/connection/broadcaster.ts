@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { CommandBatcher } from '../../../batching/command-batcher.js';
-import { BroadcastListeners, type BroadcastListener } from '../../../contract/index.js';
+import { BroadcastListeners, type Broadcast, type BroadcastListener } from '../../../contract/index.js';
 import type { JobNotifier } from '../delivery/job-notifier.js';
 import type { Run } from './postgres-connections.js';
 import type { Statement } from './statement.sql.js';
@@ -14,21 +14,22 @@ SELECT count(pg_notify(channel, payload)), set_config('synchronous_commit', 'off
 FROM unnest($1::text[], $2::text[]) AS message (channel, payload)`,
 };
 
-interface Message {
-  readonly channel: string;
-  readonly text: string;
-}
+/** The arguments of `pg_notify`. */
+export type Notification = readonly [channel: string, payload: string];
 
 const MESSAGES_PER_STATEMENT = 200;
 
 /**
  * Sends broadcasts with `NOTIFY`, in batches (R33). The listeners of this process receive a message directly, which also works behind a pooler.
- * A payload starts with the sender and a number, because PostgreSQL drops equal notifications of one transaction.
+ * A payload starts with the sender and a tag, because PostgreSQL drops equal notifications of one transaction.
  */
 export class Broadcaster {
   readonly #sender = randomBytes(8).toString('hex');
   readonly #listeners = new BroadcastListeners();
-  readonly #batcher = new CommandBatcher<Message, Message>({ send: (messages) => this.#sendAll(messages), limit: MESSAGES_PER_STATEMENT });
+  readonly #batcher = new CommandBatcher<Broadcast, Broadcast>({
+    send: (messages) => this.#sendAll(messages),
+    limit: MESSAGES_PER_STATEMENT,
+  });
 
   constructor(
     private readonly run: Run,
@@ -38,6 +39,16 @@ export class Broadcaster {
 
   async send(channel: string, text: string): Promise<void> {
     await this.#batcher.push({ channel, text });
+  }
+
+  /** @param tag differs between the messages of one statement, and contains no space */
+  encode({ channel, text }: Broadcast, tag: string | number): Notification {
+    return [this.#serverChannel(channel), `${this.#sender}${tag} ${text}`];
+  }
+
+  /** Call this when a statement has sent the message. */
+  onSent({ channel, text }: Broadcast): void {
+    this.#listeners.deliver(channel, text);
   }
 
   async listen(channel: string, listener: BroadcastListener): Promise<() => void> {
@@ -56,12 +67,10 @@ export class Broadcaster {
     return this.#batcher.idle();
   }
 
-  async #sendAll(messages: readonly Message[]): Promise<readonly Message[]> {
-    await this.run(BROADCAST, [
-      messages.map(({ channel }) => this.#serverChannel(channel)),
-      messages.map(({ text }, i) => `${this.#sender}${i} ${text}`),
-    ]);
-    for (const { channel, text } of messages) this.#listeners.deliver(channel, text);
+  async #sendAll(messages: readonly Broadcast[]): Promise<readonly Broadcast[]> {
+    const notifications = messages.map((message, i) => this.encode(message, i));
+    await this.run(BROADCAST, [notifications.map(([channel]) => channel), notifications.map(([, payload]) => payload)]);
+    for (const message of messages) this.onSent(message);
     return messages;
   }
 

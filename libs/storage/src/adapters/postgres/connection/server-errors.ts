@@ -8,6 +8,7 @@ const SERIALIZATION_FAILURE = '40001';
 const DEADLOCK = '40P01';
 const DISK_FULL = '53100';
 const TOO_MANY_CONNECTIONS = '53300';
+const PROGRAM_LIMIT_EXCEEDED = '54000';
 export const LOCK_NOT_AVAILABLE = '55P03';
 const STATEMENT_TIMEOUT = '57014';
 
@@ -61,6 +62,7 @@ export function isRejection(error: unknown): boolean {
 
 export const isDuplicate = (error: unknown): boolean => causeState(error) === UNIQUE_VIOLATION;
 export const isLocked = (error: unknown): boolean => causeState(error) === LOCK_NOT_AVAILABLE;
+export const isOverLimit = (error: unknown): boolean => causeState(error) === PROGRAM_LIMIT_EXCEEDED;
 export const isReadOnly = (error: unknown): boolean => sqlState(error) === READ_ONLY;
 export const isWorthRetrying = (error: unknown): boolean => [DEADLOCK, SERIALIZATION_FAILURE].includes(sqlState(error));
 export const isConnectionLimit = (error: unknown): boolean =>

@@ -5,10 +5,11 @@ import type { PostgresConnections, Run } from '../connection/postgres-connection
 import type { Heads, Bookmarks } from '../old-snapshots/bookmarks.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
+import { ackColumns, runAcks } from './ack-statements.js';
 import { CLAIM, CLAIM_AND_ACK, CLAIM_FROM_BOOKMARKS, CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK } from './claim.sql.js';
 import { COUNT_ACTIVE, LOCK_RATE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
 import type { Reconcile } from './reconciler.js';
-import { ackColumns, type SharedAcks } from './shared-acks.js';
+import type { SharedAcks } from './shared-acks.js';
 
 type ClaimRow = JobRow & {
   readonly until_due: number | null;
@@ -135,7 +136,8 @@ export class ClaimCalls {
     const taken = isLimited(request) ? null : this.sharedAcks.take();
     if (taken === null) return run<ClaimRow>(hasOneType ? CLAIM_ONE_TYPE : CLAIM, values);
     try {
-      const rows = await run<ClaimRow>(hasOneType ? CLAIM_ONE_TYPE_AND_ACK : CLAIM_AND_ACK, [...values, ...ackColumns(taken.acks)]);
+      const statement = hasOneType ? CLAIM_ONE_TYPE_AND_ACK : CLAIM_AND_ACK;
+      const rows = await runAcks<ClaimRow>(run, statement, [...values, ...ackColumns(taken.acks)], taken.acks);
       taken.resolve(rows[0]!.acked!);
       return rows;
     } catch (error) {

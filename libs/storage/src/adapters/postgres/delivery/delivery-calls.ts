@@ -11,12 +11,18 @@ import type { IndexBookmarks } from '../old-snapshots/bookmarks.js';
 import { encodeProgress, type JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
+import { ackColumns, runAcks, type Ack } from './ack-statements.js';
 import type { Reconcile } from './reconciler.js';
 import { ACK, ACK_AND_DELETE, EXTEND, HELD, REAP, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './settle.sql.js';
-import { ackColumns, SharedAcks, type Ack } from './shared-acks.js';
+import { SharedAcks } from './shared-acks.js';
 
 interface BatchedAck extends Ack {
   readonly remove: boolean;
+}
+
+interface AckDetails extends Pick<Ack, 'notification'> {
+  readonly remove?: boolean;
+  readonly isPlain?: boolean | undefined;
 }
 
 /** Ends a delivery that did not succeed. */
@@ -64,10 +70,10 @@ export class DeliveryCalls {
   /** The jobs whose delivery has just ended and left a hint. Their calls reconcile outside the batch, so that the next batch is not delayed. */
   readonly #hinted = new Set<string>();
   readonly #acks = new CommandBatcher<BatchedAck, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
-  readonly #deletions = new CommandBatcher<Lease, boolean>({
-    send: (leases) => this.#deleteAll(leases),
+  readonly #deletions = new CommandBatcher<Ack, boolean>({
+    send: (acks) => this.#deleteAll(acks),
     limit: JOBS_PER_STATEMENT,
-    keyOf: ({ id }) => id,
+    keyOf: idOf,
   });
   readonly #settles = new CommandBatcher<Settle, boolean>({
     send: (settles) => this.#settleAll(settles),
@@ -91,11 +97,12 @@ export class DeliveryCalls {
   }
 
   /** If the job is known to be plain, a claim that is about to be sent may apply the ack. */
-  async ack(lease: Lease, result: string | null, { remove = false, isPlain = false } = {}): Promise<boolean> {
+  async ack(lease: Lease, result: string | null, { remove = false, isPlain, notification }: AckDetails = {}): Promise<boolean> {
+    const ack = { lease, result, remove, notification };
     await this.#pendingNotes.get(lease.id);
-    if (remove && (await this.#deletions.push(lease))) return true;
-    if (isPlain && !remove && (await this.sharedAcks.offer({ lease, result }))) return true;
-    const isDone = await this.#acks.push({ lease, result, remove });
+    if (remove && (await this.#deletions.push(ack))) return true;
+    if (isPlain && !remove && (await this.sharedAcks.offer(ack))) return true;
+    const isDone = await this.#acks.push(ack);
     if (this.#hinted.delete(lease.id)) await this.#reconcile();
     return isDone;
   }
@@ -145,20 +152,21 @@ export class DeliveryCalls {
     await Promise.all([this.#acks.idle(), this.#settles.idle()]);
   }
 
-  async #end<R extends EndedRow>(statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    const rows = await this.#run<R>(statement, values);
+  async #end<R extends EndedRow>(running: Promise<R[]>): Promise<R[]> {
+    const rows = await running;
     for (const { id, is_composed } of rows) if (is_composed) this.#hinted.add(id);
     return rows;
   }
 
-  async #deleteAll(leases: readonly Lease[]): Promise<boolean[]> {
-    const rows = await this.#run<{ id: string }>(ACK_AND_DELETE, [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)]);
+  async #deleteAll(acks: readonly Ack[]): Promise<boolean[]> {
+    const rows = await runAcks<{ id: string }>(this.#run, ACK_AND_DELETE, [acks.map(idOf), acks.map(({ lease }) => lease.epoch)], acks);
     const deleted = new Set(rows.map(({ id }) => id));
-    return leases.map(({ id }) => deleted.has(id));
+    return acks.map(({ lease }) => deleted.has(lease.id));
   }
 
   async #ackAll(acks: readonly BatchedAck[]): Promise<(boolean | Error)[]> {
-    const rows = await this.#end<EndedRow & { state: string }>(ACK, [...ackColumns(acks), acks.map(({ remove }) => remove)]);
+    const values = [...ackColumns(acks), acks.map(({ remove }) => remove)];
+    const rows = await this.#end(runAcks<EndedRow & { state: string }>(this.#run, ACK, values, acks));
     const states = new Map(rows.map(({ id, state }) => [id, state]));
     const others = acks.filter(({ lease }) => !states.has(lease.id));
     const { rows: repeated, error } = await this.#followUp<{ id: string }>(REPEATED_ACKS, ackColumns(others));
@@ -176,7 +184,7 @@ export class DeliveryCalls {
   }
 
   async #settleAll(settles: readonly Settle[]): Promise<boolean[]> {
-    const rows = await this.#end(SETTLE, settleColumns(settles));
+    const rows = await this.#end(this.#run<EndedRow>(SETTLE, settleColumns(settles)));
     const done = new Set(rows.map(({ id }) => id));
     return settles.map(({ lease }) => done.has(lease.id));
   }
@@ -185,7 +193,9 @@ export class DeliveryCalls {
   async #settleLater(settle: Settle): Promise<boolean> {
     const { id, epoch } = settle.lease;
     if ((await this.#run(HELD, [[id], [epoch]])).length > 0) {
-      const ended = await this.#locks.run((lockTimeout) => this.#end(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout]));
+      const ended = await this.#locks.run((lockTimeout) =>
+        this.#end(this.#run<EndedRow>(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout])),
+      );
       if (ended.length > 0) return true;
     }
     return (await this.#run(REPEATED_SETTLES, [[id], [digestOf(settle)]])).length > 0;

@@ -12,6 +12,12 @@ const EARLIER_MESSAGE_LENGTH = 300;
 /** An output column that is true if the change to `job` may have left a hint. */
 export const IS_COMPOSED = `${sinceVersion2(isComposed('job'), 'false')} AS is_composed`;
 
+/** An output column that sends the notification of `job`. The parameter is null, or a JSON object with notifications by job id. */
+function notifyAcked(parameter: string, condition = 'true'): string {
+  const notification = `${parameter}::jsonb -> job.id`;
+  return `CASE WHEN ${notification} IS NOT NULL AND ${condition} THEN pg_notify(${notification} ->> 0, ${notification} ->> 1) END AS notified`;
+}
+
 /** Takes one array per argument. A job is missing from the result if it is not held with this epoch. Its state is `done` or `cancelled`. */
 export const ACK: Statement = {
   name: 'orchd_ack',
@@ -25,12 +31,12 @@ UPDATE orchd.job SET
 FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[]) AS call (id, epoch, result, remove)
 -- Testing the state instead of lease_until would use the index of active jobs, which is full of jobs that have just finished.
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-RETURNING job.id, job.state, ${IS_COMPOSED}`,
+RETURNING job.id, job.state, ${IS_COMPOSED}, ${notifyAcked('$5', `job.state = 'done'`)}`,
 };
 
 /**
- * The part of a claim that acks jobs, with their ids, epochs and results in $9 to $11. A claim must not wait for a lock, so this skips the jobs
- * that are locked or that need the trigger. {@link ACK} settles those, and reports lost leases.
+ * The part of a claim that acks jobs, with their ids, epochs, results and notifications in $9 to $12. A claim must not wait for a lock, so
+ * this skips the jobs that are locked or that need the trigger. {@link ACK} settles those, and reports lost leases.
  */
 export const ACK_PLAIN = `
 acked AS (
@@ -41,7 +47,7 @@ acked AS (
     WHERE NOT held.cancel_requested${sinceVersion2(` AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
     FOR NO KEY UPDATE OF held SKIP LOCKED
   ) AS call
-  WHERE ${matches('job.id', 'call.id')} RETURNING job.id
+  WHERE ${matches('job.id', 'call.id')} RETURNING job.id, ${notifyAcked('$12')}
 )`;
 
 /** The cheap path of an ack with removal. It skips the jobs that need the trigger or a record, and {@link ACK} settles those. */
@@ -52,7 +58,7 @@ export const ACK_AND_DELETE: Statement = {
 DELETE FROM orchd.job USING unnest($1::text[], $2::bigint[]) AS call (id, epoch)
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
   AND NOT job.cancel_requested AND job.dedupe_key IS NULL${sinceVersion2(` AND NOT ${isComposed('job')}`)}
-RETURNING job.id`,
+RETURNING job.id, ${notifyAcked('$3')}`,
 };
 
 /**

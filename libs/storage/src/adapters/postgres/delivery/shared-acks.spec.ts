@@ -1,8 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
-import type { ClaimRequest, JobRecord } from '../../../contract/index.js';
+import type { AckOptions, ClaimRequest, JobRecord } from '../../../contract/index.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
+
+const NEWS = { channel: 'news', text: 'acked' };
 
 describePostgres('an ack that is followed by a claim', () => {
   let server: PostgresServer;
@@ -31,9 +33,9 @@ describePostgres('an ack that is followed by a claim', () => {
   }
 
   /** Makes the calls in the same order as a worker. */
-  function ackAndClaim(job: JobRecord, options?: Partial<ClaimRequest>): [Promise<void>, Promise<JobRecord[]>] {
+  function ackAndClaim(job: JobRecord, options?: Partial<ClaimRequest>, ackOptions?: AckOptions): [Promise<void>, Promise<JobRecord[]>] {
     const claimed = setImmediate().then(() => claim(options));
-    return [adapter.ack(job, '"result"'), claimed];
+    return [adapter.ack(job, '"result"', ackOptions), claimed];
   }
 
   const commits = async (): Promise<number> =>
@@ -45,6 +47,29 @@ describePostgres('an ack that is followed by a claim', () => {
     expect(next).toMatchObject([{ state: 'active', starts: 1 }]);
     expect(await adapter.get(job.id)).toMatchObject({ state: 'done', result: '"result"', finishedAt: expect.any(Number) as number });
     expect(await commits()).toBe(1);
+  });
+
+  it('sends its broadcast in the shared commit', async () => {
+    const listener = new PostgresStorageAdapter({ url: server.url() });
+    await listener.open();
+    let onMessage!: (text: string) => void;
+    const received = new Promise((resolve) => (onMessage = resolve));
+    await listener.onBroadcast('news', onMessage);
+    await Promise.all(ackAndClaim(await start(), {}, { broadcast: NEWS }));
+    expect(await received.finally(() => listener.close())).toBe(NEWS.text);
+    expect(await commits()).toBe(1);
+  });
+
+  it('succeeds without its broadcast if the notification queue of the server is full', async () => {
+    const job = await start();
+    // A sequence is not rolled back, so only the first attempt fails.
+    await server.do(`
+      CREATE SEQUENCE attempts;
+      CREATE FUNCTION fail_once() RETURNS trigger LANGUAGE plpgsql AS $$
+        BEGIN IF nextval('public.attempts') = 1 THEN RAISE program_limit_exceeded; END IF; RETURN NEW; END $$;
+      CREATE TRIGGER fail_once AFTER UPDATE ON orchd.job FOR EACH ROW WHEN (NEW.id = '${job.id}') EXECUTE FUNCTION fail_once()`);
+    expect(await Promise.all(ackAndClaim(job, {}, { broadcast: NEWS }))).toMatchObject([undefined, [{ state: 'active' }]]);
+    expect(await adapter.get(job.id)).toMatchObject({ state: 'done' });
   });
 
   it('is applied if the claim delivers nothing', async () => {

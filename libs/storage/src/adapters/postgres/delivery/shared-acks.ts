@@ -1,11 +1,6 @@
-import type { JobRecord, Lease } from '../../../contract/index.js';
+import type { JobRecord } from '../../../contract/index.js';
 import { setImmediate } from '../../../contract/real-time.js';
-import { encodeText } from '../schema/text-codec.js';
-
-export interface Ack {
-  readonly lease: Lease;
-  readonly result: string | null;
-}
+import type { Ack } from './ack-statements.js';
 
 /** The acks that one claim has taken. The claim must call one of the two functions. */
 export interface TakenAcks {
@@ -25,14 +20,6 @@ const MAX_ACKS = 16;
 /** Whether finishing the job changes only its own row. */
 export function isPlain({ group, parent, unique, removeOnDone }: JobRecord): boolean {
   return group === undefined && parent === undefined && unique === undefined && !removeOnDone;
-}
-
-export function ackColumns(acks: readonly Ack[]): unknown[][] {
-  return [
-    acks.map(({ lease }) => lease.id),
-    acks.map(({ lease }) => lease.epoch),
-    acks.map(({ result }) => (result === null ? null : encodeText(result))),
-  ];
 }
 
 /** Lets a worker's next claim apply the ack of its previous job, so that both share one statement and one commit (ADR 0061). */

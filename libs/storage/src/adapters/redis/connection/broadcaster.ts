@@ -55,15 +55,29 @@ export class Broadcaster {
 
   /** Never rejects, because a message may be lost anyway. */
   async send(channel: string, text: string): Promise<void> {
-    const { commands, channelPrefix, processId, clock } = this.#parts;
+    const { commands, clock } = this.#parts;
     this.#listeners.deliver(channel, text);
-    if (this.#deniedAtMs !== null && clock.monoMs() - this.#deniedAtMs < CHECK_MS) return;
+    const message = this.encode(channel, text);
+    if (message === null) return;
     try {
-      await commands.call('publish', channelPrefix + channel, processId + text);
+      await commands.call('publish', ...message);
       this.#deniedAtMs = null;
     } catch (error) {
       if (this.#reportDenial(error)) this.#deniedAtMs = clock.monoMs();
     }
+  }
+
+  /** Returns the arguments of PUBLISH, or null if Redis has recently denied that command. */
+  encode(channel: string, text: string): [channel: string, message: string] | null {
+    const { channelPrefix, processId, clock } = this.#parts;
+    if (this.#deniedAtMs !== null && clock.monoMs() - this.#deniedAtMs < CHECK_MS) return null;
+    return [channelPrefix + channel, processId + text];
+  }
+
+  /** Call this when a script has published a message. */
+  onPublished(channel: string, text: string): void {
+    this.#deniedAtMs = null;
+    this.#listeners.deliver(channel, text);
   }
 
   /** Also resolves if Redis is unreachable or denies the subscription. `missesMessages` is then true until a later attempt succeeds. */

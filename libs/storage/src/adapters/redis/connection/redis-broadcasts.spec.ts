@@ -2,6 +2,9 @@ import type { StorageAdapter } from '../../../contract/index.js';
 import { eventually, useRedis } from '../adapter.fixture.js';
 import { describeRedis } from '../redis-server.fixture.js';
 
+const JOB = { queue: 'q', type: 't', payload: '1' };
+const CLAIM = { queue: 'q', limit: 1, owner: 'spec', leaseMs: 60_000 };
+
 async function listen(adapter: StorageAdapter): Promise<string[]> {
   const received: string[] = [];
   await adapter.onBroadcast('news', (text) => received.push(text));
@@ -35,6 +38,16 @@ describeRedis('broadcasts on Redis', () => {
     await eventually(() => expect([received, receivedLater]).toEqual(Array(2).fill(['local', 'remote'])));
   });
 
+  it.each([false, true])('are published by the script of an ack (remove: %s)', async (remove) => {
+    const [{ adapter, wire }, other] = [await redis.space.opened(), await redis.space.opened()];
+    const received = await listen(other.adapter);
+    await adapter.enqueue([JOB]);
+    const [job] = await adapter.claim(CLAIM);
+    adapter.subscribe(() => wire.cut());
+    await adapter.ack(job!, '1', { remove, broadcast: { channel: 'news', text: 'acked' } });
+    await eventually(() => expect(received).toEqual(['acked']));
+  });
+
   it('cost Redis no subscription once the last listener has stopped', async () => {
     const { adapter } = await redis.space.opened();
     const channels = (): Promise<unknown> => redis.server.do('pubsub', 'channels', redis.space.key('*'));
@@ -53,8 +66,12 @@ describeRedis('broadcasts on Redis', () => {
     await redis.server.do('acl', 'setuser', 'narrow', 'reset', 'on', '>pass', ...rules);
     const { adapter } = await redis.space.opened({ url: `redis://narrow:pass@127.0.0.1:${redis.server.port}` });
     const received = await listen(adapter);
+    await adapter.enqueue([JOB]);
+    const [job] = await adapter.claim(CLAIM);
+    await adapter.ack(job!, null, { broadcast: { channel: 'news', text: 'acked' } });
+    expect(await adapter.get(job!.id)).toMatchObject({ state: 'done' });
     await adapter.broadcast('news', 'hello');
-    expect(received).toEqual(['hello']);
+    expect(received).toEqual(['acked', 'hello']);
     expect(adapter.health()).toMatchObject({ writable: true, missesBroadcasts: !hasChannels });
     expect(redis.space.warnings.filter((warning) => warning.includes('pub/sub'))).toHaveLength(hasChannels ? 0 : 1);
   });

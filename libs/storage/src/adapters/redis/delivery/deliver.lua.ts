@@ -111,6 +111,13 @@ function operations.ack_remove(id, epoch)
   return ack(id, epoch, digest, result, true)
 end
 
+-- If Redis denies pub/sub to this user, the operation still succeeds.
+function operations.and_publish(id, epoch)
+  local channel, message, name = next_arg(), next_arg(), next_arg()
+  local reply = operations[name](id, epoch)
+  return reply == HELD and type(redis.pcall('PUBLISH', channel, message)) == 'number' and ${DeliveryReply.published} or reply
+end
+
 local function nack(id, epoch, remove)
   local digest, retry_in_ms, code, location, message = next_arg(), next_arg(), next_arg(), next_arg(), next_arg()
   return settle(NACKED, id, epoch, digest, function(job, fields)

@@ -8,6 +8,7 @@ type Operation =
   | 'ack'
   | 'ack_result'
   | 'ack_remove'
+  | 'and_publish'
   | 'nack'
   | 'nack_remove'
   | 'release'
@@ -23,7 +24,7 @@ type Operation =
 export type DeliveryOp = readonly [operation: Operation, id: string, epoch: string, ...args: string[]];
 
 /** The reply to an operation. `held` also means that a job was settled. */
-export const DeliveryReply = { lost: 0, held: 1, cancelRequested: 2 } as const;
+export const DeliveryReply = { lost: 0, held: 1, cancelRequested: 2, published: 3 } as const;
 
 /** Arguments up to this length are stored as they are, because their hash would be no shorter. */
 const PLAIN_DIGEST_BYTES = 20;
@@ -55,6 +56,11 @@ export function ackOp(lease: Lease, result: string | null): DeliveryOp {
 
 export function ackAndRemoveOp(lease: Lease, result: string | null): DeliveryOp {
   return ['ack_remove', lease.id, String(lease.epoch), ...(result === null ? ['-', '0'] : [digest(result), '1', result])];
+}
+
+/** Wraps an operation, so that a message is published if it succeeds. */
+export function andPublishOp([operation, id, epoch, ...args]: DeliveryOp, channel: string, message: string): DeliveryOp {
+  return ['and_publish', id, epoch, channel, message, operation, ...args];
 }
 
 export function nackOp(lease: Lease, { code, message, place = '' }: JobError, disposition: NackDisposition, remove = false): DeliveryOp {
