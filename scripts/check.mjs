@@ -1,5 +1,5 @@
 // npm run check runs what must pass before a commit, two steps at a time and the longest first.
-// `--static` skips the build and the unit tests, which CI has already run.
+// `--static` skips the build and the unit tests, which CI runs separately.
 import { ensure } from './ensure.mjs';
 import { jest } from './run-jest.mjs';
 import { report, step } from './run.mjs';

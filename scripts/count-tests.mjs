@@ -3,7 +3,7 @@
 import { readResults } from './run-jest.mjs';
 
 const results = readResults('all');
-if (results === null) console.log('The tests did not finish.');
+if (results === null) console.log('The tests did not start, or did not finish.');
 const { numPassedTests = 0, numFailedTests = 0, numRuntimeErrorTestSuites = 0, numPendingTests = 0, numTodoTests = 0 } = results ?? {};
 const runFailed = process.argv[2] === '1' || results === null;
 const failed = Math.max(numFailedTests + numRuntimeErrorTestSuites, Number(runFailed));

@@ -1,4 +1,5 @@
-// npm test runs the quick suite, and works in a fresh clone. `--all` runs every test file, and `--check` adds the static checks.
+// npm test runs the quick suite, and works in a fresh clone. `--all` runs every test file.
+// `--check` runs the static checks first, and runs no tests if one of them fails.
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
 import { providePrograms } from './provide-programs.mjs';
@@ -8,12 +9,14 @@ import { report, step } from './run.mjs';
 const { all, check } = parseArgs({ options: { all: { type: 'boolean' }, check: { type: 'boolean' } } }).values;
 const suite = all ? 'all' : 'quick';
 
-await Promise.all([ensure(), providePrograms({ all })]);
+const provided = providePrograms({ all });
+await ensure();
+const checks = check ? await step('check', 'npm', ['run', '--silent', 'check', '--', '--static']) : null;
+// Even after a failed check, apt-get must finish before this process exits.
+await provided;
+if (checks?.ok === false) process.exit(1);
 
-const results = [await jest(suite)];
-// The checks come last, because they keep two cores busy by themselves.
-if (check) results.push(await step('check', 'npm', ['run', '--silent', 'check', '--', '--static'], { quiet: true }));
-
+const result = await jest(suite);
 printSlowestFiles(suite);
-for (const result of results) report(result);
-process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;
+report(result);
+process.exitCode = result.ok ? 0 : 1;
