@@ -1,23 +1,10 @@
 import assert from 'node:assert/strict';
 import { describeStorageAdapter, ManualClock } from '../../testing/index.js';
+import { memoryKit } from './kit.fixture.js';
 import { MemoryStorageAdapter } from './memory.adapter.js';
 
-describeStorageAdapter('MemoryStorageAdapter', {
-  sample: new MemoryStorageAdapter(),
-  create() {
-    const clock = new ManualClock();
-    const adapter = new MemoryStorageAdapter({ clock });
-    return {
-      adapter,
-      advance: async (ms) => clock.advance(ms),
-      jumpWall: async (ms) => clock.jumpWall(ms),
-      async dispose() {
-        await adapter.close();
-        assert.equal(clock.pendingTimers, 0, 'a closed adapter has no timer left');
-      },
-    };
-  },
-});
+// The random walks are in walks.slow.spec.ts.
+describeStorageAdapter('MemoryStorageAdapter', { ...memoryKit, seeds: 0 });
 
 describe('MemoryStorageAdapter, reopened', () => {
   it('rejects the lease of a job that reported progress before the storage was closed', async () => {

@@ -1,34 +1,13 @@
-import { describeStorageAdapter, type StorageFixture } from '../../testing/index.js';
-import { add, Namespace, take, useRedis } from './adapter.fixture.js';
+import { describeStorageAdapter } from '../../testing/index.js';
+import { add, take, useRedis } from './adapter.fixture.js';
+import { redisKit } from './kit.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
-import { RedisStorageAdapter } from './redis.adapter.js';
 
 describeRedis('Redis', () => {
   const redis = useRedis();
 
-  /** Each case gets its own namespace. */
-  async function create(): Promise<StorageFixture> {
-    const space = new Namespace(redis.server);
-    let last = await space.adapter();
-    const second = async (): Promise<StorageFixture['adapter']> => (last = await space.opened()).adapter;
-    return {
-      adapter: last.adapter,
-      timeScale: 2, // The cases share one event loop.
-      advance: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-      async reopen() {
-        await last.adapter.close();
-        return second();
-      },
-      crash() {
-        last.wire.cut();
-        return second();
-      },
-      second,
-      dispose: () => space.dispose(),
-    };
-  }
-
-  describeStorageAdapter('RedisStorageAdapter', { create, sample: new RedisStorageAdapter(), concurrent: true });
+  // The random walks are in walks.slow.spec.ts.
+  describeStorageAdapter('RedisStorageAdapter', { ...redisKit(redis), seeds: 0 });
 
   it('keeps the message of a requeue as the error of its job', async () => {
     const { adapter } = await redis.space.opened();

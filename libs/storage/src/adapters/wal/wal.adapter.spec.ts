@@ -3,7 +3,8 @@ import { describeStorageAdapter } from '../../testing/index.js';
 import { settled } from './log/log.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 
-describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture(), sample: new WalFixture().adapter });
+// The random walks are in walks.slow.spec.ts.
+describeStorageAdapter('WalStorageAdapter', { create: () => new WalFixture(), sample: new WalFixture().adapter, seeds: 0 });
 
 it('aborts its replay when it is closed, and loses nothing', async () => {
   const fixture = new WalFixture({ segmentBytes: 4096 });
