@@ -78,7 +78,7 @@ export default {
         'schedules',
         'shutdown',
         'workers',
-      ].map((name) => `<rootDir>/test/*/${name}.e2e-spec.ts`),
+      ].map((name) => `<rootDir>/test/*/${name}?(.smoke).e2e-spec.ts`),
     },
   ],
 };
