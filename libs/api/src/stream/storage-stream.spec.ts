@@ -113,6 +113,24 @@ describe('a token with only the scope work', () => {
     expect(await worker.listRecords('death')).toHaveLength(1);
     await expect(reader.listRecords('death')).rejects.toMatchObject(FORBIDDEN);
   });
+
+  it('writes durable records only for outcomes that expire', async () => {
+    const worker = await connectAs('work');
+    const write = (kind: string, ttlMs?: number) => worker.changeRecord({ kind, name: 'a', text: '1', ttlMs, durable: true });
+    await expect(write('outcome')).rejects.toMatchObject(FORBIDDEN);
+    await expect(write('process', HOUR_MS)).rejects.toMatchObject(FORBIDDEN);
+    expect(await write('outcome', HOUR_MS)).toBe(true);
+    expect(await trail()).toEqual([]);
+  });
+
+  it('sends a broadcast with an ack', async () => {
+    const worker = await connectAs('work');
+    const received: string[] = [];
+    await storage.onBroadcast('jobs-finished', (text) => received.push(text));
+    await storage.enqueue([JOB]);
+    await worker.ack((await worker.claim(CLAIM))[0]!, null, { broadcast: { channel: 'jobs-finished', text: 'done' } });
+    expect(received).toEqual(['done']);
+  });
 });
 
 describe('the audit trail', () => {

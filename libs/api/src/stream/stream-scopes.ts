@@ -91,6 +91,6 @@ function areChildren(jobs: readonly NewJob[], options: EnqueueOptions | undefine
 function isWorkerRecord(change: RecordChange | undefined): boolean {
   if (change?.kind === DEATH_RECORDS) return true;
   // A record that never expires would stay until an operator finds it.
-  const isWorkerKind = WORKER_RECORDS.includes(change?.kind) || change?.kind === OUTCOME_RECORDS;
-  return isWorkerKind && !change!.durable && (change!.text === null || change!.ttlMs !== undefined);
+  const isAllowed = change?.kind === OUTCOME_RECORDS || (WORKER_RECORDS.includes(change?.kind) && !change!.durable);
+  return isAllowed && (change!.text === null || change!.ttlMs !== undefined);
 }

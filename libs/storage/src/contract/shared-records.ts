@@ -94,26 +94,35 @@ interface Entry {
   readonly expiresMs: number;
 }
 
+interface Kind {
+  readonly entries: Map<string, Entry>;
+  /** The sorted names of the entries. */
+  names: string[];
+}
+
 const SWEEP_EVERY_MS = 60_000;
 
 /** Shared records in the memory of one process. */
 export class RecordTable {
-  readonly #kinds = new Map<string, Map<string, Entry>>();
+  readonly #kinds = new Map<string, Kind>();
   #sweptMs = 0;
 
   constructor(private readonly clock: Clock) {}
 
   list(kind: string, { prefix, after, limit }: Required<RecordQuery>): SharedRecord[] {
     const nowMs = this.clock.monoMs();
-    return Array.from(this.#kinds.get(kind) ?? [])
-      .filter(([name, { expiresMs }]) => expiresMs > nowMs && name > after && name.startsWith(prefix))
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .slice(0, limit)
-      .map(([name, { text, writtenMs }]) => ({ name, text, ageMs: Math.floor(nowMs - writtenMs) }));
+    const { entries, names } = this.#kinds.get(kind) ?? newKind();
+    const page: SharedRecord[] = [];
+    for (let at = positionOf(names, prefix > after ? prefix : after); page.length < limit && names[at]?.startsWith(prefix); at++) {
+      const name = names[at]!;
+      const { text, writtenMs, expiresMs } = entries.get(name)!;
+      if (expiresMs > nowMs && name !== after) page.push({ name, text, ageMs: Math.floor(nowMs - writtenMs) });
+    }
+    return page;
   }
 
   has(kind: string, name: string): boolean {
-    return (this.#kinds.get(kind)?.get(name)?.expiresMs ?? -Infinity) > this.clock.monoMs();
+    return (this.#kinds.get(kind)?.entries.get(name)?.expiresMs ?? -Infinity) > this.clock.monoMs();
   }
 
   /**
@@ -123,23 +132,42 @@ export class RecordTable {
    */
   change({ kind, name, text, expected, ttlMs = Infinity }: RecordChange, ageMs = 0): boolean {
     const nowMs = this.clock.monoMs();
-    if (nowMs - this.#sweptMs >= SWEEP_EVERY_MS) this.#sweep(nowMs);
-    const entries = this.#kinds.get(kind) ?? new Map<string, Entry>();
+    if (nowMs - this.#sweptMs >= SWEEP_EVERY_MS) this.sweep();
+    if (!this.#kinds.has(kind)) this.#kinds.set(kind, newKind());
+    const { entries, names } = this.#kinds.get(kind)!;
     const entry = entries.get(name);
     const stored = entry !== undefined && entry.expiresMs > nowMs ? entry.text : null;
     if (expected !== undefined && expected !== stored) return false;
+    if (entry === undefined && text !== null) names.splice(positionOf(names, name), 0, name);
+    if (entry !== undefined && text === null) names.splice(positionOf(names, name), 1);
     if (text === null) entries.delete(name);
     else entries.set(name, { text, writtenMs: nowMs - ageMs, expiresMs: nowMs - ageMs + ttlMs });
-    this.#kinds.set(kind, entries);
     return true;
   }
 
-  #sweep(nowMs: number): void {
-    this.#sweptMs = nowMs;
-    for (const entries of this.#kinds.values()) {
-      for (const [name, { expiresMs }] of entries) if (expiresMs <= nowMs) entries.delete(name);
+  /** Frees the memory of expired records. A change also does this, once a minute. */
+  sweep(): void {
+    this.#sweptMs = this.clock.monoMs();
+    for (const kind of this.#kinds.values()) {
+      for (const [name, { expiresMs }] of kind.entries) if (expiresMs <= this.#sweptMs) kind.entries.delete(name);
+      kind.names = kind.names.filter((name) => kind.entries.has(name));
     }
   }
+}
+
+function newKind(): Kind {
+  return { entries: new Map(), names: [] };
+}
+
+/** Returns the index of the first name that does not sort before `name`. */
+function positionOf(sorted: readonly string[], name: string): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! < name) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 /** The listeners of one adapter, by channel. */

@@ -31,10 +31,16 @@ export interface StoredRecord {
 
 /** Keeps the durable shared records apart from the events. */
 export interface RecordStore {
-  /** The records that were stored when the journal was opened. */
-  readonly loaded: readonly StoredRecord[];
-  /** Replaces all records, and resolves when that is durable. Concurrent calls share one write, which calls `current` when it starts. */
-  save(current: () => readonly StoredRecord[]): Promise<void>;
+  /** Returns the stored records, including those that have expired since the last purge. */
+  all(): StoredRecord[];
+  has(kind: string, name: string): boolean;
+  /** Throws `storage_full` if a record with this time to live cannot be stored now. */
+  assertHasRoom(ttlMs: number | undefined): void;
+  /** Like `delete`, it resolves when the change is durable. Concurrent changes share one write. */
+  put(record: StoredRecord): Promise<void>;
+  delete(kind: string, name: string): Promise<void>;
+  /** Drops the records that are not live, and erases the texts of all records that were dropped, replaced or deleted. */
+  purge(isLive: (record: StoredRecord) => boolean): Promise<void>;
 }
 
 /** What a journal needs from its storage. */

@@ -1,24 +1,27 @@
 import { RecordTable, type Clock, type RecordChange, type RecordQuery, type SharedRecord } from '../contract/index.js';
-import type { Journal, RecordStore, StoredRecord } from './journal.js';
+import { RecordSweeper } from '../contract/record-sweeper.js';
+import type { Journal } from './journal.js';
+
+const DAY_MS = 86_400_000;
 
 /** The shared records of a storage that belongs to one process (R32). Only the durable ones reach the journal's record store. */
 export class LocalRecords {
   readonly #table: RecordTable;
-  /** By kind and name. */
-  readonly #durable = new Map<string, StoredRecord>();
+  readonly #sweeper: RecordSweeper;
 
   constructor(
     private readonly journal: Journal,
     private readonly clock: Clock,
   ) {
     this.#table = new RecordTable(clock);
-    for (const record of journal.records?.loaded ?? []) {
-      const { kind, name, text, ttlMs } = record;
-      // The wall clock may have moved back since the write.
-      const writtenAt = Math.min(record.writtenAt, clock.wallMs());
-      this.#table.change({ kind, name, text, ttlMs }, clock.wallMs() - writtenAt);
-      this.#durable.set(keyOf(record), { ...record, writtenAt });
+    this.#sweeper = new RecordSweeper(clock, () => this.#sweep(), DAY_MS);
+    if (journal.records === undefined) return;
+    let longestTtlMs = 0;
+    for (const { kind, name, text, ttlMs, writtenAt } of journal.records.all()) {
+      this.#table.change({ kind, name, text, ttlMs }, Math.max(0, clock.wallMs() - writtenAt));
+      longestTtlMs = Math.max(longestTtlMs, ttlMs ?? 0);
     }
+    this.#sweeper.onChange(longestTtlMs);
   }
 
   list(kind: string, query: Required<RecordQuery>): SharedRecord[] {
@@ -27,27 +30,25 @@ export class LocalRecords {
 
   async change(change: RecordChange): Promise<boolean> {
     const { kind, name, text, ttlMs, durable } = change;
-    const store = this.journal.records;
+    const { records } = this.journal;
     // Once a record is durable, every change is stored, because the old text would otherwise come back after a restart.
-    if (store === undefined || !(durable || this.#durable.has(keyOf(change)))) return this.#table.change(change);
-    this.journal.assertAccepts(text === null ? 'settle' : 'enqueue');
+    const store = durable || records?.has(kind, name) ? records : undefined;
+    if (store !== undefined) this.journal.assertAccepts(text === null ? 'settle' : 'enqueue');
+    if (text !== null) store?.assertHasRoom(ttlMs);
     if (!this.#table.change(change)) return false;
-    if (text === null) this.#durable.delete(keyOf(change));
-    else this.#durable.set(keyOf(change), { kind, name, text, ttlMs, writtenAt: this.clock.wallMs() });
-    await this.#save(store);
+    const stored = text === null ? store?.delete(kind, name) : store?.put({ kind, name, text, ttlMs, writtenAt: this.clock.wallMs() });
+    this.#sweeper.onChange(ttlMs);
+    await stored;
     return true;
   }
 
-  #save(store: RecordStore): Promise<void> {
-    return store.save(() => {
-      for (const [key, { kind, name, ttlMs }] of this.#durable) {
-        if (ttlMs !== undefined && !this.#table.has(kind, name)) this.#durable.delete(key);
-      }
-      return [...this.#durable.values()];
-    });
+  close(): void {
+    this.#sweeper.stop();
   }
-}
 
-function keyOf({ kind, name }: Pick<RecordChange, 'kind' | 'name'>): string {
-  return `${kind} ${name}`;
+  async #sweep(): Promise<false> {
+    this.#table.sweep();
+    await this.journal.records?.purge(({ kind, name }) => this.#table.has(kind, name));
+    return false;
+  }
 }

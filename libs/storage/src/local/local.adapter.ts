@@ -148,6 +148,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   protected override doClose(): Promise<void> {
     this.#leases.close();
     this.#claims.close();
+    this.#records.close();
     if (this.#journal.capabilities.persistent && this.#journal.accepts('settle')) {
       this.keepLastWords();
       this.#journal.append(this.#table.jobs.clock(this.now().mono));

@@ -205,6 +205,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   protected override async doClose(): Promise<void> {
     this.#watch.stop();
     this.#pending.close();
+    this.#records.close();
     await this.#outage.close();
     const batching = [this.#enqueuer, this.#deliveries, this.#saved, this.#changes, this.#broadcaster];
     await Promise.all([...batching.map((calls) => calls.idle()), this.#notifier!.stop(), this.#schema.close()]);

@@ -1,5 +1,6 @@
 import { LIMITS, type StorageAdapter } from '../../contract/index.js';
-import { add, all, FAILED, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
+import { ManualClock } from '../../testing/index.js';
+import { add, all, eventually, FAILED, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 
 const SCHEDULE = { name: 'nightly', expected: null, next: { text: '{}', dueAt: 1 } };
@@ -10,6 +11,16 @@ describeRedis('managing jobs on Redis', () => {
 
   beforeEach(async () => {
     ({ adapter } = await redis.space.opened());
+  });
+
+  it('deletes durable records that have expired, even if nothing else is written', async () => {
+    const clock = new ManualClock();
+    const { adapter: writer } = await redis.space.opened({ clock });
+    const record = { kind: 'outcome', text: 'secret', ttlMs: 1000, durable: true };
+    await Promise.all(Array.from({ length: 500 }, (_, i) => writer.changeRecord({ ...record, name: String(i) })));
+    await eventually(async () => expect(await adapter.listRecords('outcome')).toEqual([]));
+    clock.advance(60_000);
+    await eventually(async () => expect(await redis.space.keys('record*')).toEqual([]));
   });
 
   it('keeps format 4 for everything that version 0.2.0 reads correctly', async () => {

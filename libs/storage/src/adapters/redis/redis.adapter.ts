@@ -19,6 +19,7 @@ import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, 
 import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
 import type { AckBroadcast, Transaction } from '../../contract/index.js';
 import { setImmediate } from '../../contract/real-time.js';
+import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
 import { RedisConnections } from './connection/redis-connections.js';
@@ -41,7 +42,7 @@ import { Reaper } from './delivery/reaper.js';
 import { decodeReply, enqueueAll, weighCall, type EnqueueCall, type EnqueueReply } from './enqueue/enqueue-calls.js';
 import { importAll, importAllHolds } from './enqueue/import-calls.js';
 import { MAX_WEIGHT, type ScriptRunner } from './lua/script.js';
-import { applyRecordChange, applyScheduleChange, findRecords, findSchedules } from './management/coordination-calls.js';
+import { applyRecordChange, applyScheduleChange, findRecords, findSchedules, sweepExpired } from './management/coordination-calls.js';
 import { pauseGroup } from './management/groups.lua.js';
 import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
@@ -91,6 +92,9 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #counts: LastKnown<JobCounts>;
   readonly #queues: LastKnown<QueueCounts[]>;
   readonly #backlog: LastKnown<Backlog[]>;
+  /** The kinds in which this process has written durable records that expire. */
+  readonly #sweptKinds = new Set<string>();
+  #sweeper!: RecordSweeper;
   /** It is kept, because the worker pool reads it for each job. */
   #capabilities: StorageCapabilities = {
     kind: 'redis',
@@ -227,12 +231,14 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   protected override async doOpen(): Promise<void> {
     await this.#connections.open();
     await this.#reaper.observeClock();
+    this.#sweeper = new RecordSweeper(this.#clock, () => sweepExpired(this.#connections, this.#sweptKinds));
     this.#repair.start();
     this.#pending.open();
   }
 
   protected override async doClose(): Promise<void> {
     this.#pending.close();
+    this.#sweeper.stop();
     await this.#outage.close();
     await Promise.all([this.#enqueues.idle(), this.#workerCalls.idle(), this.#actions.idle(), this.#notifier.stop()]);
     await this.#repair.stop();
@@ -427,6 +433,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   }
 
   protected override doChangeRecord(change: RecordChange): Promise<boolean> {
+    if (change.durable && change.ttlMs !== undefined) {
+      this.#sweptKinds.add(change.kind);
+      this.#sweeper.onChange(change.ttlMs);
+    }
     return this.#outage.ifDurable(change, () => applyRecordChange(this.#connections, change));
   }
 

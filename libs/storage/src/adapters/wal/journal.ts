@@ -1,4 +1,11 @@
-import { OrchdError, realClock, type StorageCapabilities, type StorageHealth, type StorageState } from '../../contract/index.js';
+import {
+  OrchdError,
+  realClock,
+  systemClock,
+  type StorageCapabilities,
+  type StorageHealth,
+  type StorageState,
+} from '../../contract/index.js';
 import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import {
   LOCAL_CAPABILITIES,
@@ -121,7 +128,7 @@ export class FolderJournal implements Journal {
       throw error;
     });
     if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
-    await this.records.load(warn);
+    await this.records.load((this.#options.clock ?? systemClock).wallMs(), warn);
     table.jobs.raiseEpochFloor(log.epochFloor);
     this.#evictor = new TextEvictor(files);
     const compactor = new Compactor(table, log, this.#evictor);

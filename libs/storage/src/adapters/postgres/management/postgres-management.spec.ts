@@ -1,4 +1,5 @@
 import pg from 'pg';
+import { ManualClock } from '../../../testing/index.js';
 import { PostgresConnections } from '../connection/postgres-connections.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
@@ -33,6 +34,19 @@ describePostgres('managing jobs on PostgreSQL', () => {
     const rows = await server.do(`SELECT sum(calls)::int AS calls FROM pg_stat_statements WHERE query LIKE '${pattern}'`);
     return (rows[0] as { calls: number }).calls;
   }
+
+  it('deletes any number of expired records within a minute of a durable write', async () => {
+    const clock = new ManualClock();
+    const adapter = new PostgresStorageAdapter({ url: server.url(), schema: 'swept', clock });
+    toClose.push(() => adapter.close());
+    await adapter.open();
+    await adapter.changeRecord({ kind: 'outcome', name: 'live', text: '', ttlMs: 3_600_000, durable: true });
+    await eventually(async () => (await calls('%DELETE FROM swept.record WHERE ctid%')) === 1);
+    await server.do(`INSERT INTO swept.record SELECT 'outcome', generate_series(1, 5000), '', 0, 1`);
+    clock.advance(60_000);
+    await eventually(async () => (await server.do('SELECT FROM swept.record LIMIT 2')).length < 2);
+    expect(await adapter.listRecords('outcome')).toMatchObject([{ name: 'live' }]);
+  });
 
   it('counts only the front of a long backlog, and still finds the types and queues behind it', async () => {
     const adapter = await open('backlog');

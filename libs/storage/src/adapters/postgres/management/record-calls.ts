@@ -1,4 +1,5 @@
 import type { Clock, RecordChange, RecordQuery, SharedRecord } from '../../../contract/index.js';
+import { RecordSweeper } from '../../../contract/record-sweeper.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { AWAIT_STANDBY, NOW, type Statement } from '../connection/statement.sql.js';
 
@@ -40,22 +41,30 @@ SELECT EXISTS (TABLE written UNION ALL TABLE replaced UNION ALL TABLE deleted) O
   CASE WHEN NOT $7::boolean THEN set_config('synchronous_commit', 'off', true) END, ${AWAIT_STANDBY}`,
 };
 
-const SWEEP_RECORDS: Statement = {
-  lane: 'write',
-  text: `
-DELETE FROM orchd.record WHERE (kind, name) IN (SELECT kind, name FROM orchd.record WHERE NOT ${IS_LIVE} FOR UPDATE SKIP LOCKED)`,
-};
+/** The limit keeps a sweep below the statement timeout, even if the records are large. */
+const RECORDS_PER_SWEEP = 2000;
 
-const SWEEP_EVERY_MS = 300_000;
+const SWEEP_RECORDS: Statement = {
+  lane: 'scan',
+  text: `
+WITH deleted AS (
+  DELETE FROM orchd.record WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM orchd.record WHERE expires_at <= (SELECT ${NOW}) LIMIT ${RECORDS_PER_SWEEP} FOR UPDATE SKIP LOCKED
+  )) RETURNING 1
+)
+SELECT count(*) = ${RECORDS_PER_SWEEP} AS has_more FROM deleted`,
+};
 
 /** Reads and changes shared records (R32). */
 export class RecordCalls {
-  #sweptMs = -Infinity;
+  readonly #sweeper: RecordSweeper;
 
   constructor(
     private readonly run: Run,
-    private readonly clock: Clock,
-  ) {}
+    clock: Clock,
+  ) {
+    this.#sweeper = new RecordSweeper(clock, async () => (await run<{ has_more: boolean }>(SWEEP_RECORDS))[0]!.has_more);
+  }
 
   list(kind: string, { prefix, after, limit }: Required<RecordQuery>): Promise<SharedRecord[]> {
     return this.run<SharedRecord>(LIST_RECORDS, [kind, prefix, after, limit]);
@@ -64,14 +73,11 @@ export class RecordCalls {
   async change({ kind, name, text, expected, ttlMs, durable = false }: RecordChange): Promise<boolean> {
     const values = [kind, name, text, expected !== undefined, expected ?? null, ttlMs ?? null, durable];
     const [row] = await this.run<{ changed: boolean }>(CHANGE_RECORD, values);
-    if (ttlMs !== undefined) this.#sweep();
+    if (ttlMs !== undefined) this.#sweeper.onChange(durable ? ttlMs : 0);
     return row!.changed;
   }
 
-  /** Expired records are already invisible, so a sweep that fails can wait for the next one. */
-  #sweep(): void {
-    if (this.clock.monoMs() - this.#sweptMs < SWEEP_EVERY_MS) return;
-    this.#sweptMs = this.clock.monoMs();
-    this.run(SWEEP_RECORDS).catch(() => undefined);
+  close(): void {
+    this.#sweeper.stop();
   }
 }

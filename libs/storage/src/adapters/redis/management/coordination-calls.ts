@@ -3,7 +3,7 @@ import { isExtendedSchedule, LIMITS, tooManySchedules } from '../../../contract/
 import type { RecordChange, RecordQuery, ScheduleChange, ScheduleQuery, ScheduleRecord, SharedRecord } from '../../../contract/index.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { nameRange } from '../schema/record-codec.js';
-import { changeRecord, listRecords } from './records.lua.js';
+import { changeRecord, listRecords, sweepRecords } from './records.lua.js';
 import { changeSchedule, readSchedules, scheduleNames } from './schedules.lua.js';
 
 /** The number of schedules per reply. It is limited because other replies queue behind it. */
@@ -57,6 +57,11 @@ export async function findRecords(runner: ScriptRunner, kind: string, query: Req
 export async function applyRecordChange(runner: ScriptRunner, { kind, name, text, expected, ttlMs }: RecordChange): Promise<boolean> {
   const args = [kind, name, expected === undefined ? '' : encodeText(expected), encodeText(text), String(ttlMs ?? '')];
   return (await runner.run(changeRecord, args)) === 1;
+}
+
+/** Resolves with true if more records may have expired. */
+export async function sweepExpired(runner: ScriptRunner, kinds: Iterable<string>): Promise<boolean> {
+  return (await Promise.all(Array.from(kinds, (kind) => runner.run(sweepRecords, [kind])))).includes(1);
 }
 
 function encodeText(text: string | null): string {

@@ -4,6 +4,7 @@ import { CLOCK, NAMES } from '../lua/prelude.lua.js';
 
 /** How many expired records one change deletes. A change adds at most one record, so expired ones cannot pile up. */
 const EXPIRED_PER_CHANGE = 20;
+const EXPIRED_PER_SWEEP = 200;
 
 const RECORDS = `
 local kind = ARGV[1]
@@ -15,6 +16,18 @@ local function read_record(name)
   if not stored or tonumber(redis.call('ZSCORE', EXPIRIES, name) or now + 1) <= now then return nil end
   local space = string.find(stored, ' ', 1, true)
   return string.sub(stored, space + 1), math.max(0, now - string.sub(stored, 1, space - 1))
+end
+
+local function delete_record(name)
+  redis.call('HDEL', TEXTS, name)
+  redis.call('ZREM', RECORD_NAMES, name)
+  redis.call('ZREM', EXPIRIES, name)
+end
+
+local function delete_expired(limit)
+  local names = redis.call('ZRANGEBYSCORE', EXPIRIES, '-inf', NOW, 'LIMIT', 0, limit)
+  for _, name in ipairs(names) do delete_record(name) end
+  return #names
 end
 `;
 
@@ -55,12 +68,6 @@ export const changeRecord = script(
   `
 local name, expected, text, ttl_ms = ARGV[2], ARGV[3], ARGV[4], tonumber(ARGV[5])
 
-local function delete_record(name)
-  redis.call('HDEL', TEXTS, name)
-  redis.call('ZREM', RECORD_NAMES, name)
-  redis.call('ZREM', EXPIRIES, name)
-end
-
 if expected ~= '' then
   local stored = read_record(name)
   if expected ~= (stored and '=' .. stored or '-') then return 0 end
@@ -72,7 +79,23 @@ else
   redis.call('ZADD', RECORD_NAMES, 0, name)
   if ttl_ms then redis.call('ZADD', EXPIRIES, int(now + ttl_ms), name) else redis.call('ZREM', EXPIRIES, name) end
 end
-for _, expired in ipairs(redis.call('ZRANGEBYSCORE', EXPIRIES, '-inf', NOW, 'LIMIT', 0, ${EXPIRED_PER_CHANGE})) do delete_record(expired) end
+delete_expired(${EXPIRED_PER_CHANGE})
 return 1
+`,
+);
+
+/**
+ * Deletes some expired records.
+ *
+ * - Arguments: the kind.
+ * - Reads and writes: the keys of the kind.
+ * - Reply: 1 if more may have expired, and otherwise 0.
+ */
+export const sweepRecords = script(
+  'sweep-records',
+  'drain',
+  [NAMES, CLOCK, RECORDS],
+  `
+return delete_expired(${EXPIRED_PER_SWEEP}) == ${EXPIRED_PER_SWEEP} and 1 or 0
 `,
 );

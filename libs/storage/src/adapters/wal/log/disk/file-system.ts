@@ -90,6 +90,16 @@ export async function writeAll(file: OpenFile, bytes: Buffer, position: number):
   }
 }
 
+/** Writes the chunks one after another, and resolves with the position after the last one. */
+export async function writeChunks(file: OpenFile, chunks: Iterable<Buffer>, position: number): Promise<number> {
+  let end = position;
+  for (const chunk of chunks) {
+    await writeAll(file, chunk, end);
+    end += chunk.length;
+  }
+  return end;
+}
+
 /** Resolves with the whole content of a file, or with null if the file does not exist. */
 export async function readFile(fs: FileSystem, dir: string, name: string): Promise<Buffer | null> {
   try {
@@ -106,20 +116,26 @@ export async function readFile(fs: FileSystem, dir: string, name: string): Promi
   }
 }
 
-/** Creates or replaces a file atomically, and resolves when it would survive a power cut. */
-export async function replaceFile(fs: FileSystem, dir: string, name: string, content: Buffer): Promise<void> {
+/** Creates or replaces a file atomically, and resolves with its size when it would survive a power cut. */
+export async function replaceFile(fs: FileSystem, dir: string, name: string, content: Buffer | Iterable<Buffer>): Promise<number> {
   const draft = path.join(dir, draftName(name));
   await fs.unlink(draft).catch((error: unknown) => {
     if (errorCode(error) !== 'ENOENT') throw error;
   });
   const file = await fs.open(draft, 'create');
+  let size: number;
   try {
-    await writeAll(file, content, 0);
+    size = await writeChunks(file, Buffer.isBuffer(content) ? [content] : content, 0);
     await file.sync();
+  } catch (error) {
+    // The draft may have taken the last space on the disk.
+    await fs.unlink(draft).catch(() => undefined);
+    throw error;
   } finally {
     await file.close();
   }
   await fs.rename(draft, path.join(dir, name));
   const folder = await fs.openFolder(dir);
   await folder.sync().finally(() => folder.close());
+  return size;
 }
