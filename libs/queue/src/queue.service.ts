@@ -13,13 +13,14 @@ import {
   type JobCounts,
   type JobRecord,
   type JobState,
+  type JobUpdate,
   type ListQuery,
   type QueueCounts,
   type StorageAdapter,
   type Transaction,
   type TransactionOption,
 } from '@orchd/storage';
-import { checkDuration, checkFlag, checkObject, checkOptions, is } from '@orchd/storage/internal';
+import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is } from '@orchd/storage/internal';
 import { FigureRecorder } from './fleet/figure-recorder.js';
 import { Fleet } from './fleet/fleet.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
@@ -40,6 +41,7 @@ import { RemovedJobs } from './job/removed-jobs.js';
 import { listSaved, type SavedList, type SavedListQuery } from './job/saved-values.js';
 import type { Timeline } from './job/timeline-types.js';
 import { readTimeline } from './job/timeline.js';
+import { changeWait, WAIT_CHANGE_SIGNAL } from './job/wait-changes.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog, inWords } from './logging/log.js';
@@ -157,7 +159,7 @@ export class QueueService {
     this.#bulk = {
       storage,
       cancel: (id, children) => this.cancel(id, { children }),
-      runNow: (id) => this.#runNow(id),
+      runNow: (job) => this.#runNow(job.id, job),
       assertAccepting: () => this.#assertAccepting(),
     };
     this.fleet = new Fleet(storage, pool?.clock ?? systemClock, pool?.figures ?? new FigureRecorder(storage, systemClock));
@@ -345,11 +347,14 @@ export class QueueService {
    */
   async update<P = unknown>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
     const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
-    if (payload === undefined) return toJob(await this.storage.updateJob(id, change));
-    const job = this.#jobs.hasSchemas ? await this.storage.get(id) : null;
+    const job = change.runAt !== undefined || (payload !== undefined && this.#jobs.hasSchemas) ? await this.storage.get(id) : null;
+    const write = async (update: JobUpdate): Promise<JobRecord> => {
+      if (job && update.runAt !== undefined) await changeWait(this.storage, job, checkUpdate(update).runAt!);
+      return this.storage.updateJob(id, update);
+    };
+    if (payload === undefined) return toJob(await write(change));
     if (job) await this.#jobs.validate({ type: job.type, payload });
-    const write = (final: unknown) => this.storage.updateJob(id, { ...change, payload: payloadText(final) });
-    return toJob(await this.#middleware.update(this.storage, id, payload, write));
+    return toJob(await this.#middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
   }
 
   /**
@@ -370,6 +375,7 @@ export class QueueService {
   ): Promise<{ created: boolean }> {
     checkObject('options', options);
     checkOptions('signal', options, { key: is.anything, transaction: is.anything });
+    if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
     return { created: await this.storage.signal(id, name, signalText(value), options) };
   }
 
@@ -432,7 +438,8 @@ export class QueueService {
     return this.promote(id);
   }
 
-  async #runNow(id: string): Promise<JobRecord> {
+  async #runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
+    if (job) await changeWait(this.storage, job, 0);
     const mayExpire = this.#jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
     if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.expireAfterMsOf(type));
     return this.storage.promote(id);
@@ -527,7 +534,7 @@ export class QueueService {
 
   /** @deprecated Use {@link runNow}. */
   async promote(id: string): Promise<Job> {
-    return toJob(await this.#runNow(id));
+    return toJob(await this.#runNow(id, await this.storage.get(id)));
   }
 
   /**

@@ -7,7 +7,7 @@ export type Allowed = readonly [Scope, ...Scope[]];
 /** Workers write these kinds of shared records about themselves. The others, such as queue settings, require `operate`. */
 const WORKER_RECORDS: readonly unknown[] = ['process', 'figures'];
 /** Workers also read what operators have ordered. */
-const FLEET_RECORDS: readonly unknown[] = [...WORKER_RECORDS, 'process-orders', 'queue-settings'];
+const FLEET_RECORDS: readonly unknown[] = [...WORKER_RECORDS, 'process-orders', 'queue-settings', 'wait-change'];
 /** Workers take these records to announce dead jobs. They contain payloads, which a reader may not be allowed to see. */
 const DEATH_RECORDS = 'death';
 /** Workers keep the outcomes of removed jobs in these records, for the processes that wait for them. */
@@ -37,7 +37,8 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   requeue: WORK,
   save: WORK,
   saved: READ_OR_WORK,
-  signal: ['enqueue'],
+  // The reserved signal stops or moves a job's wait.
+  signal: ([, name]) => (name === 'orchd:wait' ? OPERATE : ['enqueue']),
   signals: READ_OR_WORK,
   groups: READ,
   pauseGroup: OPERATE,

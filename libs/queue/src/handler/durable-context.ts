@@ -81,7 +81,10 @@ export interface DurableContext extends JobContext {
     requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
     options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
   ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
-  /** The outcomes of the children that this job was enqueued with. `R` is the type of their results. */
+  /**
+   * The outcomes of the children that this job was enqueued with. If some of them have been retried, reading the outcomes first waits for those
+   * like {@link sleep}. `R` is the type of their results.
+   */
   outcomes<R = unknown>(this: void): ChildOutcomes<R>;
   /**
    * Sends a JSON value of up to 4 KiB to the watchers of this job or its queue, in any process. The message is not stored and can be
@@ -116,7 +119,7 @@ export type SignalOutcome<T = unknown> = { readonly timedOut: false; readonly va
 export interface ChildOutcome<R = unknown> {
   /** The child's id. */
   readonly id: string;
-  /** `done`, `dead` or `cancelled`. It can be any other state if the wait timed out, the parent was run now or the child was retried. */
+  /** `done`, `dead` or `cancelled`. It can be any other state if the wait timed out or the parent was run now. */
   readonly state: JobState;
   /** The result of a done child, and null otherwise. */
   readonly result: R | null;

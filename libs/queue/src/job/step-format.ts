@@ -16,17 +16,23 @@ export interface SavedFailure {
   readonly calls: number;
 }
 
-/** The value of a `ctx.waitForSignal` call. The wait has finished once it has `seq` or `timedOut`. */
-export interface SignalState {
-  /** The name of the awaited signal. */
-  readonly signal: string;
-  /** When the wait times out, by the storage's clock. It is absent without a timeout, and once a signal was taken. */
+/** What every kind of wait saves. */
+export interface SuspendedState {
+  /** When the wait expires, by the storage's clock. It is absent while children are being enqueued, and for a signal without a timeout. */
   readonly until?: number;
-  /** How many signals of that name other waits had taken when the job started to wait. */
-  readonly seen?: number;
-  /** The job's counters in the delivery that started to wait. */
+  /** The delivery that released the job for this wait. */
+  readonly epoch?: number;
+  /** The job's counters in that delivery. Workers before version 0.5.0 rely on them. */
   readonly starts?: number;
   readonly releases?: number;
+}
+
+/** The value of a `ctx.waitForSignal` call. The wait has finished once it has `seq` or `timedOut`. */
+export interface SignalState extends SuspendedState {
+  /** The name of the awaited signal. */
+  readonly signal: string;
+  /** How many signals of that name other waits had taken when the job started to wait. */
+  readonly seen?: number;
   readonly timedOut?: true;
   /** Identifies the signal that the wait took. */
   readonly seq?: number;

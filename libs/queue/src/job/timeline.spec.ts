@@ -66,7 +66,7 @@ describe('the timeline of a job', () => {
     await start((ctx) => ctx.sleep('nap', 60_000));
     await reached('delayed', 1);
     f.clock.advance(2000);
-    await f.storage.promote('job');
+    await f.queue.runNow('job');
     await reached('done', 2);
     expect((await rows()).slice(2)).toEqual(['sleep nap done 0..2000']);
   });

@@ -6,6 +6,7 @@ import { savedValues } from './saved-values.js';
 import { readStep, withoutReserved, type SavedFailure, type StoredKind } from './step-format.js';
 import { readNote, type StepNote } from './step-note.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
+import { WAIT_CHANGE_SIGNAL } from './wait-changes.js';
 
 /** Shorter delays and waits for a worker are left out. */
 const MIN_GAP_MS = 1000;
@@ -23,7 +24,7 @@ interface Saved {
 }
 
 /** The fields of the three kinds of waits. `starts` is present if the job was released for the wait. */
-type WaitValue = Partial<Record<'count' | 'until' | 'starts' | 'seq' | 'at', number>> &
+type WaitValue = Partial<Record<'count' | 'until' | 'epoch' | 'starts' | 'seq' | 'at', number>> &
   Pick<TimelineEntry, 'signal' | 'value' | 'omitted'> & { readonly timedOut?: boolean };
 
 /** A delivery of which a trace is left. */
@@ -57,7 +58,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...gapEntries(history, known),
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
-    ...signals.map((signal) => receivedEntry(signal, saved)),
+    ...signals.filter(({ name }) => name !== WAIT_CHANGE_SIGNAL).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job)),
   ];
@@ -132,10 +133,11 @@ function waitEntry(history: History, saved: Saved, children: TimelineChildren | 
   const { job } = history;
   const { name, note } = saved;
   const kind = saved.kind as TimelineKind;
-  const { until = Infinity, starts, signal, at, value, omitted, timedOut } = waitValue(saved);
+  const { until = Infinity, epoch, starts, signal, at, value, omitted, timedOut } = waitValue(saved);
   const common = { kind, name, ...(kind === 'signal' && { signal, value, omitted }), ...(kind === 'children' && { children }) };
-  // A retry resets `starts`, so a wait from before the retry is recognized by its time.
-  const isLatest = starts === job.starts && until >= (job.startedAt ?? 0) && !hasJustFailed(job);
+  // Versions before 0.5.0 saved no epoch. A retry resets `starts`, so their waits from before a retry are recognized by their time.
+  const isLatest =
+    (epoch === undefined ? starts === job.starts && until >= (job.startedAt ?? 0) : epoch === job.epoch) && !hasJustFailed(job);
   const startedAt = note?.startedAt ?? (isLatest ? job.startedAt : null);
   if (isLatest && job.state === 'delayed' && (job.waitsFor ?? 'sleep') === kind) return { ...common, ...waitingSince(startedAt, job) };
   const isEnqueueing = kind === 'children' && until === Infinity && job.state === 'active';

@@ -1,14 +1,13 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
-import { parseStored } from '../job/job.js';
 import { savedValues } from '../job/saved-values.js';
-import { readStep } from '../job/step-format.js';
+import { currentWaits } from '../job/wait-changes.js';
 import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
 
 /** What bulk actions need from `QueueService`. */
 export interface BulkHost {
   readonly storage: StorageAdapter;
   cancel(id: string, children: boolean): Promise<unknown>;
-  runNow(id: string): Promise<unknown>;
+  runNow(job: JobRecord): Promise<unknown>;
   /** Throws `draining` if this process accepts no more jobs. */
   assertAccepting(): void;
 }
@@ -42,7 +41,7 @@ export interface ActionRules {
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
   readonly first?: (jobs: readonly JobRecord[], context: PageContext) => AsyncIterable<(JobRecord | null)[]>;
   /** Resolves with false if the job was not changed. */
-  readonly apply: (id: string, context: ActionContext) => Promise<unknown>;
+  readonly apply: (job: JobRecord, context: ActionContext) => Promise<unknown>;
 }
 
 const UNFINISHED: readonly JobState[] = ['delayed', 'ready', 'active'];
@@ -57,7 +56,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
       return job.parent !== undefined && job.finishedAt! > asOf ? 'changed' : null;
     },
     first: failedChildren,
-    apply: async (id, { host }) => {
+    apply: async ({ id }, { host }) => {
       host.assertAccepting();
       return host.storage.redrive(id);
     },
@@ -68,22 +67,23 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
       if (job.waitsFor === 'group') return 'waits_for_group';
       if (context.stopWaiting) return null;
       if (job.waitsFor !== undefined) return `waits_for_${job.waitsFor}`;
-      return (await isAsleep(job, context)) ? 'sleeping' : null;
+      // To the storage, a job in `ctx.sleep` is like any delayed job.
+      return (await currentWaits(context.host.storage, job)).length > 0 ? 'sleeping' : null;
     },
-    apply: (id, { host }) => host.runNow(id),
+    apply: (job, { host }) => host.runNow(job),
   },
   cancel: {
     states: UNFINISHED,
     skipReason: (job, context) =>
       job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested),
     first: parents,
-    apply: (id, { host, children = false }) => host.cancel(id, children),
+    apply: ({ id }, { host, children = false }) => host.cancel(id, children),
   },
   delete: {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
     skipReason: (job, context) => whyStillNeeded(job, context, () => true),
     first: parents,
-    apply: (id, { host, states }) => host.storage.deleteJob(id, { states }),
+    apply: ({ id }, { host, states }) => host.storage.deleteJob(id, { states }),
   },
 };
 
@@ -123,16 +123,6 @@ async function whyStillNeeded(job: JobRecord, context: PageContext, remains: (pa
   return parent !== null && remains(parent) && !(await context.selects(parent)) ? 'parent_remains' : null;
 }
 
-/** To the storage, a job in `ctx.sleep` is like any delayed job. Only its saved steps show the difference. */
-async function isAsleep({ id, releases }: JobRecord, { host: { storage }, now }: PageContext): Promise<boolean> {
-  if (releases === 0 || !storage.capabilities.steps) return false;
-  for await (const sleeps of savedValues(storage, id, { of: 'steps', prefix: 'sleep' })) {
-    const states = sleeps.map(({ name, text }) => Object(parseStored(readStep(name, text ?? '').json)) as { until?: number });
-    if (states.some(({ until = 0 }) => until > now)) return true;
-  }
-  return false;
-}
-
 /** With these errors, a job has changed since it was listed. */
 const CHANGED_MEANWHILE: readonly ErrorCode[] = ['not_found', 'not_dead', 'not_finished', 'already_finished', 'conflict'];
 
@@ -144,7 +134,7 @@ export interface PageOutcome {
 
 /** Makes one call per job. The calls are concurrent, so that the adapter can send them to its server or disk together. */
 export async function applyToPage(rules: ActionRules, jobs: readonly JobRecord[], context: ActionContext): Promise<PageOutcome> {
-  const outcomes = await Promise.allSettled(jobs.map(({ id }) => rules.apply(id, context)));
+  const outcomes = await Promise.allSettled(jobs.map((job) => rules.apply(job, context)));
   const ids = outcomes.flatMap((outcome, i) => (outcome.status === 'fulfilled' && outcome.value !== false ? [jobs[i]!.id] : []));
   const errors = outcomes
     .flatMap((outcome): unknown[] => (outcome.status === 'rejected' ? [outcome.reason] : []))

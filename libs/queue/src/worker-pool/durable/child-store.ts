@@ -11,7 +11,7 @@ import { childId, idPrefix } from '../../job/child-ids.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';
 import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../job/saved-values.js';
-import type { ChildBatch } from '../run/context-port.js';
+import { RETRIED_CHILDREN, type ChildBatch } from '../run/context-port.js';
 
 /** A page of the largest outcomes takes 16 MiB. */
 const PAGE_SIZE = 250;
@@ -42,7 +42,15 @@ export class ChildStore {
   }
 
   async hasOpen(parent: JobRecord, name: string): Promise<boolean> {
+    if (name === RETRIED_CHILDREN) return this.hasRetried(parent);
     return (await firstSaved(this.storage, parent.id, { of: 'open', prefix: idPrefix(parent, name) })) !== undefined;
+  }
+
+  /** A retried child still has its old outcome. If a child is open without one, the parent's wait has timed out or was stopped. */
+  async hasRetried({ id }: JobRecord): Promise<boolean> {
+    const { values } = await this.storage.saved(id, { of: 'open' });
+    const outcomes = await Promise.all(values.map(({ name }) => firstSaved(this.storage, id, { of: 'outcomes', prefix: name })));
+    return values.length > 0 && values.every(({ name }, i) => outcomes[i]?.name === name);
   }
 
   /** Merges the open and the finished children into one page. */

@@ -44,9 +44,13 @@ async function validateTree(request: JobRequest | null, path: string): Promise<v
   for (const [i, child] of (request.children as JobRequest[]).entries()) await validateTree(child, `${path}.children[${i}]`);
 }
 
-/** @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with */
-export function childOutcomes<R>(port: ContextPort, name: string | null): ChildOutcomes<R> {
+/**
+ * @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with
+ * @param wait is awaited before the outcomes are read
+ */
+export function childOutcomes<R>(port: ContextPort, name: string | null, wait?: () => Promise<void>): ChildOutcomes<R> {
   async function* outcomes(): AsyncGenerator<ChildOutcome<R>> {
+    await wait?.();
     for (let cursor: string | null = ''; cursor !== null;) {
       const page: SavedList = await port.call('listChildren', { name, cursor });
       for (const entry of page.values) yield (await outcomeOf(port, entry)) as ChildOutcome<R>;

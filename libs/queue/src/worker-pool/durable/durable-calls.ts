@@ -1,11 +1,12 @@
 import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability, SIGNAL_NAME_PATTERN } from '@orchd/storage';
-import type { JobRecord, Lease, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage';
+import type { Lease, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage';
 import { is } from '@orchd/storage/internal';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { parseStored } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import { firstSaved } from '../../job/saved-values.js';
 import { readStep, stepKey, stepText, type SignalState, type StepKind } from '../../job/step-format.js';
+import { changedDeadline } from '../../job/wait-changes.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
@@ -50,6 +51,7 @@ export class DurableCallHandler {
     waitForSignal: async (delivery, request) => ({ outcome: await this.#waitForSignal(delivery, request) }),
     readSignal: (delivery, { seq }) => this.#readSignal(delivery, seq),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
+    hasRetriedChildren: (delivery) => this.#retrying(delivery, () => this.children.hasRetried(delivery.job)),
     listChildren: (delivery, { name, cursor }) => this.#retrying(delivery, () => this.children.list(delivery.job, name, cursor)),
     readResult: async (delivery, { id }) => ({ text: await this.#retrying(delivery, () => this.children.result(delivery.job, id)) }),
   };
@@ -119,13 +121,13 @@ export class DurableCallHandler {
     const forChildren = kind === 'children';
     const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
     const now = this.#times.now(delivery);
-    const { count, until = now + ms } = state;
-    const isOver = isSatisfied || until <= now;
-    if (isOver && state.until !== undefined) return false;
     const key = stepKey(kind, name);
-    // A job that was released for this wait and is back early has been run now.
-    if (isOver || wasReleasedFor(state, job)) {
-      await this.#save(delivery, key, stepText(name, stringify({ count, until: isOver ? until : now })));
+    const { count, until: savedUntil = now + ms } = state;
+    const isResumed = state.until !== undefined;
+    if (isResumed && (isSatisfied || savedUntil <= now)) return false;
+    const until = (isResumed ? await this.#changedDeadline(delivery, key) : undefined) ?? savedUntil;
+    if (isSatisfied || until <= now) {
+      await this.#save(delivery, key, stepText(name, stringify({ count, until: isResumed ? now : until })));
       return false;
     }
     this.#suspend(delivery, kind, name, { count, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
@@ -142,22 +144,26 @@ export class DurableCallHandler {
     const now = this.#times.now(delivery);
     const [oldest] = await this.#retrying(delivery, () => this.storage.signals(job.id, { name: signal, except: taken, limit: 1 }));
     const savedUntil = timeoutMs === undefined ? undefined : state?.until;
-    const until = timeoutMs === undefined ? undefined : (savedUntil ?? now + timeoutMs);
-    // If a concurrent wait has taken a signal in the meantime, then that signal has woken the job.
-    const wasRunNow = state?.signal === signal && state.seen === taken.length && wasReleasedFor(state, job);
+    const key = stepKey('signal', name);
+    const isInTime = oldest !== undefined && oldest.at <= (savedUntil ?? Infinity);
+    const changedUntil = isInTime || savedUntil === undefined ? undefined : await this.#changedDeadline(delivery, key);
+    const until = timeoutMs === undefined ? undefined : (changedUntil ?? savedUntil ?? now + timeoutMs);
 
     let outcome: SignalState;
-    if (oldest && oldest.at <= (savedUntil ?? Infinity)) outcome = receivedState(oldest);
-    else if (until !== undefined && (oldest || until <= now || wasRunNow))
-      outcome = { signal, until: Math.min(until, now), timedOut: true };
+    if (oldest && (isInTime || oldest.at <= until!)) outcome = receivedState(oldest);
+    else if (until !== undefined && (oldest || until <= now)) outcome = { signal, until: Math.min(until || now, now), timedOut: true };
     else {
       const seen = taken.length;
       const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
       this.#suspend(delivery, 'signal', name, { signal, until, seen }, { inMs, forSignal: { name: signal, seen } });
       return null;
     }
-    await this.#save(delivery, stepKey('signal', name), stepText(name, stringify(outcome)));
+    await this.#save(delivery, key, stepText(name, stringify(outcome)));
     return outcome;
+  }
+
+  #changedDeadline(delivery: Delivery, key: string): Promise<number | undefined> {
+    return this.#retrying(delivery, () => changedDeadline(this.storage, delivery.job, key));
   }
 
   async #readSignal(delivery: Delivery, seq: number): Promise<StoredSignal> {
@@ -167,12 +173,12 @@ export class DurableCallHandler {
     return signal;
   }
 
-  /** Saves the state of a wait together with the job's counters, and releases the job. */
+  /** Saves the state of a wait, and releases the job. */
   #suspend(delivery: Delivery, kind: StepKind, name: string, state: WaitState | SignalState, release: ReleaseOptions): void {
     assertActive(delivery);
-    const { starts, releases } = delivery.job;
+    const { epoch, starts, releases } = delivery.job;
     const key = stepKey(kind, name);
-    const text = stepText(name, stringify({ ...state, starts, releases }));
+    const text = stepText(name, stringify({ ...state, epoch, starts, releases }));
     this.loop.suspend(delivery, { key, text, note: this.#times.note(delivery, key), release });
   }
 
@@ -191,11 +197,6 @@ export class DurableCallHandler {
       await new Promise<void>((resolve) => clock.setTimer(storageRetryMs(failures, random), resolve));
     }
   }
-}
-
-/** Whether the previous delivery released the job for this wait. That is not so after a crash, and the job then has to wait again. */
-function wasReleasedFor({ starts, releases }: WaitState, job: JobRecord): boolean {
-  return job.starts - 1 === starts && job.releases - 1 === releases;
 }
 
 function receivedState({ name: signal, seq, at, text }: StoredSignal): SignalState {

@@ -2,12 +2,12 @@ import type { TransactionOption } from '@orchd/storage';
 import type { ChildOutcomes, DurableContext, HandlerContext, SignalOutcome, StepContext } from '../../handler/durable-context.js';
 import type { TransactionalContext } from '../../handler/handler.js';
 import { parsePayload } from '../../job/job.js';
-import { reportLoss, type ContextPort, type WaitState } from '../run/context-port.js';
+import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from '../run/context-port.js';
 import { failureText } from '../settle/failure-text.js';
 import { batchesOf, childOutcomes, type ChildRequests } from './children.js';
 import { invalidArgument, strictJson } from './errors.js';
 import { SignalWaits } from './signal-waits.js';
-import { handled, StepLog } from './step-log.js';
+import { handled, isInsideStep, StepLog } from './step-log.js';
 
 /** This is `LIMITS.durationMs` (100 years), which a sandbox cannot import. */
 const MAX_WAIT_MS = 3_155_760_000_000;
@@ -67,7 +67,7 @@ export class DurableMethods implements Omit<HandlerContext, keyof TransactionalC
   readonly waitForSignal = ((name: string, options?: SignalOptions) =>
     handled(this.#waitForSignal(name, options ?? {}))) as HandlerContext['waitForSignal'];
 
-  readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null);
+  readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null, () => this.#waitForRetriedChildren());
 
   readonly send = (message: unknown): void => {
     try {
@@ -127,6 +127,14 @@ export class DurableMethods implements Omit<HandlerContext, keyof TransactionalC
     const state = await this.#log.named('children', name, (saved) => this.#enqueue(name, requests, stateOf(saved), inheritMeta));
     await this.#log.wait(name, () => this.port.call('wait', { kind: 'children', name, ms, state }));
     return childOutcomes(this.port, name);
+  }
+
+  /** The storage does not make a parent wait again once it has been woken (R23), so the parent has to ask for that. */
+  async #waitForRetriedChildren(): Promise<void> {
+    if (isInsideStep() || !(await this.port.call('hasRetriedChildren', {}))) return;
+    const name = RETRIED_CHILDREN;
+    const state = stateOf(await this.#log.get('children', name));
+    await this.#log.wait(name, () => this.port.call('wait', { kind: 'children', name, ms: MAX_WAIT_MS, state }));
   }
 
   /** Saves its position before each further batch, so that a later delivery repeats one batch at most. */

@@ -71,7 +71,7 @@ export class StepLog {
 
   /** Reserves a name and tracks `work`, which gets the saved JSON. A failure frees the name, so that the handler can try again. */
   named<T>(kind: StepKind, name: string, work: (saved: string | undefined) => Promise<T>): Promise<T> {
-    const isNested = currentStep.getStore()?.isRunning === true;
+    const isNested = isInsideStep();
     return this.track(async () => {
       if (typeof name !== 'string' || name === '' || name.length > MAX_NAME_LENGTH) {
         throw invalidArgument('name', `must be a string of 1..${MAX_NAME_LENGTH} characters`);
@@ -183,6 +183,10 @@ export class StepLog {
     }
     return saved;
   }
+}
+
+export function isInsideStep(): boolean {
+  return currentStep.getStore()?.isRunning === true;
 }
 
 /** Keeps a rejection that the handler does not await from terminating the process. */

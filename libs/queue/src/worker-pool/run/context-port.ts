@@ -2,18 +2,16 @@ import type { SavedPage, Transaction } from '@orchd/storage';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
 import type { SavedList } from '../../job/saved-values.js';
-import type { SignalState } from '../../job/step-format.js';
+import type { SignalState, SuspendedState } from '../../job/step-format.js';
 
 /** The saved value of a sleep or of a `ctx.children` call. */
-export interface WaitState {
+export interface WaitState extends SuspendedState {
   /** How many children have been enqueued. */
   readonly count?: number;
-  /** When the wait expires, by the storage's clock. It is absent while children are still being enqueued. */
-  readonly until?: number;
-  /** The job's counters in the delivery that started to wait. They show the next delivery whether the job was really released. */
-  readonly starts?: number;
-  readonly releases?: number;
 }
+
+/** The name of the wait of `ctx.outcomes` for children that were retried. */
+export const RETRIED_CHILDREN = '(retried children)';
 
 export interface WaitRequest {
   readonly kind: 'sleep' | 'children';
@@ -55,6 +53,8 @@ export interface DurableCalls {
   waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null } };
   readSignal: { argument: { seq: number }; result: { text: string } };
   addChildren: { argument: ChildBatch; result: void };
+  /** Whether the job has open children, and all of them have been retried. */
+  hasRetriedChildren: { argument: object; result: boolean };
   /** A null `name` selects the children that the job was enqueued with. */
   listChildren: { argument: { name: string | null; cursor: string }; result: SavedList };
   /** The text is null if the child has been deleted. */

@@ -1,0 +1,67 @@
+// An operator's request to stop or move a job's wait. It is stored, because a job can also be delivered early for other reasons (ADR 0026).
+import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { parseStored } from './job.js';
+import { savedValues } from './saved-values.js';
+import { readStep, type SuspendedState } from './step-format.js';
+
+/** The request is a signal of this name, so it is durable, moves with its job and is deleted with it. */
+export const WAIT_CHANGE_SIGNAL = 'orchd:wait';
+/** If the storage cannot take the signal, the request is a shared record of this kind. */
+const RECORD_KIND = 'wait-change';
+/** How long such a record outlasts the new deadline. The job can still be in a paused queue by then. */
+const RECORD_TTL_MS = 30 * 86_400_000;
+/** The adapter or its schema has no signals, the token may not send one, or the job has too many. */
+const NO_SIGNAL = ['invalid_argument', 'forbidden', 'conflict'] as const;
+
+interface WaitChange {
+  /** The keys of the saved waits. */
+  readonly waits: readonly string[];
+  /** The new deadline, in epoch milliseconds. */
+  readonly until: number;
+}
+
+/** Resolves with the keys of the waits that a delayed job was released for, if they have a deadline. */
+export async function currentWaits(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
+  if (job.state !== 'delayed' || job.waitsFor === 'group' || job.releases === 0 || !storage.capabilities.steps) return [];
+  const keys: string[] = [];
+  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: job.waitsFor ?? 'sleep' })) {
+    for (const { name, text } of page) {
+      const { until, epoch } = Object(parseStored(readStep(name, text ?? '').json)) as SuspendedState;
+      // Versions before 0.5.0 saved no epoch, so each of their waits counts that had not expired at the last delivery.
+      if (until !== undefined && (epoch === undefined ? until > job.startedAt! : epoch === job.epoch)) keys.push(name);
+    }
+  }
+  return keys;
+}
+
+/** Gives the job's current wait a new deadline, which is 0 for "run now". Call this before the storage call that moves the job. */
+export async function changeWait(storage: StorageAdapter, job: JobRecord, until: number): Promise<void> {
+  const waits = await currentWaits(storage, job);
+  if (waits.length === 0) return;
+  const text = JSON.stringify({ waits, until } satisfies WaitChange);
+  try {
+    await storage.signal(job.id, WAIT_CHANGE_SIGNAL, text);
+  } catch (error) {
+    if (!NO_SIGNAL.some((code) => hasCode(error, code))) throw error;
+    const ttlMs = Math.min(Math.max(0, Math.ceil(until - job.startedAt!)) + RECORD_TTL_MS, LIMITS.durationMs);
+    await storage.changeRecord({ kind: RECORD_KIND, name: recordName(job), text, ttlMs, durable: true });
+  }
+}
+
+/** Resolves with the deadline that an operator has last given to the wait, or with undefined if there is none. */
+export async function changedDeadline(storage: StorageAdapter, job: JobRecord, key: string): Promise<number | undefined> {
+  const [signals, records] = await Promise.all([
+    storage.capabilities.signals ? storage.signals(job.id, { name: WAIT_CHANGE_SIGNAL, limit: LIMITS.signals }) : [],
+    storage.listRecords(RECORD_KIND, { prefix: recordName(job) }).catch((error: unknown) => {
+      // A service of version 0.4.0 does not show these records to a `work` token.
+      if (hasCode(error, 'forbidden')) return [];
+      throw error;
+    }),
+  ]);
+  const changes = [...signals, ...records].map(({ text }) => Object(parseStored(text)) as Partial<WaitChange>);
+  return changes.findLast(({ waits, until }) => Array.isArray(waits) && waits.includes(key) && Number.isFinite(until))?.until;
+}
+
+function recordName({ id, createdAt }: JobRecord): string {
+  return `${id} ${createdAt}`;
+}
