@@ -96,7 +96,7 @@ export {
   type BulkReport,
   type SkipReason,
 } from './management/bulk-types.js';
-export type { UntilEmptyOptions } from './management/until-empty.js';
+export type { UntilEmptyOptions } from './waiting/until-empty.js';
 export type { JobFilter } from './management/job-filter.js';
 export type { JobSearch, JobSearchResult } from './management/job-search.js';
 export type { LiveEvent, LiveListener, WatchTarget } from './live/live-event.js';
@@ -114,21 +114,14 @@ export type {
 } from './middleware/middleware.js';
 export type { QueueDefaults, QueueRetention, QueueRules } from './queue-rules.js';
 export type { HandlerClass, QueueOptions, RemoteHandler } from './queue-options.js';
-export {
-  JobFailedError,
-  QueueService,
-  ResultTimeoutError,
-  type JobChange,
-  type ProcessStats,
-  type QueueStats,
-  type RetryQuery,
-} from './queue.service.js';
+export { QueueService, type JobChange, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
 export type { QueueLimits, RemoteWorkerOptions } from './remote-workers/remote-workers.js';
 export type { JobSchedule, JobSchedules, ScheduleJobOptions, ScheduleOverlap } from './schedule/job-schedule.js';
 export type { SchedulePage, SchedulePageQuery, Schedules, StrictOption, VersionOption } from './schedule/schedules.js';
 export type { Schedule, ScheduleRun } from './schedule/schedule.js';
 export type { MissedRuns, ScheduleRequest } from './schedule/stored-schedule.js';
 export type { ScheduleTiming } from './schedule/timing.js';
+export { JobFailedError, ResultTimeoutError } from './waiting/results.js';
 export type { DeliveryOutcome, DeliveryReport } from './worker-pool/delivery-events.js';
 export type { WorkerPoolOptions } from './worker-pool/pool-options.js';
 export type { PoolSnapshot, WorkerFigures } from './worker-pool/supervise/pool-snapshot.js';

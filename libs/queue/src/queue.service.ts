@@ -2,11 +2,8 @@ import {
   checkNewJob,
   InvalidArgumentError,
   JOB_STATES,
-  LIMITS,
   OrchdError,
-  QUEUE_PATTERN,
   systemClock,
-  type EnqueueOptions,
   type EnqueueOutcome,
   type GroupList,
   type GroupQuery,
@@ -21,41 +18,41 @@ import {
   type TransactionOption,
 } from '@orchd/storage';
 import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is } from '@orchd/storage/internal';
+import { Enqueuer } from './enqueue/enqueuer.js';
+import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
 import { Fleet } from './fleet/fleet.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
 import { IgnoredOptions } from './ignored-options.js';
-import { AWAITED, removeAwaited } from './job/awaited-job.js';
-import { JobBatch } from './job/job-batch.js';
-import { expiryOf, renewIfOverdue } from './job/expiry.js';
-import { JobFactory } from './job/job-factory.js';
+import { renewIfOverdue } from './job/expiry.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
-import { JobPoller } from './job/job-poller.js';
-import { payloadText, signalText, type BatchEntry, type JobRequest } from './job/job-request.js';
+import { payloadText, signalText, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
-import { RemovedJobs } from './job/removed-jobs.js';
 import { listSaved, type SavedList, type SavedListQuery } from './job/saved-values.js';
 import type { Timeline } from './job/timeline-types.js';
 import { readTimeline } from './job/timeline.js';
 import { changeWait, WAIT_CHANGE_SIGNAL } from './job/wait-changes.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
+import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog, inWords } from './logging/log.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
 import { retryPage, runBulk } from './management/bulk.js';
-import { checkChoices } from './management/job-filter.js';
 import { searchJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
+import { countQueue } from './management/queue-counts.js';
 import { startOver } from './management/start-over.js';
-import { EmptyWait, type UntilEmptyOptions } from './management/until-empty.js';
 import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
 import { Schedules } from './schedule/schedules.js';
-import { mergeWarning } from './worker-pool/run/handler-chain.js';
+import { JobWaits, type MarkedRequest } from './waiting/job-waits.js';
+import { AWAITED } from './waiting/marks.js';
+import { resultOf, resultOfRequest } from './waiting/results.js';
+import { EmptyWait, type UntilEmptyOptions } from './waiting/until-empty.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/supervise/unserved-jobs.js';
 import type { WorkerPool } from './worker-pool/worker-pool.js';
@@ -78,41 +75,6 @@ export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
 /** The fields that {@link QueueService.update} can change. Absent fields keep their values. */
 export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' | 'runAt'>;
 
-/** `QueueService.result` rejects with this error if the job is dead or cancelled. Its code is `already_finished`. */
-export class JobFailedError extends OrchdError {
-  /** @param job has the `state`, and the last `error` if an attempt failed */
-  constructor(readonly job: Job) {
-    super(
-      'already_finished',
-      `job ${job.id} ${job.state === 'dead' ? `is dead: ${job.error?.message ?? 'no error was recorded'}` : (expiryOf(job) ?? 'was cancelled')}`,
-    );
-  }
-}
-
-/** `QueueService.result` rejects with this error if the job has not finished in time. The job continues. Its code is `not_finished`. */
-export class ResultTimeoutError extends OrchdError {
-  /** @param job the job as it was when the wait expired */
-  constructor(readonly job: Job) {
-    const lastError = job.error ? `. Its last error was: ${job.error.message}` : '';
-    const advice = job.state === 'ready' && job.starts === 0 ? `. Does a process run '${job.type}' jobs in the queue '${job.queue}'?` : '';
-    const state = job.awaitedSignal === undefined ? job.state : `waiting for the signal '${job.awaitedSignal}'`;
-    super('not_finished', `job ${job.id} did not finish in time, and is still ${state}${lastError || advice}`);
-  }
-}
-
-/** Returns the result of a job that a wait has resolved with, or throws the reason why there is none. */
-function resultOf(id: string, job: Job | null, isDraining: boolean): unknown {
-  if (job === null) throw new OrchdError('not_found', `there is no job ${id}. It may have been deleted, or removed when it finished`);
-  if (job.state === 'dead' || job.state === 'cancelled') throw new JobFailedError(job);
-  if (job.state !== 'done') {
-    throw isDraining
-      ? new OrchdError('draining', `this process is shutting down, and job ${id} is still ${job.state}`)
-      : new ResultTimeoutError(job);
-  }
-  if (job.emptied) throw new OrchdError('not_found', `job ${id} is done, but its result was removed because of removeOnDone`);
-  return job.result;
-}
-
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
 const WAIT_OPTIONS = ['timeoutMs', 'signal'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
@@ -129,15 +91,16 @@ export class QueueService {
   readonly schedules: Schedules;
   /** Lists the processes that use the storage, reports their figures, and changes their settings at run time. */
   readonly fleet: Fleet;
+  /** @internal The workers that use HTTP share it. */
+  readonly deliveryPublisher: LivePublisher;
   readonly #ignored: IgnoredOptions;
   readonly #jobs: JobFactory;
   readonly #middleware: EnqueueChain;
   readonly #events: JobEvents;
-  readonly #poller: JobPoller;
+  readonly #waits: JobWaits;
   readonly #live: LiveWatches;
-  readonly #removed: RemovedJobs;
+  readonly #enqueuer: Enqueuer;
   readonly #bulk: BulkHost;
-  #submitted = 0;
   #draining = false;
 
   /** @param pool the workers of this process, if any. With a pool, jobs that neither it nor a remote handler can run are rejected. */
@@ -151,11 +114,11 @@ export class QueueService {
     this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
     this.#middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
     this.#events = registry.events;
-    this.#poller = new JobPoller(storage);
-    this.#live = new LiveWatches(storage, this.#poller, options.log ?? defaultLog('QueueService'), (id) =>
-      this.waitFor(id, { timeoutMs: 0 }),
-    );
-    this.#removed = RemovedJobs.of(storage);
+    this.deliveryPublisher = pool?.deliveryPublisher ?? new LivePublisher(storage);
+    const waits = (this.#waits = new JobWaits(storage, this.deliveryPublisher.outcomes));
+    this.#live = new LiveWatches(storage, waits, options.log ?? defaultLog('QueueService'));
+    const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
+    this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware: this.#middleware, waits, ignored: this.#ignored, isRunning });
     this.#bulk = {
       storage,
       cancel: (id, children) => this.cancel(id, { children }),
@@ -176,7 +139,7 @@ export class QueueService {
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
     });
     pool?.scheduleInto(this);
-    pool?.enqueueChildrenWith((entries, lease) => this.#enqueueBatch(entries, { lease }));
+    pool?.enqueueChildrenWith(this.#enqueuer);
   }
 
   /** Whether this process is shutting down. */
@@ -199,14 +162,7 @@ export class QueueService {
     this.#assertAccepting();
     this.#ignored.check('second argument of enqueue', options, ENQUEUE_OPTIONS);
     const { sentAs = request, transaction, validate = true } = options;
-    if (request.children !== undefined || !this.#middleware.isEmpty) {
-      return (await this.#enqueueBatch([{ request, sentAs, path: '' }], within(transaction), validate))[0]!;
-    }
-    const checked = validate && this.#jobs.validate(request);
-    if (checked && 'then' in checked) await checked;
-    if (request.id !== undefined) this.#removed.forget(request.id);
-    const [outcome] = this.#count([request], await this.storage.enqueue([this.#jobs.create(request, sentAs)], within(transaction)));
-    return outcome!;
+    return this.#enqueuer.one(request, sentAs, within(transaction), validate);
   }
 
   /**
@@ -223,12 +179,13 @@ export class QueueService {
     const entries = Array.from(requests as readonly JobRequest[], (request, i) => {
       return { request, sentAs: options.sentAs?.[i] ?? request, path: `jobs[${i}].` };
     });
-    return this.#enqueueBatch(entries, within(options.transaction), options.validate);
+    return this.#enqueuer.batch(entries, within(options.transaction), options.validate);
   }
 
   /**
-   * Adds a job, waits for it like {@link result}, and resolves with its result. It gets the outcome of a job with `removeOnDone` or
-   * `removeOnDead` even if the storage has no broadcasts. After a timeout (30,000 ms by default) or an abort, the job continues.
+   * Adds a job, waits for it like {@link result}, and resolves with its result. After a timeout (30,000 ms by default), an abort or a shutdown,
+   * the job continues. Once the job is stored, the call rejects only with the reason of `signal` or with an error that has the property `job`:
+   * `JobFailedError`, `ResultTimeoutError`, or `not_found` if the job was deleted.
    */
   async enqueueAndWait<P, T extends string = string, C extends string = string>(
     request: JobRequestOf<T, P, C>,
@@ -236,17 +193,14 @@ export class QueueService {
   ): Promise<ResultOf<T>> {
     const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: is.duration(), signal: is.anything });
     signal?.throwIfAborted();
-    const { id, created } = await this.enqueue<P, T, C>({ ...request, [AWAITED]: true }, { sentAs: request });
-    const { record, job } = await this.#poller.outcome(id, timeoutMs, signal);
-    // The holder of the key came from a plain `enqueue` and has been removed. The key is free again, so the request gets its own job.
-    if (job === null && !created && (request.unique ?? request.debounce)) return this.enqueueAndWait<P, T, C>(request, options);
-    if (job?.finishedAt === null) signal?.throwIfAborted();
-    if (record !== null) {
-      await removeAwaited(this.storage, record).catch((error: unknown) =>
-        this.#ignored.warn(`enqueueAndWait could not remove a '${record.type}' job, which stays until it is pruned: ${inWords(error)}`),
-      );
-    }
-    return resultOf(id, job, this.#draining) as ResultOf<T>;
+    const marked: MarkedRequest = {
+      enqueue: (mark) => this.enqueue<P, T, C>({ ...request, [AWAITED]: mark }, { sentAs: request }),
+      mayLoseMark: (request.unique ?? request.debounce) !== undefined,
+      warn: ({ type }, error) =>
+        this.#ignored.warn(`enqueueAndWait could not remove a '${type}' job, which stays until it is pruned: ${inWords(error)}`),
+    };
+    const end = await this.#waits.forRequest(marked, timeoutMs, signal);
+    return resultOfRequest(end, signal, this.#draining, () => this.#jobs.create(request, request)) as ResultOf<T>;
   }
 
   /** Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report. */
@@ -278,7 +232,8 @@ export class QueueService {
    * Resolves with the job when it is done, dead or cancelled, whichever process runs it, or with null if it does not exist.
    *
    * It also resolves after `timeoutMs` (30,000 by default), when `signal` fires and when the application shuts down. The job may then be
-   * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload.
+   * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload. The wait
+   * continues through an outage of the storage, and rejects with the storage's error only if it stops without ever having read the job.
    */
   async waitFor<P = unknown, R = unknown>(
     id: string,
@@ -286,7 +241,7 @@ export class QueueService {
   ): Promise<Job<P, R> | null> {
     this.#ignored.check('waitFor', options, WAIT_OPTIONS);
     const timeoutMs = checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
-    return (await this.#poller.outcome(id, timeoutMs, options.signal)).job as Job<P, R> | null;
+    return (await this.#waits.forJob(id, timeoutMs, options.signal)) as Job<P, R> | null;
   }
 
   /**
@@ -298,10 +253,12 @@ export class QueueService {
   result<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<ResultOf<T>>;
   result<R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<R>;
   async result(id: string, { type, ...options }: { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
-    const job = await this.waitFor(id, options);
+    const job = await this.waitFor(id, options).catch((error: unknown) => {
+      options.signal?.throwIfAborted();
+      throw error;
+    });
     if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${id} is a '${job.type}'`);
-    if (job?.finishedAt === null) options.signal?.throwIfAborted();
-    return resultOf(id, job, this.#draining);
+    return resultOf(id, job, options.signal, this.#draining);
   }
 
   /**
@@ -312,7 +269,10 @@ export class QueueService {
    * Rejects with `not_finished` after `timeoutMs` or if no process runs the remaining jobs, with the reason of `signal`, and with `draining`.
    */
   async untilEmpty(options: UntilEmptyOptions = {}): Promise<void> {
-    await new EmptyWait({ storage: this.storage, pool: this.pool, poller: this.#poller, isDraining: () => this.#draining }, options).run();
+    await new EmptyWait(
+      { storage: this.storage, pool: this.pool, poller: this.#waits.poller, isDraining: () => this.#draining },
+      options,
+    ).run();
   }
 
   /**
@@ -403,7 +363,7 @@ export class QueueService {
     this.#ignored.check('cancel', options, ['children']);
     const children = options?.children ?? false;
     checkFlag('children', children);
-    return toJob(await (children ? cancelTree(this.storage, this.#poller, this.#events, id) : cancelJob(this.storage, this.#events, id)));
+    return toJob(await (children ? cancelTree(this.storage, this.#waits, this.#events, id) : cancelJob(this.storage, this.#events, id)));
   }
 
   /** Makes a dead or cancelled job ready again and resets its attempt counters. Rejects with `not_found`, `not_dead` or `draining`. */
@@ -427,7 +387,7 @@ export class QueueService {
       await this.#jobs.validate({ type, payload });
       return this.#middleware.update(this.storage, id, payload, write);
     });
-    if (outcome.created) this.#submitted++;
+    if (outcome.created) this.#enqueuer.submitted++;
     return outcome;
   }
 
@@ -454,7 +414,7 @@ export class QueueService {
   delete(id: string): Promise<boolean>;
   delete(id: string, extra?: unknown): Promise<boolean> {
     this.#ignored.none('delete', extra);
-    this.#removed.forget(id);
+    this.#waits.removed.forget(id);
     return this.storage.deleteJob(id);
   }
 
@@ -511,14 +471,14 @@ export class QueueService {
 
   /** Returns the part of {@link stats} that needs no call to the storage. */
   processStats(): ProcessStats {
-    return { submitted: this.#submitted, ...(this.pool?.snapshot() ?? NO_WORKERS) };
+    return { submitted: this.#enqueuer.submitted, ...(this.pool?.snapshot() ?? NO_WORKERS) };
   }
 
   /** Called by Nest on shutdown. Resolves pending `waitFor` calls and drains the worker pool. */
   onModuleDestroy(): void {
     this.#draining = true;
-    this.#poller.close();
     this.#live.close();
+    this.#waits.close();
     if (!this.pool) void this.fleet.figures.close();
     // The pool's own hook may run later. Until then the pool would start jobs whose handlers cannot enqueue.
     this.pool?.drain();
@@ -566,25 +526,6 @@ export class QueueService {
     return retryPage(this.#bulk, query);
   }
 
-  async #enqueueBatch(entries: readonly BatchEntry[], options: EnqueueOptions, validate = true): Promise<EnqueueOutcome[]> {
-    const batch = new JobBatch(this.#jobs, entries);
-    if (validate) for (const pending of batch.validate()) await pending;
-    for (const { request } of entries) if (request.id !== undefined) this.#removed.forget(request.id);
-    const ctx = { transaction: options.transaction, parent: options.lease?.id, capabilities: this.storage.capabilities };
-    const store = async (requests: readonly JobRequest[]) => this.#count(requests, await batch.store(requests, this.storage, options));
-    return batch.topLevel(await this.#middleware.run(batch.requests, ctx, store));
-  }
-
-  #count(requests: readonly JobRequest[], outcomes: EnqueueOutcome[]): EnqueueOutcome[] {
-    outcomes.forEach((outcome, i) => {
-      if (outcome.created) this.#submitted++;
-      if (outcome.created && requests[i]!.id === undefined) this.#poller.generatedIds.add(outcome.id);
-      const warning = !outcome.created && mergeWarning(requests[i]!, outcome, (id) => this.pool?.isRunning(id) === true);
-      if (warning) this.#ignored.warn(warning);
-    });
-    return outcomes;
-  }
-
   #assertAccepting(): void {
     // Running handlers may still enqueue. Otherwise they would fail, and all their work would be repeated after the restart.
     if (!this.draining || this.pool?.isBusy) return;
@@ -597,30 +538,4 @@ export class QueueService {
 
 function within(transaction: Transaction | undefined): TransactionOption {
   return transaction === undefined ? {} : { transaction };
-}
-
-async function countQueue<S extends JobState>(storage: StorageAdapter, queue: string, states: readonly S[]): Promise<Record<S, number>> {
-  if (typeof queue !== 'string' || !QUEUE_PATTERN.test(queue))
-    throw new InvalidArgumentError('queue', `must match ${QUEUE_PATTERN.source}`);
-  checkChoices('states', states, JOB_STATES);
-  const counts = {} as Record<S, number>;
-  if (states.every((state) => state === 'ready' || state === 'active')) {
-    const busy = (await storage.queues()).find((entry) => entry.queue === queue);
-    for (const state of states) counts[state] = busy?.[state as 'ready' | 'active'] ?? 0;
-    return counts;
-  }
-  const { queues, partial } = await storage.queueStates();
-  const known = queues.find((entry) => entry.queue === queue)?.counts;
-  for (const state of states) counts[state] = partial.includes(state) ? await countByScan(storage, queue, state) : (known?.[state] ?? 0);
-  return counts;
-}
-
-async function countByScan(storage: StorageAdapter, queue: string, state: JobState): Promise<number> {
-  let count = 0;
-  for (let cursor: string | null | undefined; cursor !== null;) {
-    const page = await storage.list({ queue, state, cursor, limit: LIMITS.list, brief: true });
-    count += page.jobs.length;
-    cursor = page.nextCursor;
-  }
-  return count;
 }

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import type { StorageAdapter } from '@orchd/storage';
-import { LivePublisher } from '../live/live-publisher.js';
+import type { LivePublisher } from '../live/live-publisher.js';
 import { PeriodicService } from '../maintenance/periodic-service.js';
 import { VERSION } from '../version.js';
 import type { Delivery } from '../worker-pool/delivery.js';
@@ -29,6 +29,7 @@ export class FleetMember {
   constructor(
     private readonly settings: PoolSettings,
     private readonly storage: StorageAdapter,
+    private readonly publisher: LivePublisher,
     private readonly pool: MemberPool,
   ) {
     this.figures = new FigureRecorder(storage, settings.clock);
@@ -44,7 +45,7 @@ export class FleetMember {
   /** @param onOrders is called when {@link awaitsOrders} becomes false */
   join(onOrders: () => void): void {
     this.#heartbeat.start();
-    void LivePublisher.of(this.storage).start();
+    void this.publisher.start();
     if (!this.storage.capabilities.records) return;
     this.#onOrders = onOrders;
     this.#watch.start();
@@ -57,7 +58,7 @@ export class FleetMember {
 
   /** Never rejects. */
   async leave(): Promise<void> {
-    await Promise.all([this.#watch.stop(), this.#heartbeat.leave(), this.figures.close(), LivePublisher.of(this.storage).stop()]);
+    await Promise.all([this.#watch.stop(), this.#heartbeat.leave(), this.figures.close(), this.publisher.stop()]);
   }
 
   #follow(orders: Orders | null): void {

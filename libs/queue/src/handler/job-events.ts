@@ -2,7 +2,6 @@ import { isNativeError } from 'node:util/types';
 import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { IgnoredOptions } from '../ignored-options.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
-import { RemovedJobs } from '../job/removed-jobs.js';
 import { defaultLog, inWords, jobLog, type Log } from '../logging/log.js';
 
 /**
@@ -30,6 +29,12 @@ export type JobListener = (job: Job, error?: Error) => unknown;
 export interface JobEventFilter {
   readonly type?: string | undefined;
   readonly queue?: string | undefined;
+}
+
+/** Where a job is read for its listeners. */
+export interface JobSource extends Pick<StorageAdapter, 'get'> {
+  /** Returns the finished job without its payload, if the event has removed it from the storage. */
+  readonly removed?: (() => Job) | undefined;
 }
 
 interface Subscription extends JobEventFilter {
@@ -91,13 +96,7 @@ export class JobEvents {
    *
    * @param storage where the job is read for the listeners, or null if `record` is up to date
    */
-  emit(
-    events: readonly JobEventName[],
-    storage: StorageAdapter | null,
-    record: JobRecord,
-    change: Partial<Job> = {},
-    thrown?: unknown,
-  ): void {
+  emit(events: readonly JobEventName[], storage: JobSource | null, record: JobRecord, change: Partial<Job> = {}, thrown?: unknown): void {
     if (!this.hasListeners(events)) return;
     const matching = events.flatMap((event) => this.#matching(event, record));
     if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown));
@@ -128,7 +127,7 @@ export class JobEvents {
 
   async #dispatch(
     matching: Subscription[],
-    storage: StorageAdapter | null,
+    storage: JobSource | null,
     record: JobRecord,
     change: Partial<Job>,
     thrown: unknown,
@@ -137,9 +136,8 @@ export class JobEvents {
     this.#reads.set(record.id, read);
     const stored = await read;
     if (this.#reads.get(record.id) === read) this.#reads.delete(record.id);
-    // A listener still gets the payload and the result of a job that has been removed.
     const current = (): Job => {
-      const removed = storage && RemovedJobs.of(storage).recall(record.id, stored ?? null);
+      const removed = storage?.removed?.();
       return removed ? { ...removed, payload: parseStored(record.payload) } : toJob(stored && !stored.emptied ? stored : record);
     };
     // Listeners run concurrently, so that a slow one does not delay the others.

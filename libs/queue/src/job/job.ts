@@ -34,6 +34,15 @@ export function ownMeta({ meta }: JobRecord): JobMeta | undefined {
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
+/** The mark of `enqueueAndWait` holds this option for its job. */
+export function removesWhenDone({ removeOnDone, meta }: JobRecord): true | undefined {
+  return removeOnDone ?? (meta?.[AWAITED_ENTRY]?.startsWith('done') ? true : undefined);
+}
+
+export function isLastAttempt({ attempts, maxAttempts }: JobRecord): boolean {
+  return attempts + 1 >= maxAttempts;
+}
+
 /** Copies field by field, because an adapter's records may have getters, which a spread would lose. */
 export function jobWith<P>(record: JobRecord, payload: P, result = record.result === null ? null : parseStored(record.result)): Job<P> {
   const job: Job<P> = {
@@ -73,7 +82,7 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     waitsFor: record.waitsFor,
     awaitedSignal: record.awaitedSignal,
     childCounts: record.children,
-    removeOnDone: record.removeOnDone,
+    removeOnDone: removesWhenDone(record),
     removeOnDead: record.removeOnDead,
     emptied: record.emptied,
     owner: record.owner,

@@ -1,7 +1,8 @@
 import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
-import { KnownWaits } from '../job/known-waits.js';
+import { defaultClock } from '../maintenance/default-clock.js';
 import { setTimeout } from '../real-timers.js';
-import { KnownInterest } from './interest.js';
+import type { KnownInterest } from '../waiting/interest.js';
+import { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import { EVENT_CHANNEL, FINAL_STATES, type ParentEvent, type WorkerEvent } from './live-event.js';
 
 /** After a broadcast, further events are collected for this long. On PostgreSQL each broadcast is a commit. */
@@ -12,35 +13,31 @@ const RETRY_LISTEN_MS = 5000;
 
 type Subject = Pick<JobRecord, 'id' | 'queue' | 'type' | 'epoch' | 'parent'>;
 
-/** Broadcasts the events of this process's deliveries, but only those that some process is watching. */
+/**
+ * Broadcasts the events of this process's deliveries, but only those that some process is watching. A `QueueService`, its pool and the workers
+ * that use HTTP share one publisher.
+ */
 export class LivePublisher {
-  static readonly #instances = new WeakMap<StorageAdapter, LivePublisher>();
-  readonly #interest = new KnownInterest();
+  readonly outcomes: OutcomePublisher;
+  readonly #interest: KnownInterest;
   readonly #unsent: (WorkerEvent | ParentEvent)[] = [];
   /** The parents that have an unsent event, so that many children cause only one. */
   readonly #parents = new Set<string>();
   /** The position of each job's unsent progress, which a later report replaces. */
   readonly #progressAt = new Map<string, number>();
-  readonly #waits: KnownWaits;
   #isSending = false;
   #listening: Promise<(() => void) | null> | null = null;
   #retryAtMs: number | null = null;
 
-  private constructor(private readonly storage: StorageAdapter) {
-    this.#waits = KnownWaits.of(storage);
-  }
-
-  /** The pool and the workers that use HTTP share one publisher. */
-  static of(storage: StorageAdapter): LivePublisher {
-    const publisher = LivePublisher.#instances.get(storage) ?? new LivePublisher(storage);
-    LivePublisher.#instances.set(storage, publisher);
-    return publisher;
+  constructor(private readonly storage: StorageAdapter) {
+    this.outcomes = new OutcomePublisher(storage, defaultClock(storage));
+    this.#interest = this.outcomes.interest;
   }
 
   /** Starts to learn who is watching or waiting. A process that never calls this publishes nothing. It never rejects, and can be called repeatedly. */
   async start(): Promise<void> {
     this.#retryAtMs = null;
-    this.#listening ??= this.#listen().catch(() => {
+    this.#listening ??= this.#interest.listen().catch(() => {
       [this.#listening, this.#retryAtMs] = [null, performance.now() + RETRY_LISTEN_MS];
       return null;
     });
@@ -51,23 +48,23 @@ export class LivePublisher {
   async stop(): Promise<void> {
     const listening = this.#listening;
     [this.#listening, this.#retryAtMs] = [null, null];
-    await Promise.all([this.#broadcastUnsent(), this.#waits.idle()]);
+    await Promise.all([this.#broadcastUnsent(), this.outcomes.idle()]);
     (await listening)?.();
   }
 
-  state(job: Subject, state: JobState): void {
+  state(job: JobRecord, state: JobState): void {
     if (this.#retryAtMs !== null && performance.now() >= this.#retryAtMs) void this.start();
     if (FINAL_STATES.includes(state)) {
-      this.#waits.finished(job.id);
+      this.outcomes.finished(job);
       if (job.parent != null) this.#childFinished(job.parent);
     }
-    if (!this.#interest.covers(job)) return;
+    if (!this.#interest.isWatched(job)) return;
     this.#progressAt.delete(job.id);
     this.#add({ ...subjectOf(job), kind: 'state', state });
   }
 
   progress(job: Subject, progress: JobProgress): void {
-    if (!this.#interest.covers(job)) return;
+    if (!this.#interest.isWatched(job)) return;
     const event: WorkerEvent = { ...subjectOf(job), kind: 'progress', progress };
     const index = this.#progressAt.get(job.id);
     if (index !== undefined) this.#unsent[index] = event;
@@ -75,20 +72,11 @@ export class LivePublisher {
   }
 
   message(job: Subject, json: string): void {
-    if (this.#interest.covers(job)) this.#add({ ...subjectOf(job), kind: 'message', message: JSON.parse(json) as unknown });
-  }
-
-  async #listen(): Promise<() => void> {
-    const attempts = await Promise.allSettled([this.#interest.listen(this.storage), this.#waits.listen()]);
-    const stop = (): void => attempts.forEach((attempt) => attempt.status === 'fulfilled' && attempt.value());
-    const failure = attempts.find((attempt) => attempt.status === 'rejected');
-    if (failure === undefined) return stop;
-    stop();
-    throw failure.reason;
+    if (this.#interest.isWatched(job)) this.#add({ ...subjectOf(job), kind: 'message', message: JSON.parse(json) as unknown });
   }
 
   #childFinished(id: string): void {
-    if (!this.#parents.has(id) && this.#interest.covers({ id }) && this.#add({ id, kind: 'children' })) this.#parents.add(id);
+    if (!this.#parents.has(id) && this.#interest.isWatched({ id }) && this.#add({ id, kind: 'children' })) this.#parents.add(id);
   }
 
   #add(event: WorkerEvent | ParentEvent): boolean {

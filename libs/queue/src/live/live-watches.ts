@@ -1,11 +1,10 @@
-import { inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage';
-import type { JobPoller } from '../job/job-poller.js';
-import type { Job } from '../job/job.js';
+import { ID_PATTERN, inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage';
 import { inWords, type Log } from '../logging/log.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';
-import { clearInterval, setInterval } from '../real-timers.js';
+import { watchTopic } from '../waiting/interest.js';
+import { keepAlive } from '../waiting/job-poller.js';
+import type { JobWaits } from '../waiting/job-waits.js';
 import { checkQueueName } from '../worker-pool/claim/served-queues.js';
-import { OwnInterest, RENEW_MS } from './interest.js';
 import { EVENT_CHANNEL, parseMessage, type LiveListener, type ParentEvent, type WatchTarget, type WorkerEvent } from './live-event.js';
 import { WatchedJob } from './watched-job.js';
 
@@ -14,31 +13,20 @@ const POLL_MS = { withBroadcasts: 2000, without: 250 } as const;
 /** The interval grows by this much for each watched job, which limits polling to about 200 reads a second. */
 const POLL_MS_PER_JOB = 5;
 
-interface Session {
-  /** Resolves with the functions that stop listening. */
-  readonly listening: Promise<((() => void) | null)[]>;
-  /** Renews the announcement of the watched targets, and keeps the process alive. */
-  readonly timer: NodeJS.Timeout;
-}
-
 /** The watches of one `QueueService`. It listens to the storage only while there are any. */
 export class LiveWatches {
   readonly #jobs = new Map<string, { readonly job: WatchedJob; readonly polling: AbortController }>();
   readonly #queues = new Map<string, Set<LiveListener>>();
   readonly #stops = new Set<() => void>();
-  readonly #interest: OwnInterest;
-  #session: Session | null = null;
+  /** Resolves with the function that stops listening, and lets the process exit. */
+  #session: Promise<() => void> | null = null;
   #isClosed = false;
 
-  /** @param get reads a job, including one that this process has just removed */
   constructor(
     private readonly storage: StorageAdapter,
-    private readonly poller: JobPoller,
+    private readonly waits: JobWaits,
     private readonly log: Log,
-    private readonly get: (id: string) => Promise<Job | null>,
-  ) {
-    this.#interest = new OwnInterest(storage);
-  }
+  ) {}
 
   async add(target: WatchTarget, listener: LiveListener): Promise<() => void> {
     checkWatch(target, listener);
@@ -50,20 +38,23 @@ export class LiveWatches {
         this.log.error(`a watch listener failed for job ${event.id}: ${inWords(error)}`);
       }
     };
+    const { interest } = this.waits;
+    const topic = watchTopic(target);
     let isAnnounced = false;
     const stop = (): void => {
       if (!this.#stops.delete(stop)) return;
       this.#remove(target, guarded);
-      if (isAnnounced) void this.#interest.change(target, -1);
+      if (isAnnounced) interest.remove(topic);
       if (this.#stops.size === 0) this.#endSession();
     };
     this.#stops.add(stop);
     try {
-      await (this.#session ??= inCleanContext(() => this.#startSession())).listening;
+      await (this.#session ??= inCleanContext(() => this.#startSession()));
       if (this.#isClosed) throw shuttingDown();
       if ('queue' in target) this.#queues.set(target.queue, (this.#queues.get(target.queue) ?? new Set<LiveListener>()).add(guarded));
       isAnnounced = true;
-      await this.#interest.change(target, 1);
+      interest.add(topic);
+      await interest.announce([topic]);
       if ('id' in target && !(await this.#jobOf(target.id).add(guarded))) throw new OrchdError('not_found', 'there is no such job');
       return stop;
     } catch (error) {
@@ -77,27 +68,31 @@ export class LiveWatches {
     for (const stop of this.#stops) stop();
   }
 
-  #startSession(): Session {
-    const subscriptions = [this.storage.onBroadcast(EVENT_CHANNEL, (text) => this.#receive(text)), this.#interest.listen()];
-    const withoutEvents = (error: unknown): null => {
-      this.log.warn(`cannot listen for live events, so watched jobs are only polled: ${inWords(error)}`);
-      return null;
+  async #startSession(): Promise<() => void> {
+    const letExit = keepAlive();
+    const listening = this.storage
+      .onBroadcast(EVENT_CHANNEL, (text) => this.#receive(text))
+      .catch((error: unknown) => {
+        this.log.warn(`cannot listen for live events, so watched jobs are only polled: ${inWords(error)}`);
+      });
+    const [stop] = await Promise.all([listening, this.waits.interest.listen()]);
+    return () => {
+      letExit();
+      stop?.();
     };
-    const listening = Promise.all(subscriptions.map((subscription) => subscription.catch(withoutEvents)));
-    return { listening, timer: setInterval(() => this.#interest.renew(), RENEW_MS) };
   }
 
   #endSession(): void {
-    clearInterval(this.#session?.timer);
-    void this.#session?.listening.then((stops) => stops.forEach((stop) => stop?.()));
+    void this.#session?.then((stop) => stop());
     this.#session = null;
   }
 
   #jobOf(id: string): WatchedJob {
     const known = this.#jobs.get(id);
     if (known) return known.job;
+    const sinceMs = this.waits.clock.monoMs();
     const job = new WatchedJob(
-      () => this.get(id),
+      () => this.waits.read(id, sinceMs),
       () => receivesBroadcasts(this.storage),
     );
     const polling = new AbortController();
@@ -107,7 +102,7 @@ export class LiveWatches {
       await job.read().catch(() => undefined);
       return this.#pollMs();
     };
-    void inCleanContext(() => this.poller.poll(id, step, polling.signal, realClock));
+    void inCleanContext(() => this.waits.poller.poll(id, step, polling.signal, realClock));
     return job;
   }
 
@@ -154,5 +149,6 @@ function checkWatch(target: WatchTarget, listener: LiveListener): void {
   if (fields !== 'id' && fields !== 'queue') throw new InvalidArgumentError('target', 'must be { id } or { queue }');
   if ('queue' in target) checkQueueName('queue', target.queue);
   else if (typeof target.id !== 'string') throw new InvalidArgumentError('id', 'must be a string');
+  else if (!ID_PATTERN.test(target.id)) throw new InvalidArgumentError('id', `must match ${ID_PATTERN.source}`);
   if (typeof listener !== 'function') throw new InvalidArgumentError('listener', 'must be a function');
 }

@@ -1,7 +1,7 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { JobEvents } from '../handler/job-events.js';
-import type { JobPoller } from '../job/job-poller.js';
 import { savedNames } from '../job/saved-values.js';
+import type { JobWaits } from '../waiting/job-waits.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
 const STOP_TIMEOUT_MS = 3000;
@@ -14,13 +14,13 @@ export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: 
 }
 
 /** Cancels a job and its open descendants. Parents are cancelled first, because cancelling its last child would start a parent. */
-export async function cancelTree(storage: StorageAdapter, poller: JobPoller, events: JobEvents, id: string): Promise<JobRecord> {
+export async function cancelTree(storage: StorageAdapter, waits: JobWaits, events: JobEvents, id: string): Promise<JobRecord> {
   requireCapability(storage.capabilities, 'children', 'children');
 
   async function stop(jobId: string): Promise<void> {
     try {
       // A running job may be adding children right now. They can be listed only after it has stopped.
-      if ((await cancelJob(storage, events, jobId)).state === 'active') await poller.untilFinished(jobId, STOP_TIMEOUT_MS);
+      if ((await cancelJob(storage, events, jobId)).state === 'active') await waits.forJob(jobId, STOP_TIMEOUT_MS);
     } catch (error) {
       if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
     }

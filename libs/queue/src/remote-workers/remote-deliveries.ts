@@ -1,10 +1,11 @@
 import { createHash } from 'node:crypto';
 import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage';
 import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage';
+import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';
-import { ackJob, isLastAttempt, nackJob } from '../job/settle-job.js';
 import { jobLabel } from '../logging/log.js';
+import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { ProgressBuffer } from '../worker-pool/run/progress-buffer.js';
@@ -42,6 +43,7 @@ export class RemoteDeliveries {
     private readonly settings: PoolSettings,
     private readonly counters: PoolCounters,
     private readonly roster: RemoteRoster,
+    private readonly outcomes: OutcomePublisher,
   ) {
     this.#events = settings.deliveryEvents;
   }
@@ -80,9 +82,7 @@ export class RemoteDeliveries {
     const job = await this.storage.get(lease.id);
     if (job === null) return;
     const { text, losses } = resultText(result ?? undefined, LIMITS.text);
-    await this.#fenced(
-      isHeld(job, lease) ? ackJob(this.storage, { job }, text) : this.storage.ack(lease, text, { remove: job.removeOnDone }),
-    );
+    await this.#fenced(isHeld(job, lease) ? this.outcomes.ack({ job }, text) : this.storage.ack(lease, text, { remove: job.removeOnDone }));
     if (!isHeld(job, lease)) return;
     for (const loss of losses) this.settings.log.warn(`${jobLabel(job)} is done, but ${loss}`);
     this.#events.emit({ kind: 'done', job, state: 'done' });
@@ -111,7 +111,7 @@ export class RemoteDeliveries {
     if (job === null) return;
     const disposition = dead ? { dead } : { retryInMs: retryInMs ?? repeatableBackoffMs(job, lease) };
     if (!isHeld(job, lease)) return this.storage.nack(lease, error, disposition, { remove: job.removeOnDead });
-    await nackJob(this.storage, { job }, error, disposition);
+    await this.outcomes.nack({ job }, error, disposition);
     const state = dead === true || isLastAttempt(job) ? 'dead' : 'delayed';
     if (!job.cancelRequested) this.#events.emit({ kind: 'failed', job, state, error });
     this.#delivered(job, error.code);

@@ -6,7 +6,6 @@ import { OrderWatch, type Orders } from '../fleet/orders.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { expireJob, isExpired } from '../job/expiry.js';
 import { toJob, type Job } from '../job/job.js';
-import { LivePublisher } from '../live/live-publisher.js';
 import { defaultLog } from '../logging/log.js';
 import { Maintenance } from '../maintenance/maintenance.js';
 import type { QueueService } from '../queue.service.js';
@@ -85,8 +84,8 @@ export class RemoteWorkers {
     this.#settings = poolSettings({ log: defaultLog('RemoteWorkers'), ...options }, registry.events);
     this.#claims = new RepeatableClaims(storage);
     this.#roster = new RemoteRoster(this.#settings, storage, queue.fleet, (worker) => this.#isOrderedToStop(worker));
-    this.deliveries = new RemoteDeliveries(storage, this.#settings, this.#counters, this.#roster);
-    addDeliveryListeners(storage, this.#settings, this.#counters, queue.fleet.figures);
+    this.deliveries = new RemoteDeliveries(storage, this.#settings, this.#counters, this.#roster, queue.deliveryPublisher.outcomes);
+    addDeliveryListeners(storage, this.#settings, this.#counters, queue.fleet.figures, queue.deliveryPublisher);
   }
 
   /** Call this once the storage is open. It starts the maintenance if the queue has `remoteTypes`. Otherwise the first claim does. */
@@ -99,7 +98,7 @@ export class RemoteWorkers {
     if (this.#isMaintaining || this.#isStopped) return;
     this.#isMaintaining = true;
     if (!this.pool) this.#startMaintenance();
-    void LivePublisher.of(this.storage).start();
+    void this.queue.deliveryPublisher.start();
   }
 
   /** Rejects new claims with `draining`, lets waiting claims return, and stops the maintenance. Workers keep their jobs. */

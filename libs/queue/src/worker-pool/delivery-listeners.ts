@@ -1,13 +1,16 @@
 // What orchd itself does with delivery events. The metrics and `onDelivered` subscribe in the same way.
 import type { JobRecord, StorageAdapter } from '@orchd/storage';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
-import { LivePublisher } from '../live/live-publisher.js';
+import type { JobSource } from '../handler/job-events.js';
+import type { LivePublisher } from '../live/live-publisher.js';
 import { jobLabel, jobLog } from '../logging/log.js';
 import type { DeliveryEvent } from './delivery-events.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import { stackFrames } from './settle/failure-text.js';
 import type { PoolCounters } from './supervise/pool-snapshot.js';
+
+const DONE = ['done'] as const;
 
 type Listener = (event: DeliveryEvent) => void;
 
@@ -16,12 +19,13 @@ export function addDeliveryListeners(
   settings: PoolSettings,
   counters: PoolCounters,
   figures: FigureRecorder,
+  publisher: LivePublisher,
 ): void {
   const { deliveryEvents, onDelivered } = settings;
   deliveryEvents.subscribe(logOutput(settings));
   deliveryEvents.subscribe(counts(counters, figures));
-  deliveryEvents.subscribe(jobEvents(storage, settings));
-  deliveryEvents.subscribe(liveEvents(LivePublisher.of(storage)));
+  deliveryEvents.subscribe(jobEvents(storage, settings, publisher));
+  deliveryEvents.subscribe(liveEvents(publisher));
   if (onDelivered) deliveryEvents.onDelivered(onDelivered);
 }
 
@@ -60,7 +64,9 @@ function counts(counters: PoolCounters, figures: FigureRecorder): Listener {
 }
 
 /** `DeathWatch` emits the job events of an unattended death itself, because it may have to leave them to another process. */
-function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings): Listener {
+function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings, { outcomes }: LivePublisher): Listener {
+  // A listener still gets the payload and the result of a job that has been removed.
+  const afterSettle = (job: JobRecord): JobSource => ({ get: (id) => storage.get(id), removed: outcomes.removed.jobOf(job) });
   return (event) => {
     const { job } = event;
     switch (event.kind) {
@@ -71,14 +77,15 @@ function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings): Li
       case 'progressSent':
         return events.emit(['progress'], storage, job, { progress: event.progress });
       case 'done':
-        return events.emit(['done'], storage, job, { state: 'done' });
+        if (!events.hasListeners(DONE)) return;
+        return events.emit(DONE, afterSettle(job), job, { state: 'done' });
       case 'failed': {
         const change = { state: event.state, attempts: job.attempts + 1, error: { ...event.error, at: clock.wallMs() } };
-        return events.emit(['failed', event.state === 'dead' ? 'dead' : 'retry'], storage, job, change, event.thrown);
+        return events.emit(['failed', event.state === 'dead' ? 'dead' : 'retry'], afterSettle(job), job, change, event.thrown);
       }
       case 'hung': {
         const error = { ...event.error, at: clock.wallMs() };
-        if (event.state === 'dead') return events.emit(['failed', 'dead'], storage, job, { state: 'dead', error });
+        if (event.state === 'dead') return events.emit(['failed', 'dead'], afterSettle(job), job, { state: 'dead', error });
         return events.emit(['requeued'], storage, job, { error });
       }
       case 'expired':

@@ -6,6 +6,7 @@ import { checkInteger } from '@orchd/storage/internal';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import { FleetMember } from '../fleet/fleet-member.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
+import { LivePublisher } from '../live/live-publisher.js';
 import { defaultClock, isBuiltInClock } from '../maintenance/default-clock.js';
 import { Maintenance, type ScheduleHost } from '../maintenance/maintenance.js';
 import { clearInterval, setInterval } from '../real-timers.js';
@@ -14,7 +15,7 @@ import { QueueHolds } from './claim/queue-holds.js';
 import { checkQueueName, declareAll, type QueueWorkers } from './claim/served-queues.js';
 import type { DeliveryEvents, DeliveryReport } from './delivery-events.js';
 import { addDeliveryListeners } from './delivery-listeners.js';
-import { ChildStore, type EnqueueChildren } from './durable/child-store.js';
+import { ChildStore, type ChildEnqueuer } from './durable/child-store.js';
 import { handlerWarnings, poolWarnings } from './option-warnings.js';
 import { POLICY } from './policy.js';
 import { poolSettings, type PoolSettings, type WorkerPoolOptions } from './pool-options.js';
@@ -36,6 +37,8 @@ import { WorkerLoop } from './worker-loop.js';
  * Without Nest, call {@link start} after opening the storage and {@link stop} before closing it.
  */
 export class WorkerPool {
+  /** @internal `QueueService` shares it. */
+  readonly deliveryPublisher: LivePublisher;
   readonly #options: WorkerPoolOptions;
   readonly #settings: PoolSettings;
   readonly #counters: PoolCounters = { retried: 0, requeued: 0, staleRejected: 0, replaced: 0, zombies: 0 };
@@ -67,6 +70,7 @@ export class WorkerPool {
   ) {
     const settings = (this.#settings = poolSettings({ ...options, clock: options.clock ?? defaultClock(storage) }, registry.events));
     this.#options = options;
+    this.deliveryPublisher = new LivePublisher(storage);
     declareAll(registry.queues, options.queues);
     const onChange = (): void => this.#onChange();
     const claimsFilterTypes = (): boolean => Boolean(storage.capabilities.types) && Array.from(registry.all()).length <= LIMITS.claimTypes;
@@ -77,18 +81,26 @@ export class WorkerPool {
       () => this.#loop,
       () => this.#member.announce(),
     );
-    const settler = new Settler(storage, settings, this.#counters, this.#settles, holds, claimsFilterTypes);
+    const settler = new Settler(
+      storage,
+      settings,
+      this.#counters,
+      this.#settles,
+      this.deliveryPublisher.outcomes,
+      holds,
+      claimsFilterTypes,
+    );
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
     this.#runners = new Runners(settings, registry, this.#failures, () => this.#loop.wake());
     this.#children = new ChildStore(storage);
     this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
-    this.#member = new FleetMember(settings, storage, {
+    this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {
       active: () => this.#loop.active(),
       isShuttingDown: () => this.draining,
       rateLimits: () => holds.remaining(),
       changeQueues: (change) => this.#changeQueues(change),
     });
-    addDeliveryListeners(storage, settings, this.#counters, this.figures);
+    addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);
     this.#monitor = new Monitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
     this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type));
@@ -190,8 +202,8 @@ export class WorkerPool {
   }
 
   /** @internal `QueueService` calls this, so that `ctx.children` can enqueue jobs. */
-  enqueueChildrenWith(enqueue: EnqueueChildren): void {
-    this.#children.enqueue = enqueue;
+  enqueueChildrenWith(enqueuer: ChildEnqueuer): void {
+    this.#children.enqueuer = enqueuer;
   }
 
   /** @internal Returns the latest progress of a delivery that runs in this pool. The stored progress can be a second older. */

@@ -16,17 +16,19 @@ import { RETRIED_CHILDREN, type ChildBatch } from '../run/context-port.js';
 /** A page of the largest outcomes takes 16 MiB. */
 const PAGE_SIZE = 250;
 
-export type EnqueueChildren = (entries: readonly BatchEntry[], lease: Lease) => Promise<unknown>;
+export interface ChildEnqueuer {
+  batch(entries: readonly BatchEntry[], options: { readonly lease: Lease }): Promise<unknown>;
+}
 
 /** The pool's side of children. Every method can safely be repeated. */
 export class ChildStore {
   /** `QueueService` provides this, because it knows the defaults of jobs. */
-  enqueue: EnqueueChildren | null = null;
+  enqueuer: ChildEnqueuer | null = null;
 
   constructor(private readonly storage: StorageAdapter) {}
 
   async add(parent: JobRecord, { name, start, requests, inheritMeta }: ChildBatch): Promise<void> {
-    if (this.enqueue === null) throw new InvalidArgumentError('children', 'require a QueueService in this process. Import QueueModule');
+    if (this.enqueuer === null) throw new InvalidArgumentError('children', 'require a QueueService in this process. Import QueueModule');
     const prefix = idPrefix(parent, name);
     const meta = inheritMeta ? ownMeta(parent) : undefined;
     const entries = requests.map((json, i) => childEntry(parent, prefix, start + i, parsePayload(json) as JobRequest, meta));
@@ -38,7 +40,7 @@ export class ChildStore {
       for await (const ids of savedNames(this.storage, parent.id, { of: kind, prefix, cursor })) for (const id of ids) existing.add(id);
     }
     const missing = entries.filter(({ request }) => !existing.has(request.id!));
-    if (missing.length > 0) await this.enqueue(missing, parent);
+    if (missing.length > 0) await this.enqueuer.batch(missing, { lease: parent });
   }
 
   async hasOpen(parent: JobRecord, name: string): Promise<boolean> {

@@ -5,9 +5,10 @@ import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js
 import type { Completion, DeliveryEndReason } from '../../handler/handler.js';
 import { errorOf } from '../../handler/job-events.js';
 import { expireJob } from '../../job/expiry.js';
+import { isLastAttempt } from '../../job/job.js';
 import { ResultText, resultText } from '../../job/result-text.js';
-import { ackJob, forgetOutcome, isLastAttempt, nackJob, requeueJob, type Delivered } from '../../job/settle-job.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
+import type { Delivered, OutcomePublisher } from '../../waiting/outcome-publisher.js';
 import { Refusals, type QueueHolds } from '../claim/queue-holds.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../delivery-events.js';
 import { explainAbandonment, HandlerCrashed, HandlerUnavailable, type Delivery, type Outcome } from '../delivery.js';
@@ -38,6 +39,7 @@ export class Settler {
     private readonly settings: PoolSettings,
     private readonly counters: PoolCounters,
     private readonly pending: PendingSettles,
+    private readonly outcomes: OutcomePublisher,
     readonly holds: QueueHolds,
     /** Whether claims return only the types that this process can run. */
     private readonly claimsFilterTypes: () => boolean,
@@ -69,7 +71,7 @@ export class Settler {
       // The transaction is about to lock the job. Waiting for a second extend ensures that the progress has arrived by then.
       await this.storage.extend([{ lease: job }], this.settings.leaseMs);
     }
-    await ackJob(this.storage, delivery, text, transaction);
+    await this.outcomes.ack(delivery, text, transaction);
     delivery.isCompleted = true;
   }
 
@@ -113,11 +115,11 @@ export class Settler {
     const onInvalid = (problem: string): void => {
       this.#logResultLosses(delivery, [`its result could not be stored: ${problem}`]);
       this.#saveProgress(delivery);
-      this.pending.add({ job, cancelled, onStored, send: () => ackJob(this.storage, delivery, null) });
+      this.pending.add({ job, cancelled, onStored, send: () => this.outcomes.ack(delivery, null) });
     };
     this.#logResultLosses(delivery, losses);
     this.#saveProgress(delivery);
-    this.pending.add({ job, cancelled, onStored, onInvalid, send: () => ackJob(this.storage, delivery, text) });
+    this.pending.add({ job, cancelled, onStored, onInvalid, send: () => this.outcomes.ack(delivery, text) });
     this.#delivered(delivery, 'done');
   }
 
@@ -158,7 +160,7 @@ export class Settler {
     };
     // In a state that is not listed here, the transaction was rolled back and a timeout or cancellation has settled the job.
     const onStored = (): void => {
-      if (stored !== null && stored.state !== 'done') forgetOutcome(this.storage, job.id);
+      if (stored !== null && stored.state !== 'done') this.outcomes.withdraw(job);
       if (stored !== null && stored.epoch !== job.epoch) this.counters.staleRejected++;
       else if (stored?.state === 'active') this.#threw(delivery, thrown);
       else if (stored === null || stored.state === 'done') {
@@ -177,7 +179,7 @@ export class Settler {
       if (!cancelled) this.#events.emit({ kind: 'hung', job, state, error: { code: 'hung', message } });
     };
     this.#saveProgress(delivery);
-    this.#send({ job, cancelled, onStored, send: () => requeueJob(this.storage, job, message) });
+    this.#send({ job, cancelled, onStored, send: () => this.outcomes.requeue(job, message) });
     this.#delivered(delivery, 'hung');
   }
 
@@ -274,7 +276,7 @@ export class Settler {
       const state = 'dead' in disposition || isLastAttempt(job) ? 'dead' : 'delayed';
       if (!cancelled) this.#events.emit({ kind: 'failed', job, state, error, thrown });
     };
-    return { job, cancelled, onStored, send: () => nackJob(this.storage, delivered, error, disposition) };
+    return { job, cancelled, onStored, send: () => this.outcomes.nack(delivered, error, disposition) };
   }
 
   /** A settle that the storage rejects as invalid becomes a failed attempt, so that the job does not stay active. */

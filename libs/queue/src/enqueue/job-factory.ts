@@ -5,11 +5,11 @@ import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { declaredOptions } from '../handler/handler-metadata.js';
 import { REQUEST_DEFAULTS } from '../handler/handler-options.js';
 import type { IgnoredOptions } from '../ignored-options.js';
-import { AWAITED, awaitedFields } from './awaited-job.js';
-import { compositionOf, isComposed } from './composition.js';
-import { mergeBackoff, payloadText, toNewJob, type JobDefaults, type JobRequest } from './job-request.js';
-import { parsePayload } from './job.js';
-import { PAYLOAD_SCHEMA, schemaOf, validate, type Checked } from './schema.js';
+import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
+import { compositionOf, isComposed } from '../job/composition.js';
+import { mergeBackoff, payloadText, toNewJob, type JobDefaults, type JobRequest } from '../job/job-request.js';
+import { parsePayload } from '../job/job.js';
+import { PAYLOAD_SCHEMA, schemaOf, validate, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
 import type { WorkerPool } from '../worker-pool/worker-pool.js';
 
@@ -75,7 +75,7 @@ export class JobFactory {
     const options = this.optionsOf(request);
     const job = toNewJob(request, options, this.#defaultsOf(request.queue ?? options.queue), sentAs);
     if (isComposed(request)) Object.assign(job, compositionOf(request, options, this.storage.capabilities));
-    if (AWAITED in request) Object.assign(job, awaitedFields(job, this.storage.capabilities));
+    if (AWAITED in request) Object.assign(job, markedFields(job, request[AWAITED] as Mark, this.storage.capabilities));
     this.ignored.check('backoff of a job', request.backoff, BACKOFF_OPTIONS);
     if (request.backoff && options.backoff?.delayMs !== undefined) {
       this.ignored.warn(`the backoff of a '${job.type}' job has no effect, because its handler sets backoff.delayMs`);

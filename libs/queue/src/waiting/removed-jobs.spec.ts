@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import { DiscardJob } from '../handler/thrown-outcomes.js';
-import { JobFailedError, ResultTimeoutError } from '../queue.service.js';
+import type { Job } from '../job/job.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
-import type { Job } from './job.js';
-import { RemovedJobs } from './removed-jobs.js';
+import { outcomeOf } from './outcomes.js';
+import { RecentOutcomes } from './recent-outcomes.js';
+import { JobFailedError, ResultTimeoutError } from './results.js';
 
 let f: PoolFixture;
 beforeEach(async () => {
@@ -47,7 +48,7 @@ it('keeps an emptied record for a dedupe key, and reports a result that is no lo
   (await f.entry(1)).resolve('sent');
   expect(await f.inState(id, 'done')).toMatchObject({ emptied: true, result: null });
   expect(await f.queue.result(id)).toBe('sent');
-  RemovedJobs.of(f.storage).forget(id);
+  f.pool.deliveryPublisher.outcomes.removed.forget(id);
   await expect(f.queue.result(id)).rejects.toMatchObject({ code: 'not_found' });
 });
 
@@ -64,15 +65,28 @@ it('does not report an old outcome for a reused id', async () => {
 
 it('forgets outcomes after a minute, and beyond its limits of number and size', async () => {
   const record = await f.record(await f.enqueueRaw({}));
-  const removed = new RemovedJobs(f.clock);
-  const remember = (id: string, result: string | null = null) => removed.add({ ...record, id }, { state: 'done', result });
-  const known = (...ids: string[]) => ids.map((id) => removed.recall(id, null) !== undefined);
+  const removed = new RecentOutcomes(f.clock);
+  const remember = (id: string, result: string | null = null) => {
+    removed.add(outcomeOf({ ...record, id }, { state: 'done', result }, f.clock));
+    f.clock.advance(id.startsWith('n') ? 1 : 200);
+  };
+  const known = (...ids: string[]) => ids.map((id) => removed.get(id) !== undefined);
   for (let i = 0; i <= 20_000; i++) remember(`n${i}`);
   expect(known('n0', 'n10000', 'n20000')).toEqual([false, true, true]);
   for (let i = 0; i < 17; i++) remember(`s${i}`, `"${'x'.repeat(2 ** 20)}"`);
   expect(known('s0', 's16')).toEqual([false, true]);
   f.clock.advance(60_000);
   expect(known('s16')).toEqual([false]);
+});
+
+it('gives each wait its result even if a burst has displaced it from the recent outcomes', async () => {
+  const result = 'x'.repeat(1000);
+  f.registry.register('job', () => result, { removeOnDone: true });
+  const ids = await Promise.all(Array.from({ length: 12 }, () => f.enqueue('job')));
+  const waits = ids.map((id) => f.queue.result<string>(id).then((text) => text.length));
+  f.pool.deliveryPublisher.outcomes.removed.add = () => undefined;
+  f.pool.start();
+  expect(await Promise.all(waits)).toEqual(ids.map(() => result.length));
 });
 
 it('rejects result() with the reason why there is no result', async () => {

@@ -3,7 +3,7 @@ import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@or
 import { problemOf } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import type { JobFactory } from './job-factory.js';
-import { requestFingerprint, type BatchEntry, type JobRequest } from './job-request.js';
+import { requestFingerprint, type BatchEntry, type JobRequest } from '../job/job-request.js';
 
 /** How many jobs of a batch are validated before yielding to the event loop. 10,000 large jobs with keys take more than a second. */
 const JOBS_PER_TURN = 100;

@@ -1,7 +1,7 @@
 import { LIMITS, OrchdError, QUEUE_PATTERN, type Clock, type PendingCount, type StorageAdapter } from '@orchd/storage';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
-import type { JobPoller } from '../job/job-poller.js';
+import type { JobPoller } from './job-poller.js';
 import { defaultClock } from '../maintenance/default-clock.js';
 import type { WorkerPool } from '../worker-pool/worker-pool.js';
 

@@ -1,0 +1,72 @@
+import type { EnqueueOptions, EnqueueOutcome, StorageAdapter } from '@orchd/storage';
+import type { IgnoredOptions } from '../ignored-options.js';
+import type { BatchEntry, JobRequest } from '../job/job-request.js';
+import type { EnqueueChain } from '../middleware/chain.js';
+import type { JobWaits } from '../waiting/job-waits.js';
+import { mergeWarning } from '../worker-pool/run/handler-chain.js';
+import { JobBatch } from './job-batch.js';
+import type { JobFactory } from './job-factory.js';
+
+export interface EnqueuerParts {
+  readonly storage: StorageAdapter;
+  readonly jobs: JobFactory;
+  readonly middleware: EnqueueChain;
+  readonly waits: JobWaits;
+  readonly ignored: IgnoredOptions;
+  /** Whether the job's handler is running in this process. */
+  readonly isRunning: (id: string) => boolean;
+}
+
+/** Takes requests through their schemas and the middleware into the storage, for `QueueService` and for `ctx.children`. */
+export class Enqueuer {
+  /** How many jobs this process has created. */
+  submitted = 0;
+
+  constructor(private readonly parts: EnqueuerParts) {}
+
+  async one(request: JobRequest, sentAs: unknown, options: EnqueueOptions, validate = true): Promise<EnqueueOutcome> {
+    const { storage, jobs, middleware } = this.parts;
+    if (request.children !== undefined || !middleware.isEmpty)
+      return (await this.batch([{ request, sentAs, path: '' }], options, validate))[0]!;
+    const checked = validate && jobs.validate(request);
+    if (checked && 'then' in checked) await checked;
+    const sentAtMs = this.#sending([request]);
+    return this.#stored([request], await storage.enqueue([jobs.create(request, sentAs)], options), sentAtMs, options)[0]!;
+  }
+
+  /** Stores all of the jobs or none, and resolves with one outcome per entry. */
+  async batch(entries: readonly BatchEntry[], options: EnqueueOptions, validate = true): Promise<EnqueueOutcome[]> {
+    const { storage, jobs, middleware } = this.parts;
+    const batch = new JobBatch(jobs, entries);
+    if (validate) for (const pending of batch.validate()) await pending;
+    const ctx = { transaction: options.transaction, parent: options.lease?.id, capabilities: storage.capabilities };
+    const store = async (requests: readonly JobRequest[]): Promise<EnqueueOutcome[]> => {
+      const sentAtMs = this.#sending(requests);
+      return this.#stored(requests, await batch.store(requests, storage, options), sentAtMs, options);
+    };
+    return batch.topLevel(await middleware.run(batch.requests, ctx, store));
+  }
+
+  /** Forgets the outcomes of earlier jobs with the same ids, and returns the current time. */
+  #sending(requests: readonly JobRequest[]): number {
+    const { removed, clock } = this.parts.waits;
+    for (const { id } of requests) if (id !== undefined) removed.forget(id);
+    return clock.monoMs();
+  }
+
+  #stored(
+    requests: readonly JobRequest[],
+    outcomes: EnqueueOutcome[],
+    sentAtMs: number,
+    { transaction }: EnqueueOptions,
+  ): EnqueueOutcome[] {
+    const { waits, ignored, isRunning } = this.parts;
+    outcomes.forEach((outcome, i) => {
+      if (outcome.created) this.submitted++;
+      waits.enqueued(outcome, sentAtMs, transaction !== undefined);
+      const warning = !outcome.created && mergeWarning(requests[i]!, outcome, isRunning);
+      if (warning) ignored.warn(warning);
+    });
+    return outcomes;
+  }
+}

@@ -1,0 +1,319 @@
+// Polling is turned off, so a wait finishes only if it is notified or if the test calls `poll`.
+import { jest } from '@jest/globals';
+import { newJobId, OrchdError, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { ManualClock } from '@orchd/storage/testing';
+import { turns, until } from '../worker-pool/pool.fixture.js';
+import { FINISHED_CHANNEL, INTEREST_CHANNEL } from './channels.js';
+import { RENEW_MS } from './interest.js';
+import { JobWaits, type WaitEnd } from './job-waits.js';
+import { markedFields } from './marks.js';
+import { OutcomePublisher } from './outcome-publisher.js';
+
+const HOUR = 3_600_000;
+
+let storage: MemoryStorageAdapter;
+let clock: ManualClock;
+let waits: JobWaits;
+let worker: OutcomePublisher;
+let lostChannels: string[];
+let sent: string[];
+
+/** The storage as one of several processes sees it: shared, and without the events of the others. */
+function newProcess(): StorageAdapter {
+  const own: Partial<StorageAdapter> = {
+    capabilities: { ...storage.capabilities, shared: true, broadcasts: true, records: true },
+    subscribe: () => () => undefined,
+    async broadcast(channel, text) {
+      sent.push(channel);
+      if (!lostChannels.includes(channel)) await storage.broadcast(channel, text);
+    },
+    ack(lease, result, { broadcast, remove } = {}) {
+      if (broadcast) sent.push(`ack ${broadcast.channel}`);
+      return storage.ack(lease, result, { remove, broadcast: lostChannels.includes(FINISHED_CHANNEL) ? undefined : broadcast });
+    },
+  };
+  return new Proxy(storage, {
+    get(_, name) {
+      const value: unknown = Reflect.get(own, name) ?? Reflect.get(storage, name);
+      return typeof value === 'function' ? (value.bind(storage) as unknown) : value;
+    },
+  });
+}
+
+async function startWorker(): Promise<OutcomePublisher> {
+  const publisher = new OutcomePublisher(newProcess(), clock);
+  await publisher.interest.listen();
+  await turns();
+  return publisher;
+}
+
+function startWaits(publisher = new OutcomePublisher(newProcess(), clock)): JobWaits {
+  const started = new JobWaits(newProcess(), publisher);
+  const poll = started.poller.poll.bind(started.poller);
+  started.poller.poll = (id, step, signal) => poll(id, step, signal, new ManualClock());
+  return started;
+}
+
+beforeEach(async () => {
+  [clock, lostChannels, sent] = [new ManualClock(), [], []];
+  storage = new MemoryStorageAdapter({ clock });
+  await storage.open();
+  waits = startWaits();
+  worker = await startWorker();
+});
+
+afterEach(async () => {
+  waits.close();
+  await storage.close();
+});
+
+const claim = async (): Promise<JobRecord> => (await storage.claim({ queue: 'default', limit: 1, owner: 'test', leaseMs: HOUR }))[0]!;
+const newJob = (more: Partial<NewJob>): NewJob => ({ id: 'a', queue: 'default', type: 'job', payload: '"secret"', ...more });
+
+async function running(removeOnDone = false, id = 'a'): Promise<JobRecord> {
+  await storage.enqueue([newJob({ id, removeOnDone })]);
+  return claim();
+}
+
+async function finish(job: JobRecord, result: unknown, publisher = worker): Promise<void> {
+  await publisher.ack({ job }, JSON.stringify(result));
+  publisher.finished(job);
+}
+
+/** Resolves once the wait has read its job and announced it. */
+async function startWait(id = 'a', timeoutMs = 50_000): Promise<{ job: Promise<unknown> }> {
+  const job = waits.forJob(id, timeoutMs);
+  await turns();
+  return { job };
+}
+
+async function advance(...steps: number[]): Promise<void> {
+  for (const ms of steps) {
+    clock.advance(ms);
+    await turns();
+  }
+}
+
+async function poll(afterMs = 0): Promise<void> {
+  clock.advance(afterMs);
+  waits.poller.wakeAll();
+  await turns();
+}
+
+describe('a wait for a job of another process', () => {
+  it('is notified by the ack, and by nothing else', async () => {
+    const job = await running();
+    const wait = await startWait();
+    sent = [];
+    await finish(job, 1);
+    expect(await wait.job).toMatchObject({ state: 'done', payload: 'secret', result: 1 });
+    expect([sent, await storage.listRecords('outcome')]).toEqual([[`ack ${FINISHED_CHANNEL}`], []]);
+  });
+
+  it('is the only reason for a worker to send or keep anything, and stops being one when it is no longer renewed', async () => {
+    const job = await running(true);
+    await startWait('a', 1000);
+    await advance(1000, RENEW_MS, RENEW_MS, RENEW_MS);
+    sent = [];
+    await finish(job, 1);
+    await finish(await running(true, 'b'), 1);
+    await turns();
+    expect([sent, await storage.listRecords('outcome')]).toEqual([[], []]);
+  });
+
+  it('is renewed, which makes up for a lost announcement', async () => {
+    const job = await running();
+    lostChannels = [INTEREST_CHANNEL];
+    const wait = await startWait();
+    lostChannels = [];
+    await advance(RENEW_MS, RENEW_MS, RENEW_MS, RENEW_MS);
+    await finish(job, 1);
+    expect(await wait.job).toMatchObject({ result: 1 });
+  });
+
+  it('is announced and answered together with more waits than one broadcast can hold', async () => {
+    const jobs: JobRecord[] = [];
+    for (let i = 0; i < 200; i++) jobs.push(await running(false, `${i}`.padStart(100, 'x')));
+    const waiting = jobs.map(({ id }) => waits.forJob(id, HOUR));
+    await turns();
+    await Promise.all(jobs.map((job) => worker.nack({ job }, { code: 'discarded', message: 'no' }, { dead: true })));
+    for (const job of jobs) worker.finished(job);
+    expect((await Promise.all(waiting)).map((job) => job?.state)).toEqual(jobs.map(() => 'dead'));
+  });
+
+  it.each([false, true])('is answered if it is announced after the job has finished (removeOnDone: %s)', async (removeOnDone) => {
+    const job = await running(removeOnDone);
+    lostChannels = [INTEREST_CHANNEL];
+    const wait = await startWait();
+    await finish(job, 1);
+    lostChannels = [];
+    // The start of a worker makes the process repeat its waits.
+    await startWorker();
+    expect(await wait.job).toMatchObject({ state: 'done', result: 1 });
+  });
+
+  it('gets a large removed result if it is cut off for most of its timeout, and the worker has exited', async () => {
+    const job = await running(true);
+    const wait = await startWait('a', HOUR);
+    lostChannels = [INTEREST_CHANNEL, FINISHED_CHANNEL];
+    const result = 'é🙂'.repeat(50_000);
+    await advance(HOUR / 4);
+    await worker.ack({ job }, JSON.stringify(result));
+    await poll(HOUR / 2);
+    expect(await wait.job).toMatchObject({ state: 'done', payload: null, result });
+  });
+
+  it('gets a removed result whose first write has failed', async () => {
+    const job = await running(true);
+    const wait = await startWait();
+    const outage = new OrchdError('storage_unavailable', 'the server is restarting');
+    jest.spyOn(storage, 'changeRecord').mockRejectedValueOnce(outage).mockRejectedValueOnce(outage);
+    lostChannels = [INTEREST_CHANNEL];
+    await finish(job, 1);
+    expect(await wait.job).toMatchObject({ result: 1 });
+  });
+
+  it('asks for a removed result if its announcement was lost', async () => {
+    const job = await running(true);
+    lostChannels = [INTEREST_CHANNEL];
+    const wait = await startWait();
+    await finish(job, 1);
+    lostChannels = [];
+    await poll();
+    expect(await wait.job).toMatchObject({ result: 1 });
+  });
+
+  it('gets the error of a removed job that has died without a worker', async () => {
+    await storage.enqueue([newJob({ removeOnDead: true, maxRequeues: 0 })]);
+    const job = await claim();
+    const wait = await startWait();
+    await storage.requeue(job, 'lease_expired');
+    worker.finished({ ...job, state: 'dead', error: { code: 'lease_expired', message: 'lost', at: 1 } });
+    expect(await wait.job).toMatchObject({ state: 'dead', payload: null, error: { message: 'lost' } });
+  });
+
+  it('gets the result of the delivery that replaced a lost one', async () => {
+    const lost = await running(true);
+    const wait = await startWait();
+    jest.spyOn(storage, 'ack').mockRejectedValueOnce(new OrchdError('outcome_unknown', 'the connection was lost'));
+    await expect(finish(lost, 'lost')).rejects.toThrow('the connection was lost');
+    await storage.requeue(lost, 'hung', 'its worker is lost');
+    await finish(await claim(), 'stored', await startWorker());
+    expect(await wait.job).toMatchObject({ result: 'stored' });
+  });
+
+  it('does not get an outcome that the storage rejected, when the job is cancelled and deleted', async () => {
+    const job = await running(true);
+    const wait = await startWait();
+    await storage.release(job);
+    await storage.cancel('a');
+    await expect(finish(job, 1)).rejects.toMatchObject({ code: 'lease_lost' });
+    await until(async () => (await storage.listRecords('outcome')).length === 0, 'the outcome to be withdrawn');
+    await storage.deleteJob('a');
+    await poll();
+    await poll(1000);
+    expect(await wait.job).toBeNull();
+  });
+
+  it('finds a job with a generated id after its removal', async () => {
+    const id = newJobId();
+    await finish(await running(true, id), 1);
+    waits.enqueued({ id, created: true, state: 'ready', queue: 'default', type: 'job' }, clock.monoMs(), false);
+    clock.advance(30_000);
+    expect(await waits.forJob(id, HOUR)).toMatchObject({ result: 1 });
+  });
+
+  it('finds a job with another id after its removal only if this process has enqueued it', async () => {
+    const id = 'a';
+    const sentAtMs = clock.monoMs();
+    await finish(await running(true, id), 1);
+    clock.advance(30_000);
+    expect(await waits.forJob(id, HOUR)).toBeNull();
+    waits.enqueued({ id, created: true, state: 'ready', queue: 'default', type: 'job' }, sentAtMs, false);
+    expect(await waits.forJob(id, HOUR)).toMatchObject({ result: 1 });
+  });
+});
+
+describe('if an id is reused, a wait', () => {
+  it.each(['the same', 'another'])('does not get the outcome of the earlier job, which %s process has run', async (where) => {
+    const earlier = await running(true);
+    const first = await startWait();
+    await finish(earlier, 1);
+    await first.job;
+    if (where === 'the same') {
+      waits.close();
+      waits = startWaits(worker);
+    }
+    clock.advance(5);
+    const later = await running(true);
+    const second = await startWait();
+    await storage.ack(later, '2', { remove: true });
+    await poll();
+    await poll(1000);
+    expect(await second.job).toBeNull();
+    expect(await waits.forJob('a', HOUR)).toBeNull();
+  });
+
+  it('does not move on to the later job', async () => {
+    const earlier = await running(true);
+    const wait = await startWait();
+    lostChannels = [FINISHED_CHANNEL];
+    await finish(earlier, 1);
+    clock.advance(5);
+    await finish(await running(false), 2);
+    await poll();
+    expect(await wait.job).toMatchObject({ result: 1 });
+  });
+});
+
+describe('a wait for a marked job', () => {
+  /** @param beforeReply runs after the job is stored, and before the caller learns of that */
+  async function startCall(more: Partial<NewJob> = {}, beforeReply?: () => Promise<void>): Promise<{ end: Promise<WaitEnd> }> {
+    await waits.interest.listen();
+    const enqueue: Parameters<JobWaits['forRequest']>[0]['enqueue'] = async (mark) => {
+      const job = newJob(more);
+      const [outcome] = await storage.enqueue([{ ...job, ...markedFields(job, mark, waits.storage.capabilities) }]);
+      await beforeReply?.();
+      return outcome!;
+    };
+    sent = [];
+    const end = waits.forRequest({ enqueue, mayLoseMark: false, warn: () => undefined }, HOUR);
+    await turns();
+    return { end };
+  }
+
+  it.each([false, true])('needs neither an announcement nor a read (the ack overtakes the enqueue: %s)', async (overtakes) => {
+    const get = jest.spyOn(storage, 'get');
+    const run = async (): Promise<void> => finish(await claim(), 'a b');
+    const call = await startCall({}, overtakes ? run : undefined);
+    if (!overtakes) await run();
+    expect(await call.end).toEqual({ result: 'a b' });
+    expect([sent, get.mock.calls]).toEqual([[`ack ${FINISHED_CHANNEL}`], []]);
+  });
+
+  it('reads a large result from the outcome of a job that its worker has removed', async () => {
+    const call = await startCall({ removeOnDone: true });
+    await finish(await claim(), 'x'.repeat(10_000));
+    expect(await storage.get('a')).toBeNull();
+    expect(await call.end).toMatchObject({ job: { result: 'x'.repeat(10_000) } });
+  });
+
+  it('gets its own outcome if the id has been reused before its first read', async () => {
+    const call = await startCall({ removeOnDone: true });
+    lostChannels = [FINISHED_CHANNEL];
+    await finish(await claim(), 1);
+    clock.advance(5);
+    await finish(await running(), 2);
+    await poll();
+    expect(await call.end).toMatchObject({ job: { result: 1 } });
+  });
+
+  it('deletes the job itself if the worker has kept it, as one of version 0.4.0 does', async () => {
+    const call = await startCall({ removeOnDone: true });
+    await storage.ack(await claim(), '1');
+    await poll();
+    expect(await call.end).toMatchObject({ job: { result: 1 } });
+    expect(await storage.get('a')).toBeNull();
+  });
+});

@@ -1,0 +1,78 @@
+// The outcome of a removed job is kept in shared records for the processes that wait for it (ADR 0059).
+import { LIMITS, type Clock, type JobRecord, type RecordChange, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import { jobWith, parseStored, type Job } from '../job/job.js';
+import { markOf } from './marks.js';
+
+/** An outcome is kept until the deadline of its wait, within these bounds. */
+export const KEEP_MS = 60_000;
+export const MAX_KEEP_MS = 3_600_000;
+
+const KIND = 'outcome';
+const NO_LOG: readonly string[] = [];
+
+/** How a delivery finishes its job. The result is JSON. */
+export type Ending = ({ readonly state: 'done' } | Pick<Job, 'state' | 'attempts' | 'error'>) & { readonly result?: string | null };
+
+/** A finished job without its payload. It is made before the job is settled, so it is valid only once the storage no longer has the job. */
+export interface Outcome {
+  readonly job: Job;
+  /** It is still JSON, so that each reader gets its own copy. */
+  readonly result: string | null;
+  /** The token of the job's mark. */
+  readonly token?: string | undefined;
+  /** When the job finished, on the monotonic clock of this process. */
+  readonly atMs: number;
+}
+
+export function outcomeOf(record: JobRecord, { result = null, ...ending }: Ending, clock: Clock): Outcome {
+  const job = Object.assign(jobWith(record, null, null), ending, { progress: null, log: NO_LOG, finishedAt: clock.wallMs() });
+  return { job, result, token: markOf(record)?.token, atMs: clock.monoMs() };
+}
+
+export function withResult({ job, result }: Outcome): Job {
+  return { ...job, result: result === null ? null : parseStored(result) };
+}
+
+/** Resolves with the names of the records, or with null if some are missing. It never rejects, because a wait must not make a job fail. */
+export async function keepOutcome(storage: StorageAdapter, outcome: Outcome, ttlMs: number, clock: Clock): Promise<string[] | null> {
+  const { job, result, token, atMs } = outcome;
+  // Base64 can be split anywhere, and has one byte per character.
+  const text = Buffer.from(JSON.stringify({ job, result, token, agoMs: Math.floor(clock.monoMs() - atMs) })).toString('base64');
+  const count = Math.ceil(text.length / LIMITS.recordBytes);
+  const parts = Array.from({ length: count }, (_, i) => ({
+    kind: KIND,
+    name: `${job.id} ${job.createdAt} ${job.epoch} ${count} ${String(i).padStart(4, '0')}`,
+    text: text.slice(i * LIMITS.recordBytes, (i + 1) * LIMITS.recordBytes),
+    ttlMs: Math.ceil(ttlMs),
+  }));
+  // A full disk rejects a durable record, and so does a service of version 0.4.0 for a `work` token.
+  const write = (part: RecordChange): Promise<boolean> =>
+    storage.changeRecord({ ...part, durable: true }).catch(() => storage.changeRecord(part));
+  const writes = await Promise.allSettled(parts.map(write));
+  return writes.every(({ status }) => status === 'fulfilled') ? parts.map(({ name }) => name) : null;
+}
+
+export function discardOutcome(storage: StorageAdapter, names: readonly string[]): Promise<unknown> {
+  return Promise.allSettled(names.map((name) => storage.changeRecord({ kind: KIND, name, text: null })));
+}
+
+/**
+ * Resolves with the outcome of the last delivery of each job that has had this id, newest first, once all of its parts are stored.
+ *
+ * @param createdAt selects one of those jobs
+ */
+export async function keptOutcomes(storage: StorageAdapter, id: string, createdAt: number | undefined, clock: Clock): Promise<Outcome[]> {
+  const records = await storage.listRecords(KIND, { prefix: createdAt === undefined ? `${id} ` : `${id} ${createdAt} ` });
+  const jobs = new Map<number, { epoch: number; count: number; parts: SharedRecord[] }>();
+  for (const record of records) {
+    const [, created = 0, epoch = 0, count = 0] = record.name.split(' ').map(Number);
+    if (epoch > (jobs.get(created)?.epoch ?? -1)) jobs.set(created, { epoch, count, parts: [] });
+    if (epoch === jobs.get(created)?.epoch) jobs.get(created)!.parts.push(record);
+  }
+  return [...jobs.values()].reverse().flatMap(({ count, parts }) => {
+    if (parts.length !== count) return [];
+    const json = Buffer.from(parts.map(({ text }) => text).join(''), 'base64').toString();
+    const { job, result, token, agoMs = 0 } = Object(parseStored(json)) as Outcome & { agoMs?: number };
+    return job?.id === id ? [{ job, result, token, atMs: clock.monoMs() - parts[0]!.ageMs - agoMs }] : [];
+  });
+}
