@@ -1,4 +1,5 @@
 // The environment of every test file.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { runInContext } from 'node:vm';
 import LeakCheckEnvironment from './leak-check-environment.mjs';
 
@@ -6,10 +7,29 @@ import LeakCheckEnvironment from './leak-check-environment.mjs';
 const BUILT_INS =
   'Array, BigInt, Boolean, Buffer, Error, JSON, Map, Math, Number, Object, Promise, Reflect, Set, String, Symbol, Uint8Array';
 
+/**
+ * The instances of AsyncLocalStorage that the current file has used. Jest and orchd create new ones for each file. Before Node 24, each one
+ * slows down every later promise of the process until it is disabled.
+ */
+const usedStorages = new Set();
+for (const name of ['run', 'enterWith']) {
+  const original = AsyncLocalStorage.prototype[name];
+  AsyncLocalStorage.prototype[name] = function (...args) {
+    usedStorages.add(this);
+    return original.apply(this, args);
+  };
+}
+
 export default class Environment extends LeakCheckEnvironment {
   constructor(...args) {
     super(...args);
     // In Jest's sandbox, every read of a global calls into C++. Constants of the same names shadow them, and V8 can optimize those.
     runInContext(`const { ${BUILT_INS} } = globalThis;`, this.context);
+  }
+
+  async teardown() {
+    for (const storage of usedStorages) storage.disable();
+    usedStorages.clear();
+    await super.teardown();
   }
 }
