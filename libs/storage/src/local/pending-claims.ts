@@ -85,12 +85,13 @@ export class PendingClaims {
   /** Returns the jobs that an earlier claim with the same key still holds, or null if there are none. */
   #repeat({ holder }: ClaimRequest): Promise<JobRecord[]> | null {
     if (holder === undefined) return null;
-    const { leases, journal } = this.#options;
+    const { table, leases, journal } = this.#options;
     const entries = leases.claimedWith(holder[0]);
     if (entries.length === 0) return null;
     for (const entry of entries) leases.start(entry);
     const jobs = entries.map((entry) => entry.toRecord());
-    return (journal.flushed() ?? Promise.resolve()).then(() => jobs);
+    // The earlier claim may still be waiting for its write, and releases its jobs if it is aborted until then.
+    return (journal.flushed() ?? Promise.resolve()).then(() => jobs.filter((job) => table.leaseState(job) !== 'lost'));
   }
 
   /** Returns null if there is currently nothing for this claim. */

@@ -34,6 +34,20 @@ describe('PendingClaims', () => {
     expect(await claiming).toEqual([JOB]);
   });
 
+  it('either returns a job or releases it, at whichever moment the claim is aborted', async () => {
+    for (let steps = 0; steps < 10; steps++) {
+      const released: JobRecord[] = [];
+      const claims = pending([{ jobs: [JOB], lookAgainInMs: null }], { giveBack: async (jobs) => released.push(...jobs) });
+      const stop = new AbortController();
+      const claiming = claims.claim({ ...REQUEST, signal: stop.signal });
+      for (let step = 0; step < steps; step++) await Promise.resolve();
+      stop.abort();
+      const returned = await claiming;
+      await turn();
+      expect([...returned, ...released]).toEqual([JOB]);
+    }
+  });
+
   it('polls again at once if a job arrived while an empty reply was in flight', async () => {
     const tooLate = (): ClaimReply => {
       claims.wake('default');

@@ -193,16 +193,15 @@ export class PendingClaims {
           });
       };
       signal.addEventListener('abort', abort, { once: true });
-      polling
-        .then(
-          (reply) => {
-            if (!isAborted) resolve(reply);
-          },
-          (error: Error) => {
-            if (!isAborted) reject(error);
-          },
-        )
-        .finally(() => signal.removeEventListener('abort', abort));
+      // The listener is removed in the step that delivers the jobs. Otherwise an abort could release jobs that the caller is about to run.
+      const finish = (settle: () => void): void => {
+        signal.removeEventListener('abort', abort);
+        if (!isAborted) settle();
+      };
+      polling.then(
+        (reply) => finish(() => resolve(reply)),
+        (error: Error) => finish(() => reject(error)),
+      );
     });
   }
 

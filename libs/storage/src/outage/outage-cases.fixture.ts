@@ -12,6 +12,7 @@ export interface OutageSetup {
 
 /** This exceeds the timeout of a test. */
 const FOR_EVER_MS = 3_600_000;
+const SHORT_LEASE_MS = 50;
 const JOB = { queue: 'outage', type: 'noop', payload: '{}' };
 
 /** The tests of `outageWaitMs`, which every adapter with an `OutageGate` must pass. */
@@ -51,6 +52,19 @@ export function itWaitsForItsServer(setup: OutageSetup): void {
     expect(await adapter.getByKey('noop', 'page')).toMatchObject({ payload: '19' });
     expect(await adapter.get('held')).toMatchObject({ state: 'done' });
     expect(await adapter.queues()).toMatchObject([{ queue: 'outage', paused: false, ready: 4 }]);
+  });
+
+  it('counts a requeue for a running job if the outage is longer than its lease', async () => {
+    const adapter = await setup.open({ outageWaitMs: 0 });
+    await adapter.enqueue([{ ...JOB, id: 'running' }]);
+    await adapter.claim({ queue: 'outage', limit: 1, owner: 'spec', leaseMs: SHORT_LEASE_MS });
+    await stopServerOf(adapter);
+    await setTimeout(3 * SHORT_LEASE_MS);
+    await expect(adapter.reap(10)).rejects.toMatchObject({ code: 'storage_unavailable' });
+    await setup.startServer();
+    while (!(await adapter.checkHealth()).writable) await setTimeout(10);
+    while ((await adapter.get('running'))!.state === 'active') await adapter.reap(10);
+    expect(await adapter.get('running')).toMatchObject({ state: 'ready', requeues: 1, releases: 0 });
   });
 
   it('never executes a call that was rejected because the outage was too long or the storage was closed', async () => {

@@ -267,6 +267,17 @@ describe('when the server stops', () => {
     expect(await received).toBe('hello');
   });
 
+  it('leaves a running job to the reaper if it reconnects after its lease has expired', async () => {
+    await client.enqueue([JOB]);
+    const [job] = await client.claim(CLAIM);
+    served.kill();
+    await until(() => !client.health().writable);
+    wal.clock.advance(3 * CLAIM.leaseMs);
+    await served.serve(wal.adapter);
+    await expect(client.release(job!)).rejects.toMatchObject({ code: 'lease_lost' });
+    expect(await client.get(job!.id)).toMatchObject({ state: 'ready', requeues: 1, releases: 0 });
+  });
+
   it('rejects calls that have waited too long, and lists the ids of an enqueue that was sent', async () => {
     const impatient = new RemoteStorageAdapter({ url: served.url, outageWaitMs: 1 });
     await impatient.open();

@@ -36,6 +36,19 @@ it.each(['release', 'requeue'] as const)('writes the %s of a stored lease before
   await fixture.dispose();
 });
 
+it('does not return a job to a repeated claim if the first claim was aborted and has released it', async () => {
+  const fixture = new WalFixture();
+  const { adapter } = fixture;
+  await adapter.open();
+  await adapter.enqueue([JOB]);
+  const stop = new AbortController();
+  const claims = [adapter.claim({ ...CLAIM, signal: stop.signal }), adapter.claim(CLAIM)];
+  stop.abort();
+  expect(await Promise.all(claims)).toEqual([[], []]);
+  expect(await adapter.counts()).toMatchObject({ ready: 1 });
+  await fixture.dispose();
+});
+
 it('requeues the jobs of other processes before it exports them', async () => {
   const fixture = new WalFixture();
   const { id } = await withLease(fixture);

@@ -1,4 +1,4 @@
-import { hasCode, OrchdError, type Clock, type Durability, type Lease } from '../../../contract/index.js';
+import { hasCode, OrchdError, type Clock, type Durability } from '../../../contract/index.js';
 import { OutageGate } from '../../../outage/outage-gate.js';
 import { checkOutageWait } from '../../../settings/storage.settings.js';
 import { releaseOp } from '../delivery/delivery-ops.js';
@@ -166,30 +166,26 @@ export class RedisConnections {
     assertNoEviction(settings);
     this.#durability = durabilityOf(settings);
     this.#check(await readStatus(connection, handshake));
-    if (this.#runId !== null) await this.#releaseUnknownJobs(connection);
+    if (this.#runId !== null) await this.#releaseLostClaims(connection);
     else if (this.#durability === 'memory')
       this.#parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });
     this.#runId = connection.facts.runId;
   }
 
   /**
-   * Releases the jobs that Redis assigns to this process but that the process does not know about. No claim is in flight at this point, so
-   * the replies to their claims must have been lost.
+   * Releases the jobs of the claims whose replies were lost. No claim is in flight at this point. Any other job may have reached a handler,
+   * so it is left to the reaper, which counts a requeue (R6).
    */
-  async #releaseUnknownJobs(connection: Connection): Promise<void> {
+  async #releaseLostClaims(connection: Connection): Promise<void> {
     const { held, processId, warn, repair } = this.#parts;
     const restarted = connection.facts.runId !== this.#runId;
-    const [flat, missing] = (await connection.run(running, [processId])) as [string[], number];
-    const unknown: Lease[] = [];
-    for (let at = 0; at < flat.length; at += 2) {
-      const lease = { id: flat[at]!, epoch: Number(flat[at + 1]) };
-      if (!held.has(lease)) unknown.push(lease);
-    }
-    const releases = unknown.map((lease) => releaseOp(lease, 0));
+    const [rows, missing] = (await connection.run(running, [processId])) as [[id: string, epoch: string, startedAt: string][], number];
+    const jobs = rows.map(([id, epoch, startedAt]) => ({ id, epoch: Number(epoch), startedAt: Number(startedAt) }));
+    const releases = jobs.filter((job) => held.wasNeverReceived(job)).map((job) => releaseOp(job, 0));
     const replies = releases.length > 0 ? await exchangeAll(connection, processId, releases, repair) : [];
     if (replies[0] instanceof Error) throw replies[0];
     if (restarted || missing > 0) repair();
-    warn('reconnected to Redis', { restarted, durability: this.#durability, jobs_given_back: unknown.length });
+    warn('reconnected to Redis', { restarted, durability: this.#durability, jobs_given_back: releases.length });
   }
 
   /**

@@ -19,7 +19,7 @@ function writable(adapter: RedisStorageAdapter): Promise<void> {
 }
 
 describeRedis('the adapter during a Redis outage', () => {
-  const redis = useRedis('test', '--appendonly', 'yes', '--appendfsync', 'always');
+  const redis = useRedis('test', '--appendonly', 'yes', '--appendfsync', 'always', '--enable-debug-command', 'local');
   let lastWire: TcpProxy;
 
   itWaitsForItsServer({
@@ -235,6 +235,19 @@ describeRedis('the adapter during a Redis outage', () => {
     const [lost] = await take(adapter);
     expect(lost).toMatchObject({ id: 'lost', starts: 2, releases: 1, requeues: 0, attempts: 0 });
     await adapter.ack(held!);
+  });
+
+  it('does not release a job whose ack was undone by a crash of Redis', async () => {
+    const { adapter } = await redis.space.opened();
+    const id = await add(adapter);
+    const [job] = await take(adapter);
+    await redis.server.do('save');
+    await adapter.ack(job!);
+    await redis.server.do('config', 'set', 'appendonly', 'no');
+    await redis.server.do('debug', 'reload', 'nosave');
+    await redis.server.do('client', 'kill', 'type', 'normal');
+    await eventually(() => expect(redis.space.warnings).toContain('reconnected to Redis'));
+    expect(await adapter.get(id)).toMatchObject({ state: 'active', releases: 0 });
   });
 
   it('accepts the repeat of a settle whose reply was lost', async () => {

@@ -50,7 +50,7 @@ export function createClaims(parts: ClaimerParts): PendingClaims {
   return new PendingClaims({
     clock,
     ask: (request) => claimNow(parts, request),
-    // If the release fails, the job is released after the next reconnect, or reaped.
+    // If the release fails, the lease expires instead.
     giveBack: (jobs) => Promise.all(jobs.map((job) => release(job).catch(() => held.ended(job)))),
     announce: null, // The notifier watches the streams, so other processes need not know which claims wait.
     sweep: {

@@ -29,7 +29,7 @@ local function is_error(reply) return type(reply) == 'table' and reply.err end
  *
  * - Arguments: the process id.
  * - Reads: `lanes`, the pending entries of the streams, and the job hashes.
- * - Reply: the id and epoch of each job, and 1 if a stream or its consumer group is missing.
+ * - Reply: the id, epoch and start time of each job, and 1 if a stream or its consumer group is missing.
  */
 export const running = script(
   'running',
@@ -43,10 +43,10 @@ for _, key in ipairs(streams()) do
   for _, pending in ipairs(entries) do
     local entry = redis.call('XRANGE', key, pending[1], pending[1])[1]
     local id = entry and entry[2][2]
-    local job = id and redis.pcall('HMGET', JOB .. id, 'is', 'entry', 'new', 'epoch') or {}
-    if job[1] == 'active' and current_entry(job[2], job[3]) == pending[1] then
-      own[#own + 1] = id
-      own[#own + 1] = job[4]
+    local job = id and redis.pcall('HMGET', JOB .. id, 'is', 'entry', 'new', 'epoch', 'run') or {}
+    local started_at, claimed_by = string.match(job[5] or '', '^(%d+) (%S+)')
+    if job[1] == 'active' and claimed_by == process and current_entry(job[2], job[3]) == pending[1] then
+      own[#own + 1] = { id, job[4], started_at }
     end
   end
 end
