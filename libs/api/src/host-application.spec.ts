@@ -88,6 +88,14 @@ describe.each([
     expect(await call('DELETE', '/jobs/a', { force: true })).toMatchObject({ status: 200, warning: expect.stringContaining('force') });
   });
 
+  it('serves the metrics without waiting for a handover of the storage', async () => {
+    const call = await start();
+    const storage = app.get(StorageAdapter);
+    jest.spyOn(storage, 'health').mockReturnValue({ ...storage.health(), awaitsServer: true });
+    jest.spyOn(storage, 'counts').mockReturnValue(new Promise(() => undefined));
+    expect((await call('GET', '/metrics')).body).toContain('orchd_storage_writable 1');
+  });
+
   it('reports what it did when the storage fails part-way', async () => {
     const call = await start();
     const storage = app.get(StorageAdapter);

@@ -152,8 +152,8 @@ export class MetricsController {
   #read<T, F extends null | never[]>(reading: Promise<T>, fallback: F): Promise<T | F> {
     return new Promise((resolve) => {
       const timer = setInterval(() => {
-        const { state, writable } = this.storage.health();
-        if (state === 'open' && !writable) finish(fallback);
+        const { state, writable, awaitsServer } = this.storage.health();
+        if (state === 'open' && (!writable || awaitsServer)) finish(fallback);
       }, OUTAGE_CHECK_MS);
       const finish = (value: T | F): void => {
         clearInterval(timer);

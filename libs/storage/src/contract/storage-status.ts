@@ -94,6 +94,8 @@ export interface StorageHealth {
   readonly figures: StorageFigures;
   /** True while broadcasts of other processes do not arrive, for example during an outage or behind a transaction pooler. */
   readonly missesBroadcasts?: boolean;
+  /** True during a handover to another server. The storage counts as writable, but calls wait until that server is ready. */
+  readonly awaitsServer?: boolean;
 }
 
 /** Measurements of a storage. Each adapter reports the ones that apply to it. */

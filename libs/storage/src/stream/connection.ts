@@ -13,6 +13,8 @@ export class Connection {
   health: StorageHealth;
   /** Set if the server has confirmed that it did not execute the calls that have no response. */
   hasSaidBye = false;
+  /** Set if the reason for the `bye` is an orderly shutdown. */
+  hasShutDown = false;
   #silentMs = 0;
   #bytesRead = 0;
   #clockOffsetMs: number | undefined;
@@ -86,6 +88,7 @@ export class Connection {
       } else if (notice?.type !== 'bye') this.onMessage(message);
       else {
         this.hasSaidBye = true;
+        this.hasShutDown = notice.problem === undefined;
         this.destroy(notice.problem ?? 'the server is shutting down');
       }
     }

@@ -53,6 +53,11 @@ export class PendingCalls {
     return this.#calls.size > this.#claims;
   }
 
+  /** How long there has been no connection. */
+  get outageMs(): number {
+    return this.#outage?.ageMs ?? 0;
+  }
+
   /** The number that the next call will get. */
   get nextNumber(): number {
     return this.#lastNumber + 1;
@@ -63,7 +68,7 @@ export class PendingCalls {
       if (this.#calls.size >= MAX_PENDING && !CALLS[call.name].movesLease) {
         throw new OrchdError('storage_busy', `${MAX_PENDING} calls are already waiting for the server`);
       }
-      const waitedMs = this.#outage?.ageMs ?? 0;
+      const waitedMs = this.outageMs;
       if (this.#outage !== null && waitedMs >= this.limitMs(call)) throw unavailable(this.#outage.reason);
       const pending = { call, resolve, reject, isSent: false, isInDoubt: false, isAborted: false, sentAt: undefined, waitedMs };
       this.#calls.set(++this.#lastNumber, pending);
@@ -108,7 +113,7 @@ export class PendingCalls {
 
   /** Call this at regular intervals while there is no connection. It rejects the calls that have waited for their limit. */
   tick(elapsedMs: number, reason: Error): void {
-    this.#outage = { ageMs: (this.#outage?.ageMs ?? 0) + elapsedMs, reason };
+    this.#outage = { ageMs: this.outageMs + elapsedMs, reason };
     for (const [number, pending] of this.#calls) {
       pending.waitedMs += elapsedMs;
       if (pending.waitedMs >= this.limitMs(pending.call)) this.#fail(number, reason);

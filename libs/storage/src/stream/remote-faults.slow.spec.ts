@@ -259,12 +259,19 @@ describe('when the server stops', () => {
     const stopped = served.stop();
     const paused = client.pause('q');
     await stopped;
-    await until(() => !client.health().writable);
+    await until(() => client.health().missesBroadcasts === true);
+    expect(client.health()).toMatchObject({ writable: true, awaitsServer: true });
     await served.serve(await wal.reopen());
     await paused;
     await client.counts();
     await wal.adapter.broadcast('news', 'hello');
     expect(await received).toBe('hello');
+  });
+
+  it('is not writable once the connection has broken without a bye', async () => {
+    served.kill();
+    await until(() => client.health().missesBroadcasts === true);
+    expect(client.health().writable).toBe(false);
   });
 
   it('leaves a running job to the reaper if it reconnects after its lease has expired', async () => {
@@ -295,6 +302,7 @@ describe('when the server stops', () => {
     await served.stop();
     await expect(impatient.enqueue([JOB])).rejects.toMatchObject({ code: 'storage_unavailable' });
     await expect(Promise.race([impatient.enqueue([JOB]), setImmediate()])).rejects.toMatchObject({ code: 'storage_unavailable' });
+    expect(impatient.health().writable).toBe(false);
     await served.serve(wal.adapter);
     await until(() => impatient.health().writable);
     expect(await impatient.counts()).toMatchObject({ ready: 0 });

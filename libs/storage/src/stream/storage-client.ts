@@ -1,6 +1,6 @@
 import { checkAckBroadcast } from '../contract/ack-options.js';
 import type { BroadcastListener, ClaimRequest, JobRecord, Lease, StorageCapabilities, StorageEvent } from '../contract/index.js';
-import type { StorageHealth } from '../contract/index.js';
+import { hasCode, type StorageHealth } from '../contract/index.js';
 import { clearInterval, clearTimeout, setInterval, setTimeout, sleep } from '../contract/real-time.js';
 import { BroadcastListeners } from '../contract/shared-records.js';
 import type { Message } from './channel.js';
@@ -21,6 +21,8 @@ export interface StorageClientOptions {
   readonly onConnection?: (lostBecause: Error | null) => void;
   /** Calls wait for a server until the connection has been lost for this long. */
   readonly outageWaitMs: number;
+  /** Set if a server that dies is replaced like one that shuts down, because its clients take over. */
+  readonly takesOver?: boolean;
   /** The longest pause between attempts to connect. */
   readonly maxPauseMs: number;
 }
@@ -47,6 +49,8 @@ export class StorageClient {
   readonly #ticker = setInterval(() => this.#tick(), TICK_MS).unref();
   #connection: Connection | null = null;
   #lostBecause = new Error('not connected');
+  /** True if the last server was healthy when it left, and another one is expected to follow it. */
+  #isHandover = false;
   /** A server may not have noticed that these connections broke, and calls may still be on their way through them. */
   #lostSessions: (string | undefined)[] = [];
   #reconnecting: Promise<void> | null = null;
@@ -59,10 +63,13 @@ export class StorageClient {
     this.#attach(connection);
   }
 
-  /** Returns the server's latest health, or the reason why there is no server. */
+  /** Returns the server's latest health, or the reason why there is no server. A handover is writable for as long as calls wait for it. */
   health(): StorageHealth {
     const connection = this.#connection;
     if (connection !== null && connection.silentMs < SILENT_MS) return { ...connection.health, replay: null };
+    if (connection === null && this.#isHandover && this.#calls.outageMs < this.options.outageWaitMs) {
+      return { state: 'open', writable: true, reason: null, replay: null, figures: {}, missesBroadcasts: true, awaitsServer: true };
+    }
     const reason = connection === null ? this.#lostBecause.message : `the process with pid ${connection.hello.pid} does not respond`;
     return { state: 'open', writable: false, reason, replay: null, figures: {}, missesBroadcasts: true };
   }
@@ -159,6 +166,7 @@ export class StorageClient {
     connection.onMessage = (message) => this.#receive(message);
     this.#calls.attach(connection);
     void connection.channel.closed.then(() => {
+      this.#isHandover = this.health().writable && (connection.hasShutDown || this.options.takesOver === true);
       this.#connection = null;
       this.#lostBecause = connection.closeReason;
       this.#calls.detach(connection.hasSaidBye, this.#lostBecause);
@@ -183,6 +191,7 @@ export class StorageClient {
         return this.options.onConnection?.(null);
       } catch (error) {
         this.#lostBecause = error as Error;
+        if (hasCode(error, 'storage_full')) this.#isHandover = false;
       }
     }
   }

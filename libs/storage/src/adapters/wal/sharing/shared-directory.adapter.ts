@@ -87,6 +87,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
         // The owner gets its events from the WAL.
         emit: (event) => (this.#isDirect ? undefined : this.emit(event)),
         outageWaitMs: this.#options.outageWaitMs ?? DEFAULT_OUTAGE_WAIT_MS,
+        takesOver: true,
         maxPauseMs: MAX_PAUSE_MS,
       });
     } catch (error) {

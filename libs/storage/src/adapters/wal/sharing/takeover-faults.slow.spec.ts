@@ -39,16 +39,23 @@ async function until(condition: () => unknown): Promise<void> {
 }
 
 const NEVER_LOCKS: FileSystem = { ...nodeFileSystem, openLocked: async () => undefined };
+/** The wait exceeds the timeout of a test. */
+const PATIENT = { outageWaitMs: 3_600_000 };
 
-it('rejects the calls that wait too long for a replay, and completes claims and settles afterwards', async () => {
-  let finishReplay: (() => void) | undefined;
-  const fs: FileSystem = {
+function beforeFirstRead(wait: () => Promise<void>): FileSystem {
+  let waiting: Promise<void> | undefined;
+  return {
     ...nodeFileSystem,
     async open(file, mode) {
-      if (mode === 'read' && finishReplay === undefined) await new Promise<void>((resolve) => (finishReplay = resolve));
+      if (mode === 'read') await (waiting ??= wait());
       return nodeFileSystem.open(file, mode);
     },
   };
+}
+
+it('rejects the calls that wait too long for a replay, and completes claims and settles afterwards', async () => {
+  let finishReplay: (() => void) | undefined;
+  const fs = beforeFirstRead(() => new Promise((resolve) => (finishReplay = resolve)));
   const owner = await open();
   const survivors = [await open({ outageWaitMs: 1, fs }), await open({ outageWaitMs: 1, fs: NEVER_LOCKS })];
   await owner.enqueue([JOB, JOB, JOB, JOB]);
@@ -62,6 +69,30 @@ it('rejects the calls that wait too long for a replay, and completes claims and 
   await waiting;
   expect(late).toMatchObject(survivors.map(() => ({ reason: { code: 'storage_unavailable' } })));
   for (const adapter of survivors) expect(await adapter.counts()).toMatchObject({ done: 2, active: 2, ready: 0 });
+});
+
+it('stays writable while it takes over, and while another process does', async () => {
+  let finishReplay: (() => void) | undefined;
+  const fs = beforeFirstRead(() => new Promise((resolve) => (finishReplay = resolve)));
+  const owner = await open();
+  const survivors = [await open({ ...PATIENT, fs }), await open({ ...PATIENT, fs: NEVER_LOCKS })];
+  await owner.close();
+  await until(() => finishReplay && survivors.every((adapter) => adapter.health().missesBroadcasts));
+  const during = survivors.map((adapter) => adapter.health());
+  finishReplay!();
+  expect(during).toMatchObject(survivors.map(() => ({ writable: true, reason: null })));
+  for (const adapter of survivors) await adapter.enqueue([JOB]);
+});
+
+it.each([
+  ['EIO', 'failed'],
+  ['ENOSPC', 'open'],
+])('is not writable if its takeover fails with %s', async (code, state) => {
+  const fs: FileSystem = { ...nodeFileSystem, list: () => Promise.reject(Object.assign(new Error(code), { code })) };
+  const [owner, survivor] = [await open(), await open({ ...PATIENT, fs })];
+  await owner.close();
+  await until(() => !survivor.health().writable);
+  expect(survivor.health().state).toBe(state);
 });
 
 it('rejects enqueues but finishes jobs while the disk is full, also across a takeover', async () => {
