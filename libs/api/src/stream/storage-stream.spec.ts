@@ -85,6 +85,8 @@ describe('a token with only the scope work', () => {
     await expect(worker.resumeGroup('q', 'acme')).rejects.toMatchObject(FORBIDDEN);
     const [group] = (await storage.groups('q')).groups;
     expect((group!.hold!.until - Date.now()) / HOUR_MS).toBeCloseTo(1, 1);
+    expect((await worker.groups('q', { key: 'acme' })).groups).toEqual([group]);
+    await expect(worker.groups('q')).rejects.toMatchObject(FORBIDDEN);
 
     await expect(worker.signal('a', 'go', '')).rejects.toMatchObject(FORBIDDEN);
     await (await connectAs('enqueue')).signal('a', 'go', '1');

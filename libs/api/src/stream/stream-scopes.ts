@@ -1,4 +1,4 @@
-import type { AckOptions, CallName, EnqueueOptions, NewJob, PauseOptions, RecordChange } from '@orchd/storage';
+import type { AckOptions, CallName, EnqueueOptions, GroupQuery, NewJob, PauseOptions, RecordChange } from '@orchd/storage';
 import { SCOPES, type Scope } from '../access/caller.js';
 
 /** Any one of these scopes allows the call. */
@@ -35,16 +35,19 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   nack: WORK,
   release: WORK,
   requeue: WORK,
+  refund: WORK,
   save: WORK,
   saved: READ_OR_WORK,
   // The reserved signal stops or moves a job's wait.
   signal: ([, name]) => (name === 'orchd:wait' ? OPERATE : ['enqueue']),
   signals: READ_OR_WORK,
-  groups: READ,
+  // A worker checks whether the group of a waiting job has been paused.
+  groups: ([, query]) => ((query as GroupQuery | undefined)?.key === undefined ? READ : READ_OR_WORK),
   pauseGroup: OPERATE,
   resumeGroup: OPERATE,
   get: READ_OR_WORK,
   queues: READ_OR_WORK,
+  isPaused: READ_OR_WORK,
   backlog: READ_OR_WORK,
   pendingJobs: READ_OR_WORK,
   getByKey: READ,

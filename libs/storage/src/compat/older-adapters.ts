@@ -14,7 +14,7 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   if (!('call' in adapter) || (adapter as object) instanceof StorageAdapter) return adapter;
   addAckBroadcast(adapter);
-  if ('doWaitForSignal' in (adapter as object)) return adapter;
+  if ('doRefund' in (adapter as object)) return adapter;
   const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {
     for (const [name, method] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {

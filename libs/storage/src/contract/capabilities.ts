@@ -16,6 +16,7 @@ export const BUILT_IN_CAPABILITIES = {
   signals: true,
   groups: true,
   groupHolds: true,
+  refunds: true,
   unique: true,
   children: true,
   retention: true,

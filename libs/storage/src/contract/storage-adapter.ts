@@ -16,7 +16,7 @@ import type { ClaimRequest, EnqueueOptions, EnqueueOutcome, ExtendOutcome, Exten
 import type { ListQuery, NackDisposition, NewJob, PauseOptions, PrunePolicy, QueueCounts, ReleaseOptions } from './storage-types.js';
 import type { RequeueReason, SavedPage, SavedQuery, SaveOptions } from './storage-types.js';
 import { checkChoice, checkDuration, checkId, checkInteger, checkKey, checkLease, checkLimit } from './value-checks.js';
-import { checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
+import { checkFlag, checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
 
 const NOTE_PATTERN = new RegExp(`^[ -~]{1,${LIMITS.savedNote}}$`);
 
@@ -234,6 +234,14 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => this.doQueueStates());
   }
 
+  /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */
+  isPaused(queue: string): Promise<boolean> {
+    return this.call(() => {
+      checkQueue(queue);
+      return this.doIsPaused(queue);
+    });
+  }
+
   /** Returns the number of ready jobs by queue and type. It may count only the front of a long queue. It never waits for the disk. */
   backlog(): Promise<Backlog[]> {
     return this.call(() => this.doBacklog());
@@ -343,6 +351,18 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => {
       checkQueue(queue);
       return this.doGroups(queue, checkLimit('limit', limit, LIMITS.groups), key === undefined ? undefined : checkKey('key', key));
+    });
+  }
+
+  /**
+   * Returns the start that a claimed job has used to its group's rate and, with `claimedWithRate`, to its queue's rate (R39). Call it at most
+   * once per delivery, and only for a job that will not run in that delivery. It does nothing if the lease is lost, or if the adapter lacks the
+   * `refunds` capability.
+   */
+  refund(lease: Lease, { claimedWithRate }: { readonly claimedWithRate?: boolean } = {}): Promise<void> {
+    return this.call(() => {
+      checkLease(lease);
+      return this.doRefund(lease, checkFlag('claimedWithRate', claimedWithRate));
     });
   }
 

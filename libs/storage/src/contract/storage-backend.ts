@@ -113,6 +113,11 @@ export abstract class StorageBackend {
     return sumQueueStates(parts, partial);
   }
 
+  /** The default implementation lists the queues. */
+  protected async doIsPaused(queue: string): Promise<boolean> {
+    return (await this.doQueues()).some((counts) => counts.queue === queue && counts.paused);
+  }
+
   /** The default implementation counts the first page of ready jobs. */
   protected async doBacklog(): Promise<Backlog[]> {
     const { jobs, nextCursor } = await this.doList({ state: 'ready', limit: LIMITS.list, brief: true });
@@ -192,7 +197,7 @@ export abstract class StorageBackend {
     return inProcess(this).listeners.add(channel, listener);
   }
 
-  // Level 3, composition: optional (R17-R26, R36-R38). The defaults reject the call.
+  // Level 3, composition: optional (R17-R26, R36-R39). Most defaults reject the call.
 
   /** Override this for the `unique` capability. */
   protected doGetByKey(_type: string, _key: string): Promise<JobRecord | null> {
@@ -227,6 +232,11 @@ export abstract class StorageBackend {
   /** Override this for the `groupHolds` capability. */
   protected doGroups(_queue: string, _limit: number, _key?: string): Promise<GroupList> {
     return Promise.reject(unsupported(this.capabilities, 'groupHolds', 'queue'));
+  }
+
+  /** Override this for the `refunds` capability. The default implementation does nothing. */
+  protected doRefund(_lease: Lease, _claimedWithRate: boolean): Promise<void> {
+    return Promise.resolve();
   }
 
   /** Override this for the `signals` capability. */

@@ -56,6 +56,8 @@ export interface StorageCapabilities {
   readonly savedNotes?: boolean;
   /** A group can have a rate, and can be held, paused and listed (R36). */
   readonly groupHolds?: boolean;
+  /** A claimed job that will not run can return its start to the rates of its group and its queue (R39). */
+  readonly refunds?: boolean;
   /** A job can receive signals and wait for them (R37, R38). */
   readonly signals?: boolean;
   /** A job can be removed in the write that finishes it, and `prune` can limit the number of dead jobs (R16, R27). */

@@ -1,5 +1,5 @@
 import { DEBOUNCE_GROUP_PREFIX, type GroupList, type GroupStatus } from '../contract/index.js';
-import { GroupTime, restAfterAdmission, type HoldRequest } from './group-time.js';
+import { GroupTime, restAfterAdmission, restAfterRefund, type HoldRequest } from './group-time.js';
 import type { JobEntry } from './job-entry.js';
 import type { GroupTimeEvent, JobEvent, Now, StoredGroupTime } from './job-event.js';
 import { HIGHEST_PRIORITY, JobList } from './job-list.js';
@@ -133,10 +133,27 @@ export class GroupIndex {
     return entry.keys!.group!.rate === undefined ? null : this.#charge(this.#groupOf(entry), entry, now).toEvent();
   }
 
-  /** Returns null if the group's time is already that late. */
+  /** Takes back the admission of a job. Returns null unless only the job's rate has set the group's time (R39). */
+  refund({ queue, keys }: JobEntry, now: Now): GroupTimeEvent | null {
+    if (keys?.group?.rate === undefined) return null;
+    const { key, rate } = keys.group;
+    const time = this.timeOf(queue, key);
+    if (time?.stored.reason !== 'rate' || time.stored.keepMs !== rate.perMs) return null;
+    const group = this.#ensure(queue, key);
+    this.#changed.add(group);
+    return this.#setTime(group, { ...time.stored, at: now.wall, restMs: restAfterRefund(time.restMs(now), rate) }, now).toEvent();
+  }
+
+  /** Returns null if nothing has changed. */
   hold(queue: string, key: string, { reason, restMs, keepMs }: HoldRequest, now: Now): GroupTimeEvent | null {
     const time = this.timeOf(queue, key);
-    if (restMs + keepMs <= 0 || (time !== undefined && time.restMs(now) >= restMs)) return null;
+    if (restMs + keepMs <= 0) return null;
+    if (time !== undefined && time.restMs(now) >= restMs) {
+      if (time.stored.reason !== 'rate' || reason === 'rate') return null;
+      // The time of the rate now covers this hold too. The later expiry records that, so that no refund moves the time back (R39).
+      time.stored = { ...time.stored, keepMs: time.stored.keepMs + 1 };
+      return time.toEvent();
+    }
     // A rate needs the time for as long as before, because every short hold would otherwise allow a new burst.
     const stored = { reason, at: now.wall, restMs, keepMs: Math.max(keepMs, time?.stored.keepMs ?? 0) };
     return this.#setTime(this.#ensure(queue, key), stored, now).toEvent();

@@ -51,9 +51,17 @@ export class GroupTime implements StandaloneEntry {
 /** Returns the ms until a group's time after it has admitted a job with this rate. */
 export function restAfterAdmission(restMs: number, { jobs, perMs }: GroupRate): number {
   const intervalMs = perMs / jobs;
-  const nextMs = Math.max(restMs, intervalMs - perMs) + intervalMs;
-  // A rounding error must not hold back the last job of a burst.
-  return Math.abs(nextMs) < intervalMs / 1000 ? 0 : nextMs;
+  return rounded(Math.max(restMs, intervalMs - perMs) + intervalMs, intervalMs);
+}
+
+/** Returns the ms until a group's time after an admission with this rate was refunded. */
+export function restAfterRefund(restMs: number, { jobs, perMs }: GroupRate): number {
+  return rounded(restMs - perMs / jobs, perMs / jobs);
+}
+
+/** A rounding error must not hold back the last job of a burst. */
+function rounded(restMs: number, intervalMs: number): number {
+  return Math.abs(restMs) < intervalMs / 1000 ? 0 : restMs;
 }
 
 /** A request to move the time of a group forward. */

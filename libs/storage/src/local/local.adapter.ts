@@ -212,6 +212,18 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     await this.#journal.atomically(() => this.#settle(lease, (now) => this.#table.holdGroup(lease, forMs, now))).handedBack?.();
   }
 
+  protected override async doRefund(lease: Lease, claimedWithRate: boolean): Promise<void> {
+    this.#journal.assertAccepts('settle');
+    if (this.#table.leaseState(lease) === 'lost') return;
+    const { jobs } = this.#table;
+    const entry = jobs.get(lease.id)!;
+    if (claimedWithRate) this.#claims.refund(entry);
+    const event = jobs.states.groups.refund(entry, this.now());
+    if (event !== null) this.#journal.append(event);
+    this.#reconcile();
+    this.wake();
+  }
+
   protected override async doRequeue(lease: Lease, reason: RequeueReason, message?: string): Promise<void> {
     await this.#settle(lease, (now) => this.#table.requeue(lease, reason, now, message)).handedBack?.();
   }

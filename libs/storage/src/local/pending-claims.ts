@@ -1,5 +1,5 @@
 import { LIMITS, type ClaimRequest, type Clock, type JobRecord, type Lease } from '../contract/index.js';
-import type { JobTable, Now } from '../job-table/index.js';
+import type { JobEntry, JobTable, Now } from '../job-table/index.js';
 import { selectionOf } from '../long-poll/claim-lines.js';
 import type { Journal, WriteReceipt } from './journal.js';
 import type { StoredLeases } from './stored-leases.js';
@@ -68,6 +68,11 @@ export class PendingClaims {
     if (this.#isAtMaxActive) this.wake();
   }
 
+  /** Removes the latest delivery of a job from the count of its queue's rate. */
+  refund(entry: JobEntry): void {
+    this.#rates.forget(entry);
+  }
+
   /** Call this when a job was delayed. */
   wakeWhenDue(): void {
     const { table, journal, now } = this.#options;
@@ -125,7 +130,7 @@ export class PendingClaims {
     const claimed = table.claim(request.queue, most, now, request.types && new Set(request.types), request);
     if (claimed === null) return null;
     if (request.holder !== undefined) for (const entry of claimed.leases) this.#options.leases.start(entry);
-    this.#rates.record(request, claimed.leases.length, now.mono);
+    this.#rates.record(request, claimed.leases, now.mono);
     const jobs = claimed.leases.map((entry) => entry.toRecord());
     return this.#deliver(jobs, journal.append(claimed), request.signal);
   }
@@ -201,6 +206,7 @@ export class PendingClaims {
 class ClaimRates {
   /** The monotonic times of each queue's recent deliveries, ascending. Enough are kept for the largest possible rate limit. */
   readonly #deliveries = new Map<string, number[]>();
+  readonly #deliveredAtMs = new WeakMap<JobEntry, number>();
 
   /** Returns how many jobs a claim may take now. */
   most({ queue, limit, rate }: ClaimRequest, nowMs: number): number {
@@ -215,12 +221,21 @@ class ClaimRates {
     return this.#deliveries.get(queue)!.at(-rate!.jobs)! + rate!.perMs - nowMs;
   }
 
-  record({ queue, rate }: ClaimRequest, jobs: number, nowMs: number): void {
+  record({ queue, rate }: ClaimRequest, jobs: readonly JobEntry[], nowMs: number): void {
     if (rate === undefined) return;
     const times = this.#deliveries.get(queue) ?? [];
-    for (let job = 0; job < jobs; job++) times.push(nowMs);
+    for (const job of jobs) {
+      times.push(nowMs);
+      this.#deliveredAtMs.set(job, nowMs);
+    }
     times.splice(0, Math.max(times.length - LIMITS.rateJobs, countUntil(nowMs - LIMITS.ratePerMs, times)));
     this.#deliveries.set(queue, times);
+  }
+
+  forget(job: JobEntry): void {
+    const times = this.#deliveries.get(job.queue) ?? [];
+    const index = times.lastIndexOf(this.#deliveredAtMs.get(job) ?? Infinity);
+    if (index >= 0) times.splice(index, 1);
   }
 }
 

@@ -20,6 +20,7 @@ export type KitCondition =
   | 'savedNotes'
   | 'groups'
   | 'groupHolds'
+  | 'refunds'
   | 'signals'
   | 'unique'
   | 'children'

@@ -5,6 +5,8 @@ import type { ModelRequest } from './model-job.js';
 interface GroupTime {
   readonly reason: GroupHoldReason;
   readonly until: number;
+  /** True if a pause or hold relies on this time of a rate (R39). */
+  readonly coversHold?: true;
 }
 
 /** The time of each group. Every change returns a new object, so that copies of a model can share one. */
@@ -30,11 +32,21 @@ export class GroupTimes {
   }
 
   afterHold(queue: string, key: string, time: GroupTime): GroupTimes {
-    const isLater = time.until > (this.times.get(`${queue} ${key}`)?.until ?? -Infinity);
-    return isLater ? new GroupTimes(new Map(this.times).set(`${queue} ${key}`, time)) : this;
+    const before = this.times.get(`${queue} ${key}`);
+    return this.#with(queue, key, before === undefined || time.until > before.until ? time : { ...before, coversHold: true });
+  }
+
+  afterRefund({ queue, group }: ModelRequest): GroupTimes {
+    const time = this.times.get(`${queue} ${group?.key}`);
+    if (group?.rate === undefined || time?.reason !== 'rate' || time.coversHold) return this;
+    return this.#with(queue, group.key, { reason: 'rate', until: time.until - group.rate.perMs / group.rate.jobs });
   }
 
   afterResume(queue: string, key: string): GroupTimes {
-    return new GroupTimes(new Map(this.times).set(`${queue} ${key}`, undefined));
+    return this.#with(queue, key, undefined);
+  }
+
+  #with(queue: string, key: string, time: GroupTime | undefined): GroupTimes {
+    return new GroupTimes(new Map(this.times).set(`${queue} ${key}`, time));
   }
 }

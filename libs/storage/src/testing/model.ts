@@ -166,6 +166,12 @@ export class Model extends ModelTransitions {
     this.reconcile();
   }
 
+  /** R39. */
+  refund(lease: Lease): void {
+    if (this.extend(lease) !== 'lost') this.times = this.times.afterRefund(this.find(lease.id)!.request);
+    this.reconcile();
+  }
+
   requeue(lease: Lease, reason: RequeueReason): Answer<void> {
     return this.#settle(lease, JSON.stringify(['requeue', reason]), (job) => this.requeueJob(job), this.#errorFor(reason), true);
   }

@@ -173,7 +173,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks);
     this.#saved = new SavedCalls(run, locks);
     this.#signals = new SignalCalls(run, locks, reconcile);
-    this.#groups = new GroupCalls(run, reconcile);
+    this.#groups = new GroupCalls(this.#connections, reconcile, (queue) => this.#pending.wake(queue));
     this.#changes = new JobChanges(run, locks, reconcile);
     this.#operator = new OperatorCalls(run, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
@@ -337,7 +337,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doHoldGroup(lease: Lease, forMs: number): Promise<void> {
-    await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]));
+    await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]).then(() => this.#groups.holdGroupOf(lease, forMs)));
     return this.#settle({ lease, verb: 'release', delayMs: forMs, waits: 'hold', sameCall: [forMs, 'hold'] });
   }
 
@@ -415,6 +415,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     });
   }
 
+  protected override doRefund(lease: Lease, claimedWithRate: boolean): Promise<void> {
+    return this.#outage.urgently(() => this.#groups.refund(lease, claimedWithRate));
+  }
+
   protected override doGroups(queue: string, limit: number, key?: string): Promise<GroupList> {
     return this.#readSince(2, () => this.#groups.list(queue, limit, key), { groups: [], isPartial: false });
   }
@@ -433,6 +437,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override doQueues(): Promise<QueueCounts[]> {
     return this.#counter.queues();
+  }
+
+  protected override doIsPaused(queue: string): Promise<boolean> {
+    return this.#counter.isPaused(queue);
   }
 
   protected override doQueueStates(): Promise<QueueStates> {

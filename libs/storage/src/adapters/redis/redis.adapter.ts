@@ -43,7 +43,7 @@ import { decodeReply, enqueueAll, weighCall, type EnqueueCall, type EnqueueReply
 import { importAll, importAllHolds } from './enqueue/import-calls.js';
 import { MAX_WEIGHT, type ScriptRunner } from './lua/script.js';
 import { applyRecordChange, applyScheduleChange, findRecords, findSchedules, sweepExpired } from './management/coordination-calls.js';
-import { pauseGroup } from './management/groups.lua.js';
+import { pauseGroup, refund } from './management/groups.lua.js';
 import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
 import { pause } from './management/pause.lua.js';
@@ -354,6 +354,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override async doPauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
     await this.#outage.inOrder(() => this.#runner.run(pauseGroup, [queue, key, String(forMs ?? '')]));
+  }
+
+  protected override async doRefund({ id, epoch }: Lease, claimedWithRate: boolean): Promise<void> {
+    await this.#outage.urgently(() => this.#runner.run(refund, [id, String(epoch), claimedWithRate ? '1' : '']));
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {

@@ -38,6 +38,7 @@ import { rate } from './rate.js';
 import { reap } from './reap.js';
 import { records } from './records.js';
 import { redrive } from './redrive.js';
+import { refund } from './refund.js';
 import { repeat } from './repeat.js';
 import { restart } from './restart.js';
 import { retention } from './retention.js';
@@ -96,6 +97,7 @@ export const chapters: readonly KitChapter[] = [
   children,
   outcomes,
   groupHolds,
+  refund,
   signals,
   signalWaits,
   movingComposed,

@@ -22,6 +22,15 @@ export const pause: KitChapter = {
       },
     },
     {
+      title: 'reports whether a queue is paused',
+      async run({ adapter }) {
+        await adapter.pause('default');
+        assert.deepEqual([await adapter.isPaused('default'), await adapter.isPaused('other')], [true, false]);
+        await adapter.resume('default');
+        assert.equal(await adapter.isPaused('default'), false);
+      },
+    },
+    {
       title: 'lets running jobs continue, and accepts jobs that are enqueued, retried, due or redriven',
       async run(bench) {
         await bench.addAll(3);

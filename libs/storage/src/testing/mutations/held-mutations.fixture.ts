@@ -1,4 +1,5 @@
 import { groupHolds } from '../chapters/group-holds.js';
+import { refund } from '../chapters/refund.js';
 import { signals, signalWaits } from '../chapters/signals.js';
 import { steps } from '../chapters/steps.js';
 import { keeps, type Mutation } from './fault.fixture.js';
@@ -23,6 +24,12 @@ export const heldMutations: readonly Mutation[] = [
     fault: (sound) => ({
       pauseGroup: (queue, key, options) => sound.resumeGroup(queue, key).then(() => sound.pauseGroup(queue, key, options)),
     }),
+  },
+  {
+    name: 'a refund resumes the group',
+    noticedBy: refund,
+    rule: 'does not shorten a pause that expires before',
+    fault: (sound) => ({ refund: () => sound.resumeGroup('default', 'acme') }),
   },
   {
     name: 'a signal ignores its key',

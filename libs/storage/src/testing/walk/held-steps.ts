@@ -17,6 +17,20 @@ const pauseGroup: Step = async (walk) => {
   return `${queue} ${key} ${forMs ?? 'resumed'}`;
 };
 
+/** The job is released afterwards, because a delivery is refunded at most once. */
+const refund: Step = async (walk) => {
+  const { model, bench } = walk;
+  const lease = walk.anyLease();
+  if (lease === undefined || !bench.capabilities.refunds || model.extend(lease) === 'lost') return 'nothing to refund';
+  walk.markVolatile();
+  await bench.adapter.refund(lease);
+  model.refund(lease);
+  walk.markVolatile();
+  await walk.same(bench.adapter.release(lease), model.release(lease, 0));
+  await walk.checkAll();
+  return lease.id;
+};
+
 const groups: Step = async ({ random, model, bench }) => {
   const queue = random.pick(QUEUES);
   const expected = GROUPS.map(({ key }) => {
@@ -53,9 +67,9 @@ const wait: Step = async (walk) => {
   return `${ms} ms`;
 };
 
-export const HELD_STEPS = { ...MANAGED_STEPS, pauseGroup, groups, signal, wait };
+export const HELD_STEPS = { ...MANAGED_STEPS, pauseGroup, refund, groups, signal, wait };
 
 export const HELD_WEIGHTS: Readonly<Record<keyof typeof HELD_STEPS, number>> = {
   ...MANAGED_WEIGHTS,
-  ...{ updateJob: 5, pauseGroup: 10, groups: 4, signal: 10 },
+  ...{ updateJob: 5, pauseGroup: 10, refund: 6, groups: 4, signal: 10 },
 };

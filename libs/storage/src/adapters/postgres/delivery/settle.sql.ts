@@ -129,7 +129,8 @@ ended AS (
     attempts = job.attempts + (verb = 'nack' AND next <> 'cancelled')::int,
     requeues = job.requeues + (verb = 'requeue' AND next <> 'cancelled')::int,
     releases = releases + (verb = 'release' AND next <> 'cancelled')::int,
-    run_at = CASE WHEN next IN ('ready', 'delayed') THEN now + wait ELSE run_at END,
+    -- A job that is released or requeued without a delay has been due all along.
+    run_at = CASE WHEN next = 'delayed' OR (next = 'ready' AND verb = 'nack') THEN now + wait ELSE run_at END,
     finished_at = CASE WHEN next IN ('dead', 'cancelled') THEN now END,
     earlier_errors = CASE WHEN code IS NULL OR error_code IS NULL THEN earlier_errors ELSE (
       SELECT errors[greatest(cardinality(errors) - ${LIMITS.earlierErrors - 1}, 1):]

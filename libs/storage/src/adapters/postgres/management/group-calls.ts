@@ -1,15 +1,56 @@
-import type { GroupHoldReason, GroupList, GroupStatus, MovedGroupHold } from '../../../contract/index.js';
-import type { Run } from '../connection/postgres-connections.js';
+import type { GroupHoldReason, GroupList, GroupStatus, Lease, MovedGroupHold } from '../../../contract/index.js';
+import type { PostgresConnections } from '../connection/postgres-connections.js';
 import { NOW, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { LOCK_RATE } from '../delivery/claim.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { countSlots, inGroup } from '../schema/composition-schema.sql.js';
+import { LOCK_HOLDS } from '../schema/group-hold-functions.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 
-/** Pauses group $2 of queue $1 for $3 ms, or resumes it if $3 is null. */
-const PAUSE_GROUP: Statement = {
-  name: 'orchd_pause_group',
+/** Holds group $2 of queue $1 for $3 ms with the reason $4, or resumes it if $3 is null. */
+const HOLD_GROUP: Statement = {
+  name: 'orchd_hold_group',
   lane: 'write',
-  text: `SELECT orchd.hold_group($1, $2, until, 'paused', until) FROM (SELECT ${NOW} + $3::bigint AS until OFFSET 0) AS pause`,
+  text: `SELECT orchd.hold_group($1, $2, until, $4, until) FROM (SELECT ${NOW} + $3::bigint AS until OFFSET 0) AS hold`,
+};
+
+/** If the reason is still `rate` after a hold, the time covers the hold too. The later expiry records that, and prevents a refund (R39). */
+const PROTECT_HOLD: Statement = {
+  name: 'orchd_protect_hold',
+  lane: 'write',
+  text: `UPDATE orchd.group_hold SET expires_at = expires_at + 1 WHERE queue = $1 AND grp = $2 AND reason = 'rate'`,
+};
+
+/** Returns the job of a lease, unless the lease is lost. */
+const LEASED_JOB: Statement = {
+  name: 'orchd_leased_job',
+  lane: 'worker',
+  text: `
+SELECT queue, started_at, cancel_requested${sinceVersion3(`, grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms,
+  (SELECT reason FROM orchd.group_hold AS hold WHERE hold.queue = job.queue AND hold.grp = job.grp) AS reason`)}
+FROM orchd.job WHERE id = $1 AND epoch = $2 AND lease_until IS NOT NULL`,
+};
+
+/** Takes back one admission of group $2 of queue $1, whose rate is $3 jobs per $4 ms. */
+const REFUND_GROUP: Statement = {
+  name: 'orchd_refund_group',
+  lane: 'worker',
+  text: `
+WITH refund AS MATERIALIZED (SELECT trunc($4::int::numeric / $3::int, 9) AS ms, ${LOCK_HOLDS}::text AS locked),
+moved AS (
+  UPDATE orchd.group_hold SET until = until - ms, expires_at = ceil(until - ms) + $4::int FROM refund
+  WHERE queue = $1 AND grp = $2 AND reason = 'rate' AND expires_at = ceil(until) + $4::int RETURNING queue, grp
+)
+INSERT INTO orchd.hint SELECT 'group', queue, grp FROM moved`,
+};
+
+/** Removes the start at time $2 from the rate of queue $1. A claim is logged with the time of its last job. */
+const REFUND_QUEUE: Statement = {
+  name: 'orchd_refund_queue',
+  lane: 'worker',
+  text: `
+UPDATE orchd.handed_out SET jobs = jobs - 1
+WHERE queue = $1 AND ctid = (SELECT ctid FROM orchd.handed_out WHERE queue = $1 AND at >= $2 AND jobs > 0 ORDER BY at LIMIT 1)`,
 };
 
 const IMPORT_HOLDS: Statement = {
@@ -75,26 +116,67 @@ interface GroupRow {
   readonly until: number;
 }
 
-/** Pauses, resumes and lists groups, and imports their times (R36). */
+interface LeasedJob {
+  readonly queue: string;
+  readonly started_at: number;
+  readonly cancel_requested: boolean;
+  /** The key as it is stored, the job's rate, and the reason of the group's time. They are absent before version 3 of the schema. */
+  readonly grp?: string | null;
+  readonly jobs?: number | null;
+  readonly per_ms?: number | null;
+  readonly reason?: GroupHoldReason | null;
+}
+
+/** Holds, resumes and lists groups, imports their times (R36), and refunds starts (R39). */
 export class GroupCalls {
   constructor(
-    private readonly run: Run,
+    private readonly connections: PostgresConnections,
     private readonly reconcile: Reconcile,
+    private readonly wake: (queue: string) => void,
   ) {}
 
   /** Resumes the group if `forMs` is null. */
   async pause(queue: string, key: string, forMs: number | null): Promise<void> {
-    await this.run(PAUSE_GROUP, [queue, encodeText(key), forMs]);
+    await this.#hold([queue, encodeText(key)], forMs, 'paused');
     await this.reconcile();
   }
 
+  /** Call this before a release with `holdGroup`. The trigger of that release holds the group too, but does not protect the hold from a refund. */
+  async holdGroupOf({ id, epoch }: Lease, forMs: number): Promise<void> {
+    const [job] = await this.connections.run<LeasedJob>(LEASED_JOB, [id, epoch]);
+    if (job === undefined || job.cancel_requested) return;
+    if (job.jobs || job.reason === 'rate') await this.#hold([job.queue, job.grp!], forMs, 'rate_limited');
+  }
+
+  async refund({ id, epoch }: Lease, claimedWithRate: boolean): Promise<void> {
+    const [job] = await this.connections.run<LeasedJob>(LEASED_JOB, [id, epoch]);
+    if (job === undefined) return;
+    if (claimedWithRate) {
+      await this.connections.transaction('worker', async (run) => {
+        await run(LOCK_RATE, [job.queue]);
+        await run(REFUND_QUEUE, [job.queue, job.started_at]);
+      });
+      this.wake(job.queue);
+    }
+    if (!job.jobs) return;
+    await this.connections.run(REFUND_GROUP, [job.queue, job.grp, job.jobs, job.per_ms]);
+    await this.reconcile();
+  }
+
+  #hold(group: readonly [queue: string, storedKey: string], forMs: number | null, reason: GroupHoldReason): Promise<void> {
+    return this.connections.transaction(reason === 'paused' ? 'write' : 'worker', async (run) => {
+      await run(HOLD_GROUP, [...group, forMs, reason]);
+      await run(PROTECT_HOLD, group);
+    });
+  }
+
   async import(holds: readonly MovedGroupHold[]): Promise<void> {
-    await this.run(IMPORT_HOLDS, [encodeJson(holds.map((hold) => ({ ...hold, key: encodeText(hold.key) })))]);
+    await this.connections.run(IMPORT_HOLDS, [encodeJson(holds.map((hold) => ({ ...hold, key: encodeText(hold.key) })))]);
     await this.reconcile();
   }
 
   async list(queue: string, limit: number, key?: string): Promise<GroupList> {
-    const rows = await this.run<GroupRow>(LIST_GROUPS, [queue, limit, key && encodeText(key)]);
+    const rows = await this.connections.run<GroupRow>(LIST_GROUPS, [queue, limit, key && encodeText(key)]);
     return { groups: rows.filter((row) => row.key !== null).map(groupStatusOf), isPartial: rows[0]!.is_partial };
   }
 }

@@ -140,6 +140,10 @@ export class JobCounter {
     return [...queues.keys()].sort().map((queue) => queues.get(queue)!);
   }
 
+  async isPaused(queue: string): Promise<boolean> {
+    return (await this.run<{ queue: string }>(PAUSED)).some((pause) => pause.queue === queue);
+  }
+
   async backlog(): Promise<Backlog[]> {
     return sumBacklogs(await this.run<Backlog>(COUNT_BACKLOG));
   }

@@ -35,6 +35,7 @@ export const GROUPS = lazyModule(
     'take_slot',
     'release_slot',
     'charge_rate',
+    'refund_rate',
     'readmit',
     'hold_and_park',
     'move_time',

@@ -37,8 +37,13 @@ local function is_held(group) return may_have_holds and held_until(hold_of(group
 local function move_time(group, ahead_ms, reason, keep_ms)
   local hold = hold_of(group)
   raise_format(true)
-  if ahead_ms > hold.ahead_ms then hold.ahead_ms, hold.reason = ahead_ms, reason end
   hold.keep_ms = math.max(hold.keep_ms, keep_ms)
+  if ahead_ms > hold.ahead_ms then
+    hold.ahead_ms, hold.reason = ahead_ms, reason
+  elseif hold.reason == 'rate' and reason and reason ~= 'rate' then
+    -- The time of the rate now covers this hold too. The later expiry records that, so that no refund moves the time back (R39).
+    hold.keep_ms = hold.keep_ms + 1
+  end
   may_have_holds, unsaved_holds[group.name] = true, hold
 end
 
@@ -50,6 +55,13 @@ end
 local function charge_rate(group, rate)
   local per_ms, interval_ms = parse_rate(rate)
   move_time(group, math.max(hold_of(group).ahead_ms, interval_ms - per_ms) + interval_ms, 'rate', per_ms)
+  group.hold.keep_ms = per_ms
+end
+
+local function refund_rate(group, rate)
+  local hold, per_ms, interval_ms = hold_of(group), parse_rate(rate)
+  if hold.reason ~= 'rate' or hold.keep_ms ~= per_ms then return end
+  hold.ahead_ms, unsaved_holds[group.name] = hold.ahead_ms - interval_ms, hold
 end
 
 -- A paused group is listed even if it has no jobs. The index expires with its last pause.

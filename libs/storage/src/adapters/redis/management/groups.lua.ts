@@ -27,6 +27,32 @@ reconcile()
 );
 
 /**
+ * Returns the start of a claimed job to the rates of its group and its queue (R39).
+ *
+ * - Arguments: the job id, the epoch, and 1 if the claim had a rate.
+ * - Reads and writes: the queue's rate log, and the same keys as `pauseGroup`.
+ */
+export const refund = script(
+  'refund',
+  'drain',
+  STATE_MACHINE,
+  `
+local job = read_job(ARGV[1])
+if not (job and job.is == 'active' and job.epoch == ARGV[2] and job.options) then return end
+if ARGV[3] == '1' then
+  local log, claimed_at = RATE_LOG .. job.options.queue, string.match(job.run, '^%d+')
+  local start = redis.call('ZRANGEBYSCORE', log, claimed_at, claimed_at, 'LIMIT', 0, 1)[1]
+  if start then
+    redis.call('ZREM', log, start)
+    notify('lane', job.options.queue)
+  end
+end
+if job.rate then groups().refund_rate(groups().mark_changed(groups().group_of(job)), job.rate) end
+reconcile()
+`,
+);
+
+/**
  * Imports the times of groups from another storage. It never shortens a stored time.
  *
  * - Arguments: for each group, the queue, the key, the reason, the time and its expiry.
