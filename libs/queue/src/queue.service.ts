@@ -451,7 +451,9 @@ export class QueueService {
    * @param options.forMs resumes the group after this many milliseconds. It never shortens an existing hold.
    */
   async pauseGroup(queue: string, key: string, options: { forMs?: number } = {}): Promise<void> {
-    return this.storage.pauseGroup(queue, searchedKey('key', key), checkOptions('pauseGroup', options, { forMs: is.anything }));
+    const groupKey = searchedKey('key', key);
+    await this.storage.pauseGroup(queue, groupKey, checkOptions('pauseGroup', options, { forMs: is.anything }));
+    this.pool?.releasePrefetched(queue, groupKey);
   }
 
   /** Lets a group start jobs again, whether it was paused, rate limited or had used up its rate. Does nothing if the group is not held. */

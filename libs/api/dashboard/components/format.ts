@@ -95,7 +95,9 @@ export function hasExpired({
   error: { message: string; at: number } | null;
   finished_at: number | null;
 }): boolean {
-  return error !== null && error.at === finished && error.message.startsWith('expired: ');
+  return (
+    error !== null && error.at === finished && /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/.test(error.message)
+  );
 }
 
 export function firstLine(text: string): string {

@@ -1,6 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import type { Job } from '../job/job.js';
 import type { Handler, JobContext } from './handler.js';
+import { DiscardJob } from './thrown-outcomes.js';
 
 /** The context of one call of a batch handler. */
 export interface BatchContext extends Pick<JobContext, 'shutdown'> {
@@ -10,35 +11,59 @@ export interface BatchContext extends Pick<JobContext, 'shutdown'> {
   heartbeat(this: void): void;
 }
 
-/** One result or `Error` for each job, in the order of the jobs. Nothing means that all jobs are done and have no result. */
-export type BatchResults<R = unknown> = readonly (R | Error)[] | void;
+/**
+ * One result or `Error` for each job, in the order of the jobs, or the array that `Promise.allSettled` resolves with. Nothing means that all
+ * jobs are done and have no result.
+ */
+export type BatchResults<R = unknown> = readonly (R | Error)[] | readonly (PromiseSettledResult<R | Error> | Error)[] | void;
 
 /** Runs several jobs of one type in one call. Register it with the option `batch`. */
 export interface BatchHandler<P = unknown, R = unknown> {
   /**
    * Runs up to `batch.size` jobs. An `Error` among the results counts as thrown by that job alone, which includes `DiscardJob`, `SnoozeJob`
-   * and `RateLimited`. Throwing, or returning the wrong number of results, fails all jobs.
+   * and `RateLimited`. So does the reason of a rejected entry of `Promise.allSettled`. Throwing fails all jobs. Returning the wrong number of
+   * results makes all jobs dead, because another attempt could repeat work that has succeeded.
    */
   handleBatch(jobs: readonly Job<P>[], ctx: BatchContext): BatchResults<R> | PromiseLike<BatchResults<R>>;
 }
 
-/** Calls the handler, and rejects unless it returns one outcome for each job or nothing. */
-export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchContext): Promise<readonly unknown[]> {
+/** Calls the handler, and resolves with one promise for each job. Rejects unless the handler returns one entry for each job or nothing. */
+export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchContext): Promise<Promise<unknown>[]> {
   // Outcomes are matched by position, so a handler that sorted the jobs in place would give them each other's results.
-  const outcomes: unknown = await handler.handleBatch(Object.freeze(jobs), ctx);
-  if (outcomes === undefined) return [];
-  if (Array.isArray(outcomes) && outcomes.length === jobs.length) return outcomes as unknown[];
-  const actual = Array.isArray(outcomes) ? `an array of ${outcomes.length}` : 'a value that is not an array';
-  throw new Error(`handleBatch must return nothing or one result for each of its ${jobs.length} jobs, but it returned ${actual}`);
+  const returned: unknown = resultOrThrow(await handler.handleBatch(Object.freeze(jobs), ctx));
+  if (returned === undefined) return jobs.map(async () => undefined);
+  if (!Array.isArray(returned) || returned.length !== jobs.length) {
+    const actual = Array.isArray(returned) ? `an array of ${returned.length}` : 'a value that is not an array';
+    const problem = `handleBatch must return nothing or one result for each of its ${jobs.length} jobs, but it returned ${actual}`;
+    throw new DiscardJob(`${problem}. The job's work may have been done, so it is not retried automatically`);
+  }
+  const entries = Array.from<unknown>(returned);
+  const areSettled = entries.every((entry) => isSettled(entry) || isError(entry));
+  return entries.map(async (entry) => {
+    if (!isSettled(entry)) return resultOrThrow(await entry);
+    // Among other results, an entry such as `{ status: 'rejected', reason: 'spam' }` is a result too.
+    if (entry.status === 'rejected' && (areSettled || isError(entry.reason))) throw entry.reason;
+    return entry.status === 'fulfilled' && areSettled ? resultOrThrow(entry.value) : entry;
+  });
 }
 
-/** Returns the outcome of one job, or throws it if it is an error. `instanceof` alone misses the errors of another realm. */
-export function resultOrThrow(outcome: unknown): unknown {
-  if (isNativeError(outcome) || outcome instanceof Error) throw outcome;
+/** Whether the entry has exactly the shape that `Promise.allSettled` gives. */
+function isSettled(entry: unknown): entry is PromiseSettledResult<unknown> {
+  if (typeof entry !== 'object' || entry === null || !('status' in entry) || Object.keys(entry).length !== 2) return false;
+  return entry.status === 'fulfilled' ? 'value' in entry : entry.status === 'rejected' && 'reason' in entry;
+}
+
+/** `instanceof` alone misses the errors of another realm. */
+function isError(value: unknown): value is Error {
+  return isNativeError(value) || value instanceof Error;
+}
+
+function resultOrThrow(outcome: unknown): unknown {
+  if (isError(outcome)) throw outcome;
   return outcome;
 }
 
 /** Runs each job as a batch of one, for code that calls a registered handler without a worker pool. */
 export function singleJobHandler(handler: BatchHandler): Handler {
-  return { handle: async (job, ctx) => resultOrThrow((await runBatch(handler, [job], ctx))[0]) };
+  return { handle: async (job, ctx) => (await runBatch(handler, [job], ctx))[0] };
 }

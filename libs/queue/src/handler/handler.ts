@@ -61,8 +61,8 @@ export interface HandlerOptions {
    */
   readonly atMostOnce?: boolean;
   /**
-   * Cancels a job without running it if it is first claimed more than this long after it was due. Its error then starts with `expired:`. A
-   * job that has been claimed before never expires. Defaults to no limit.
+   * Cancels a job without running it if it is claimed more than this long after it was due. Its error then starts with `expired:`. A job
+   * whose handler has been called before never expires. Defaults to no limit.
    */
   readonly expireAfterMs?: number;
   /** How many attempts may fail, for jobs that set no limit. It applies only if the enqueueing process knows this handler. */

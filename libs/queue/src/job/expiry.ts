@@ -1,31 +1,83 @@
-// The option `expireAfterMs`. It is decided from the storage's own timestamps when a job is claimed, so nothing is stored for it (ADR 0056).
+// The option `expireAfterMs`. A job expires when it is claimed too late, unless a handler has ever been called for it (ADR 0056).
 import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
+import { firstSaved } from './saved-values.js';
 
-/** Starts the message of the error. A new error code would be unreadable for version 0.3. */
-const EXPIRED = 'expired: ';
+/** The name of the value that is saved before a handler is called. */
+const STARTED = 'orchd:started';
+/** Matches the whole message of an expiry. A new error code would be unreadable for version 0.3. */
+const EXPIRED = /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/;
 /** A storage moves the due time of a ready job only into the future, so the new time must still be ahead when the call arrives. */
 const RENEWAL_MS = 1000;
 
-/** Whether a claimed job has waited too long. Retrying a job resets `starts` but keeps its error, so an operator's retry runs. */
-export function isExpired({ starts, error, startedAt, runAt }: JobRecord, expireAfterMs: number | undefined): boolean {
-  return expireAfterMs !== undefined && starts === 1 && error === null && startedAt! - runAt > expireAfterMs;
+/** Returns the `expireAfterMs` of a job type. */
+type LimitOf = (type: string) => number | undefined;
+
+/** Why a claimed job must not run. It is `unknown` if the storage could not report whether the job has started, so the job must be released. */
+export type Expiry = 'expired' | 'unknown';
+
+/** Resolves with the claimed jobs that must not run. Returns null without reading anything if no job is overdue. */
+export function findExpired(storage: StorageAdapter, jobs: readonly JobRecord[], limitOf: LimitOf): Promise<Map<JobRecord, Expiry>> | null {
+  const overdue = jobs.filter((job) => isOverdue(job, job.startedAt!, limitOf));
+  if (overdue.length === 0) return null;
+  const found = new Map<JobRecord, Expiry>();
+  const check = async (job: JobRecord): Promise<void> => {
+    try {
+      if (!(await hasStarted(storage, job))) found.set(job, 'expired');
+    } catch {
+      found.set(job, 'unknown');
+    }
+  };
+  return Promise.all(overdue.map(check)).then(() => found);
+}
+
+function isOverdue({ type, runAt }: JobRecord, now: number, limitOf: LimitOf): boolean {
+  return now - runAt > (limitOf(type) ?? Infinity);
+}
+
+/** Version 0.4 did not record starts, so anything that only a handler leaves behind counts too. So does the error of an earlier expiry. */
+async function hasStarted(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
+  const { id, state, starts, error, earlierErrors = [], log } = job;
+  if (!storage.capabilities.steps) return error !== null || starts > (state === 'active' ? 1 : 0);
+  if (log.length > 0 || [error, ...earlierErrors].some((failure) => failure !== null && failure.code !== 'lease_expired')) return true;
+  return (await firstSaved(storage, id, { of: 'steps' })) !== undefined;
+}
+
+/** Call this just before a job that can expire reaches its handler. If it resolves with false, release the job instead. It never rejects. */
+export async function recordStart(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
+  try {
+    if (storage.capabilities.steps) await storage.save(job, STARTED, '');
+    return true;
+  } catch (error) {
+    // A storage that can never save the value, such as a schema that has not been upgraded, must not keep the job from running.
+    return !isTransient(error) && !hasCode(error, 'lease_lost');
+  }
 }
 
 /** Returns the message that explains why a cancelled job has expired, or null if it was cancelled for another reason. */
 export function expiryOf({ error, finishedAt }: Pick<JobRecord, 'error' | 'finishedAt'>): string | null {
-  return error !== null && error.at === finishedAt && error.message.startsWith(EXPIRED) ? error.message : null;
+  return error !== null && error.at === finishedAt && EXPIRED.test(error.message) ? error.message : null;
 }
 
 /** Cancels a claimed job, and records the reason as its error. The call can be repeated after a failure. */
-export async function expireJob(storage: StorageAdapter, { leaseMs, deliveryEvents }: PoolSettings, job: JobRecord): Promise<void> {
+export async function expireJob(
+  storage: StorageAdapter,
+  { leaseMs, deliveryEvents }: PoolSettings,
+  job: JobRecord,
+  claimedWithRate: boolean,
+): Promise<void> {
   // `cancel` takes no lease, so it could otherwise stop a later delivery that another worker is running.
   const [lease] = await storage.extend([{ lease: job }], leaseMs);
   if (lease === 'lost') return deliveryEvents.emit({ kind: 'revoked', job });
   const isCancelled = lease === 'cancel_requested' || (await tryToCancel(storage, job.id));
+  // Only the call that cancels the job refunds its start, because a second refund could exceed the rate. If the refund fails, as it does on a
+  // server of version 0.4, the next job only starts later.
+  if (isCancelled && lease === 'held' && (claimedWithRate || job.group?.rate))
+    await storage.refund(job, { claimedWithRate }).catch(() => undefined);
   const waitedMs = job.startedAt! - job.runAt;
-  const error: JobError = { code: 'discarded', message: `${EXPIRED}it had not started ${waitedMs} ms after it was due (expireAfterMs)` };
+  const error: JobError = { code: 'discarded', message: `expired: it had not started ${waitedMs} ms after it was due (expireAfterMs)` };
   await storage.nack(job, error, { dead: true }).catch((problem: unknown) => {
     if (!isCancelled || !hasCode(problem, 'lease_lost')) throw problem;
   });
@@ -46,9 +98,12 @@ async function tryToCancel(storage: StorageAdapter, id: string): Promise<boolean
 }
 
 /** Gives a job that would expire at its claim a new due time. Call this before `promote`, which keeps the old one. */
-export async function renewIfOverdue(storage: StorageAdapter, id: string, limitOf: (type: string) => number | undefined): Promise<void> {
+export async function renewIfOverdue(storage: StorageAdapter, id: string, limitOf: LimitOf): Promise<void> {
   const [job, now] = await Promise.all([storage.get(id), storage.wallTime()]);
   if ((job?.state !== 'delayed' && job?.state !== 'ready') || job.waitsFor === 'children') return;
-  if (!isExpired({ ...job, starts: job.starts + 1, startedAt: now }, limitOf(job.type))) return;
-  await storage.updateJob(id, { runAt: Math.ceil(now) + RENEWAL_MS });
+  if (!isOverdue(job, now, limitOf) || (await hasStarted(storage, job))) return;
+  await storage.updateJob(id, { runAt: Math.ceil(now) + RENEWAL_MS }).catch((error: unknown) => {
+    // The job waits for its turn in an ordered group (R29), which "run now" cannot skip either.
+    if (!hasCode(error, 'conflict')) throw error;
+  });
 }

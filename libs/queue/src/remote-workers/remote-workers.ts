@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, leasesExpire, OrchdError, RepeatableClaims, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { OrderWatch, type Orders } from '../fleet/orders.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
-import { expireJob, isExpired } from '../job/expiry.js';
+import { expireJob, findExpired, recordStart, type Expiry } from '../job/expiry.js';
 import { toJob, type Job } from '../job/job.js';
 import { defaultLog } from '../logging/log.js';
 import { Maintenance } from '../maintenance/maintenance.js';
@@ -158,23 +158,44 @@ export class RemoteWorkers {
   /** A claim that found only expired jobs is repeated, because the worker would take an empty response for an empty queue. */
   async #claimUnexpired(claim: RemoteClaim & { readonly worker: string }): Promise<JobRecord[]> {
     for (let { waitMs } = claim; ; waitMs = 0) {
-      const records = await this.#claimAsOrdered({ ...claim, waitMs });
-      const expired = new Set(records.filter((job) => isExpired(job, this.queue.expireAfterMsOf(job.type))));
-      if (expired.size === 0) return records;
-      await Promise.all(Array.from(expired, (job) => expireJob(this.storage, this.#settings, job)));
-      if (expired.size < records.length || claim.signal.aborted) return records.filter((job) => !expired.has(job));
+      const limits = this.#limitsOf(claim.queue);
+      const records = await this.#claimAsOrdered({ ...claim, waitMs }, limits);
+      const expiries = await findExpired(this.storage, records, (type) => this.queue.expireAfterMsOf(type));
+      const mayRun = await Promise.all(
+        records.map((job) => this.#prepare(job, expiries?.get(job), limits.rate !== undefined, claim.signal)),
+      );
+      const hasOnlyExpired = records.length > 0 && records.every((job) => expiries?.get(job) === 'expired');
+      if (!hasOnlyExpired || claim.signal.aborted) return records.filter((_, index) => mayRun[index]);
     }
   }
 
-  async #claimAsOrdered({ key, worker, ...claim }: RemoteClaim & { readonly worker: string }): Promise<JobRecord[]> {
-    const own = this.#ownLimits(claim.queue);
-    const { workers = Infinity, rate = own.rate, maxActive = own.maxActive } = this.#orders.queues.get(claim.queue) ?? {};
+  /** Resolves with true if the worker can have the job. Otherwise the job has been expired or released. */
+  async #prepare(job: JobRecord, expiry: Expiry | undefined, claimedWithRate: boolean, signal: AbortSignal): Promise<boolean> {
+    if (this.queue.expireAfterMsOf(job.type) === undefined) return true;
+    if (expiry === undefined && !signal.aborted && (await recordStart(this.storage, job))) return true;
+    if (expiry === 'expired') await expireJob(this.storage, this.#settings, job, claimedWithRate);
+    // If the release fails, the lease expires instead.
+    else await this.storage.release(job).catch(() => undefined);
+    return false;
+  }
+
+  /** An operator's orders take precedence over the configured limits. */
+  #limitsOf(queue: string): QueueWorkers {
+    const own = this.#ownLimits(queue);
+    const { workers = Infinity, rate = own.rate, maxActive = own.maxActive } = this.#orders.queues.get(queue) ?? {};
+    return { workers, rate: rate ?? undefined, maxActive: maxActive ?? undefined };
+  }
+
+  async #claimAsOrdered(
+    { key, worker, ...claim }: RemoteClaim & { readonly worker: string },
+    { workers, rate, maxActive }: QueueWorkers,
+  ): Promise<JobRecord[]> {
     if (workers === 0 || this.#isOrderedToStop(worker)) {
       // An immediate response would make the worker poll in a tight loop.
       await setTimeout(claim.waitMs, undefined, { signal: claim.signal }).catch(() => undefined);
       return [];
     }
-    const limits = { limit: Math.min(claim.limit, workers), rate: rate ?? undefined, maxActive: maxActive ?? undefined };
+    const limits = { limit: Math.min(claim.limit, workers), rate, maxActive };
     const holder = [holderKey(claim.queue, worker, key), claim.leaseMs] as const;
     return (key === undefined ? this.storage : this.#claims).claim({ ...claim, ...limits, owner: worker, holder });
   }

@@ -20,7 +20,7 @@ export type DeliveryState = 'waiting' | 'running' | 'finished' | 'suspended' | '
 export type Outcome =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
-  | { readonly kind: 'abandoned'; readonly reason: DeliveryEndReason };
+  | { readonly kind: 'abandoned'; readonly reason: DeliveryEndReason; readonly releaseAfter?: Promise<unknown> };
 
 export type ContextCallTable = {
   readonly [Name in keyof ContextCalls]: (
@@ -56,8 +56,8 @@ export class Delivery implements ContextPort {
   isCompleted = false;
   /** How many of the job's releases were sleeps or waits for children or signals. It is known once the handler has read its steps. */
   earlierWaits = 0;
-  /** The name and value that the handler saved last, or null if it has saved nothing. */
-  lastSaved: { readonly key: string; readonly text: string } | null = null;
+  /** True from the start of a batch handler's middleware until the job's batch is certain to be called. */
+  awaitsBatch = false;
   /**
    * When the last claim or extension that the storage granted was sent. Unlike `leaseUntilMs`, this cannot be wrong if the process was
    * frozen while the reply to its claim was on the way.
@@ -91,13 +91,28 @@ export class Delivery implements ContextPort {
     return this.#state === 'waiting' || this.#state === 'running';
   }
 
+  /** Whether the job has done no work in this delivery, so that it can be released without loss. */
+  get isUncalled(): boolean {
+    return this.#startedAtMs === null || this.awaitsBatch;
+  }
+
   /** Call this as the handler starts. Both time limits count from here. */
   start(): void {
     this.#state = 'running';
     this.heartbeat();
     this.#startedAtMs = this.#heartbeatAtMs;
-    if (this.limits.timeMs > 0) this.abandonIn(this.limits.timeMs, 'timeout');
+    this.startTimeLimit();
     this.host.events.emit({ kind: 'started', job: this.job, state: 'active' });
+  }
+
+  /** Has no effect on a time limit that is already running. */
+  startTimeLimit(): void {
+    if (this.limits.timeMs > 0) this.abandonIn(this.limits.timeMs, 'timeout');
+  }
+
+  stopTimeLimit(): void {
+    this.#cancelTimer?.();
+    this.#deadlineMs = Infinity;
   }
 
   finish(): void {

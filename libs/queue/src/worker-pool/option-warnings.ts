@@ -64,7 +64,7 @@ export function* handlerWarnings({ type, runIn, options }: RegisteredHandler, po
     if (workers && workers < size) {
       yield `batch.size of '${type}' is ${size}, but its queue has only ${workers} workers, so every batch waits for waitMs: add workers`;
     }
-    if (timeoutMs > 0 && timeoutMs <= waitMs) {
+    if (timeoutMs > 0 && timeoutMs <= waitMs && !options.atMostOnce) {
       yield `batch.waitMs of '${type}' is not below its timeoutMs of ${timeoutMs}, so jobs can time out before the handler is called`;
     }
   }

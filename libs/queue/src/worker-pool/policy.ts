@@ -21,6 +21,8 @@ export const POLICY = {
     /** The buffer holds the work of this share of `maxWaitMs`, so that the workers can slow down without causing releases. */
     fill: 0.2,
   },
+  /** If a job has waited this long for its batch, the pool checks whether another process has paused its queue or group. */
+  batchRecheckMs: 250,
   cancel: {
     /** How long the handler of a cancelled job has to return before it is abandoned. */
     graceMs: 1000,

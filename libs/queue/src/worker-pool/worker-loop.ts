@@ -3,7 +3,7 @@ import { storageRetryMs } from '../backoff/storage-retry.js';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
-import { isExpired } from '../job/expiry.js';
+import { findExpired } from '../job/expiry.js';
 import { jobLabel, jobLog } from '../logging/log.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.js';
 import { PrefetchBuffer } from './claim/prefetch-buffer.js';
@@ -81,13 +81,15 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       return this.onChange();
     }
     const claimedAtMs = clock.monoMs();
+    const finding = findExpired(this.storage, jobs, this.#expireAfterMsOf);
+    const expiries = finding && (await finding);
     const isHeld = holds.overtook(queue, version);
     const expiring: Promise<void>[] = [];
     for (const job of jobs) {
-      if (isExpired(job, this.registry.get(job.type)?.options.expireAfterMs)) {
-        expiring.push(this.settler.expire(job));
-        continue;
-      }
+      const expiry = expiries?.get(job);
+      if (expiry === 'expired') expiring.push(this.settler.expire(job, rate !== undefined));
+      else if (expiry === 'unknown') this.settler.release(job);
+      if (expiry !== undefined) continue;
       if (!isHeld && this.#prefetch(job, claimedAtMs)) continue;
       const delivery = this.#assign(job, claimedAtMs + leaseMs, isHeld);
       if (!delivery) continue;
@@ -99,6 +101,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     pacer.answered(plan, jobs.length);
     this.onChange();
   }
+
+  readonly #expireAfterMsOf = (type: string): number | undefined => this.registry.get(type)?.options.expireAfterMs;
 
   /** Runs the handler and stores its outcome. The handler starts synchronously unless it has to wait for a thread or process. */
   async #run(delivery: Delivery): Promise<void> {
@@ -162,19 +166,32 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     for (const delivery of waiting) this.abandon(delivery, 'shutdown');
   }
 
+  /**
+   * Releases the jobs that must not reach their handlers because their queue or group has been paused. That includes the jobs of a batch that is
+   * being filled.
+   *
+   * @param stored settles when the storage enforces the pause. Before that, it would deliver the jobs again.
+   */
+  releasePaused(queue: string, groupKey?: string, stored?: Promise<unknown>): void {
+    if (groupKey === undefined) this.releasePrefetched(queue);
+    const isPaused = ({ job, isUncalled }: Delivery): boolean =>
+      isUncalled && job.queue === queue && (groupKey === undefined || job.group?.key === groupKey);
+    for (const delivery of this.#active.filter(isPaused)) this.abandon(delivery, 'shutdown', stored);
+  }
+
   releasePrefetched(queue: string): void {
     this.#lanes.get(queue)?.prefetched?.releaseAll();
   }
 
   /** Takes a job away from its handler and frees the worker at once. Does nothing if the delivery has already finished. */
-  abandon(delivery: Delivery, reason: DeliveryEndReason): void {
+  abandon(delivery: Delivery, reason: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
     if (!delivery.isActive) return;
     this.counters.zombies++;
     if (reason !== 'shutdown') this.counters.replaced++;
     delivery.abandon(reason);
     this.runners.terminate(delivery);
     this.#free(delivery);
-    this.settler.settle(delivery, { kind: 'abandoned', reason });
+    this.settler.settle(delivery, { kind: 'abandoned', reason, releaseAfter });
     this.#startPrefetched(delivery);
     this.onChange();
   }
@@ -307,6 +324,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
    */
   #settleLate(delivery: Delivery, outcome: Outcome): void {
     this.counters.zombies--;
+    if (delivery.awaitsBatch) return;
     if (outcome.kind === 'returned') {
       if (outcome.value !== TERMINATED) this.settler.settle(delivery, outcome);
     } else if (!delivery.cancelRequested) this.counters.staleRejected++;

@@ -91,7 +91,7 @@ export class WorkerPool {
       claimsFilterTypes,
     );
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
-    this.#runners = new Runners(settings, registry, this.#failures, () => this.#loop.wake());
+    this.#runners = new Runners(storage, settings, registry, this.#failures, () => this.#loop);
     this.#children = new ChildStore(storage);
     this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
     this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {
@@ -149,9 +149,9 @@ export class WorkerPool {
     this.#changeQueues(() => this.#settings.queues.declare(queue, settings));
   }
 
-  /** @internal `QueueService` calls this after it has paused the queue. */
-  releasePrefetched(queue: string): void {
-    this.#loop.releasePrefetched(queue);
+  /** @internal Releases the jobs that have not reached their handlers. `QueueService` calls this after it has paused a queue or a group. */
+  releasePrefetched(queue: string, groupKey?: string): void {
+    this.#loop.releasePaused(queue, groupKey);
   }
 
   /** @internal Whether the job's handler is running in this process. */

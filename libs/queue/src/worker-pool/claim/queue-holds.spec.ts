@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { OrchdError } from '@orchd/storage';
+import { HandlerRegistry } from '../../handler/handler.registry.js';
 import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { PoolFixture, turns, until } from '../pool.fixture.js';
 import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
+import { WorkerPool } from '../worker-pool.js';
 
 describe('RateLimited', () => {
   let f: PoolFixture;
@@ -117,6 +119,48 @@ describe('a job that is rate limited again and again', () => {
   it('counts anew after another outcome', async () => {
     const waits = await delays(9, ({ starts }) => Promise.reject(starts === 4 ? new SnoozeJob(500) : new RateLimited(1000)));
     expect(waits).toEqual([0, 0, 0, 500, 0, 0, 0, 0, 2000]);
+  });
+
+  it('backs off on a storage that cannot save values', async () => {
+    f.storage.capabilities = { ...f.storage.capabilities, steps: false };
+    const waits = await delays(7, ({ starts }) => Promise.reject(starts === 2 ? new SnoozeJob(500) : new RateLimited(1000)));
+    expect(waits).toEqual([0, 500, 0, 0, 0, 0, 2000]);
+  });
+
+  type Handler = Parameters<PoolFixture['registry']['register']>[1];
+  const refuse: Handler = () => Promise.reject(new RateLimited(1000));
+
+  /** Delivers the job once, in a new worker pool that shares only the storage with the earlier ones. */
+  async function deliverElsewhere(id: string, handler: Handler): Promise<void> {
+    const registry = new HandlerRegistry();
+    registry.register('sync', handler);
+    const log = { debug: () => undefined, warn: () => undefined, error: () => undefined };
+    const pool = new WorkerPool(f.storage, registry, { clock: f.clock, log, onDelivered: () => pool.setWorkers('default', 0) });
+    const { starts } = await f.record(id);
+    f.clock.advance(1000);
+    pool.start();
+    await until(async () => (await f.record(id)).starts > starts && pool.isQuiet, 'the delivery');
+    await pool.finish();
+  }
+
+  async function releaseUnrun(): Promise<void> {
+    f.clock.advance(1000);
+    await f.storage.release((await f.storage.claim({ queue: 'default', limit: 1, owner: 'other', leaseMs: 1000 }))[0]!);
+  }
+
+  it.each<[string, string, (id: string) => Promise<unknown>]>([
+    ['nothing', 'delayed', async () => undefined],
+    ['a claim that is released before it runs', 'delayed', releaseUnrun],
+    ['a snooze', 'ready', (id) => deliverElsewhere(id, () => Promise.reject(new SnoozeJob(10)))],
+    ['a sleep', 'ready', (id) => deliverElsewhere(id, (_job, ctx) => ctx.sleep('a', 10))],
+    ['a failure', 'ready', (id) => deliverElsewhere(id, () => Promise.reject(new Error('no')))],
+    ['a retry', 'ready', (id) => f.queue.cancel(id).then(() => f.queue.retry(id))],
+  ])('counts across processes, so that with %s before the fifth refusal the job is %s', async (_, state, between) => {
+    const id = await f.enqueueRaw({ type: 'sync', backoff: { baseMs: 10, capMs: 10 } });
+    for (let i = 0; i < 4; i++) await deliverElsewhere(id, refuse);
+    await between(id);
+    await deliverElsewhere(id, refuse);
+    expect((await f.record(id)).state).toBe(state);
   });
 });
 

@@ -1,14 +1,9 @@
-import { hash } from 'node:crypto';
 import type { StorageAdapter } from '@orchd/storage';
 import { inWords } from '../../logging/log.js';
-import type { Delivery } from '../delivery.js';
-import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 
 /** A hold that starts or grows by less than this is left to the next regular heartbeat, so that a burst of 429s adds few writes. */
 const ANNOUNCED_MS = 1000;
-/** Limits the memory that jobs which went on in another process can take. */
-const MAX_STREAKS = 10_000;
 
 interface Hold {
   untilMs: number;
@@ -18,7 +13,7 @@ interface Hold {
 
 /** What the holds need from the worker loop. */
 export interface HeldLoop {
-  releaseWaiting(queue: string): void;
+  releasePaused(queue: string, groupKey?: string, stored?: Promise<unknown>): void;
   wake(): void;
 }
 
@@ -55,6 +50,11 @@ export class QueueHolds {
     return hold !== undefined && (hold.local > 0 || (version !== this.version && this.settings.clock.monoMs() < hold.untilMs));
   }
 
+  /** Keeps the jobs of a group that have not reached their handlers from doing so. They are released once the storage holds the group. */
+  addGroup(queue: string, key: string, stored: Promise<unknown>): void {
+    this.loop().releasePaused(queue, key, stored);
+  }
+
   /** Holds the queue at once. Resolves with whether the storage has paused it too, and never rejects. */
   async add(queue: string, forMs: number): Promise<boolean> {
     const { clock, log } = this.settings;
@@ -64,7 +64,7 @@ export class QueueHolds {
     const isFirst = hold.local++ === 0;
     hold.untilMs = Math.max(hold.untilMs, untilMs);
     this.#holds.set(queue, hold);
-    this.loop().releaseWaiting(queue);
+    this.loop().releasePaused(queue);
     const lift = (): void => {
       hold.local--;
       this.loop().wake();
@@ -80,39 +80,5 @@ export class QueueHolds {
     lift();
     if (addedMs >= ANNOUNCED_MS) this.announce();
     return true;
-  }
-}
-
-interface Streak {
-  /** The job's `releases` at its first refusal. Counting from there includes the refusals that other processes have met. */
-  readonly firstRelease: number;
-  /** What the job had done at that time. A job that has got further since then starts a new streak. */
-  readonly attempts: number;
-  readonly lastSaved: string | null;
-}
-
-/** Counts how often in a row each job has been rate limited, so that a job that is refused for ever cannot keep its queue paused. */
-export class Refusals {
-  readonly #streaks = new Map<string, Streak>();
-
-  /** Records a refusal, and returns how long the job must wait after the pause of its queue. */
-  add({ job, lastSaved: saved }: Delivery, pauseMs: number): number {
-    const { afterRefusals, capMs } = POLICY.rateLimit;
-    const lastSaved = saved && hash('sha1', saved.key + saved.text);
-    let streak = this.#streaks.get(job.id);
-    const hasSavedMore = lastSaved !== null && lastSaved !== streak?.lastSaved;
-    if (!streak || hasSavedMore || streak.attempts !== job.attempts || streak.firstRelease > job.releases) {
-      streak = { firstRelease: job.releases, attempts: job.attempts, lastSaved };
-    }
-    this.#streaks.delete(job.id);
-    if (this.#streaks.size === MAX_STREAKS) this.#streaks.delete(this.#streaks.keys().next().value!);
-    this.#streaks.set(job.id, streak);
-    const excess = job.releases - streak.firstRelease + 1 - afterRefusals;
-    return excess < 0 ? 0 : Math.min(pauseMs * 2 ** excess, capMs);
-  }
-
-  /** Call this when a delivery of the job has had another outcome. */
-  clear(id: string): void {
-    if (this.#streaks.size > 0) this.#streaks.delete(id);
   }
 }

@@ -41,7 +41,6 @@ export class DurableCallHandler {
       return { text: first?.name === key ? first.text : null };
     },
     saveStep: async (delivery, { key, text, transaction }) => {
-      delivery.lastSaved = { key, text };
       if (transaction === undefined) return this.#save(delivery, key, text);
       // An error may have aborted the transaction, so this call is not repeated.
       assertActive(delivery);

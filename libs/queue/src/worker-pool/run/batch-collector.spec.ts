@@ -82,8 +82,7 @@ describe('a batch handler', () => {
 
   it.each<[string, (call: Call) => void, string]>([
     ['throws', ({ reject }) => reject(new Error('down')), 'down'],
-    ['returns too few results', ({ resolve }) => resolve([1, 2]), 'each of its 3 jobs, but it returned an array of 2'],
-    ['returns no array', ({ resolve }) => resolve({ length: 3 }), 'a value that is not an array'],
+    ['returns an error', ({ resolve }) => resolve(new Error('down')), 'down'],
   ])('fails all jobs if it %s, and gets them again', async (_, finish, message) => {
     await start();
     const ids = await enqueue(3);
@@ -91,6 +90,112 @@ describe('a batch handler', () => {
     for (const id of ids) expect((await f.inState(id, 'delayed')).error!.message).toContain(message);
     f.clock.advance(10);
     expect((await call(2)).jobs.map(({ attempts }) => attempts)).toEqual([1, 1, 1]);
+  });
+
+  it.each<[unknown, string]>([
+    [[1, 2], 'each of its 3 jobs, but it returned an array of 2'],
+    [{ length: 3 }, 'a value that is not an array'],
+  ])('is not called again for jobs whose work may be done if it returns %j', async (returned, message) => {
+    await start();
+    const ids = await enqueue(3);
+    (await call(1)).resolve(returned);
+    for (const id of ids) expect((await f.inState(id, 'dead')).error!.message).toContain(message);
+  });
+
+  it('can return the array of Promise.allSettled', async () => {
+    await start({ batch: { size: 8, waitMs: 100 } });
+    const ids = await enqueue(8);
+    const reasons: unknown[] = [new Error('no'), 'text', undefined, new DiscardJob('never'), new SnoozeJob(5000)];
+    const rejected = reasons.map((reason) => Promise.reject(reason as Error));
+    const fulfilled = [1, undefined, new Error('caught')].map(async (value) => value);
+    (await call(1)).resolve(await Promise.allSettled([...fulfilled, ...rejected]));
+    await until(() => f.pool.isQuiet, 'the outcomes');
+    expect(await Promise.all(ids.map((id) => f.record(id)))).toMatchObject([
+      { state: 'done', result: '1' },
+      { state: 'done', result: null },
+      { state: 'delayed', error: { message: 'caught' } },
+      { state: 'delayed', error: { message: 'no' } },
+      { state: 'delayed', error: { message: expect.stringContaining('text') as string } },
+      { state: 'delayed', attempts: 1 },
+      { state: 'dead' },
+      { state: 'delayed', attempts: 0 },
+    ]);
+  });
+
+  const REJECTED = { status: 'rejected', reason: 'spam' };
+  it.each<[unknown[], string[]]>([
+    [
+      [REJECTED, { status: 'approved' }, REJECTED],
+      ['done', 'done', 'done'],
+    ],
+    [
+      [REJECTED, REJECTED, { ...REJECTED, id: 1 }],
+      ['done', 'done', 'done'],
+    ],
+    [
+      [REJECTED, new DiscardJob('invalid'), { status: 'fulfilled', value: 1 }],
+      ['delayed', 'dead', 'done'],
+    ],
+    [
+      [1, { status: 'rejected', reason: new Error('no') }, 3],
+      ['done', 'delayed', 'done'],
+    ],
+  ])('distinguishes results from the entries of Promise.allSettled (%#)', async (returned, states) => {
+    await start();
+    const ids = await enqueue(3);
+    (await call(1)).resolve(returned);
+    await until(() => f.pool.isQuiet, 'the outcomes');
+    expect(await Promise.all(ids.map(async (id) => (await f.record(id)).state))).toEqual(states);
+  });
+
+  describe.each([false, true])('whose batch is being filled (atMostOnce: %s)', (atMostOnce) => {
+    const group = { key: 'a', limit: 9 };
+    const refuse = (scope: 'queue' | 'group') => () => calls[0]!.resolve([new RateLimited(5000, { scope }), 1, 1]);
+
+    it.each<[string, number, () => unknown]>([
+      ['a 429', 0, refuse('queue')],
+      ['a 429 of the group', 0, refuse('group')],
+      ['a pause', 0, () => f.queue.pause('default', { forMs: 5000 })],
+      ['a pause of the group', 0, () => f.queue.pauseGroup('default', 'a', { forMs: 5000 })],
+      ['a pause by another process', 1000, () => f.storage.pause('default', { forMs: 5000 })],
+      ['a pause of the group by another process', 1000, () => f.storage.pauseGroup('default', 'a', { forMs: 5000 })],
+    ])('releases its jobs after %s, without using an attempt', async (_, noticedAfterMs, pause) => {
+      await start({ atMostOnce, batch: { size: 3, waitMs: 1000 } });
+      const id = (await enqueue(4, { group })).at(-1)!;
+      await call(1);
+      await waiting(1);
+      await pause();
+      f.clock.advance(noticedAfterMs);
+      await until(async () => (await f.record(id)).releases === 1, 'the release');
+      f.clock.advance(4999 - noticedAfterMs);
+      await turns(10);
+      expect(calls).toHaveLength(1);
+      expect(f.pool.snapshot()).toMatchObject({ staleRejected: 0, workers: { zombies: 0 } });
+      f.clock.advance(1);
+      await until(async () => (await f.record(id)).state === 'active' && f.pool.partialBatches().length > 0, 'the next claim');
+      f.clock.advance(1000);
+      expect((await call(2)).jobs).toContainEqual(expect.objectContaining({ id, attempts: 0 }));
+    });
+
+    it('keeps the jobs of other groups, and of a group that has only used up its rate', async () => {
+      await start({ atMostOnce, batch: { size: 3, waitMs: 1000 } });
+      const [kept] = await enqueue(2, { group: { key: 'b', limit: 9, rate: { jobs: 1, perMs: 60_000 } } });
+      await enqueue(1, { group });
+      await waiting(2);
+      await f.storage.pauseGroup('default', 'a');
+      f.clock.advance(1000);
+      expect((await call(1)).ids).toEqual([kept]);
+    });
+  });
+
+  it('starts the time limit of an atMostOnce job with the call', async () => {
+    await start({ atMostOnce: true });
+    const [id] = await enqueue(1, { timeoutMs: 50 });
+    await waiting(1);
+    f.clock.advance(100);
+    await call(1);
+    f.clock.advance(50);
+    expect(await f.inState(id!, 'dead')).toMatchObject({ error: { code: 'timeout' } });
   });
 
   it('cannot reorder its jobs, because results are matched by position', async () => {
@@ -278,6 +383,9 @@ describe('a batch handler in createQueue', () => {
       expect(texts).toEqual([['four', '']]);
       // @ts-expect-error -- the results must match the schema
       length.batchHandler(() => ['text'], { batch });
+      length.batchHandler((jobs) => Promise.allSettled(jobs.map(async () => 1)), { batch });
+      // @ts-expect-error -- so must the values of Promise.allSettled
+      length.batchHandler((jobs) => Promise.allSettled(jobs.map(async () => 'text')), { batch });
     } finally {
       await queue.close();
     }

@@ -1,9 +1,13 @@
-import { inCleanContext, type Clock } from '@orchd/storage';
-import { resultOrThrow, runBatch, type BatchHandler } from '../../handler/batch-handler.js';
+import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage';
+import { runBatch, type BatchHandler } from '../../handler/batch-handler.js';
 import type { BatchOptions } from '../../handler/handler.js';
+import { SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { recordStart } from '../../job/expiry.js';
 import type { Job } from '../../job/job.js';
+import type { HeldLoop } from '../claim/queue-holds.js';
 import type { Delivery } from '../delivery.js';
-import { DeliverySignals } from './context-port.js';
+import { POLICY } from '../policy.js';
+import { DeliverySignals, type DeliverySignal } from './context-port.js';
 
 /** A job in a batch. Its delivery awaits the promise that `resolve` and `reject` settle. */
 interface Member {
@@ -35,6 +39,8 @@ export class BatchCollector {
     private readonly handler: BatchHandler,
     private readonly options: BatchOptions,
     private readonly clock: Clock,
+    private readonly storage: StorageAdapter,
+    private readonly loop: HeldLoop,
   ) {}
 
   get partial(): PartialBatch | null {
@@ -43,7 +49,7 @@ export class BatchCollector {
 
   /** Adds the job to the next batch, and settles with its own outcome. */
   add(job: Job, delivery: Delivery): Promise<unknown> {
-    return new Promise((resolve, reject) => this.#join({ job, delivery, resolve, reject })).then(resultOrThrow);
+    return new Promise((resolve, reject) => this.#join({ job, delivery, resolve, reject }));
   }
 
   /** Stops waiting for more jobs if the batch has a job of this queue. */
@@ -57,7 +63,7 @@ export class BatchCollector {
     this.#waiting.clear();
     this.#stopTimer();
     // A batch can mix tenants, so it must not inherit the context of the job that happened to fill it.
-    if (members.length > 0) void inCleanContext(() => this.#run(members));
+    if (members.length > 0) void inCleanContext(() => this.#prepare(members));
   };
 
   #join(member: Member): void {
@@ -67,7 +73,9 @@ export class BatchCollector {
     if (!delivery.isActive || delivery.cancelRequested) delivery.signals.signal.throwIfAborted();
     this.#waiting.add(member);
     delivery.silentMs = NEVER_SILENT;
-    delivery.onSignal = (signal) => (signal === 'draining' ? this.#flush() : this.#leave(member));
+    // A timeout would use the only attempt of a job that has not run.
+    if (delivery.handler.options.atMostOnce) delivery.stopTimeLimit();
+    delivery.onSignal = (signal) => (signal === 'draining' ? this.#flush() : this.#leave(member, signal));
     if (this.#waiting.size >= size || delivery.signals.isDraining) return this.#flush();
     if (this.#timer) return;
     const nowMs = this.clock.monoMs();
@@ -75,10 +83,11 @@ export class BatchCollector {
     this.#timer = { dueAtMs: nowMs + restMs, cancel: this.clock.setTimer(restMs, this.#flush) };
   }
 
-  #leave(member: Member): void {
+  /** The pool releases a waiting job with the signal `shutdown`, even if a pause is the cause. Middleware sees that as a snooze. */
+  #leave(member: Member, signal: DeliverySignal): void {
     this.#waiting.delete(member);
     if (this.#waiting.size === 0) this.#stopTimer();
-    member.reject(member.delivery.signals.signal.reason);
+    member.reject(signal === 'shutdown' ? new SnoozeJob(0) : member.delivery.signals.signal.reason);
   }
 
   #stopTimer(): void {
@@ -86,11 +95,44 @@ export class BatchCollector {
     this.#timer = null;
   }
 
+  /** Calls the handler synchronously, unless the storage is needed first. Jobs can still leave the batch in the meantime. */
+  async #prepare(all: readonly Member[]): Promise<void> {
+    const nowMs = this.clock.monoMs();
+    const stale = all.filter(({ delivery }) => delivery.ranMs(nowMs)! >= POLICY.batchRecheckMs);
+    if (stale.length > 0) await this.#releasePaused(stale);
+    let members = all.filter(isPresent);
+    for (const { delivery } of members) delivery.awaitsBatch = false;
+    if (members[0]?.delivery.handler.options.expireAfterMs !== undefined) {
+      const recorded = await Promise.all(members.map(({ delivery }) => recordStart(this.storage, delivery.job)));
+      for (const { reject } of members.filter((_, index) => !recorded[index])) reject(new SnoozeJob(0));
+      members = members.filter((member, index) => recorded[index] && isPresent(member));
+    }
+    if (members.length > 0) await this.#run(members);
+  }
+
+  /** Applies the pauses of other processes. If the storage does not answer, the jobs run, as they would without a batch. */
+  async #releasePaused(members: readonly Member[]): Promise<void> {
+    const checks = new Map<string, () => Promise<void>>();
+    for (const { job } of members.map(({ delivery }) => delivery)) {
+      const { queue, group } = job;
+      checks.set(queue, async () => {
+        if (await this.storage.isPaused(queue)) this.loop.releasePaused(queue);
+      });
+      if (group === undefined || !this.storage.capabilities.groupHolds) continue;
+      checks.set(`${queue} ${group.key}`, async () => {
+        const hold = (await this.storage.groups(queue, { key: group.key })).groups[0]?.hold;
+        if (hold && hold.reason !== 'rate') this.loop.releasePaused(queue, group.key);
+      });
+    }
+    await Promise.allSettled(Array.from(checks.values(), (check) => check()));
+  }
+
   async #run(members: readonly Member[]): Promise<void> {
     const signals = new DeliverySignals();
     let wanted = members.length;
     for (const { delivery } of members) {
       delivery.silentMs = null;
+      delivery.startTimeLimit();
       delivery.onSignal = (signal) => {
         if (signal === 'draining' || --wanted === 0) signals.fire(signal);
       };
@@ -106,4 +148,8 @@ export class BatchCollector {
       for (const { reject } of members) reject(error);
     }
   }
+}
+
+function isPresent({ delivery }: Member): boolean {
+  return delivery.isActive && !delivery.cancelRequested;
 }

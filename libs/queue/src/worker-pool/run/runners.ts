@@ -1,7 +1,12 @@
 import { availableParallelism } from 'node:os';
+import type { StorageAdapter } from '@orchd/storage';
 import type { Handler } from '../../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../../handler/handler.registry.js';
+import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { withSchemas } from '../../handler/with-schemas.js';
+import { recordStart } from '../../job/expiry.js';
+import type { JobMiddlewareFunction } from '../../middleware/middleware.js';
+import type { HeldLoop } from '../claim/queue-holds.js';
 import type { Delivery } from '../delivery.js';
 import { BatchCollector, type PartialBatch } from './batch-collector.js';
 import { runWithMiddleware } from './handler-chain.js';
@@ -19,13 +24,14 @@ export class Runners {
   readonly #collectors = new Map<string, BatchCollector>();
 
   constructor(
+    private readonly storage: StorageAdapter,
     private readonly settings: PoolSettings,
     private readonly registry: HandlerRegistry,
     failures: LoadFailures,
-    /** Called when there may be room for another job. */
-    onRoom: () => void,
+    private readonly loop: () => HeldLoop,
   ) {
-    const { clock, log, heartbeatTimeoutMs, middleware } = settings;
+    const { clock, log, heartbeatTimeoutMs } = settings;
+    const middleware = (delivery: Delivery): readonly JobMiddlewareFunction[] => this.#middlewareOf(delivery);
     const shared = {
       clock,
       log,
@@ -35,7 +41,7 @@ export class Runners {
       changed: () => {
         const isTurnOfProcesses = this.#processes.waitsSince < this.#threads.waitsSince;
         for (const runner of isTurnOfProcesses ? [this.#processes, this.#threads] : [this.#threads, this.#processes]) runner.serve();
-        onRoom();
+        loop().wake();
       },
     };
     this.#threads = new SandboxRunner({ ...shared, limit: () => settings.threads, create: (...args) => new Thread(...args) }, middleware);
@@ -52,8 +58,9 @@ export class Runners {
     const { target, options } = delivery.handler;
     const collector = this.#collectorOf(delivery.handler);
     const handler = collector ? withSchemas({ handle: (job) => collector.add(job, delivery) }, options) : (target as Handler);
+    delivery.awaitsBatch = collector !== undefined;
     delivery.start();
-    return runWithMiddleware(this.settings.middleware, delivery, (job, ctx) => handler.handle(job, ctx));
+    return runWithMiddleware(this.#middlewareOf(delivery), delivery, (job, ctx) => handler.handle(job, ctx));
   }
 
   /** Kills the sandbox of an abandoned delivery. An inline handler cannot be stopped, and counts as a zombie until it returns. */
@@ -94,9 +101,21 @@ export class Runners {
     await Promise.all([this.#threads.close(), this.#processes.close()]);
   }
 
+  /** The start of a job that can expire is recorded after all other middleware. A collector does that itself, once the batch is complete. */
+  #middlewareOf({ job, handler, awaitsBatch }: Delivery): readonly JobMiddlewareFunction[] {
+    const { middleware } = this.settings;
+    if (handler.options.expireAfterMs === undefined || awaitsBatch) return middleware;
+    const recording: JobMiddlewareFunction = async (_job, _ctx, next) => {
+      if (!(await recordStart(this.storage, job))) throw new SnoozeJob(0);
+      return next();
+    };
+    return [...middleware, recording];
+  }
+
   #collectorOf({ type, batchHandler, options }: RegisteredHandler): BatchCollector | undefined {
     if (batchHandler === undefined) return undefined;
-    if (!this.#collectors.has(type)) this.#collectors.set(type, new BatchCollector(batchHandler, options.batch!, this.settings.clock));
+    if (!this.#collectors.has(type))
+      this.#collectors.set(type, new BatchCollector(batchHandler, options.batch!, this.settings.clock, this.storage, this.loop()));
     return this.#collectors.get(type);
   }
 

@@ -30,7 +30,7 @@ export class SandboxRunner {
 
   constructor(
     private readonly settings: SandboxPoolSettings,
-    private readonly middleware: readonly JobMiddlewareFunction[] = [],
+    private readonly middlewareOf: (delivery: Delivery) => readonly JobMiddlewareFunction[] = () => [],
   ) {
     this.#pool = new SandboxPool(settings);
   }
@@ -105,7 +105,8 @@ export class SandboxRunner {
   #work(delivery: Delivery, sandbox: Sandbox): Promise<SandboxReply> {
     this.#running.set(delivery, sandbox);
     delivery.start();
-    const middleware = sandbox.hasSchemas ? this.middleware : withValidation(this.middleware, delivery.handler);
+    const own = this.middlewareOf(delivery);
+    const middleware = sandbox.hasSchemas ? own : withValidation(own, delivery.handler);
     if (middleware.length === 0) return this.#call(delivery, sandbox, jobWith(delivery.job, null), delivery.job.payload);
     return runAroundSandbox(middleware, delivery, (job, payload) => this.#call(delivery, sandbox, job, payload)).finally(() => {
       // The sandbox is still reserved if the middleware has skipped the handler.

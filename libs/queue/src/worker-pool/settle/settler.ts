@@ -9,7 +9,7 @@ import { isLastAttempt } from '../../job/job.js';
 import { ResultText, resultText } from '../../job/result-text.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { Delivered, OutcomePublisher } from '../../waiting/outcome-publisher.js';
-import { Refusals, type QueueHolds } from '../claim/queue-holds.js';
+import type { QueueHolds } from '../claim/queue-holds.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../delivery-events.js';
 import { explainAbandonment, HandlerCrashed, HandlerUnavailable, type Delivery, type Outcome } from '../delivery.js';
 import { POLICY } from '../policy.js';
@@ -17,6 +17,7 @@ import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
 import { failureText, shortLocation, stackFrames } from './failure-text.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
+import { Refusals } from './refusals.js';
 
 /** The step that records a wait, and the release that starts it. */
 export interface Wait {
@@ -32,7 +33,7 @@ const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interr
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
   readonly #events: DeliveryEvents;
-  readonly #refusals = new Refusals();
+  readonly #refusals: Refusals;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -45,6 +46,7 @@ export class Settler {
     private readonly claimsFilterTypes: () => boolean,
   ) {
     this.#events = settings.deliveryEvents;
+    this.#refusals = new Refusals(storage);
   }
 
   settle(delivery: Delivery, outcome: Outcome): void {
@@ -55,7 +57,7 @@ export class Settler {
       case 'threw':
         return delivery.isCompleted ? this.#confirmCommit(delivery, outcome.error) : this.#threw(delivery, outcome.error);
       case 'abandoned':
-        return this.#abandoned(delivery, outcome.reason);
+        return this.#abandoned(delivery, outcome.reason, outcome.releaseAfter);
     }
   }
 
@@ -75,16 +77,16 @@ export class Settler {
     delivery.isCompleted = true;
   }
 
-  /** Returns the job to its queue without using an attempt. */
-  release(job: JobRecord, inMs = 0, cancelled = false): void {
-    this.#send({ job, cancelled, send: () => this.storage.release(job, { inMs }) });
+  /** Returns the job to its queue without using an attempt. `after` delays the call, and must not reject. */
+  release(job: JobRecord, inMs = 0, cancelled = false, after?: Promise<unknown>): void {
+    const send = (): Promise<void> => this.storage.release(job, { inMs });
+    this.#send({ job, cancelled, send: after ? () => after.then(send) : send });
   }
 
   /** Implements `ctx.sleep` and the other waits. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
   wait(delivery: Delivery, { key, text, note, release }: Wait): void {
     const { job, cancelRequested: cancelled } = delivery;
     this.#saveProgress(delivery);
-    this.#refusals.clear(job.id);
     let isSaved = false;
     const send = async (): Promise<void> => {
       // Unlike the release, the save cannot be repeated once the job is waiting.
@@ -97,8 +99,9 @@ export class Settler {
   }
 
   /** Cancels a claimed job as expired. Resolves after the first try, because failures are retried like those of any settle. */
-  expire(job: JobRecord): Promise<void> {
-    return new Promise((resolve) => this.pending.add({ job, send: () => expireJob(this.storage, this.settings, job).finally(resolve) }));
+  expire(job: JobRecord, claimedWithRate: boolean): Promise<void> {
+    const expire = (): Promise<void> => expireJob(this.storage, this.settings, job, claimedWithRate);
+    return new Promise((resolve) => this.pending.add({ job, send: () => expire().finally(resolve) }));
   }
 
   /** Releases a job whose handler is missing in this process or fails to load. */
@@ -109,7 +112,6 @@ export class Settler {
 
   #ack(delivery: Delivery, value: unknown): void {
     const { job, cancelRequested: cancelled } = delivery;
-    this.#refusals.clear(job.id);
     const { text, losses } = value instanceof ResultText ? value : resultText(value, LIMITS.text);
     const onStored = (): void => this.#events.emit({ kind: 'done', job, state: 'done' });
     const onInvalid = (problem: string): void => {
@@ -134,9 +136,10 @@ export class Settler {
     this.#fail(delivery, { code: requested?.verb === 'discard' ? 'discarded' : 'failed', message }, thrown);
   }
 
-  #abandoned(delivery: Delivery, reason: DeliveryEndReason): void {
+  #abandoned(delivery: Delivery, reason: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
     const { job, cancelRequested } = delivery;
-    if (reason === 'shutdown') return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.release(job, 0, cancelRequested);
+    if (reason === 'shutdown')
+      return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.release(job, 0, cancelRequested, releaseAfter);
     if (reason === 'cancelled') {
       // A crash of the storage can lose the cancellation, and a released job would then start again.
       if (this.#isSpent(delivery)) this.#send(this.#nack(delivery, CANCELLED, { dead: true }, true));
@@ -186,13 +189,13 @@ export class Settler {
   #snooze(delivery: Delivery, requestedMs: number): void {
     const { job } = delivery;
     const inMs = this.#throttled(delivery, requestedMs);
-    this.#refusals.clear(job.id);
     if (inMs > requestedMs) {
       const message = `${jobLabel(job)} keeps throwing SnoozeJob(${requestedMs}), so it now runs at most every ${POLICY.snoozeLoop.cycleMs} ms: snooze for longer`;
       this.#events.emit({ kind: 'warning', job, topic: 'snooze', message });
     }
     this.#saveProgress(delivery);
-    this.release(job, inMs, delivery.cancelRequested);
+    // Every refusal is a release, so a job without one has no streak.
+    this.release(job, inMs, delivery.cancelRequested, job.releases > 0 ? this.#refusals.clear(job) : undefined);
     this.#delivered(delivery, 'snoozed');
   }
 
@@ -200,21 +203,22 @@ export class Settler {
     const { job, cancelRequested: cancelled } = delivery;
     const forMs = Math.max(1, this.#throttled(delivery, requestedMs));
     this.#saveProgress(delivery);
-    const extraMs = this.#refusals.add(delivery, forMs);
-    const inMs = Math.min(forMs + extraMs, LIMITS.durationMs);
-    let effect: string;
-    if (scope === 'queue') {
-      const paused = this.holds.add(job.queue, forMs);
-      // In a paused queue the job normally needs no delay of its own, so it runs as soon as an operator resumes the queue.
-      this.#send({ job, cancelled, send: async () => this.storage.release(job, { inMs: (await paused) && extraMs === 0 ? 0 : inMs }) });
-      effect = `the queue '${job.queue}' is paused for ${forMs} ms`;
-    } else {
+    const groupKey = scope === 'group' && this.storage.capabilities.groupHolds ? job.group?.key : undefined;
+    const paused = scope === 'queue' && this.holds.add(job.queue, forMs);
+    const planned = Promise.all([this.#refusals.add(job, forMs), paused]).then(([extraMs, isPaused]): ReleaseOptions => {
+      const inMs = Math.min(forMs + extraMs, LIMITS.durationMs);
       // A hold puts the job first in its group, so a job that is refused every time would block the others for ever.
-      const holdGroup = extraMs === 0 && job.group !== undefined && this.storage.capabilities.groupHolds === true;
-      this.#send({ job, cancelled, send: () => this.storage.release(job, holdGroup ? { inMs, holdGroup } : { inMs }) });
-      effect = `${holdGroup ? 'its group' : 'it'} waits for ${inMs} ms`;
-    }
-    this.#events.emit({ kind: 'warning', job, topic: 'rate limit', message: `${jobLabel(job)} is rate limited, so ${effect}` });
+      const holdGroup = extraMs === 0 && groupKey !== undefined;
+      const effect =
+        scope === 'queue' ? `the queue '${job.queue}' is paused for ${forMs} ms` : `${holdGroup ? 'its group' : 'it'} waits for ${inMs} ms`;
+      this.#events.emit({ kind: 'warning', job, topic: 'rate limit', message: `${jobLabel(job)} is rate limited, so ${effect}` });
+      // In a paused queue the job normally needs no delay of its own, so it runs as soon as an operator resumes the queue.
+      return holdGroup ? { inMs, holdGroup } : { inMs: isPaused && extraMs === 0 ? 0 : inMs };
+    });
+    const sent = new Promise<void>((resolve) => {
+      this.#send({ job, cancelled, send: () => planned.then((options) => this.storage.release(job, options)).finally(resolve) });
+    });
+    if (groupKey !== undefined) this.holds.addGroup(job.queue, groupKey, sent);
     this.#events.emit({ kind: 'rateLimited', job, scope, forMs });
     this.#delivered(delivery, 'snoozed');
   }
@@ -235,20 +239,21 @@ export class Settler {
 
   /** Whether this delivery has used the only start that an `atMostOnce` job has. */
   #isSpent(delivery: Delivery): boolean {
-    return delivery.handler.options.atMostOnce === true && delivery.ranMs(this.settings.clock.monoMs()) !== null;
+    return delivery.handler.options.atMostOnce === true && !delivery.isUncalled;
   }
 
   #fail(delivery: Delivery, error: JobError, thrown?: unknown): void {
     const { job, cancelRequested } = delivery;
     const isDiscarded = error.code === 'discarded';
-    const isFinal = isDiscarded || this.#isSpent(delivery);
-    if (!isFinal && delivery.signals.isDraining && !cancelRequested) {
+    if (!isDiscarded && !this.#isSpent(delivery) && delivery.signals.isDraining && !cancelRequested) {
       // Applications close their connections during a shutdown, so this failure says nothing about the job.
       this.#saveProgress(delivery);
       this.release(job);
       const problem = `failed during shutdown and will run again without using an attempt: ${error.code}: ${error.message}`;
       return jobLog(this.settings.log, job).warn(`${jobLabel(job)} ${problem}`);
     }
+    // An `atMostOnce` job has only one attempt, even if that failed in its middleware, before it joined a batch.
+    const isFinal = isDiscarded || (delivery.handler.options.atMostOnce === true && (delivery.awaitsBatch || !delivery.isUncalled));
     const isLast = isFinal || isLastAttempt(job);
     // An error stores only one location, so the last attempt writes more of its stack to the job's log.
     if (isLast && !isDiscarded) for (const frame of stackFrames(thrown)) delivery.progress.log(frame);
