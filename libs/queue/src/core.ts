@@ -83,11 +83,11 @@ export type { Instant } from './job/instant.js';
 export type { Debounce, JobRequest, RequestDefaults } from './job/job-request.js';
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
-export type { SavedEntry, SavedList, SavedListQuery } from './job/saved-values.js';
-export type { Timeline, TimelineChild, TimelineChildren, TimelineEntry } from './job/timeline-types.js';
-export type { TimelineKind, TimelineReason, TimelineStatus } from './job/timeline-types.js';
+export type { SavedEntry, SavedList, SavedListQuery } from './saved/saved-values.js';
+export type { Timeline, TimelineChild, TimelineChildren, TimelineEntry } from './timeline/timeline-types.js';
+export type { TimelineKind, TimelineReason, TimelineStatus } from './timeline/timeline-types.js';
 export type { Schema, SchemaResult } from './job/schema.js';
-export type { StepKind } from './job/step-format.js';
+export type { StepKind } from './saved/step-format.js';
 export {
   BulkActionError,
   type BulkAction,

@@ -3,7 +3,7 @@ import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@or
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
-import { firstSaved } from './saved-values.js';
+import { firstSaved } from '../saved/saved-values.js';
 
 /** The name of the value that is saved before a handler is called. */
 const STARTED = 'orchd:started';

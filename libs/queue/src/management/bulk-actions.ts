@@ -1,6 +1,6 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
-import { savedValues } from '../job/saved-values.js';
-import { currentWaits } from '../job/wait-changes.js';
+import { savedValues } from '../saved/saved-values.js';
+import { currentWaits } from '../saved/wait-changes.js';
 import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
 
 /** What bulk actions need from `QueueService`. */

@@ -1,6 +1,6 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { JobEvents } from '../handler/job-events.js';
-import { savedNames } from '../job/saved-values.js';
+import { savedNames } from '../saved/saved-values.js';
 import type { JobWaits } from '../waiting/job-waits.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */

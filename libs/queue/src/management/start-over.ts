@@ -2,8 +2,8 @@
 import { hasCode, jobIsEmptied, OrchdError, type EnqueueOutcome, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
 import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
-import { firstSaved } from '../job/saved-values.js';
-import { idPrefix } from '../job/child-ids.js';
+import { firstSaved } from '../saved/saved-values.js';
+import { idPrefix } from '../saved/child-ids.js';
 
 /** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result. */
 type Prepare = (job: JobRecord, write: (payload: unknown) => Promise<JobRecord>) => Promise<unknown>;

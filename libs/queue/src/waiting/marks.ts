@@ -6,7 +6,7 @@ import { hasCode, LIMITS } from '@orchd/storage';
 import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, Transaction } from '@orchd/storage';
 import { checkObject } from '@orchd/storage/internal';
 import { AWAITED_ENTRY } from '../job/job.js';
-import { firstSaved } from '../job/saved-values.js';
+import { firstSaved } from '../saved/saved-values.js';
 
 /** The key of a request's {@link Mark}. A symbol is copied when middleware spreads the request, and is not part of its fingerprint. */
 export const AWAITED = Symbol('awaited');

@@ -7,10 +7,10 @@ import {
   type SavedValue,
   type StorageAdapter,
 } from '@orchd/storage';
-import { childId, idPrefix } from '../../job/child-ids.js';
+import { childId, idPrefix } from '../../saved/child-ids.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';
-import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../job/saved-values.js';
+import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../saved/saved-values.js';
 import { RETRIED_CHILDREN, type ChildBatch } from '../run/context-port.js';
 
 /** A page of the largest outcomes takes 16 MiB. */

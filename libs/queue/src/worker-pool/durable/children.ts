@@ -2,7 +2,7 @@
 import type { ChildOutcome, ChildOutcomes } from '../../handler/durable-context.js';
 import type { JobRequest } from '../../job/job-request.js';
 import { countJobs, parseStored } from '../../job/job.js';
-import type { SavedEntry, SavedList } from '../../job/saved-values.js';
+import type { SavedEntry, SavedList } from '../../saved/saved-values.js';
 import { schemaOf, validate } from '../../job/schema.js';
 import type { ContextPort } from '../run/context-port.js';
 import { fatal, invalidArgument, strictJson } from './errors.js';

@@ -1,7 +1,7 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
 import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { jsonText } from '../../job/json-text.js';
-import type { SavedFailure, StepKind } from '../../job/step-format.js';
+import type { SavedFailure, StepKind } from '../../saved/step-format.js';
 import { causesOf, errorFields } from '../settle/failure-text.js';
 
 const DISCARD: HandlerOutcome = { verb: 'discard' };

@@ -1,7 +1,7 @@
 // The handler's side of `ctx.waitForSignal`. Taking a signal is saving a step, so a crash can neither lose a signal nor take it twice.
 import type { SignalOutcome } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
-import type { SignalState } from '../../job/step-format.js';
+import type { SignalState } from '../../saved/step-format.js';
 import type { ContextPort, SignalRequest } from '../run/context-port.js';
 import type { StepLog } from './step-log.js';
 

@@ -2,7 +2,15 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { SavedPage, Transaction } from '@orchd/storage';
 import { JobSuspended } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
-import { readStep, stepKey, stepText, withoutReserved, type SavedFailure, type StepKind, type StoredKind } from '../../job/step-format.js';
+import {
+  readStep,
+  stepKey,
+  stepText,
+  withoutReserved,
+  type SavedFailure,
+  type StepKind,
+  type StoredKind,
+} from '../../saved/step-format.js';
 import { nextTurn } from '../../real-timers.js';
 import type { ContextPort } from '../run/context-port.js';
 import { fatal, invalidArgument, StepFailures, strictJson, waitCall } from './errors.js';

@@ -1,5 +1,5 @@
 import type { Clock, SavedValue } from '@orchd/storage';
-import { noteText, readNote, type StepNote } from '../../job/step-note.js';
+import { noteText, readNote, type StepNote } from '../../saved/step-note.js';
 import type { Delivery } from '../delivery.js';
 
 type Start = Omit<StepNote, 'savedAt'>;

@@ -1,8 +1,8 @@
 import type { SavedPage, Transaction } from '@orchd/storage';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
-import type { SavedList } from '../../job/saved-values.js';
-import type { SignalState, SuspendedState } from '../../job/step-format.js';
+import type { SavedList } from '../../saved/saved-values.js';
+import type { SignalState, SuspendedState } from '../../saved/step-format.js';
 
 /** The saved value of a sleep or of a `ctx.children` call. */
 export interface WaitState extends SuspendedState {

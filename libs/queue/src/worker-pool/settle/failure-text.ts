@@ -1,4 +1,4 @@
-import type { SavedFailure } from '../../job/step-format.js';
+import type { SavedFailure } from '../../saved/step-format.js';
 
 /** Error names that add nothing to the message or the error code. */
 const PLAIN_NAMES = ['', 'Error', 'DiscardJob'];

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { JobRecord, StorageAdapter } from '@orchd/storage';
-import { firstSaved, savedValues } from '../../job/saved-values.js';
-import { withoutReserved } from '../../job/step-format.js';
+import { firstSaved, savedValues } from '../../saved/saved-values.js';
+import { withoutReserved } from '../../saved/step-format.js';
 import { POLICY } from '../policy.js';
 
 /** The name of the saved value that holds a job's streak, as `<refusals> <releases> <digest>`. It is empty after a snooze. */

@@ -1,12 +1,12 @@
 // Reconstructs what happened to a job from its record, its saved values and its signals. Nothing is stored for the timeline alone.
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage';
 import { childProgress } from './child-progress.js';
-import { parseStored } from './job.js';
-import { savedValues } from './saved-values.js';
-import { readStep, withoutReserved, type SavedFailure, type StoredKind } from './step-format.js';
-import { readNote, type StepNote } from './step-note.js';
+import { parseStored } from '../job/job.js';
+import { savedValues } from '../saved/saved-values.js';
+import { readStep, withoutReserved, type SavedFailure, type StoredKind } from '../saved/step-format.js';
+import { readNote, type StepNote } from '../saved/step-note.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
-import { WAIT_CHANGE_SIGNAL } from './wait-changes.js';
+import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 
 /** Shorter delays and waits for a worker are left out. */
 const MIN_GAP_MS = 1000;

@@ -1,6 +1,6 @@
 // Counts a parent's children per call with a bounded number of reads, however many children it has.
 import type { ChildCounts, JobRecord, JobState, SavedValue, StorageAdapter } from '@orchd/storage';
-import { idPrefix } from './child-ids.js';
+import { idPrefix } from '../saved/child-ids.js';
 import type { TimelineChild, TimelineChildren } from './timeline-types.js';
 
 const PAGE_SIZE = 100;

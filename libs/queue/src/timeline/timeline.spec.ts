@@ -2,7 +2,7 @@ import { jest } from '@jest/globals';
 import type { HandlerContext } from '../handler/durable-context.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
-import type { JobRequest } from './job-request.js';
+import type { JobRequest } from '../job/job-request.js';
 
 describe('the timeline of a job', () => {
   let f: PoolFixture;

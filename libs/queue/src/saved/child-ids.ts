@@ -1,7 +1,7 @@
 // The ids that `ctx.children` derives for its children.
 import { hash } from 'node:crypto';
 import type { JobRecord } from '@orchd/storage';
-import { stringify } from './json-text.js';
+import { stringify } from '../job/json-text.js';
 
 /**
  * The common start of the ids that one `ctx.children` call derives, or that all calls of the parent derive if `name` is null. Like a UUIDv7

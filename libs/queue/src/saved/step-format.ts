@@ -1,7 +1,7 @@
 // How the values that a handler saves are stored. Threads and processes load this file, so it must import very little.
 import { hash } from 'node:crypto';
-import { parseStored } from './job.js';
-import { stringify } from './json-text.js';
+import { parseStored } from '../job/job.js';
+import { stringify } from '../job/json-text.js';
 
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
 export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';

@@ -1,5 +1,5 @@
 import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
-import { parseStored } from './job.js';
+import { parseStored } from '../job/job.js';
 import { readStep, withoutReserved, type SavedFailure, type StepKind } from './step-format.js';
 
 /** Selects a page of `QueueService.saved`. */
