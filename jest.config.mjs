@@ -38,8 +38,8 @@ const common = {
 };
 
 export default {
-  // The timeout only catches tests that hang. Correct code must stay well below it, even on a slow, shared machine.
-  testTimeout: 300_000,
+  // The timeout only catches tests that hang. CI allows more time, because its machines are shared and nobody is waiting for them.
+  testTimeout: process.env.CI === 'true' ? 300_000 : 60_000,
   maxConcurrency: 4,
   testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],

@@ -1,9 +1,12 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { ServiceFixture, type ServiceProcess } from '../harness/index.js';
+
+// Each command starts a process, and some tests run many commands.
+jest.setTimeout(300_000);
 
 const TOKEN = 'not-a-word-of-any-language';
 const BIDI = 'a\u202eb \u001b[31mred';

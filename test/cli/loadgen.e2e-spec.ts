@@ -1,10 +1,13 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { eventually, listAll, ServiceFixture, statsOf } from '../harness/index.js';
+
+// The test runs a whole load, and restarts the service in the middle of it.
+jest.setTimeout(300_000);
 
 const LOADGEN = join(import.meta.dirname, '../../apps/loadgen/dist/main.js');
 const JOBS = 1500;

@@ -1,7 +1,10 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { typeErrors } from '../harness/type-check.js';
+
+// These tests run the TypeScript compiler.
+jest.setTimeout(300_000);
 
 const ROOT = join(import.meta.dirname, '../..');
 const SKIPPED = /(^|\/)(node_modules|dist|reports|coverage|\.git)$|^docs\/api$/;

@@ -1,10 +1,13 @@
-import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { compileExample } from '../harness/compile-example.js';
 import { call, describeWith, eventually, freePort } from '../harness/index.js';
+
+// The pipeline runs in several processes, and waits for real rate limits.
+jest.setTimeout(300_000);
 
 /** The group's limit, which is also the most calls that can get a 429 in one hold. */
 const LIMIT = 4;

@@ -54,4 +54,4 @@ it('the steps of docs/getting-started/tutorial.md print what it shows, and their
   const restarted = await launch();
   expect(await doneJobs(restarted)).toBeGreaterThanOrEqual(5);
   expect((await restarted.call('GET', '/schedules/digest')).status).toBe(200);
-}, 180_000);
+}, 300_000);

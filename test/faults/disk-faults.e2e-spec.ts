@@ -1,4 +1,4 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import {
   C_COMPILER,
   cutPower,
@@ -18,6 +18,9 @@ import {
   violations,
 } from '../harness/index.js';
 import { Probe } from '../harness/probe.js';
+
+// These tests put a service under load on a slow or failing disk.
+jest.setTimeout(300_000);
 
 const MIB = 1024 * 1024;
 /** How much data may wait for the disk before new jobs are rejected. */

@@ -1,5 +1,8 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import { listAll, ServiceFixture } from '../harness/index.js';
+
+// The test fills the memory of a service.
+jest.setTimeout(300_000);
 
 const HEAP_MIB = 200;
 const orchd = new ServiceFixture();

@@ -3,8 +3,8 @@ import { setTimeout } from 'node:timers/promises';
 const FIRST_POLL_MS = 5;
 /** Polling slows down to this interval, so that a long wait leaves the CPU to the service under test. */
 const MAX_POLL_MS = 50;
-/** This limit only catches a condition that never holds, so it is generous enough for a slow machine. */
-const LIMIT_MS = 150_000;
+/** This limit catches a condition that never holds. It is below Jest's timeout, whose error would not describe the condition. */
+const LIMIT_MS = process.env.CI === 'true' ? 150_000 : 50_000;
 
 type Truthy<T> = Exclude<T, false | null | undefined>;
 

@@ -1,8 +1,11 @@
-import { expect, it } from '@jest/globals';
+import { expect, it, jest } from '@jest/globals';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { accessibilityMistakes, AXE, BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { describeWith, eventually, JobClient, ServiceFixture, type ServiceProcess } from '../harness/index.js';
+
+// Each test drives a browser through many steps.
+jest.setTimeout(300_000);
 
 const TOKEN = 'not-a-word-of-any-language';
 const DYING = { type: 'simulated', payload: { fail_prob: 1 }, max_attempts: 1 };

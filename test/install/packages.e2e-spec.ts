@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { once } from 'node:events';
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
@@ -10,6 +10,9 @@ import { InstalledApp, type Manifest } from '../harness/installed-app.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { bundle } from './bundled-project.js';
 import { PLAIN_OUTPUT, PLAIN_SCRIPTS, PLAIN_TYPE_CHECK, writePlainProject } from './plain-project.js';
+
+// These tests pack the package and compile applications.
+jest.setTimeout(300_000);
 
 const WORKSPACE = join(import.meta.dirname, '../..');
 const MODULES = ['storage', 'queue', 'health'];

@@ -1,4 +1,4 @@
-import { afterEach, expect, it } from '@jest/globals';
+import { afterEach, expect, it, jest } from '@jest/globals';
 import type { AuditDto, JobDto, ProcessListDto } from 'orchd/api';
 import { createStorage, type StorageSettings } from '@orchd/storage';
 import { execFileSync } from 'node:child_process';
@@ -10,6 +10,9 @@ import { createQueue, type CreateQueueOptions, type Queue } from '../../libs/que
 import { command, describeWith, eventually, freePort, ServiceFixture, type ServiceProcess } from '../harness/index.js';
 import { describeServices } from '../harness/every-storage.js';
 import { startNginx } from '../harness/nginx.js';
+
+// These tests start services on every storage, and one restarts its service under load.
+jest.setTimeout(300_000);
 
 const orchd = new ServiceFixture();
 const cleanUps: (() => Promise<void>)[] = [];

@@ -22,7 +22,7 @@ import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { ServerProxy } from './server-proxy.fixture.js';
 
 /** One test runs a whole chapter of the kit. */
-jest.setTimeout(120_000);
+jest.setTimeout(300_000);
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
 

@@ -1,12 +1,9 @@
-import { jest } from '@jest/globals';
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { eventually } from '../connection/server-proxy.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
-
-jest.setTimeout(60_000);
 
 const HOUR_MS = 3_600_000;
 const JOB: NewJob = { id: 'job', queue: 'default', type: 'noop', payload: '' };

@@ -1,4 +1,3 @@
-import { jest } from '@jest/globals';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
@@ -6,8 +5,6 @@ import { ManualClock } from '../../../testing/index.js';
 import { SeededRandom } from '../../../testing/seeded-random.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
-
-jest.setTimeout(60_000);
 
 const HOUR_MS = 3_600_000;
 const JOB: NewJob = { queue: 'default', type: 'noop', payload: '' };

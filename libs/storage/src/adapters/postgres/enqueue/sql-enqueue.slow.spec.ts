@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { jest } from '@jest/globals';
 import pg from 'pg';
 import type { JobRecord, NewJob } from '../../../contract/index.js';
 import { inSchema, MAX_SAVEPOINTS } from '../connection/statement.sql.js';
@@ -10,8 +9,6 @@ import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { UPGRADE_TO_3 } from '../schema/schema.sql.js';
 import { ENQUEUE_FUNCTION } from './enqueue-function.sql.js';
 import { INSERT_FUNCTION } from './insert-function.sql.js';
-
-jest.setTimeout(60_000);
 
 const JOB: NewJob = { queue: 'default', type: 'noop', payload: 'null' };
 const CLAIM = { queue: 'default', limit: 10, owner: 'spec', leaseMs: 60_000 };

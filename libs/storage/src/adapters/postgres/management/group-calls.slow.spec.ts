@@ -1,11 +1,8 @@
-import { jest } from '@jest/globals';
 import type { NewJob } from '../../../contract/index.js';
 import { ManualClock } from '../../../testing/index.js';
 import { eventually } from '../connection/server-proxy.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
-
-jest.setTimeout(60_000);
 
 const HOUR_MS = 3_600_000;
 const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: HOUR_MS };

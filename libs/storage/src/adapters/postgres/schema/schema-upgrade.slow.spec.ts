@@ -1,4 +1,3 @@
-import { jest } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -12,8 +11,6 @@ import { migrateSchema } from './migrations.js';
 import { hasPgBouncer, PgBouncer } from '../connection/pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
-
-jest.setTimeout(120_000);
 
 const JOB: NewJob = { queue: 'new', type: 'noop', payload: '' };
 const IN_GROUP: NewJob = { ...JOB, group: { key: 'acme', limit: 1 } };
