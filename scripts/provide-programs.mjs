@@ -15,10 +15,10 @@ const QUICK_PACKAGES = {
   'redis-server': () => isCommand('redis-server'),
   // Debian keeps PostgreSQL's server programs out of the PATH.
   postgresql: () => isCommand('initdb') || existsSync('/usr/lib/postgresql'),
-  pgbouncer: () => isCommand('pgbouncer'),
 };
 const ALL_PACKAGES = {
   ...QUICK_PACKAGES,
+  pgbouncer: () => isCommand('pgbouncer'),
   'btrfs-progs': () => isCommand('mkfs.btrfs'),
   prometheus: () => isCommand('promtool'),
   python3: () => isCommand('python3'),
