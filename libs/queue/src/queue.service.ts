@@ -35,7 +35,7 @@ import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
 import { readTimeline } from './timeline/timeline.js';
-import { changeWait, WAIT_CHANGE_SIGNAL } from './saved/wait-changes.js';
+import { changeWait, getIfAllowed, WAIT_CHANGE_SIGNAL } from './saved/wait-changes.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
@@ -307,10 +307,11 @@ export class QueueService {
    */
   async update<P = unknown>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
     const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
-    const job = change.runAt !== undefined || (payload !== undefined && this.#jobs.hasSchemas) ? await this.storage.get(id) : null;
+    const validates = payload !== undefined && this.#jobs.hasSchemas;
+    const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);
     const write = async (update: JobUpdate): Promise<JobRecord> => {
-      if (job && update.runAt !== undefined) await changeWait(this.storage, job, checkUpdate(update).runAt!);
-      return this.storage.updateJob(id, update);
+      const move = (): Promise<JobRecord> => this.storage.updateJob(id, update);
+      return update.runAt === undefined ? move() : changeWait(this.storage, job, checkUpdate(update).runAt!, move);
     };
     if (payload === undefined) return toJob(await write(change));
     if (job) await this.#jobs.validate({ type: job.type, payload });
@@ -398,11 +399,17 @@ export class QueueService {
     return this.promote(id);
   }
 
-  async #runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
-    if (job) await changeWait(this.storage, job, 0);
-    const mayExpire = this.#jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
-    if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.expireAfterMsOf(type));
-    return this.storage.promote(id);
+  #runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
+    return changeWait(this.storage, job, 0, async () => {
+      const mayExpire = this.#jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
+      if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.expireAfterMsOf(type));
+      return this.storage.promote(id);
+    });
+  }
+
+  /** @internal Gives the job's wait a new deadline for a remote client that cannot read the job. `move` makes the client's call. */
+  async changeWait<T>(id: string, until: number, move: () => Promise<T>): Promise<T> {
+    return changeWait(this.storage, await this.storage.get(id), until, move);
   }
 
   /** @internal The option of the type's handler, if this process knows the handler. */
@@ -414,7 +421,7 @@ export class QueueService {
   delete(id: string): Promise<boolean>;
   delete(id: string, extra?: unknown): Promise<boolean> {
     this.#ignored.none('delete', extra);
-    this.#waits.removed.forget(id);
+    this.#waits.forget(id);
     return this.storage.deleteJob(id);
   }
 
@@ -496,7 +503,7 @@ export class QueueService {
 
   /** @deprecated Use {@link runNow}. */
   async promote(id: string): Promise<Job> {
-    return toJob(await this.#runNow(id, await this.storage.get(id)));
+    return toJob(await this.#runNow(id, await getIfAllowed(this.storage, id)));
   }
 
   /**

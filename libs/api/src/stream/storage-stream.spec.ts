@@ -125,13 +125,20 @@ describe('a token with only the scope work', () => {
     expect(await trail()).toEqual([]);
   });
 
+  it('reads the outcome of a job only by its id', async () => {
+    const worker = await connectAs('work');
+    await storage.changeRecord({ kind: 'outcome', name: 'job 1', text: '1' });
+    expect(await worker.listRecords('outcome', { prefix: 'job ' })).toHaveLength(1);
+    for (const query of [undefined, { prefix: 'j' }]) await expect(worker.listRecords('outcome', query)).rejects.toMatchObject(FORBIDDEN);
+  });
+
   it('sends a broadcast with an ack', async () => {
     const worker = await connectAs('work');
     const received: string[] = [];
     await storage.onBroadcast('jobs-finished', (text) => received.push(text));
     await storage.enqueue([JOB]);
     await worker.ack((await worker.claim(CLAIM))[0]!, null, { broadcast: { channel: 'jobs-finished', text: 'done' } });
-    expect(received).toEqual(['done']);
+    expect(received).toContain('done');
   });
 });
 

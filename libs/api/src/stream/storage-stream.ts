@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { RemoteWorkers } from '@orchd/queue';
+import { QueueService, RemoteWorkers } from '@orchd/queue';
 import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage';
 import type {
   CallInterceptor,
@@ -7,6 +7,7 @@ import type {
   ClaimRequest,
   JobPage,
   JobRecord,
+  JobUpdate,
   PauseOptions,
   RecordChange,
   ReleaseOptions,
@@ -15,6 +16,7 @@ import type {
   ScheduleRecord,
   StoredSignal,
 } from '@orchd/storage';
+import { checkUpdate } from '@orchd/storage/internal';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { authenticate } from '../access/access.guard.js';
@@ -48,6 +50,7 @@ export class StorageStream {
     private readonly redaction: Redaction,
     private readonly trail: AuditTrail,
     @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
+    private readonly queue?: QueueService,
   ) {
     this.#server = new StorageServer(storage);
   }
@@ -77,6 +80,7 @@ export class StorageStream {
     this.#held.set(caller.name, held);
     const connection = Symbol();
     const isMasked = this.redaction.appliesTo(request);
+    const readsJobs = scopesOfCall('get', []).some((scope) => caller.scopes.includes(scope));
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);
       requireScope(caller, name, scopes);
@@ -92,11 +96,18 @@ export class StorageStream {
         // A rate limit is not an operator's change, even if the worker's token has that scope.
         if (forMs <= MAX_WORKER_PAUSE_MS && held.isWorking(connection, queue)) return run();
       }
+      if (!readsJobs && (name === 'promote' || name === 'updateJob')) return audit.run(name, args, () => this.#changeWait(name, args, run));
       const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
       if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
       const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string) : held.track(connection, name, args, run);
       return isMasked ? result.then((value) => this.#masked(request, name, value)) : result;
     };
+  }
+
+  /** A client stores the change of a job's wait itself, unless it cannot read the job. */
+  async #changeWait(name: 'promote' | 'updateJob', [id, update]: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
+    const until = name === 'promote' ? 0 : checkUpdate(update as JobUpdate).runAt;
+    return until === undefined || !this.queue ? run() : this.queue.changeWait(id as string, until, run);
   }
 
   async #pauseAsWorker(held: HeldJobs, queue: string, forMs: number): Promise<void> {

@@ -1,4 +1,4 @@
-import type { AckOptions, CallName, EnqueueOptions, GroupQuery, NewJob, PauseOptions, RecordChange } from '@orchd/storage';
+import type { AckOptions, CallName, EnqueueOptions, GroupQuery, NewJob, PauseOptions, RecordChange, RecordQuery } from '@orchd/storage';
 import { SCOPES, type Scope } from '../access/caller.js';
 
 /** Any one of these scopes allows the call. */
@@ -56,7 +56,8 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   queueStates: READ,
   schedules: READ,
   wallTime: SCOPES,
-  listRecords: ([kind]) => (kind === DEATH_RECORDS ? ['work', 'operate'] : FLEET_RECORDS.includes(kind) ? READ_OR_WORK : READ),
+  listRecords: ([kind, query]) =>
+    kind === DEATH_RECORDS ? ['work', 'operate'] : isWorkerQuery(kind, query as RecordQuery | undefined) ? READ_OR_WORK : READ,
   changeRecord: ([change]) => (isWorkerRecord(change as RecordChange | undefined) ? ['work', 'operate'] : OPERATE),
   onBroadcast: READ_OR_WORK,
   broadcast: ([channel]) => CHANNEL_SCOPES.get(channel) ?? ['enqueue', 'work', 'operate'],
@@ -90,6 +91,11 @@ export function scopesOfAckBroadcast([, , options]: readonly unknown[]): Allowed
 /** The storage accepts such a batch only if the caller holds the lease, and every job descends from the leased one. */
 function areChildren(jobs: readonly NewJob[], options: EnqueueOptions | undefined): boolean {
   return options?.lease !== undefined && jobs instanceof Array && jobs.every((job) => job?.parent !== undefined);
+}
+
+/** A worker can read a job by its id, so it can also read the outcome of that job. The name of an outcome starts with the id and a space. */
+function isWorkerQuery(kind: unknown, query: RecordQuery | undefined): boolean {
+  return FLEET_RECORDS.includes(kind) || (kind === OUTCOME_RECORDS && typeof query?.prefix === 'string' && query.prefix.includes(' '));
 }
 
 function isWorkerRecord(change: RecordChange | undefined): boolean {

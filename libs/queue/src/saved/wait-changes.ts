@@ -1,5 +1,5 @@
 // An operator's request to stop or move a job's wait. It is stored, because a job can also be delivered early for other reasons (ADR 0026).
-import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, LIMITS, newJobId, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { parseStored } from '../job/job.js';
 import { savedValues } from './saved-values.js';
 import { readStep, type SuspendedState } from './step-format.js';
@@ -13,7 +13,11 @@ const RECORD_TTL_MS = 30 * 86_400_000;
 /** The adapter or its schema has no signals, the token may not send one, or the job has too many. */
 const NO_SIGNAL = ['invalid_argument', 'forbidden', 'conflict'] as const;
 
+/** The job still exists, but its state or its group does not allow the move. */
+const REJECTED = ['already_finished', 'conflict'] as const;
+
 interface WaitChange {
+  readonly id: string;
   /** The keys of the saved waits. */
   readonly waits: readonly string[];
   /** The new deadline, in epoch milliseconds. */
@@ -34,17 +38,40 @@ export async function currentWaits(storage: StorageAdapter, job: JobRecord): Pro
   return keys;
 }
 
-/** Gives the job's current wait a new deadline, which is 0 for "run now". Call this before the storage call that moves the job. */
-export async function changeWait(storage: StorageAdapter, job: JobRecord, until: number): Promise<void> {
-  const waits = await currentWaits(storage, job);
-  if (waits.length === 0) return;
-  const text = JSON.stringify({ waits, until } satisfies WaitChange);
+/** Resolves with null if a remote client's token may not read the job. The service then changes the wait for that client. */
+export function getIfAllowed(storage: StorageAdapter, id: string): Promise<JobRecord | null> {
+  return storage.get(id).catch((error: unknown) => {
+    if (hasCode(error, 'forbidden')) return null;
+    throw error;
+  });
+}
+
+/**
+ * Gives the job's current wait a new deadline, which is 0 for "run now".
+ *
+ * @param move is the storage call that moves the job. If the storage rejects it, the wait keeps its deadline.
+ */
+export async function changeWait<T>(storage: StorageAdapter, job: JobRecord | null, until: number, move: () => Promise<T>): Promise<T> {
+  const waits = job === null ? [] : await currentWaits(storage, job);
+  if (job === null || waits.length === 0) return move();
+  const id = newJobId();
+  const text = JSON.stringify({ id, waits, until } satisfies WaitChange);
+  const ttlMs = Math.min(Math.max(0, Math.ceil(until - job.startedAt!)) + RECORD_TTL_MS, LIMITS.durationMs);
+  const record = (name: string, text: string): Promise<boolean> =>
+    storage.changeRecord({ kind: RECORD_KIND, name, text, ttlMs, durable: true });
   try {
     await storage.signal(job.id, WAIT_CHANGE_SIGNAL, text);
   } catch (error) {
     if (!NO_SIGNAL.some((code) => hasCode(error, code))) throw error;
-    const ttlMs = Math.min(Math.max(0, Math.ceil(until - job.startedAt!)) + RECORD_TTL_MS, LIMITS.durationMs);
-    await storage.changeRecord({ kind: RECORD_KIND, name: recordName(job), text, ttlMs, durable: true });
+    await record(recordName(job), text);
+  }
+  try {
+    return await move();
+  } catch (error) {
+    // The job may have been cancelled in the meantime, and then takes no more signals.
+    if (REJECTED.some((code) => hasCode(error, code)))
+      await record(`${recordName(job)} ${id}`, JSON.stringify({ revokes: id })).catch(() => undefined);
+    throw error;
   }
 }
 
@@ -58,8 +85,11 @@ export async function changedDeadline(storage: StorageAdapter, job: JobRecord, k
       throw error;
     }),
   ]);
-  const changes = [...signals, ...records].map(({ text }) => Object(parseStored(text)) as Partial<WaitChange>);
-  return changes.findLast(({ waits, until }) => Array.isArray(waits) && waits.includes(key) && Number.isFinite(until))?.until;
+  const changes = [...signals, ...records].map(({ text }) => Object(parseStored(text)) as Partial<WaitChange & { revokes: string }>);
+  const revoked = new Set(changes.flatMap(({ revokes }) => revokes ?? []));
+  return changes.findLast(
+    ({ id, waits, until }) => !revoked.has(id!) && Array.isArray(waits) && waits.includes(key) && Number.isFinite(until),
+  )?.until;
 }
 
 function recordName({ id, createdAt }: JobRecord): string {

@@ -9,9 +9,10 @@ import type { RecentOutcome, RecentOutcomes } from './recent-outcomes.js';
 
 /**
  * If a job has disappeared, its wait asks the workers for the outcome before it concludes that the job was deleted. It asks for longer after an
- * outage, because the workers may still be reconnecting.
+ * outage, because the workers may still be reconnecting. It also does if it has never seen the job, because a worker then cannot have known of
+ * the wait, and may be too busy to answer.
  */
-const ASK = { everyMs: 250, forMs: 1000, afterOutageMs: 5000 } as const;
+const ASK = { everyMs: 250, forMs: 1000, longMs: 5000 } as const;
 /** How long a wait that has stopped allows for its last read. It allows longer if it has never seen the job and the storage is healthy. */
 const LAST_READ = { ms: 250, firstMs: 2000 } as const;
 /** orchd generates such ids, and never uses one twice. */
@@ -202,7 +203,7 @@ export class JobWait {
     }
     // Even on a local storage, the death of a job whose lease has expired is reported a moment after its removal.
     const isAnsweredLater = storage.capabilities.shared || this.seen?.removeOnDead === true;
-    return isAnsweredLater && nowMs - this.#goneAtMs < (this.#hasMetOutage ? ASK.afterOutageMs : ASK.forMs);
+    return isAnsweredLater && nowMs - this.#goneAtMs < (this.#hasMetOutage || this.seen === null ? ASK.longMs : ASK.forMs);
   }
 
   #giveUp(): void {

@@ -164,14 +164,38 @@ describe('a wait for a job of another process', () => {
     expect(await wait.job).toMatchObject({ state: 'done', payload: null, result });
   });
 
-  it('gets a removed result whose first write has failed', async () => {
+  it('puts off the removal three times if the storage does not take the outcome, and gets the result after that', async () => {
     const job = await running(true);
     const wait = await startWait();
-    const outage = new OrchdError('storage_unavailable', 'the server is restarting');
-    jest.spyOn(storage, 'changeRecord').mockRejectedValueOnce(outage).mockRejectedValueOnce(outage);
+    const write = jest.spyOn(storage, 'changeRecord').mockRejectedValue(new OrchdError('outcome_unknown', 'the command timed out'));
+    for (let i = 0; i < 3; i++) await expect(finish(job, 1)).rejects.toMatchObject({ code: 'storage_unavailable' });
+    expect(await storage.get('a')).toMatchObject({ state: 'active' });
     lostChannels = [INTEREST_CHANNEL];
-    await finish(job, 1);
+    await worker.ack({ job }, '1');
+    write.mockRestore();
+    worker.finished(job);
     expect(await wait.job).toMatchObject({ result: 1 });
+  });
+
+  it('does not put off the removal if the disk is full', async () => {
+    const job = await running(true);
+    await startWait();
+    jest.spyOn(storage, 'changeRecord').mockRejectedValue(new OrchdError('storage_full', 'the disk is full'));
+    await finish(job, 1);
+    expect(await storage.get('a')).toBeNull();
+  });
+
+  it('gives a busy worker several seconds to answer if it has never seen the job, unless this process has deleted the job', async () => {
+    waits.enqueued({ id: 'a', created: true, state: 'ready', queue: 'default', type: 'job' }, clock.monoMs(), false);
+    await finish(await running(true), 1);
+    lostChannels = [INTEREST_CHANNEL];
+    const wait = await startWait();
+    await poll(4000);
+    lostChannels = [];
+    await poll(500);
+    expect(await wait.job).toMatchObject({ result: 1 });
+    waits.forget('a');
+    expect(await waits.forJob('a', HOUR)).toBeNull();
   });
 
   it('asks for a removed result if its announcement was lost', async () => {
@@ -253,6 +277,21 @@ describe('if an id is reused, a wait', () => {
     await poll(1000);
     expect(await second.job).toBeNull();
     expect(await waits.forJob('a', HOUR)).toBeNull();
+  });
+
+  it('does not take the outcome of the earlier job for a recent one because the storage replies slowly', async () => {
+    const earlier = await running(true);
+    const first = await startWait();
+    await finish(earlier, 1);
+    await first.job;
+    clock.advance(5);
+    waits.enqueued({ id: 'a', created: true, state: 'ready', queue: 'default', type: 'job' }, clock.monoMs(), false);
+    await storage.ack(await running(true), '2');
+    const list = storage.listRecords.bind(storage);
+    jest.spyOn(storage, 'listRecords').mockImplementation((...args) => list(...args).finally(() => clock.advance(10)));
+    const second = await startWait();
+    await poll(5000);
+    expect(await second.job).toBeNull();
   });
 
   it('does not move on to the later job', async () => {

@@ -73,6 +73,12 @@ export class JobWaits implements WaitHost {
     if (!created || isInTransaction) this.#news.add(id);
   }
 
+  /** Call this when this process deletes a job. A later wait then reports at once that the job does not exist. */
+  forget(id: string): void {
+    this.removed.forget(id);
+    this.#enqueued.delete(id);
+  }
+
   /** Resolves with the finished job, with the unfinished one after a timeout, an abort or `close`, or with null if it does not exist. */
   forJob(id: string, timeoutMs: number, signal?: AbortSignal): Promise<Job | null> {
     const enqueuedMs = this.#enqueued.timeOf(id);

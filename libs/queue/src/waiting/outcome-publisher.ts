@@ -1,4 +1,12 @@
-import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, Transaction } from '@orchd/storage';
+import {
+  OrchdError,
+  type Clock,
+  type JobError,
+  type JobRecord,
+  type NackDisposition,
+  type StorageAdapter,
+  type Transaction,
+} from '@orchd/storage';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';
@@ -6,12 +14,14 @@ import { receivesBroadcasts } from '../maintenance/periodic-service.js';
 import { doneMessage, FINISHED_CHANNEL, newTag, WordSender, type DoneNotice } from './channels.js';
 import { KnownInterest } from './interest.js';
 import { isRemovedByWaiter, leaveRemovalToWaiter, markOf, type Mark } from './marks.js';
-import { discardOutcome, KEEP_MS, keepOutcome, MAX_KEEP_MS, outcomeOf, type Ending } from './outcomes.js';
+import { discardOutcome, isOutage, KEEP_MS, keepOutcome, MAX_KEEP_MS, outcomeOf, type Ending } from './outcomes.js';
 import { RecentIds } from './recent-ids.js';
 import { RecentOutcomes, type RecentOutcome } from './recent-outcomes.js';
 
 /** An announcement can arrive just after its job has finished. Polling finds the jobs that finished before these. */
 const RECENT_JOBS = 256;
+/** How often a settle is put off because its outcome could not be kept. There is a limit, because a wait must not make a job run again. */
+const MAX_PUT_OFF = 3;
 
 /** A delivered job, and its handler if this process has one. */
 export interface Delivered {
@@ -66,7 +76,7 @@ export class OutcomePublisher {
     const send = (remove: boolean): Promise<void> => this.#ack(job, result, remove, transaction);
     if (!removesWhenDone(job) && !this.#isRemoved(delivered, 'removeOnDone')) return send(false);
     if (!job.removeOnDone && isRemovedByWaiter(job)) return leaveRemovalToWaiter(this.storage, job, transaction).then(() => send(false));
-    return this.#remove(job, { state: 'done', result }, () => send(true));
+    return this.#remove(job, { state: 'done', result }, () => send(true), transaction === undefined);
   }
 
   nack(delivered: Delivered, error: JobError, disposition: NackDisposition): Promise<void> {
@@ -146,12 +156,18 @@ export class OutcomePublisher {
     return acked;
   }
 
-  async #remove(job: JobRecord, ending: Ending, send: () => Promise<void>): Promise<void> {
+  /** @param isRepeated whether the caller repeats the settle after a transient error */
+  async #remove(job: JobRecord, ending: Ending, send: () => Promise<void>, isRepeated = true): Promise<void> {
     const outcome = this.#remember(job, ending);
     const waitMs = this.#waitMsElsewhere(job);
     try {
       // The outcome is kept first, so that a waiter finds it even if this process dies right after the removal.
-      if (waitMs > 0) await this.#keep(outcome, waitMs);
+      const isKept = waitMs === 0 || (await this.#keep(outcome, waitMs));
+      if (!isKept && isRepeated && (outcome.outages ?? Infinity) <= MAX_PUT_OFF)
+        throw new OrchdError(
+          'storage_unavailable',
+          `the storage did not take the outcome of job ${job.id}, which another process waits for`,
+        );
       await send();
     } catch (error) {
       if (!isTransient(error)) this.withdraw(job);
@@ -170,9 +186,15 @@ export class OutcomePublisher {
     return outcome;
   }
 
-  async #keep(outcome: RecentOutcome, waitMs: number): Promise<void> {
-    outcome.keeping ??= keepOutcome(this.storage, outcome, Math.max(KEEP_MS, Math.min(waitMs, MAX_KEEP_MS)), this.clock);
-    if ((await outcome.keeping) === null) outcome.keeping = undefined;
+  /** Resolves with whether the outcome is stored. It never rejects. */
+  async #keep(outcome: RecentOutcome, waitMs: number): Promise<boolean> {
+    const ttlMs = Math.max(KEEP_MS, Math.min(waitMs, MAX_KEEP_MS));
+    outcome.keeping ??= keepOutcome(this.storage, outcome, ttlMs, this.clock).catch((error: unknown) => {
+      outcome.keeping = undefined;
+      outcome.outages = isOutage(error) ? (outcome.outages ?? 0) + 1 : undefined;
+      return null;
+    });
+    return (await outcome.keeping) !== null;
   }
 
   /** Makes sure that the outcome of a removed job is kept, and then notifies the waiters unless they already know. */

@@ -1,5 +1,6 @@
 // The outcome of a removed job is kept in shared records for the processes that wait for it (ADR 0059).
-import { LIMITS, type Clock, type JobRecord, type RecordChange, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, LIMITS, type Clock, type JobRecord, type RecordChange, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import { isTransient } from '../backoff/storage-retry.js';
 import { jobWith, parseStored, type Job } from '../job/job.js';
 import { markOf } from './marks.js';
 
@@ -8,6 +9,8 @@ export const KEEP_MS = 60_000;
 export const MAX_KEEP_MS = 3_600_000;
 
 const KIND = 'outcome';
+/** A burst of large results would otherwise fill the connection, until its calls time out. */
+const PARTS_AT_ONCE = 4;
 const NO_LOG: readonly string[] = [];
 
 /** How a delivery finishes its job. The result is JSON. */
@@ -33,8 +36,8 @@ export function withResult({ job, result }: Outcome): Job {
   return { ...job, result: result === null ? null : parseStored(result) };
 }
 
-/** Resolves with the names of the records, or with null if some are missing. It never rejects, because a wait must not make a job fail. */
-export async function keepOutcome(storage: StorageAdapter, outcome: Outcome, ttlMs: number, clock: Clock): Promise<string[] | null> {
+/** Resolves with the names of the records. */
+export async function keepOutcome(storage: StorageAdapter, outcome: Outcome, ttlMs: number, clock: Clock): Promise<string[]> {
   const { job, result, token, atMs } = outcome;
   // Base64 can be split anywhere, and has one byte per character.
   const text = Buffer.from(JSON.stringify({ job, result, token, agoMs: Math.floor(clock.monoMs() - atMs) })).toString('base64');
@@ -47,9 +50,17 @@ export async function keepOutcome(storage: StorageAdapter, outcome: Outcome, ttl
   }));
   // A full disk rejects a durable record, and so does a service of version 0.4.0 for a `work` token.
   const write = (part: RecordChange): Promise<boolean> =>
-    storage.changeRecord({ ...part, durable: true }).catch(() => storage.changeRecord(part));
-  const writes = await Promise.allSettled(parts.map(write));
-  return writes.every(({ status }) => status === 'fulfilled') ? parts.map(({ name }) => name) : null;
+    storage.changeRecord({ ...part, durable: true }).catch((error: unknown) => {
+      if (isOutage(error)) throw error;
+      return storage.changeRecord(part);
+    });
+  for (let at = 0; at < count; at += PARTS_AT_ONCE) await Promise.all(parts.slice(at, at + PARTS_AT_ONCE).map(write));
+  return parts.map(({ name }) => name);
+}
+
+/** Whether the storage did not answer. Unlike a full disk, that also holds up the removal of a job. */
+export function isOutage(error: unknown): boolean {
+  return isTransient(error) && !hasCode(error, 'storage_full');
 }
 
 export function discardOutcome(storage: StorageAdapter, names: readonly string[]): Promise<unknown> {
@@ -62,6 +73,8 @@ export function discardOutcome(storage: StorageAdapter, names: readonly string[]
  * @param createdAt selects one of those jobs
  */
 export async function keptOutcomes(storage: StorageAdapter, id: string, createdAt: number | undefined, clock: Clock): Promise<Outcome[]> {
+  // A slow reply must not make the outcome of an earlier job look recent, so its age counts from the request.
+  const sentAtMs = clock.monoMs();
   const records = await storage.listRecords(KIND, { prefix: createdAt === undefined ? `${id} ` : `${id} ${createdAt} ` });
   const jobs = new Map<number, { epoch: number; count: number; parts: SharedRecord[] }>();
   for (const record of records) {
@@ -73,6 +86,6 @@ export async function keptOutcomes(storage: StorageAdapter, id: string, createdA
     if (parts.length !== count) return [];
     const json = Buffer.from(parts.map(({ text }) => text).join(''), 'base64').toString();
     const { job, result, token, agoMs = 0 } = Object(parseStored(json)) as Outcome & { agoMs?: number };
-    return job?.id === id ? [{ job, result, token, atMs: clock.monoMs() - parts[0]!.ageMs - agoMs }] : [];
+    return job?.id === id ? [{ job, result, token, atMs: sentAtMs - parts[0]!.ageMs - agoMs }] : [];
   });
 }

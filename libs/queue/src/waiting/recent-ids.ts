@@ -18,6 +18,10 @@ export class RecentIds {
     return this.#times[index >= 0 ? index : this.#ids.lastIndexOf(id)];
   }
 
+  delete(id: string): void {
+    for (let index = this.#ids.indexOf(id); index >= 0; index = this.#ids.indexOf(id, index + 1)) this.#ids[index] = '';
+  }
+
   has(id: string): boolean {
     return this.#ids.includes(id);
   }

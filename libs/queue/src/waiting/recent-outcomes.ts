@@ -11,6 +11,8 @@ const BURST = { ms: 1000, factor: 16 } as const;
 export interface RecentOutcome extends Outcome {
   /** The write to the shared records, once a wait has asked for it. */
   keeping?: Promise<string[] | null> | undefined;
+  /** How often that write has failed because of an outage. */
+  outages?: number;
   /** True if the storage has not recorded this outcome. */
   isWithdrawn?: boolean;
 }

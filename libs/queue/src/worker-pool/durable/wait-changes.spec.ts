@@ -74,6 +74,15 @@ describe.each(Object.entries(WAITS))('a wait of the kind %s', (_, wait) => {
     await f.inState(ID, 'done');
   });
 
+  it('continues after a retry if a cancellation has overtaken "run now"', async () => {
+    await run((ctx) => wait(ctx, 'first'));
+    const promote = f.storage.promote.bind(f.storage);
+    f.storage.promote = (id) => f.queue.cancel(id).then(() => promote(id));
+    await expect(f.queue.runNow(ID)).rejects.toMatchObject({ code: 'already_finished' });
+    await f.queue.retry(ID);
+    await waitsAgain(1);
+  });
+
   it('stops at a new runAt and no earlier, and ignores an update that is rejected', async () => {
     await run((ctx) => wait(ctx, 'first'));
     const runAt = f.clock.wallMs() + HOUR / 2;
