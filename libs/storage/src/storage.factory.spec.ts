@@ -14,6 +14,7 @@ it('adds the defaults of newer methods to an adapter that extends an older copy 
     counts = async () => 'its own';
     enqueue = async () => 'stored';
     claim = async () => 'claimed';
+    ack = async () => undefined;
     release = async () => 'released';
   }
   const storage = await createStorage({ adapter: new OlderAdapter() as unknown as StorageAdapter });
