@@ -14,7 +14,7 @@ const RECORD_TTL_MS = 30 * 86_400_000;
 const NO_SIGNAL = ['invalid_argument', 'forbidden', 'conflict'] as const;
 
 /** The job still exists, but its state or its group does not allow the move. */
-const REJECTED = ['already_finished', 'conflict'] as const;
+const REJECTED = ['already_finished', 'not_finished', 'conflict'] as const;
 
 interface WaitChange {
   readonly id: string;

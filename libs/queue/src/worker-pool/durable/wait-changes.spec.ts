@@ -1,4 +1,4 @@
-import { LIMITS } from '@orchd/storage';
+import { LIMITS, OrchdError } from '@orchd/storage';
 import type { HandlerContext } from '../../handler/durable-context.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { PoolFixture, until } from '../pool.fixture.js';
@@ -81,6 +81,14 @@ describe.each(Object.entries(WAITS))('a wait of the kind %s', (_, wait) => {
     await expect(f.queue.runNow(ID)).rejects.toMatchObject({ code: 'already_finished' });
     await f.queue.retry(ID);
     await waitsAgain(1);
+  });
+
+  it('keeps its deadline if a new runAt is rejected because the job has just been claimed', async () => {
+    await run((ctx) => wait(ctx, 'first'));
+    f.storage.updateJob = () => Promise.reject(new OrchdError('not_finished', 'the job is active'));
+    await expect(f.queue.update(ID, { runAt: 0 })).rejects.toMatchObject({ code: 'not_finished' });
+    await f.storage.promote(ID);
+    await waitsAgain(2);
   });
 
   it('stops at a new runAt and no earlier, and ignores an update that is rejected', async () => {
