@@ -1,12 +1,14 @@
 // The kinds of job. Each entry of KINDS has a handler, and a function that enqueues one job or a series of related jobs.
-import { defineJob, RateLimited } from 'orchd';
-import type { ChildOutcomes, CreateQueueOptions, HandlerContext, HandlerOptions, Job, JobRequest } from 'orchd';
+import { defineJob, RateLimited, SnoozeJob } from 'orchd';
+import type { ChildOutcomes, CreateQueueOptions, HandlerContext, HandlerOptions, Job, JobRequest, Queue } from 'orchd';
 import { z } from 'zod';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import type { Child, Delivery, Facts, Payload, Recorder } from './ledger.js';
 import { HOUR_MS, PERSISTENT, type Operator } from './operator.js';
 
 export const LEASE_MS = 1000;
+/** A storage forgets a lease after two of its durations, and notices that a little later. */
+export const OUTAGE_MS = 3.5 * LEASE_MS;
 export const EXPIRE_AFTER_MS = 100;
 export const QUOTA = { limit: 2, rate: { jobs: 2, perMs: 400 } };
 const VOTES = 2;
@@ -32,6 +34,7 @@ export const KINDS: Record<string, Kind> = {
         { removeOnDone: op.chance(0.5), ...(op.chance(0.5) && { group: { key: 'shop', limit: 2 } }) },
       ),
     async handle(run) {
+      run.maySnooze();
       await run.step('reserve');
       await run.stepOrFallback('card', 'invoice');
       await run.sleep();
@@ -57,22 +60,31 @@ export const KINDS: Record<string, Kind> = {
   album: {
     enqueue: (op) =>
       op.enqueue({ type: 'album', children: someChildren(op) }, op.chance(0.5) ? { group: { key: op.tenant, limit: 1 } } : {}),
-    handle: async (run) => run.summarize(await run.children()),
+    async handle(run) {
+      run.maySnooze();
+      await run.summarize(await run.children());
+    },
   },
   // A parent that is enqueued with its children.
   report: {
-    enqueue(op) {
-      const children = someChildren(op);
-      return op.enqueue(
-        { type: 'report', children },
-        { children: children.map((child) => ({ ...childRequest(child), meta: { tenant: op.tenant } })) },
-      );
+    async enqueue(op) {
+      const [id, children] = [`report-${op.newKey()}`, someChildren(op)];
+      const requests = children.map((child, i) => ({ ...childRequest(child), id: `${id}-${i}`, meta: { tenant: op.tenant } }));
+      await op.enqueue({ type: 'report', children }, { id, children: requests });
+      if (op.chance(0.5)) return;
+      // The cancelled children wake their parent, which is stopped and then retried right after them.
+      const family = [...requests, { id }];
+      await Promise.all(family.map((job) => op.onJob(job, 'cancel', () => op.queue.cancel(job.id))));
+      await Promise.all(family.map((job) => op.onJob(job, 'retry', () => op.queue.retry(job.id))));
     },
-    handle: (run) => run.summarize(run.ctx.outcomes()),
+    async handle(run) {
+      run.maySnooze();
+      await run.summarize(run.ctx.outcomes());
+    },
   },
   child: {
     async handle(run) {
-      await run.work();
+      await run.work(150);
       return 'x'.repeat(run.payload.children![0]!.resultLength);
     },
   },
@@ -122,12 +134,34 @@ export const KINDS: Record<string, Kind> = {
       return run.payload.serial;
     },
   },
-  // The jobs wait for each other, so the later ones are often too late.
+  // The job is removed whether it is done or dead. Some callers give up early, and some results take several records.
+  lookup: {
+    enqueue(op) {
+      const fields = { type: 'lookup', resultLength: op.random.pick([0, 0, 2000, 70_000]), workMs: op.random.pick([0, 300]) };
+      const options = { removeOnDone: true, removeOnDead: true, maxAttempts: 1 };
+      return op[op.random.pick(['enqueueAndWait', 'enqueueThenWait'] as const)](fields, options, op.chance(0.2) ? 10 : undefined);
+    },
+    async handle(run) {
+      await run.work(run.payload.workMs, 0.2);
+      return String(run.payload.serial).padEnd(run.payload.resultLength!);
+    },
+  },
+  // Short jobs make their queue prefetch. A long one then blocks its worker, so the prefetched jobs are released.
+  tick: {
+    enqueue(op) {
+      const jobs = [0, 0, 0, 0, 0, 0, 800].map((workMs) => ({ type: 'tick', workMs }));
+      const waiting = [{ type: 'code' }, { type: 'order', sleepMs: HOUR_MS }];
+      return Promise.all([...jobs, ...waiting].map((fields) => op.enqueue(fields, { queue: 'busy' })));
+    },
+    handle: (run) => run.work(run.payload.workMs, 0),
+  },
+  // The jobs wait for each other, so the later ones are often too late. A job that has started can be just as late after its retry.
   code: {
     options: { expireAfterMs: EXPIRE_AFTER_MS },
-    enqueue(op) {
+    async enqueue(op) {
       const group = { key: op.newKey(), limit: 1 };
-      return op.series(() => op.enqueue({ type: 'code' }, { group }), 5);
+      await op.series(() => op.enqueue({ type: 'code' }, { group }), 5);
+      if (op.chance(0.5)) await op.cancelAndRetry(['active'], 300);
     },
     handle: (run) => run.work(150),
   },
@@ -146,6 +180,7 @@ export const KINDS: Record<string, Kind> = {
       if (stored === VOTES) op.round.signalled.add(id);
     },
     async handle(run) {
+      run.maySnooze();
       for (let wait = 0; wait < VOTES; wait++) {
         const answer = await run.ctx.waitForSignal<number>(`vote ${wait}`, { signal: 'vote', timeoutMs: run.payload.timeoutMs });
         run.record('signalled', { wait, vote: answer.timedOut ? null : answer.value });
@@ -170,6 +205,11 @@ export const KINDS: Record<string, Kind> = {
     handle: (run) => run.work(10, 1),
   },
 };
+
+/** Enqueues the jobs that an outage must hit while they run. */
+export function rush(op: Operator): Promise<unknown> {
+  return Promise.all(['payment', 'payment', 'payment', 'lookup', 'lookup', 'order'].map((type) => KINDS[type]!.enqueue!(op)));
+}
 
 async function twoSteps(run: Run): Promise<void> {
   await run.step('first');
@@ -219,6 +259,11 @@ class Run {
   async work(maxMs = 40, failureRate = 0.1): Promise<void> {
     await this.host.pause(this.host.random.between(0, maxMs));
     if (this.host.random.next() < failureRate) throw new Error(`failed in epoch ${this.job.epoch}`);
+  }
+
+  /** A snooze releases the job, as a wait does. */
+  maySnooze(): void {
+    if (this.host.random.next() < 0.25) throw new SnoozeJob(100);
   }
 
   async callApi(): Promise<void> {
@@ -278,9 +323,10 @@ export function workerOptions(host: Host): CreateQueueOptions {
   const handlers = Object.entries(KINDS).map(([type, kind]) => {
     async function handle(job: Job<Payload>, ctx: HandlerContext): Promise<unknown> {
       const run = new Run(job, ctx, host);
-      const { starts, payload, group } = job;
+      const { starts, requeues, payload, group } = job;
       const startedAt = job.startedAt!;
-      run.record('started', { starts, tenant: String(job.meta?.tenant), payload, group, startedAt, waitedMs: startedAt - job.runAt });
+      const [tenant, waitedMs] = [String(job.meta?.tenant), startedAt - job.runAt];
+      run.record('started', { starts, requeues, tenant, payload, group, startedAt, waitedMs, hasExpired: isExpiry(job.error) });
       try {
         const result = await kind.handle(run);
         run.record('stopped', {});
@@ -297,8 +343,19 @@ export function workerOptions(host: Host): CreateQueueOptions {
     const outcomeOf = (job: Job<Payload>): Promise<unknown> => handle(job, null as never).catch((error: unknown) => error);
     return definition.batchHandler((jobs) => Promise.all(jobs.map(outcomeOf)), { ...options, batch });
   });
-  const queues = { default: { workers: 8, keepDead: 0 }, noisy: 1 };
-  return { handlers, queues, keepDead: 1, leaseMs: LEASE_MS, shutdownGraceMs: 50, log: SILENT };
+  const queues = { default: { workers: 8, keepDead: 0 }, busy: { workers: 1, keepDead: 0 }, noisy: 1 };
+  return { handlers, queues, keepDead: 1, prefetch: 8, leaseMs: LEASE_MS, shutdownGraceMs: 50, log: SILENT };
+}
+
+/** Records the announcements of waits that reach a worker. A wait on a plain enqueue depends on them. */
+export async function recordWaits({ internals }: Queue, { record }: Host): Promise<void> {
+  await internals.storage.onBroadcast('job-waits', (text) => {
+    for (const job of text.split(' ')) if (job.startsWith('lookup-')) record('learnedOfWait', { job });
+  });
+}
+
+export function isExpiry(error: Job['error']): boolean {
+  return error?.message.startsWith('expired: ') === true;
 }
 
 const ignore = (): void => undefined;

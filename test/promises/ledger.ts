@@ -7,9 +7,9 @@ export interface Delivery {
   readonly epoch: number;
 }
 
-/** What a call does to its jobs. `reschedule` is an update of `runAt` or of the priority. */
+/** What a call does to its jobs. `update` changes the payload, and `reschedule` changes `runAt`. */
 export type Verb = 'enqueue' | 'signal' | 'pauseGroup' | 'resumeGroup' | (typeof ANY_CHANGE)[number];
-export const ANY_CHANGE = ['cancel', 'retry', 'run', 'update', 'reschedule', 'delete'] as const;
+export const ANY_CHANGE = ['cancel', 'retry', 'run', 'update', 'reschedule', 'prioritize', 'delete'] as const;
 
 export interface Request {
   readonly verb: Verb;
@@ -39,6 +39,9 @@ export interface Payload {
   /** The timeout of each wait for a signal. */
   readonly timeoutMs?: number;
   readonly children?: readonly Child[];
+  /** How long the handler works at most. */
+  readonly workMs?: number;
+  readonly resultLength?: number;
   readonly isUpdated?: boolean;
 }
 
@@ -57,15 +60,27 @@ export interface Facts {
   /** A rejected call has had no effect. A call with an unknown outcome can take effect at any later time. */
   answered: { call: number; outcome: 'ok' | 'rejected' | 'unknown'; jobs: readonly string[]; epoch?: number; code?: string };
   disrupted: { how: string };
+  recovered: { how: string };
   /** The state of a job when the round is over. */
   ended: { job: string; errorCode?: string; isExpired: boolean } & Seen;
   /** The state of a job just after `untilEmpty` has resolved. */
   seenWhenEmpty: { job: string; type: string } & Seen;
-  /** `enqueueAndWait` has resolved with a result, or has rejected with the code. */
-  waited: { job: string; serial: number; result?: unknown; code?: string };
+  /** A wait has resolved with a result, or has rejected with the code. Without `isPlain`, it is a call of `enqueueAndWait`. */
+  waited: { job: string; serial: number; isPlain: boolean; result?: number; code?: string };
+  /** A worker has received the announcement of a wait. */
+  learnedOfWait: { job: string };
   /** A listener has received the event `dead`. */
   announced: { job: string };
-  started: Delivery & { starts: number; tenant: string; payload: Payload; group?: JobGroup; startedAt: number; waitedMs: number };
+  started: Delivery & {
+    starts: number;
+    requeues: number;
+    tenant: string;
+    payload: Payload;
+    group?: JobGroup;
+    startedAt: number;
+    waitedMs: number;
+    hasExpired: boolean;
+  };
   stopped: Delivery & { error?: string };
   stepStarted: Delivery & { step: string };
   stepStopped: Delivery & { step: string };
@@ -152,6 +167,7 @@ export class Ledger {
   /** The entries that concern the jobs, and the disruptions between them, one per line. */
   history(jobs: readonly string[]): string {
     const calls = new Set(jobs.flatMap((job) => this.changes(job, ['enqueue', ...ANY_CHANGE])).map(({ call }) => call));
+    for (const { call, job } of this.calls) if (job !== undefined && jobs.includes(job)) calls.add(call);
     const isShown = (entry: Entry): boolean => ('call' in entry ? calls.has(entry.call) : !('job' in entry) || jobs.includes(entry.job));
     const brief = (name: string, value: unknown): unknown => (name === 'before' ? undefined : value);
     const startAt = this.#entries[0]!.at;

@@ -11,8 +11,8 @@ export interface Fleet {
   readonly keepsCallOrder?: boolean;
   /** `untilEmpty` polls in real time, so a round on a manual clock could not be repeated if it used that call. */
   readonly usesRealTime?: boolean;
-  /** Each disruption resolves when the fleet is complete again. It can start a flurry of edits at its critical moment. */
-  readonly disruptions: Record<string, (startFlurry: () => void) => Promise<unknown>>;
+  /** Each disruption resolves when the fleet is complete again. It can start an action at its critical moment. */
+  readonly disruptions: Record<string, (start: (action: Action) => void) => Promise<unknown>>;
   readonly record: Recorder;
   /** Runs each function in its own transaction, one after the other. */
   inTransactions?(...bodies: ((transaction: Transaction) => Promise<void>)[]): Promise<void>;
@@ -21,6 +21,8 @@ export interface Fleet {
   /** Stops all processes, and resolves with everything that they have recorded. */
   close(): Promise<Line[]>;
 }
+
+export type Action = (op: Operator) => Promise<unknown>;
 
 /** What all actions of a round share. */
 export interface Round {
@@ -45,20 +47,34 @@ const FAILED_WAITS = ['not_found', 'not_finished', 'already_finished'];
 const OUTAGES = ['outcome_unknown', 'storage_unavailable', 'storage_slow', 'storage_busy', 'not_open', 'draining'];
 
 /** What the operator can do to the jobs of a tenant. */
-export const ACTIONS: Record<string, (op: Operator) => Promise<unknown>> = {
+export const ACTIONS: Record<string, Action> = {
   cancel: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id)),
   cancelTree: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id, { children: true }), { spreads: true }),
   retry: (op) => op.onSome(FAILED, 'retry', ({ id }) => op.queue.retry(id)),
-  async cancelAndRetry(op) {
-    const job = await op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id));
-    await op.pause(100);
-    if (job) await op.onJob(job, 'retry', () => op.queue.retry(job.id));
+  cancelAndRetry: (op) => op.cancelAndRetry(UNFINISHED),
+  // Each job is cancelled and retried in the middle of a long wait. Its handler may snooze before it gets back to that wait.
+  async interruptWaits(op) {
+    const children = [{ resultLength: 1, delayMs: HOUR_MS }];
+    const interrupt = async (fields: Omit<Payload, 'serial'>): Promise<void> => {
+      const id = `${fields.type}-${op.newKey()}`;
+      await op.enqueue(fields, { id });
+      await op.fleet.pause(500);
+      await op.onJob({ id }, 'cancel', () => op.queue.cancel(id));
+      await op.onJob({ id }, 'retry', () => op.queue.retry(id));
+    };
+    await Promise.all(
+      [
+        { type: 'order', sleepMs: HOUR_MS },
+        { type: 'approval', timeoutMs: HOUR_MS },
+        { type: 'album', children },
+      ].map(interrupt),
+    );
   },
   runNow: (op) => op.onSome(['delayed'], 'run', ({ id }) => op.queue.runNow(id)),
   update: (op) =>
     op.onSome([...WAITING, ...FAILED], 'update', ({ id, payload }) => op.queue.update(id, { payload: { ...payload, isUpdated: true } })),
   postpone: (op) => op.onSome(WAITING, 'reschedule', ({ id }) => op.queue.update(id, { runAt: op.fleet.now() + 200 })),
-  prioritize: (op) => op.onSome(WAITING, 'reschedule', ({ id }) => op.queue.update(id, { priority: 9 })),
+  prioritize: (op) => op.onSome(WAITING, 'prioritize', ({ id }) => op.queue.update(id, { priority: 9 })),
   delete: (op) => op.onSome([...UNFINISHED, ...FAILED, 'done'], 'delete', ({ id }) => op.queue.delete(id)),
   bulkRetry: (op) => op.bulk('retry', { states: FAILED }),
   bulkRun: (op) => op.bulk('run'),
@@ -113,25 +129,30 @@ export class Operator {
     return `key-${++this.round.serial}`;
   }
 
-  enqueue(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>, transaction?: Transaction): Promise<void> {
+  async enqueue(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>, transaction?: Transaction): Promise<void> {
+    await this.#enqueue(this.#request(fields, options), transaction);
+  }
+
+  enqueueAndWait(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest> = {}, timeoutMs?: number): Promise<void> {
     const request = this.#request(fields, options);
-    return this.#call({ verb: 'enqueue', payload: request.payload }, async (jobs) => {
-      jobs.push((await this.queue.enqueue(request, { transaction })).id);
+    return this.#call({ verb: 'enqueue', job: request.id, payload: request.payload }, async (jobs) => {
+      await this.#wait(request, false, this.queue.enqueueAndWait(request, { timeoutMs }));
+      jobs.push(request.id!);
     });
   }
 
-  enqueueAndWait(fields: Omit<Payload, 'serial'>): Promise<void> {
-    const request = this.#request(fields, {});
-    const waited = { job: request.id!, serial: request.payload.serial };
-    return this.#call({ verb: 'enqueue', job: waited.job, payload: request.payload }, async (jobs) => {
-      try {
-        this.fleet.record('waited', { ...waited, result: await this.queue.enqueueAndWait(request) });
-      } catch (error) {
-        if (!FAILED_WAITS.includes(codeOf(error))) throw error;
-        this.fleet.record('waited', { ...waited, code: codeOf(error) });
-      }
-      jobs.push(waited.job);
+  async enqueueThenWait(fields: Omit<Payload, 'serial'>, options: Partial<JobRequest>, timeoutMs?: number): Promise<void> {
+    const request = this.#request(fields, options);
+    if (!(await this.#enqueue(request))) return;
+    await this.#wait(request, true, this.queue.result(request.id!, { timeoutMs })).catch((error: unknown) => {
+      if (!OUTAGES.includes(codeOf(error))) throw error;
     });
+  }
+
+  async cancelAndRetry(states: JobState[], pauseMs = 100): Promise<void> {
+    const job = await this.onSome(states, 'cancel', ({ id }) => this.queue.cancel(id));
+    await this.pause(pauseMs);
+    if (job) await this.onJob(job, 'retry', () => this.queue.retry(job.id));
   }
 
   /** Resolves with true if the signal is stored. The vote is also the key, so sending it again is a repeat. */
@@ -173,7 +194,7 @@ export class Operator {
     return job;
   }
 
-  onJob({ id }: Job, verb: Verb, act: () => Promise<Job | boolean>, more?: Partial<Request>): Promise<void> {
+  onJob({ id }: Pick<Job, 'id'>, verb: Verb, act: () => Promise<Job | boolean>, more?: Partial<Request>): Promise<void> {
     return this.#call({ verb, job: id, ...more }, async (jobs) => {
       const answer = await act();
       if (answer !== false) jobs.push(id);
@@ -206,6 +227,27 @@ export class Operator {
     const { type } = payload;
     const id = options.unique || options.debounce ? undefined : `${type}-${payload.serial}`;
     return { ...PERSISTENT, id, type, meta: { tenant: this.tenant }, ...options, payload };
+  }
+
+  /** Resolves with true if the job is stored. */
+  async #enqueue(request: JobRequest & { payload: Payload }, transaction?: Transaction): Promise<boolean> {
+    let isStored = false;
+    await this.#call({ verb: 'enqueue', payload: request.payload }, async (jobs) => {
+      jobs.push((await this.queue.enqueue(request, { transaction })).id);
+      isStored = true;
+    });
+    return isStored;
+  }
+
+  /** @param result is the job's serial number, which can be padded with spaces */
+  async #wait({ id, payload }: JobRequest & { payload: Payload }, isPlain: boolean, result: Promise<unknown>): Promise<void> {
+    const waited = { job: id!, serial: payload.serial, isPlain };
+    try {
+      this.fleet.record('waited', { ...waited, result: Number(await result) });
+    } catch (error) {
+      if (!FAILED_WAITS.includes(codeOf(error))) throw error;
+      this.fleet.record('waited', { ...waited, code: codeOf(error) });
+    }
   }
 
   /** @param send adds the ids of the jobs that it changes to `jobs`, and can resolve with the epoch of its job */

@@ -22,12 +22,21 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
       const [end] = ledger.all('ended', job);
       const hasReturned = ledger.all('stopped', job).some(({ error }) => error === undefined);
       if (!end && job.startsWith('noise-')) continue;
+      if (!end && job.startsWith('lookup-') && ledger.all('stopped', job).length > 0) continue;
       if (!end || end.state === 'done') yield [hasReturned || (!end && isChanged(ledger, job, ['delete'])), job];
     }
   },
 
   *'A job with removeOnDone keeps no payload'(ledger) {
     for (const end of ledger.all('ended')) if (end.state === 'done' && end.removeOnDone) yield [end.emptied === true, end.job];
+  },
+
+  *'A job that removes itself is gone, whatever has happened to its wait'(ledger) {
+    for (const { job } of ledger.all('waited')) {
+      const state = ledger.all('ended', job)[0]?.state;
+      // Only lookups have `removeOnDead`.
+      yield [state !== 'done' && (state !== 'dead' || !job.startsWith('lookup-')), job];
+    }
   },
 
   *'A cancelled job stays cancelled until it is retried'(ledger) {
@@ -75,15 +84,18 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
   },
 
   *'A sleep lasts its time unless the job is run now'(ledger) {
-    for (const { job, epoch, at, seq } of ledger.all('woke')) {
-      if (mayStopWaiting(ledger, job, epoch, seq)) continue;
+    for (const { job, at, seq } of ledger.all('woke')) {
+      if (isWaitChanged(ledger, job, seq)) continue;
       yield [ledger.all('sleeps', job).some(({ until }) => until <= at + ROUNDING_MS), job];
     }
   },
 
   *'A parent continues only when all of its children have finished'(ledger) {
     for (const { job, epoch, seq, outcomes, children } of summaries(ledger)) {
-      if (mayStopWaiting(ledger, job, epoch, seq) || outcomes.some(({ id }) => isChanged(ledger, id, ['retry'], seq))) continue;
+      // A parent that is already running cannot know that a child is being retried.
+      const started = ledger.all('started', job).find((start) => start.epoch === epoch)!.seq;
+      const retries = outcomes.flatMap(({ id }) => ledger.changes(id, ['retry'], seq));
+      if (isWaitChanged(ledger, job, seq) || retries.some(({ outcome, answered }) => outcome !== 'ok' || answered > started)) continue;
       yield [outcomes.length === children.length && outcomes.every(isFinished), job, ...outcomes.map(({ id }) => id)];
     }
   },
@@ -146,15 +158,15 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
   },
 
   *'A wait for a signal lasts until its timeout unless the job is run now'(ledger) {
-    for (const { job, epoch, seq, vote } of ledger.all('signalled')) {
+    for (const { job, seq, vote } of ledger.all('signalled')) {
       const isLong = ledger.all('started', job)[0]!.payload.timeoutMs === HOUR_MS;
-      if (isLong && !mayStopWaiting(ledger, job, epoch, seq)) yield [vote !== null, job];
+      if (isLong && !isWaitChanged(ledger, job, seq)) yield [vote !== null, job];
     }
   },
 
   *'A group of 1 keeps its order through sleeps and backoffs'(ledger) {
     const isAccepted = (job: string): boolean => ledger.changes(job, ['enqueue'])[0]?.outcome === 'ok';
-    for (const [earlier, later] of successors(ledger, 'message', ['retry', 'update', 'reschedule'])) {
+    for (const [earlier, later] of successors(ledger, 'message', ['retry', 'update', 'reschedule', 'prioritize'])) {
       if (isAccepted(earlier.job) && isAccepted(later.job)) yield [earlier.payload.serial < later.payload.serial, earlier.job, later.job];
     }
   },
@@ -183,22 +195,29 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
     }
   },
 
-  *'A caller gets the result of its own job, even from a batch with removeOnDone'(ledger) {
-    for (const { job, serial, result, code } of ledger.all('waited')) {
+  *'A caller gets the outcome of its own job, even if the job removes itself'(ledger) {
+    for (const { job, serial, isPlain, result, code } of ledger.all('waited')) {
       if (code === undefined) yield [result === serial, job];
-      if (code === 'not_found') yield [isChanged(ledger, job, ['delete']), job];
+      if (code === 'already_finished')
+        yield [isChanged(ledger, job, ['cancel']) || ledger.all('stopped', job).some(({ error }) => error), job];
+      if (code === 'not_found' && (!isPlain || isWaitKnown(ledger, job))) yield [isChanged(ledger, job, ['delete']), job];
     }
   },
 
   *'A job expires only before its first run'(ledger) {
     for (const { job, state, isExpired } of ledger.all('ended')) {
-      if (isExpired && !isChanged(ledger, job, ['retry'])) yield [state === 'cancelled' && ledger.all('started', job).length === 0, job];
+      if (isExpired) yield [state === 'cancelled' && ledger.all('started', job).length === 0, job];
     }
   },
 
-  *'A job that is too late never starts, unless it is retried'(ledger) {
-    for (const { job, starts, payload, waitedMs } of ledger.all('started')) {
-      if (payload.type === 'code' && starts === 1 && !isChanged(ledger, job, ['retry'])) yield [waitedMs <= EXPIRE_AFTER_MS, job];
+  *'A job that is too late never starts, unless it has expired and is retried'(ledger) {
+    for (const { job, epoch, seq, starts, requeues, payload, waitedMs, hasExpired } of ledger.all('started')) {
+      if (payload.type !== 'code' || hasExpired || ledger.all('started', job).some((start) => start.epoch < epoch)) continue;
+      // A worker can be lost, or its job cancelled, after it has stored that the job starts and before it calls the handler.
+      const isLost =
+        (starts > 1 || isChanged(ledger, job, ['retry'])) && isDisrupted(ledger, ledger.changes(job, ['enqueue'])[0]?.sent ?? 0, seq);
+      const isCancelled = ledger.changes(job, ['cancel'], seq).some((call) => call.epoch !== 0);
+      if (requeues === 0 && !isLost && !isCancelled) yield [waitedMs <= EXPIRE_AFTER_MS, job];
     }
   },
 
@@ -264,13 +283,25 @@ function isOnlyChange(ledger: Ledger, call: Call, jobs: readonly Seen[], before?
   return jobs.every(({ id }) => ledger.changes(id, ANY_CHANGE, before).every((change) => change === call));
 }
 
-/**
- * Whether a delivery may continue before its wait is over. A retry resets the counters by which a job recognizes "run now", so a shutdown that
- * releases the retried job can have the same effect.
- */
-function mayStopWaiting(ledger: Ledger, job: string, epoch: number, seq: number): boolean {
-  const { starts } = ledger.all('started', job).find((start) => start.epoch === epoch)!;
-  return isChanged(ledger, job, starts > 1 ? ['run', 'reschedule', 'retry'] : ['run', 'reschedule'], seq);
+/** Whether an operator may have stopped or moved a wait of the job. A rejected call counts only if it could not take its change back in time. */
+function isWaitChanged(ledger: Ledger, job: string, before: number): boolean {
+  const verbs: Verb[] = ['run', 'reschedule'];
+  const isOvertaken = ({ sent, answered }: Call): boolean =>
+    ledger.all('started', job).some(({ seq }) => sent < seq && seq < answered) || isDisrupted(ledger, sent, answered);
+  const calls = ledger.calls.filter((call) => call.job === job && verbs.includes(call.verb) && call.sent < before);
+  return isChanged(ledger, job, verbs, before) || calls.some(isOvertaken);
+}
+
+/** Whether each worker that ran the job knew of the wait by the time that the handler stopped. */
+function isWaitKnown(ledger: Ledger, job: string): boolean {
+  return ledger
+    .all('stopped', job)
+    .every(({ by, seq }) => ledger.all('learnedOfWait', job).some((wait) => wait.by === by && wait.seq < seq));
+}
+
+/** Whether a disruption was in progress at any time between the two positions. */
+function isDisrupted(ledger: Ledger, from: number, to: number): boolean {
+  return ledger.all('disrupted').some(({ seq }, i) => seq < to && ledger.all('recovered')[i]!.seq > from);
 }
 
 function hasStartedAfter(ledger: Ledger, job: string, epoch: number): boolean {

@@ -5,10 +5,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { createQueue, type StorageSettings } from 'orchd';
+import type { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
 import type { SeededRandom } from '../harness/seeded-random.js';
-import { LEASE_MS, SILENT } from './jobs.js';
+import { LEASE_MS, OUTAGE_MS, rush, SILENT } from './jobs.js';
 import { fileRecorder, type Line } from './ledger.js';
-import type { Fleet } from './operator.js';
+import { flurry, type Fleet } from './operator.js';
 
 const WORKSPACE = join(import.meta.dirname, '../..');
 /** Node cannot run TypeScript by itself, so the worker and its handlers are bundled first. */
@@ -21,9 +22,15 @@ const WORKER = execFileSync(
 /** An empty storage, and what is special about it. */
 export interface Site extends Partial<Pick<Fleet, 'keepsCallOrder' | 'disruptions' | 'inTransactions'>> {
   readonly settings: StorageSettings;
+  /** All processes reach the server through it. The fleet closes it. */
+  readonly proxy?: TcpProxy;
 }
 
-export async function startRealFleet({ settings, disruptions, ...site }: Site, directory: string, random: SeededRandom): Promise<Fleet> {
+export async function startRealFleet(
+  { settings, proxy, disruptions, ...site }: Site,
+  directory: string,
+  random: SeededRandom,
+): Promise<Fleet> {
   const file = join(directory, 'ledger.jsonl');
   const processes: { child: ChildProcess; exited: Promise<unknown> }[] = [];
   const crashes: string[] = [];
@@ -63,6 +70,15 @@ export async function startRealFleet({ settings, disruptions, ...site }: Site, d
     usesRealTime: true,
     disruptions: {
       ...disruptions,
+      ...(proxy && {
+        async outage(start) {
+          start(rush);
+          await setTimeout(100);
+          proxy.cut();
+          await setTimeout(OUTAGE_MS);
+          proxy.heal();
+        },
+      }),
       kill: () => restart(random.between(0, 1), 'SIGKILL'),
       async freeze() {
         const { child } = random.pick(workers);
@@ -71,8 +87,8 @@ export async function startRealFleet({ settings, disruptions, ...site }: Site, d
         child.kill('SIGCONT');
       },
       // On a shared directory, the operator takes over from the workers, and has to hand over when it is replaced itself.
-      async deploy(startFlurry) {
-        startFlurry();
+      async deploy(start) {
+        start(flurry);
         await Promise.all(workers.map((_, index) => restart(index, 'SIGTERM')));
         const old = queue;
         queue = await openQueue();
@@ -86,6 +102,7 @@ export async function startRealFleet({ settings, disruptions, ...site }: Site, d
       await queue.close();
       for (const { child } of processes) child.kill('SIGKILL');
       await Promise.all(processes.map(({ exited }) => exited));
+      await proxy?.close();
       if (crashes.length > 0) throw new Error(crashes.join(', '));
       const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
       return lines.map((line) => JSON.parse(line) as Line);

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import pg from 'pg';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { TcpProxy } from '../../libs/storage/src/adapters/redis/connection/tcp-proxy.fixture.js';
 import { commitSeed, describeWith, freePort, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { KINDS } from './jobs.js';
@@ -42,12 +43,21 @@ itKeepsPromises('on a remote storage', async () => {
     await service.kill();
     service = await fixture.start(options);
   }
-  return { settings: { storage: 'remote', remoteUrl: service.url }, keepsCallOrder: true, disruptions: { killService } };
+  const proxy = await TcpProxy.before(service.port);
+  return {
+    settings: { storage: 'remote', remoteUrl: `http://127.0.0.1:${proxy.port}` },
+    proxy,
+    keepsCallOrder: true,
+    disruptions: { killService },
+  };
 });
 
 describeWith([REDIS], 'Redis', () => {
   const redis = new RedisFixture();
-  itKeepsPromises('on Redis', (round) => ({ settings: { storage: 'redis', redisUrl: redis.server.url, redisPrefix: `round-${round}` } }));
+  itKeepsPromises('on Redis', async (round) => {
+    const proxy = await TcpProxy.before(redis.server.port);
+    return { settings: { storage: 'redis', redisUrl: proxy.url, redisPrefix: `round-${round}` }, proxy };
+  });
 });
 
 describePostgres('PostgreSQL', () => {
@@ -57,20 +67,23 @@ describePostgres('PostgreSQL', () => {
   });
   afterAll(() => server.stop());
 
-  itKeepsPromises('on PostgreSQL', (round) => ({
-    settings: { storage: 'postgres', postgresUrl: server.url(), postgresSchema: `round_${round}` },
-    async inTransactions(...bodies) {
-      const client = new pg.Client(server.url());
-      await client.connect();
-      try {
-        for (const body of bodies) {
-          await client.query('BEGIN');
-          await body(client);
-          await client.query('COMMIT');
-        }
-      } finally {
-        await client.end();
+  const inTransactions: Site['inTransactions'] = async (...bodies) => {
+    const client = new pg.Client(server.url());
+    await client.connect();
+    try {
+      for (const body of bodies) {
+        await client.query('BEGIN');
+        await body(client);
+        await client.query('COMMIT');
       }
-    },
-  }));
+    } finally {
+      await client.end();
+    }
+  };
+
+  itKeepsPromises('on PostgreSQL', async (round) => {
+    const proxy = await TcpProxy.before(server.port);
+    const postgresUrl = `postgres://postgres@127.0.0.1:${proxy.port}/postgres`;
+    return { settings: { storage: 'postgres', postgresUrl, postgresSchema: `round_${round}` }, proxy, inTransactions };
+  });
 });

@@ -1,8 +1,8 @@
 import type { Job } from 'orchd';
 import { SeededRandom } from '../harness/seeded-random.js';
-import { KINDS } from './jobs.js';
+import { isExpiry, KINDS } from './jobs.js';
 import { Ledger, type Line } from './ledger.js';
-import { ACTIONS, flurry, isFinished, isParked, Operator, seen, type Fleet } from './operator.js';
+import { ACTIONS, isFinished, isParked, Operator, seen, type Action, type Fleet } from './operator.js';
 import { PROMISES } from './promises.js';
 
 const ENQUEUES = Object.values(KINDS).flatMap(({ enqueue }) => enqueue ?? []);
@@ -23,8 +23,8 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
   const operator = (tenant: string): Operator => new Operator(fleet, fork(), tenant, round);
 
   let isDisrupting = true;
-  const startFlurry = (): number => spawn(flurry(operator('flurry')));
-  spawn(disrupt(fleet, fork(), startFlurry).finally(() => (isDisrupting = false)));
+  const startAction = (action: Action): number => spawn(action(operator(action.name)));
+  spawn(disrupt(fleet, fork(), startAction).finally(() => (isDisrupting = false)));
   // Real processes can be slow to start, so the actions continue for a while until all disruptions have happened.
   for (let i = 0; i < ACTIONS_PER_ROUND * (isDisrupting ? 3 : 1); i++) {
     const newest = Math.floor(i / ACTIONS_PER_TENANT);
@@ -41,12 +41,13 @@ export async function playRound(seed: number, start: (random: SeededRandom) => P
 }
 
 /** Causes each disruption once, in random order. */
-async function disrupt(fleet: Fleet, random: SeededRandom, startFlurry: () => void): Promise<void> {
+async function disrupt(fleet: Fleet, random: SeededRandom, start: (action: Action) => void): Promise<void> {
   for (const left = Object.entries(fleet.disruptions); left.length > 0;) {
     const [how, cause] = left.splice(random.between(0, left.length - 1), 1)[0]!;
     await fleet.pause(random.between(200, 1000));
     fleet.record('disrupted', { how });
-    await cause(startFlurry);
+    await cause(start);
+    fleet.record('recovered', { how });
   }
 }
 
@@ -64,7 +65,7 @@ async function drain(op: Operator): Promise<void> {
     if (now > deadline && jobs === null) throw new Error('the storage is still unavailable');
     if (jobs && (jobs.every(isFinished) || now > deadline)) {
       for (const job of jobs) {
-        const isExpired = job.error?.message.startsWith('expired: ') === true;
+        const isExpired = isExpiry(job.error) && job.error!.at === job.finishedAt;
         fleet.record('ended', { job: job.id, errorCode: job.error?.code, isExpired, ...seen(job, now) });
       }
       return;

@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { createQueue, type StorageSettings } from 'orchd';
 import { SeededRandom } from '../harness/seeded-random.js';
-import { workerOptions } from './jobs.js';
+import { recordWaits, workerOptions } from './jobs.js';
 import { fileRecorder } from './ledger.js';
 
 const { name, seed, file, settings } = JSON.parse(process.argv[1]!) as {
@@ -14,5 +14,6 @@ const { name, seed, file, settings } = JSON.parse(process.argv[1]!) as {
 process.on('disconnect', () => process.exit());
 const host = { random: new SeededRandom(seed), record: fileRecorder(file, name), pause: (ms: number) => setTimeout(ms) };
 const queue = await createQueue({ ...settings, ...workerOptions(host) });
+await recordWaits(queue, host);
 process.on('SIGTERM', () => void queue.close().then(() => process.exit()));
 process.send!('ready');
