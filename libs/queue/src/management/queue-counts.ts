@@ -16,7 +16,7 @@ export async function countQueue<S extends JobState>(
     for (const state of states) counts[state] = busy?.[state as 'ready' | 'active'] ?? 0;
     return counts;
   }
-  const { queues, partial } = await storage.queueStates();
+  const { queues, partial } = await storage.queueStates(queue);
   const known = queues.find((entry) => entry.queue === queue)?.counts;
   for (const state of states) counts[state] = partial.includes(state) ? await countByScan(storage, queue, state) : (known?.[state] ?? 0);
   return counts;

@@ -229,9 +229,15 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   // Level 2, management: optional tools for operators. Schedules, shared records and broadcasts are inherited from StorageCoordination.
 
-  /** Returns the number of jobs by queue and state. It is meant for operators, and can be much slower than `queues`. It never waits for the disk. */
-  queueStates(): Promise<QueueStates> {
-    return this.call(() => this.doQueueStates());
+  /**
+   * Returns the number of jobs by queue and state. It is meant for operators, and can be much slower than `queues`. It never waits for the
+   * disk. If `queue` is given, the result may omit the other queues, which can be cheaper.
+   */
+  queueStates(queue?: string): Promise<QueueStates> {
+    return this.call(() => {
+      if (queue !== undefined) checkQueue(queue);
+      return this.doQueueStates(queue);
+    });
   }
 
   /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */

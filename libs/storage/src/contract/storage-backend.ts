@@ -105,8 +105,8 @@ export abstract class StorageBackend {
 
   // Level 2, management: optional. A default either rejects the call, or provides a simpler version of it.
 
-  /** The default implementation counts the first page of each state. */
-  protected async doQueueStates(): Promise<QueueStates> {
+  /** If a queue is given, the others may be omitted. The default implementation counts the first page of each state. */
+  protected async doQueueStates(_queue?: string): Promise<QueueStates> {
     const pages = await Promise.all(JOB_STATES.map((state) => this.doList({ state, limit: LIMITS.list, brief: true })));
     const parts = pages.flatMap(({ jobs }) => jobs.map(({ queue, state }) => ({ queue, state, jobs: 1 })));
     const partial = JOB_STATES.filter((_, i) => pages[i]!.nextCursor !== null);

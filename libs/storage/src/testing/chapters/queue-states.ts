@@ -21,6 +21,10 @@ export const queueStates: KitChapter = {
         const busy = { queue: 'default', counts: { delayed: 3, ready: 2, active: 1, done: 1, dead: 0, cancelled: 1 } };
         const mail = { queue: 'mail', counts: { ...noJobs(), dead: 1 } };
         assert.deepEqual(await bench.adapter.queueStates(), { queues: [busy, mail], partial: [] });
+        for (const name of ['default', 'mail', 'unused']) {
+          const isWanted = ({ queue }: { queue: string }): boolean => queue === name;
+          assert.deepEqual((await bench.adapter.queueStates(name)).queues.filter(isWanted), [busy, mail].filter(isWanted));
+        }
         await bench.adapter.forget(dead);
         assert.deepEqual((await bench.adapter.queueStates()).queues, [busy]);
       },
