@@ -1,6 +1,21 @@
-// node ordinary-child.mjs MEASUREMENT JSON: runs one measurement in its own process, and prints the result as one line of JSON.
-import * as measurements from './ordinary/measure.mjs';
+// The process of one library in ordinary.bench.mjs. It answers each message of its parent with the result of a command.
+import { LIBRARIES } from './ordinary/libraries.mjs';
+import { LOADS } from './ordinary/loads.mjs';
 
-const [measurement, args] = process.argv.slice(2);
-console.log(JSON.stringify(await measurements[measurement](JSON.parse(args))));
-process.exit(0); // The measurements leave their workers running.
+let queue;
+let running;
+
+const COMMANDS = {
+  async start({ load, library, settings, options }) {
+    queue = await LIBRARIES[library](settings, options);
+    running = await LOADS[load].start(queue, settings);
+  },
+  slice: (ms) => running.slice(ms),
+  async stop() {
+    await running.stop?.();
+    await queue.close();
+  },
+};
+
+process.on('message', async ({ command, argument }) => process.send({ result: await COMMANDS[command](argument) }));
+process.on('disconnect', () => process.exit(0));

@@ -1,32 +1,35 @@
-// npm run bench -- ordinary [--quick] [--repeats N] [--only small,busy,steps,transactions]: compares orchd with the other queues under the
-// loads that most applications have. Every measurement runs in its own process.
-import { startStorages } from './composition/storages.mjs';
+// npm run bench -- ordinary [--quick] [--repeats TURNS] [--only LOAD,...] [--storage wal,redis,postgres]: compares orchd with the other queues
+// under the loads that most applications have. BENCH_BASELINE adds another built checkout of orchd to the comparison.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
-import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
-import { busy, small, steps, transactions } from './ordinary/parts.mjs';
+import { contendersOf, STORAGES } from './ordinary/contenders.mjs';
+import { LOADS } from './ordinary/loads.mjs';
+import { sectionsOf, summaryOf } from './ordinary/sections.mjs';
+import { Arena } from './ordinary/arena.mjs';
 
-const PARTS = { small, busy, steps, transactions };
+const TURNS = 21;
 
-const { quick, repeats, parts } = readOptions(Object.keys(PARTS));
+const { quick, repeats, parts, storages } = readOptions(Object.keys(LOADS), { storages: Object.keys(STORAGES), defaultRepeats: TURNS });
 const work = workFolder();
 const report = new Report('ordinary', 'Ordinary loads', work);
-const storages = await startStorages(work, 'everysec');
-const progress = (what) => process.stderr.write(`${what}\n`);
+const results = [];
 
-/** Runs one measurement on an empty storage. */
-async function measure(storage, measurement, library) {
-  const settings = await storages.empty(storage);
-  return runScript('ordinary-child.mjs', [measurement, JSON.stringify({ settings, library, runMs: quick ? 200 : 1000 })]);
-}
-
-for (const part of parts) {
-  try {
-    report.add(await PARTS[part]({ repeats, measure, progress }));
-  } catch (error) {
-    report.addFailure(part, error);
+for (const storage of storages) {
+  const arena = new Arena(work);
+  for (const load of parts) {
+    const contenders = contendersOf(storage, load);
+    if (contenders.length === 0) continue;
+    try {
+      const rates = await arena.measure(load, contenders, { turns: repeats, warmUpCalls: quick ? 1 : LOADS[load].warmUpCalls });
+      results.push({ storage, load, rates });
+      console.error(summaryOf(results.at(-1)));
+    } catch (error) {
+      report.addFailure(`${storage}, ${load}`, error);
+      await arena.clear();
+    }
   }
+  await arena.clear();
 }
-await storages.stop();
-report.finish({ keep: !quick && parts.length === Object.keys(PARTS).length });
+for (const section of sectionsOf(results, repeats)) report.add(section);
+report.finish({ keep: !quick && parts.length === Object.keys(LOADS).length && storages.length === Object.keys(STORAGES).length });

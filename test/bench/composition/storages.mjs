@@ -6,8 +6,8 @@ import { startRedis } from '../rivals/redis-server.mjs';
 export const STORAGES = ['write-ahead log', 'Redis', 'PostgreSQL'];
 
 /** Starts the servers. `empty(storage)` deletes the data of the previous measurement, and returns the settings for the next. */
-export async function startStorages(work, redisMode = 'always') {
-  const redis = await startRedis(redisMode, freshFolder(work).folder);
+export async function startStorages(work) {
+  const redis = await startRedis('always', freshFolder(work).folder);
   const postgres = await startPostgres(freshFolder(work).folder);
   let log = freshFolder(work);
   return {

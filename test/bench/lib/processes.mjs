@@ -1,26 +1,26 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { ROOT } from './checkouts.mjs';
 
-const BENCH = dirname(dirname(fileURLToPath(import.meta.url)));
-const ROOT = join(BENCH, '../..');
+const BENCH = join(ROOT, 'test/bench');
 const ORCHD = join(ROOT, 'apps/orchd/dist/main.js');
 const LOADGEN = join(ROOT, 'apps/loadgen/dist/main.js');
 
 const READY_POLL_MS = 5;
 const READY_WITHIN_MS = 60_000;
+const ANSWER_WITHIN_MS = 180_000;
 
 const running = new Set();
 process.once('exit', () => running.forEach((child) => child.kill('SIGKILL')));
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130));
 
 /** Starts a Node process without any ORCHD_ variables. It is killed when this process exits. */
-function launch(script, args, nodeFlags = []) {
+function launch(script, args, nodeFlags = [], stdio = ['ignore', 'pipe', 'pipe']) {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ORCHD_|NODE_OPTIONS$)/.test(name)));
-  const child = spawn(process.execPath, [...nodeFlags, script, ...args], { env: inherited, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [...nodeFlags, script, ...args], { env: inherited, stdio });
   running.add(child);
   let errors = '';
   child.stderr.setEncoding('utf8').on('data', (text) => (errors = (errors + text).slice(-4000)));
@@ -96,6 +96,29 @@ export async function runScript(script, args, nodeFlags = []) {
   const { code, errors } = await ended;
   if (code !== 0) throw new Error(`${script} ${args.join(' ')} exited with ${code}: ${errors}`);
   return JSON.parse(await line);
+}
+
+/** Starts a script of this directory that answers each message `{ command, argument }` with `{ result }`. Ask one question at a time. */
+export function startChild(name, script) {
+  const { child, ended } = launch(join(BENCH, script), [], [], ['ignore', 'ignore', 'pipe', 'ipc']);
+  return {
+    async ask(command, argument) {
+      // If the message cannot be sent, the process has exited, which is reported below.
+      child.send({ command, argument }, () => undefined);
+      const answered = once(child, 'message', { signal: AbortSignal.timeout(ANSWER_WITHIN_MS) }).catch(() => {
+        throw new Error(`${name} did not answer "${command}" within ${ANSWER_WITHIN_MS} ms`);
+      });
+      const exited = ended.then(({ code, signal, errors }) => {
+        throw new Error(`${name} exited with ${code ?? signal}: ${errors}`);
+      });
+      const [{ result }] = await Promise.race([answered, exited]);
+      return result;
+    },
+    stop() {
+      child.kill('SIGKILL');
+      return ended;
+    },
+  };
 }
 
 async function lastLine(stream) {

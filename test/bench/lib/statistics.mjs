@@ -44,6 +44,17 @@ export function percentile(values, percent) {
   return below + (above - below) * (rank - Math.floor(rank));
 }
 
+/**
+ * Compares two series that were measured in turns. Returns the two values of the turn with the median ratio, so that their quotient is that
+ * ratio, and the quartiles of all ratios. An even number of turns gives the lower of the two middle ratios.
+ */
+export function compareTurns(values, others) {
+  assertSome(values);
+  const turns = values.map((value, i) => ({ value, other: others[i], ratio: value / others[i] })).sort((a, b) => a.ratio - b.ratio);
+  const ratios = turns.map(({ ratio }) => ratio);
+  return { ...turns[Math.floor((turns.length - 1) / 2)], low: percentile(ratios, 25), high: percentile(ratios, 75) };
+}
+
 function assertSome(values) {
   if (values.length === 0) throw new RangeError('there are no values');
 }

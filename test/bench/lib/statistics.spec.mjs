@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { halfWidth95, mean, median, percentile, studentT } from './statistics.mjs';
+import { compareTurns, halfWidth95, mean, median, percentile, studentT } from './statistics.mjs';
 
 describe('statistics', () => {
   it.each([
@@ -43,6 +43,11 @@ describe('statistics', () => {
     expect(percentile(values, 99)).toBe(99);
     expect(percentile([0, 10], 25)).toBe(2.5);
     expect(percentile([7], 99)).toBe(7);
+  });
+
+  it('compares two series by the turn with the median ratio, not by their medians', () => {
+    expect(compareTurns([10, 20, 90], [5, 20, 10])).toEqual({ value: 10, other: 5, ratio: 2, low: 1.5, high: 5.5 });
+    expect(compareTurns([30, 10], [10, 10])).toMatchObject({ value: 10, other: 10, ratio: 1 });
   });
 
   it('leaves its argument as it was', () => {

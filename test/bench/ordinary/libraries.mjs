@@ -1,32 +1,72 @@
 // The same few operations for each library. `work` starts workers with their own connections, and resolves with a function that stops them.
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
+// `workflow` does the same for jobs with durable steps. `call` enqueues a job and resolves with its result.
+import { loadPackage } from '../lib/checkouts.mjs';
 
 const PAYLOAD = { to: 'ada@example.org', text: 'x'.repeat(200) };
-const REQUEST = { type: 'job', payload: PAYLOAD };
+const PLAIN = [{ type: 'job', payload: PAYLOAD }];
+/** Every combination of five types and three priorities, with the metadata of a traced request. */
+const MIXED = Array.from({ length: 15 }, (_, i) => ({
+  type: `job${i % 5}`,
+  priority: [2, 5, 8][i % 3],
+  meta: { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tenant: `tenant-${i}` },
+  payload: PAYLOAD,
+}));
 
 export const LIBRARIES = {
-  orchd: async (settings) => orchd(await import('orchd'), settings),
-  baseline: (settings) => orchd({ createQueue: baselineQueue }, settings),
+  async orchd(settings, { checkout, isMixed } = {}) {
+    const { createQueue } = await loadPackage('orchd', checkout);
+    const requests = isMixed ? MIXED : PLAIN;
+    let sent = 0;
+    const request = () => requests[sent++ % requests.length];
+    let queue = await createQueue(settings);
+    const reopen = async (options) => {
+      await queue.close();
+      queue = await createQueue(options);
+    };
+    const work = async (workers, handler) => {
+      const options = { ...settings, workers, handlers: Object.fromEntries(requests.map(({ type }) => [type, handler])) };
+      if (settings.storage === 'wal') {
+        // Only one queue can open a directory, so that queue has both the callers and the workers.
+        await reopen(options);
+        return () => reopen(settings);
+      }
+      const worker = await createQueue(options);
+      return () => worker.close();
+    };
+    return {
+      enqueue: (transaction) => (transaction ? queue.enqueue(request(), { transaction }) : queue.enqueue(request())),
+      enqueueMany: (count) => queue.enqueueMany(Array.from({ length: count }, request)),
+      count: async () => (await queue.counts('default')).ready,
+      call: async () => queue.result((await queue.enqueue(request())).id),
+      work,
+      workflow: (workers, run) => work(workers, (_, ctx) => run(ctx.step)),
+      close: () => queue.close(),
+    };
+  },
 
-  async BullMQ({ redisUrl, postgresUrl }) {
+  async BullMQ({ redisUrl, redisPrefix: name = 'job', postgresUrl }) {
     const { createPostgresBackend, Queue, QueueEvents, Worker } = await import('bullmq');
     const options = { connection: redisUrl ? { url: redisUrl } : { connectionString: postgresUrl, migrate: true } };
     const backend = redisUrl ? [] : [createPostgresBackend];
-    const queue = new Queue('job', options, ...backend);
+    const queue = new Queue(name, options, ...backend);
     await queue.waitUntilReady();
+    // QueueEvents reads every event of its queue, so it is open only in the load that needs it.
     let events;
     return {
       enqueue: () => queue.add('job', PAYLOAD),
       enqueueMany: (count) => queue.addBulk(Array(count).fill({ name: 'job', data: PAYLOAD })),
       count: async () => (await queue.getJobCounts()).waiting,
       async call() {
-        if (events === undefined) await (events = new QueueEvents('job', options, ...backend)).waitUntilReady();
+        if (events === undefined) await (events = new QueueEvents(name, options, ...backend)).waitUntilReady();
         return (await queue.add('job', PAYLOAD)).waitUntilFinished(events);
       },
       async work(concurrency, handler) {
-        const worker = new Worker('job', handler, { ...options, concurrency }, ...backend);
+        const worker = new Worker(name, handler, { ...options, concurrency }, ...backend);
         return () => worker.close();
+      },
+      async close() {
+        await events?.close();
+        await queue.close();
       },
     };
   },
@@ -34,36 +74,21 @@ export const LIBRARIES = {
   'graphile-worker': (settings) => graphile(settings, {}),
   'graphile-worker, batched': (settings) =>
     graphile(settings, { preset: { worker: { localQueue: { size: 128 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } } }),
+
+  async DBOS({ postgresUrl }) {
+    const { DBOS } = await import('@dbos-inc/dbos-sdk');
+    let workflow;
+    return {
+      call: () => workflow(),
+      async workflow(_, run) {
+        workflow = DBOS.registerWorkflow(() => run((name, step) => DBOS.runStep(step, { name })), { name: 'job' });
+        DBOS.setConfig({ name: 'bench', systemDatabaseUrl: postgresUrl, logLevel: 'error', enableOTLP: false });
+        await DBOS.launch();
+      },
+      close: () => DBOS.shutdown(),
+    };
+  },
 };
-
-async function orchd({ createQueue }, settings) {
-  // Only one queue can open a directory, so that queue has both the callers and the workers.
-  let queue = settings.dataDir ? null : await createQueue(settings);
-  return {
-    enqueue: (transaction) => (transaction ? queue.enqueue(REQUEST, { transaction }) : queue.enqueue(REQUEST)),
-    enqueueMany: (count) => queue.enqueueMany(Array(count).fill(REQUEST)),
-    count: async () => (await queue.counts('default')).ready,
-    call: async () => queue.result((await queue.enqueue(REQUEST)).id),
-    async work(workers, job) {
-      const worker = await createQueue({ ...settings, workers, handlers: { job } });
-      queue ??= worker;
-      return () => worker.close();
-    },
-  };
-}
-
-/** Uses the classes of the checkout in `BENCH_BASELINE`, because version 0.2.0 has no `createQueue`. */
-async function baselineQueue({ workers, handlers, ...settings }) {
-  const load = createRequire(join(process.env.BENCH_BASELINE, 'package.json'));
-  const { HandlerRegistry, QueueService, WorkerPool } = load('@orchd/queue');
-  const storage = await load('@orchd/storage').createStorage(settings);
-  await storage.open();
-  const registry = new HandlerRegistry();
-  registry.register('job', handlers.job);
-  const pool = new WorkerPool(storage, registry, { workers });
-  pool.start();
-  return new QueueService(storage, registry, {}, pool);
-}
 
 async function graphile({ postgresUrl: connectionString }, options) {
   const { Logger, makeWorkerUtils, run } = await import('graphile-worker');
@@ -78,5 +103,6 @@ async function graphile({ postgresUrl: connectionString }, options) {
       const runner = await run({ connectionString, concurrency, logger, taskList: { job }, ...options });
       return () => runner.stop();
     },
+    close: () => utils.release(),
   };
 }

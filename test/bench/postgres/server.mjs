@@ -8,8 +8,8 @@ import { urlOf } from './sides.mjs';
 
 const DEBIAN = '/usr/lib/postgresql';
 
-/** Starts a PostgreSQL server with default settings on a free port. It is removed by `stop`, or when this process exits. */
-export async function startPostgres(folder) {
+/** Starts a PostgreSQL server on a free port, by default with its default settings. It is removed by `stop`, or when this process exits. */
+export async function startPostgres(folder, flags = []) {
   const programs = programFolder();
   const user = process.getuid() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : {};
   if (user.uid !== undefined) for (const place of [dirname(folder), folder]) chownSync(place, user.uid, user.gid);
@@ -18,7 +18,7 @@ export async function startPostgres(folder) {
   execFileSync(join(programs, 'initdb'), ['-D', data, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C'], options);
   const port = await freePort();
   const args = ['-D', data, '-p', String(port), '-c', 'listen_addresses=127.0.0.1', '-c', `unix_socket_directories=${folder}`];
-  const child = spawn(join(programs, 'postgres'), args, options);
+  const child = spawn(join(programs, 'postgres'), [...args, ...flags], options);
   const end = () => child.kill('SIGQUIT');
   process.once('exit', end);
   await reachable(port);

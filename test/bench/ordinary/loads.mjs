@@ -1,0 +1,155 @@
+// The loads of ordinary.bench.mjs. `start` runs in a library's process, and resolves with `{ slice, stop }`. `slice(ms)` applies the load for
+// that long, and resolves with the number of calls and the time that they took. Between two slices, the process is idle.
+import { EventEmitter, once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import pg from 'pg';
+
+const BATCH = 1000;
+const COUNTED = { waiting: 30_000, finished: 1000 };
+/** The workers' backlog is refilled before a slice could use it up. */
+const BACKLOG = { refill: 20_000, low: 8000 };
+const CALLERS = 32;
+const WORKERS = 16;
+const STEPS = ['a', 'b', 'c', 'd', 'e'];
+/** How long a library gets to finish its own work before the next slice starts. */
+const REST_MS = { afterSlice: 10, afterRefill: 200 };
+
+const SMALL = { isSmall: true, sliceMs: 150, warmUpCalls: 2000 };
+/** These slices are longer, because each starts and finishes with idle workers. */
+const LARGE = { isSmall: false, sliceMs: 600, warmUpCalls: 2000 };
+
+export const LOADS = {
+  result: { ...SMALL, title: 'enqueue and await the result', start: awaitResults, warmUpCalls: 1000 },
+  enqueue: { ...SMALL, title: 'one caller enqueues', start: (queue) => ({ slice: (ms) => repeat(ms, 1, () => queue.enqueue()) }) },
+  count: { ...SMALL, title: 'enqueue and count', start: enqueueAndCount, warmUpCalls: 200 },
+  'one-worker': { ...SMALL, title: 'one job at a time', start: (queue) => runBacklog(queue, 1) },
+  'four-workers': { ...SMALL, title: 'four jobs at a time', start: (queue) => runBacklog(queue, 4) },
+  heavy: { ...LARGE, title: `${CALLERS} callers and ${WORKERS} workers`, start: (queue) => enqueueAndRun(queue, () => queue.enqueue()) },
+  transactions: { ...LARGE, title: 'enqueue in transactions', start: enqueueInTransactions },
+  steps: { ...LARGE, title: 'five durable steps', start: runWorkflows, warmUpCalls: 500 },
+};
+
+function expectEqual(actual, expected) {
+  if (actual !== expected) throw new Error(`expected ${expected}, but got ${actual}`);
+}
+
+/** Repeats `call` in each caller. The time includes `drain`, which waits for the work that the calls have caused. */
+async function repeat(ms, callers, call, drain) {
+  const start = performance.now();
+  let calls = 0;
+  const loop = async (_, caller) => {
+    for (; performance.now() - start < ms; calls++) await call(caller);
+  };
+  await Promise.all(Array.from({ length: callers }, loop));
+  await drain?.();
+  const slice = { calls, ms: performance.now() - start };
+  await sleep(REST_MS.afterSlice);
+  return slice;
+}
+
+async function fill(queue, jobs) {
+  for (let n = 0; n < jobs; n += BATCH) await queue.enqueueMany(BATCH);
+}
+
+/** Counts the jobs that have been enqueued but have not run yet. */
+function openJobs() {
+  const events = new EventEmitter();
+  let open = 0;
+  return {
+    add: (jobs) => (open += jobs),
+    async handler() {
+      if (--open === 0) events.emit('drained');
+    },
+    drain: () => open > 0 && once(events, 'drained'),
+  };
+}
+
+async function awaitResults(queue) {
+  const stop = await queue.work(4, async () => 1);
+  return { slice: (ms) => repeat(ms, 1, async () => expectEqual(await queue.call(), 1)), stop };
+}
+
+/** Every library has the same number of finished jobs, because they can slow a count down. */
+async function enqueueAndCount(queue) {
+  const jobs = openJobs();
+  jobs.add(COUNTED.finished);
+  await fill(queue, COUNTED.finished);
+  const stop = await queue.work(WORKERS, jobs.handler);
+  await jobs.drain();
+  await stop();
+  let { waiting } = COUNTED;
+  await fill(queue, waiting);
+  const call = async () => {
+    await queue.enqueue();
+    expectEqual(await queue.count(), ++waiting);
+  };
+  return { slice: (ms) => repeat(ms, 1, call) };
+}
+
+/** Between two slices, the workers are held in the handler. */
+async function runBacklog(queue, workers) {
+  let gate;
+  let openGate;
+  const closeGate = () => (gate = new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
+  closeGate();
+  let waiting = 0;
+  const stopWorkers = await queue.work(workers, async () => {
+    if (gate) await gate;
+    waiting--;
+  });
+  return {
+    async slice(ms) {
+      if (waiting < BACKLOG.low) {
+        await fill(queue, BACKLOG.refill);
+        waiting += BACKLOG.refill;
+        await sleep(REST_MS.afterRefill);
+      }
+      const [before, start] = [waiting, performance.now()];
+      openGate();
+      await sleep(ms);
+      closeGate();
+      const slice = { calls: before - waiting, ms: performance.now() - start };
+      if (waiting <= 0) throw new Error('the backlog was too short');
+      await sleep(REST_MS.afterSlice);
+      return slice;
+    },
+    stop() {
+      openGate();
+      return stopWorkers();
+    },
+  };
+}
+
+/** Measures the jobs that `submit` enqueues while workers run them. */
+async function enqueueAndRun(queue, submit) {
+  const jobs = openJobs();
+  const stop = await queue.work(WORKERS, jobs.handler);
+  const call = (caller) => {
+    jobs.add(1);
+    return submit(caller);
+  };
+  return { slice: (ms) => repeat(ms, CALLERS, call, jobs.drain), stop };
+}
+
+async function enqueueInTransactions(queue, { postgresUrl }) {
+  const clients = Array.from({ length: CALLERS }, () => new pg.Client({ connectionString: postgresUrl }));
+  await Promise.all(clients.map((client) => client.connect()));
+  await clients[0].query('CREATE TABLE orders (id serial PRIMARY KEY, caller int)');
+  const { slice, stop } = await enqueueAndRun(queue, async (caller) => {
+    const client = clients[caller];
+    await client.query('BEGIN');
+    await client.query('INSERT INTO orders (caller) VALUES ($1)', [caller]);
+    await queue.enqueue(client);
+    await client.query('COMMIT');
+  });
+  return { slice, stop: () => Promise.all([stop(), ...clients.map((client) => client.end())]) };
+}
+
+async function runWorkflows(queue) {
+  const stop = await queue.workflow(CALLERS, async (step) => {
+    let sum = 0;
+    for (const name of STEPS) sum += await step(name, async () => 1);
+    return sum;
+  });
+  return { slice: (ms) => repeat(ms, CALLERS, async () => expectEqual(await queue.call(), STEPS.length)), stop };
+}

@@ -1,0 +1,82 @@
+import { BASELINE, revisionOf } from '../lib/checkouts.mjs';
+import { shown } from '../lib/format.mjs';
+import { compareTurns } from '../lib/statistics.mjs';
+import { STORAGES } from './contenders.mjs';
+import { LOADS } from './loads.mjs';
+
+const methodOf = (turns) => `Each library has its own process and its own empty storage. After a warm-up of a fixed number of calls, the \
+libraries take ${turns} turns of ${LOADS.enqueue.sliceMs} ms, or of ${LOADS.heavy.sliceMs} ms with 32 callers. Every turn gives one ratio. A row \
+shows the turn with the median ratio, so its ratio is the quotient of its two rates, which are calls or jobs per second. The last column is the \
+range of the middle half of the ratios.
+
+- A payload has 230 bytes, and the handlers are empty. Every library has its default settings, except that batched graphile-worker claims 128 \
+jobs ahead and completes them in batches.
+- A rival has the same durability as orchd. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
+write, so its rivals run on PostgreSQL, or on Redis with \`appendfsync always\`.
+- In the first three loads, one caller makes one call at a time. Four workers produce the results, and BullMQ's \`QueueEvents\` is open only in \
+that load. The counted queue starts with 30,000 waiting and 1,000 finished jobs.
+- One or four workers run a backlog of up to 28,000 jobs. Between their turns, they are held in the handler.
+- With 32 callers and 16 workers, a turn lasts until its last job has run. In transactions, each of the 32 callers also inserts a row.
+- With durable steps, 32 callers each start a job and await its result. DBOS runs a workflow in its caller, without a queue.`;
+
+const labelOf = ({ storage, load }) => `${STORAGES[storage].title}, ${LOADS[load].title}`;
+
+/** Compares orchd with each rival of a load, starting with the fastest. */
+function rivalsIn({ storage, rates }) {
+  return STORAGES[storage].rivals
+    .filter(({ name }) => name in rates)
+    .map(({ name }) => ({ name, ...compareTurns(rates.orchd, rates[name]) }))
+    .sort((a, b) => a.ratio - b.ratio);
+}
+
+/** Small rates get a decimal, so that their quotient is still the ratio. */
+const rateOf = (rate) => shown(rate, rate < 200 ? 1 : 0);
+
+function cellsOf({ value, other, ratio, low, high }) {
+  return [rateOf(value), rateOf(other), shown(ratio, 2), `${shown(low, 2)}-${shown(high, 2)}`];
+}
+
+/** Returns the line that reports the progress of a run. */
+export function summaryOf(result) {
+  const [{ name, ratio, value, other }] = rivalsIn(result);
+  return `${labelOf(result)}: ${shown(ratio, 2)} times ${name} (${rateOf(value)} / ${rateOf(other)})`;
+}
+
+/** Each result is `{ storage, load, rates }`, where `rates` lists the turns of each contender. */
+export function sectionsOf(results, turns) {
+  const rivalRows = (select) =>
+    results.flatMap((result) => select(rivalsIn(result)).map((rival) => [labelOf(result), rival.name, ...cellsOf(rival)]));
+  const pairRows = (name, other) =>
+    results
+      .filter(({ rates }) => rates[name] && rates[other])
+      .map((result) => [labelOf(result), ...cellsOf(compareTurns(result.rates[name], result.rates[other]))]);
+  const columns = (...names) => ['', ...names, 'ratio', 'middle half'];
+  return [
+    {
+      title: 'orchd and the fastest rival',
+      about: methodOf(turns),
+      columns: columns('fastest rival', 'orchd', 'rival'),
+      rows: rivalRows((rivals) => rivals.slice(0, 1)),
+      runs: results,
+    },
+    {
+      title: 'The other rivals',
+      about: 'These libraries took part in the same turns.',
+      columns: columns('library', 'orchd', 'rival'),
+      rows: rivalRows((rivals) => rivals.slice(1)),
+    },
+    {
+      title: 'Mixed jobs',
+      about:
+        'A second process of orchd took part with five job types, three priorities and two metadata entries per job. Plain jobs have one type.',
+      columns: columns('mixed', 'plain'),
+      rows: pairRows('mixed', 'orchd'),
+    },
+    {
+      title: 'Another version of orchd',
+      about: BASELINE && `The baseline is orchd at ${revisionOf(BASELINE)}, to which \`BENCH_BASELINE\` pointed.`,
+      columns: columns('orchd', 'baseline'),
+      rows: pairRows('orchd', 'baseline'),
+    },
+  ].filter(({ rows }) => rows.length > 0);
+}
