@@ -42,6 +42,35 @@ describe('CommandBatcher', () => {
     expect(await Promise.all(replies)).toEqual(['1', '2', '3']);
   });
 
+  it('keeps collecting after an operation that was alone', async () => {
+    const { batcher, sent } = new Calls();
+    void batcher.push(1);
+    await turn();
+    sent[0]!.end();
+    await batcher.idle();
+    for (const op of [2, 3]) void batcher.push(op);
+    await turn();
+    expect(sent.map(({ ops }) => ops)).toEqual([[1], [2, 3]]);
+  });
+
+  it('sends the operations of a sequential caller at once if it is eager, and collects them again after a burst', async () => {
+    const calls = new Calls();
+    const { sent } = calls;
+    const batcher = calls.makeBatcher({ isEager: true });
+    void batcher.push(1);
+    await turn();
+    sent[0]!.end();
+    await batcher.idle();
+    for (const op of [2, 3, 4]) void batcher.push(op);
+    expect(sent.map(({ ops }) => ops)).toEqual([[1], [2]]);
+    await turn();
+    for (const call of sent.slice(1)) call.end();
+    await batcher.idle();
+    for (const op of [1, 2]) void batcher.push(op);
+    await turn();
+    expect(sent.map(({ ops }) => ops)).toEqual([[1], [2], [3, 4], [1, 2]]);
+  });
+
   it('splits many operations into two calls, so that one reply is read while the other call runs', async () => {
     const { batcher, sent } = new Calls();
     for (let op = 1; op <= 9; op++) void batcher.push(op);

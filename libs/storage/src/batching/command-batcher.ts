@@ -12,6 +12,11 @@ export interface BatcherOptions<Op, Reply> {
   readonly keyOf?: (op: Op) => string;
   /** Returns how many of the waiting ops, at least one, form the first of two concurrent batches. Default: half of them. */
   readonly firstHalf?: (ops: readonly Op[]) => number;
+  /**
+   * Sends an op at once if the batcher is idle and its last op was alone, because a sequential caller has nobody to share with. Do not set
+   * this for acks and claims, which must wait for each other (ADR 0061).
+   */
+  readonly isEager?: boolean;
   /** Several batchers can share a limiter. By default, one batch is in flight at a time. */
   readonly limiter?: ConcurrencyLimiter;
   /** New ops fail with `storage_busy` and this message while an earlier one has waited longer than `afterMs` to be sent. */
@@ -41,6 +46,8 @@ export class CommandBatcher<Op, Reply> {
   #first = 0;
   #inFlight = 0;
   #scheduled = false;
+  /** True if the last op arrived while no other op was waiting or in flight. */
+  #wasAlone = false;
   /** True while this batcher waits for the limiter. */
   #entering = false;
   readonly #onIdle: (() => void)[] = [];
@@ -52,12 +59,15 @@ export class CommandBatcher<Op, Reply> {
   }
 
   push(op: Op): Promise<Reply> {
-    const { busy } = this.#options;
+    const { busy, isEager = false } = this.#options;
     const sinceMs = realClock.monoMs();
     const oldestMs = this.#waiting[this.#first]?.sinceMs ?? sinceMs;
     if (busy !== undefined && sinceMs - oldestMs > busy.afterMs) return Promise.reject(new OrchdError('storage_busy', busy.message));
     return new Promise<Reply>((resolve, reject) => {
+      const isSequential = isEager && this.#wasAlone && this.isIdle;
+      this.#wasAlone = this.isIdle;
       this.#waiting.push({ sinceMs, op, resolve, reject });
+      if (isSequential) return this.#enter();
       if (this.#scheduled) return;
       this.#scheduled = true;
       setImmediate(this.#flush);

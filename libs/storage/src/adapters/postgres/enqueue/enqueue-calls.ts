@@ -68,6 +68,7 @@ export class Enqueuer {
       send: (calls) => enqueueAll(rowsOn(this.run, this.reconcile, lockTimeout), calls),
       weigh: (jobs) => jobs.reduce((sum, { payload }) => sum + 1 + Math.floor(payload.length / CHARACTERS_PER_JOB), 0),
       limit: JOBS_PER_STATEMENT,
+      isEager: true,
     });
   }
 }
