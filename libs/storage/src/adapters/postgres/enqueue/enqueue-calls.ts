@@ -8,7 +8,7 @@ import { insertedJobs, leasedChild, mergedRequests, usesComposition, type Compos
 import { newJobArrays } from '../schema/row-codec.js';
 import { encodeJson, encodeText } from '../schema/text-codec.js';
 import { ENQUEUE_COMPOSED, NO_LONGER_DELAYED } from './enqueue-composed.sql.js';
-import { ENQUEUE, FIND_KNOWN } from './enqueue.sql.js';
+import { ENQUEUE, ENQUEUE_ONE, FIND_KNOWN } from './enqueue.sql.js';
 
 type EnqueueCall = readonly CheckedJob[];
 export type EnqueueReply = readonly EnqueueOutcome[];
@@ -224,6 +224,7 @@ function rowsOn(run: Run, reconcile: Reconcile, lockTimeout: string): JobRows {
     insert: async (jobs, areNew) => {
       try {
         if (usesComposition(jobs)) return await insertComposed(jobs, areNew);
+        if (areNew && jobs.length === 1) return await run<InsertedJob>(ENQUEUE_ONE, newJobArrays(jobs).flat());
         return await run<InsertedJob>(ENQUEUE, [areNew, lockTimeout, ...newJobArrays(jobs)]);
       } catch (error) {
         if (isDuplicate(error)) return []; // Another process inserted the id or key while this statement ran.

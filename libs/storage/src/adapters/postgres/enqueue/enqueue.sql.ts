@@ -8,14 +8,16 @@ const KNOWN_JOB = `id, state, queue, type, dedupe_key, fingerprint, created_at${
 function newRows(clock: string, rows: string): string {
   return `
   SELECT ${OPTION_LIST}, now AS created_at, due AS run_at, CASE WHEN due > now THEN 'delayed' ELSE 'ready' END AS state, nextval('orchd.tick') AS turn
-  FROM (${clock} OFFSET 0) AS clock, ${rows} WITH ORDINALITY AS new (${INPUTS.join(', ')}, ordinal),
+  FROM (${clock} OFFSET 0) AS clock, ${rows},
     LATERAL (SELECT greatest(coalesce(due_at, now + delay), now) AS due) AS time`;
 }
+
+const numbered = (rows: string): string => `${rows} WITH ORDINALITY AS new (${INPUTS.join(', ')}, ordinal)`;
 
 function insertJobs(clock: string, rows: string, where = '', onConflict = ''): string {
   return `
 inserted AS (
-  INSERT INTO orchd.job (${OPTION_LIST}, created_at, run_at, state, turn) ${newRows(clock, rows)}
+  INSERT INTO orchd.job (${OPTION_LIST}, created_at, run_at, state, turn) ${newRows(clock, numbered(rows))}
   ${where}
   ORDER BY ordinal ${onConflict}
   RETURNING id, state, queue
@@ -41,6 +43,20 @@ WITH ${insertJobs(
     NOT EXISTS (SELECT FROM orchd.job WHERE dedupe_key = ANY (${arrayOf('dedupe_key')})))`,
   )}
 SELECT id, state, ${NOTIFIED} FROM inserted`,
+};
+
+/** Stores the same row as {@link ENQUEUE} for one job that has no id or key of its own. It takes one value for each column. */
+export const ENQUEUE_ONE: Statement = {
+  name: 'orchd_enqueue_one',
+  lane: 'write',
+  text: `
+INSERT INTO orchd.job (${OPTION_LIST}, created_at, run_at, state, turn) ${newRows(
+    `SELECT ${NOW} AS now`,
+    `(SELECT ${NEW_JOB_COLUMNS.map(({ name, type }, i) => `$${i + 1}::${type} AS ${name}`).join(', ')}) AS new`,
+  )}
+RETURNING id, state, (
+  SELECT pg_notify('orchd.jobs', 'queue ' || job.queue) FROM orchd.idle WHERE idle.queue = job.queue AND until > job.created_at LIMIT 1
+) AS notified`,
 };
 
 /** A job may be returned twice. To remove duplicates, PostgreSQL 18 would read the whole primary key of a table that was planned as empty. */
@@ -82,7 +98,7 @@ export const ENQUEUE_NEW_WITHIN = asStatement(insertWithin(''));
 
 /** Inserts any jobs, all or none. Every row has the `outcome` of `try_insert` (see schema.ts), whose argument gets no table defaults. */
 export const ENQUEUE_WITHIN = `
-WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, JSON_ROWS)} ORDER BY ordinal),
+WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, numbered(JSON_ROWS))} ORDER BY ordinal),
 tried AS MATERIALIZED (
   SELECT orchd.try_insert(array_agg(jsonb_populate_record(NULL::orchd.job, to_jsonb(wanted) || '${JSON.stringify(INITIAL_VALUES)}'))) AS outcome
   FROM wanted
