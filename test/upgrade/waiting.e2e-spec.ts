@@ -1,23 +1,14 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as current from 'orchd';
 import type { HandlerContext, Job, JobRequest, Queue, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import type { Need } from '../harness/describe-with.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
+import { HISTORY, importRelease } from '../harness/version-0.4.js';
 
-/** Version 0.4.0. Its sources come from the history of this repository. */
-const RELEASE = 'f4bfb7b';
-const ROOT = join(import.meta.dirname, '../..');
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
 const WEEK = 604_800_000;
 /** A job with a negative size dies. The larger result takes several records. */
 const SIZES = [2, 100_000, -1];
@@ -40,18 +31,6 @@ const handlers = {
   removed: { handle, removeOnDone: true, removeOnDead: true },
   nap: (_: Job, ctx: HandlerContext) => ctx.sleep('nap', WEEK),
 };
-
-/** Jest would resolve the imports between the old packages to the current ones, so they are bundled. */
-async function importRelease(directory: string): Promise<typeof current> {
-  const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src', 'libs/queue/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-  execFileSync('tar', ['-x', '-C', directory], { input: archive });
-  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
-  const paths = { '@orchd/storage': ['./libs/storage/src/index.ts'], '@orchd/storage/*': ['./libs/storage/src/*.ts'] };
-  writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions: { paths, experimentalDecorators: true } }));
-  const flags = ['--bundle', '--packages=external', '--platform=node', '--format=esm', '--outfile=release.mjs', '--log-level=error'];
-  execFileSync(join(ROOT, 'node_modules/.bin/esbuild'), ['libs/queue/src/standalone/index.ts', ...flags], { cwd: directory });
-  return (await import(join(directory, 'release.mjs'))) as typeof current;
-}
 
 /** @param newPlace returns the settings of an empty storage */
 function itWorksInBothDirections(newPlace: () => StorageSettings): void {

@@ -22,7 +22,7 @@ describeRedis('groups, unique keys, children and steps on Redis', () => {
   }
 
   describe('the format version', () => {
-    it('stays 4, with no new key or field, while nothing new is stored', async () => {
+    it('stays 4, with no key or field of format 5, while nothing new is stored', async () => {
       const { adapter } = await redis.space.opened();
       const job = await takeNew(adapter, { id: 'job', meta: { tenant: 'acme' }, dedupeKey: 'key' });
       await adapter.claim({ ...CLAIM, maxActive: 1 });
@@ -35,7 +35,7 @@ describeRedis('groups, unique keys, children and steps on Redis', () => {
       await drain(adapter);
 
       expect(await redis.space.formatVersion()).toBe('4');
-      expect(await redis.space.keys()).toEqual(['ctl', 'd:key', 'done', 'fmt', 'i:', 'ids', 'j:job', 'lanes', 's:default:5']);
+      expect(await redis.space.keys()).toEqual(['counts', 'ctl', 'd:key', 'done', 'fmt', 'i:', 'ids', 'j:job', 'lanes', 's:default:5']);
       const fields = await Promise.all(['fmt', 'j:job'].map((key) => redis.server.do('hkeys', redis.space.key(key))));
       expect(fields.flat().join(' ')).not.toMatch(/probed5|turn|waits|slot/);
     });

@@ -376,8 +376,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#queues.get();
   }
 
-  protected override doQueueStates(): Promise<QueueStates> {
-    return this.#largeReads.queueStates();
+  protected override doQueueStates(queue?: string): Promise<QueueStates> {
+    return this.#largeReads.queueStates(queue);
   }
 
   protected override doBacklog(): Promise<Backlog[]> {

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
+import { COUNTED_SETS } from '../lua/counters.lua.js';
 import { REPLY_BUDGET } from '../lua/job.lua.js';
 import { TRANSITION_RULES } from '../lua/parts.js';
 import { lazyModule, scopedFunction } from '../lua/script.js';
@@ -13,19 +14,20 @@ const MAX_ACTIVE_POLL_MS = 100;
 
 /** A claim needs the general transitions only for a job that has a group, a parent or children. */
 const TRANSITIONS_ON_DEMAND = lazyModule('transitions', ['make_due', 'groups', 'reconcile'], TRANSITION_RULES.join(''));
+const SETS_ON_DEMAND = lazyModule('sets', ['change_set', 'flush_sets'], COUNTED_SETS);
 
 /**
  * Serves several claims, in order. The stream entry and the hash of a job change in the same script, so they always agree.
  *
- * - Arguments: the process id, then the arguments of each claim (see `encodeClaims` in claim-calls.ts).
+ * - Arguments: those of each claim that the plain path has left (see `encodeClaims` in claim-calls.ts).
  * - Reads: `paused`, `paused-until`, `lanes` (the priorities that each queue uses), `delayed`, `held`, the streams and the job hashes.
  * - Writes: the job hashes, the streams, `delayed`, `lease`, due groups and those of due jobs, `begun:...` (recent start times, for
  *   rate limits) and `past:...` (how far a claim for specific types has scanned a stream).
- * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim.
+ * - Reply: the time, 1 if a stream or its consumer group was missing, and a `RawClaimReply` for each claim. It continues `replies`.
  */
 export const SERVE_CLAIMS = scopedFunction(
-  'serve_claims()',
-  [TRANSITIONS_ON_DEMAND, REPLY_BUDGET, PAUSE_EXPIRY, TAKE_READY],
+  'serve_claims(replies)',
+  [TRANSITIONS_ON_DEMAND, SETS_ON_DEMAND, REPLY_BUDGET, PAUSE_EXPIRY, TAKE_READY],
   `
 -- Records the combinations of queue and types that an earlier claim of this call has drained.
 local drained = {}
@@ -54,13 +56,13 @@ local function promote_due()
   local ids = redis.call('ZRANGEBYSCORE', DELAYED, '-inf', NOW, 'LIMIT', 0, ${LIMITS.promote})
   may_have_due_jobs = #ids == ${LIMITS.promote}
   if #ids == 0 then return end
-  call_in_slices('ZREM', DELAYED, ids)
   for _, id in ipairs(ids) do
     local found = redis.call('HMGET', JOB .. id, 'is', 'new', 'waits')
     local options = found[1] == 'delayed' and options_of(JOB .. id, found[2])
-    if options and type(redis.pcall('XLEN', options.stream)) == 'table' then
-      redis.call('ZADD', DELAYED, int(now + ${BROKEN_STREAM_RETRY_MS}), id)
-    elseif options and (options.has_group_or_parent or found[3]) then
+    local is_broken = options and type(redis.pcall('XLEN', options.stream)) == 'table'
+    sets().change_set('delayed', id, options, is_broken and int(now + ${BROKEN_STREAM_RETRY_MS}))
+    if is_broken then options = nil end
+    if options and (options.has_group_or_parent or found[3]) then
       local fields = {}
       transitions().make_due(read_job(id), fields)
       if #fields > 0 then write_job(JOB .. id, fields) end
@@ -68,6 +70,7 @@ local function promote_due()
       redis.call('HSET', JOB .. id, 'is', 'ready', 'entry', push_ready(options, id))
     end
   end
+  sets().flush_sets()
   if transitions_loaded then transitions_loaded.reconcile() end
   drained = {}
 end
@@ -91,7 +94,7 @@ local function log_starts(key, count)
   local members = {}
   for _ = 1, count do
     logged_starts = logged_starts + 1
-    put(members, NOW, int(now_us) .. '-' .. logged_starts)
+    put(members, NOW, NOW_US .. '-' .. logged_starts)
   end
   call_in_slices('ZADD', key, members)
   redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now - ${LIMITS.ratePerMs}))
@@ -166,9 +169,7 @@ local function serve_claim(queue)
   return is_complete and { jobs, ms_until_due(), is_blocked and {} or last_entries(queue), ms_until_allowed or '' }
 end
 
-local replies = { NOW, 0 }
 for queue in next_arg do replies[#replies + 1] = serve_claim(queue) end
 replies[2] = stream_was_missing
-return replies
 `,
 );

@@ -14,10 +14,10 @@ import { FAILURES } from '../lua/transitions.lua.js';
  * - Reads: the job hashes.
  * - Writes: the job hashes, long values and logs, saved values, the streams, `lease`, `delayed`, the sets of finished jobs, and the
  *   jobs' groups and parents.
- * - Reply: a `DeliveryReply` for each operation.
+ * - Reply: a `DeliveryReply` for each operation. It continues `replies`.
  */
 export const APPLY_OPERATIONS = scopedFunction(
-  'apply_operations(last_arg)',
+  'apply_operations(replies, last_arg)',
   [...TRANSITION_RULES, FAILURES, REMOVALS, SIGNALS],
   `
 local LOST, HELD, CANCEL_REQUESTED = ${DeliveryReply.lost}, ${DeliveryReply.held}, ${DeliveryReply.cancelRequested}
@@ -50,17 +50,12 @@ local function settle(kind, id, epoch, digest, change)
   return HELD
 end
 
--- Most of these jobs have only a group with a short key, in which case a few fields are enough.
-local function read_to_finish(id, options, cancel_requested)
-  local key = JOB .. id
-  local found = redis.call('HMGET', key, 'limit', 'slot', 'group1', 'group2', 'parent_at')
-  if not found[3] or found[4] or found[5] then return read_job(id) end
-  return { id = id, key = key, options = options, cancel = cancel_requested, limit = found[1], slot = found[2], group1 = found[3] }
-end
-
-local function ack_in_full(job, digest, result, remove)
+local function ack(id, epoch, digest, result, remove)
+  local job = read_leased(id, epoch)
+  if not job then return reply_to_repeat(ACKED, id, epoch, digest) end
+  end_delivery(id, job.options, job.entry)
   local fields = {}
-  job.rm_done = remove
+  job.rm_done = job.rm_done or remove
   if job.cancel then
     finish(job, fields, 'cancelled')
   else
@@ -70,29 +65,6 @@ local function ack_in_full(job, digest, result, remove)
   end
   write_job(job.key, fields)
   return job.cancel and LOST or HELD
-end
-
--- This is the hot path, so it reads only the fields that it needs.
-local function ack(id, epoch, digest, result, remove)
-  local key = JOB .. id
-  local found = redis.call('HMGET', key, 'is', 'epoch', 'entry', 'new', 'cancel', 'rm_done')
-  remove = remove or found[6]
-  local state, job_epoch, entry, new, cancel_requested = found[1], found[2], found[3], found[4], found[5]
-  local options, origin = options_of(key, new)
-  if state ~= 'active' or job_epoch ~= epoch or not options then return reply_to_repeat(ACKED, id, epoch, digest) end
-  end_delivery(id, options, entry or origin)
-  if cancel_requested or options.has_group_or_parent then
-    return ack_in_full(read_to_finish(id, options, cancel_requested), digest, result, remove)
-  end
-  if remove then removals[#removals + 1] = id else put(newly_finished.done, NOW_US, id) end
-  if not result then
-    redis.call('HSET', key, 'is', 'done', 'ended', NOW, 'mark', ACKED .. digest)
-    return HELD
-  end
-  local fields = { 'is', 'done', 'ended', NOW, 'mark', ACKED .. digest }
-  put_field(fields, id, 'r', result)
-  write_job(key, fields)
-  return HELD
 end
 
 local operations = {}
@@ -214,7 +186,6 @@ function operations.save(id, epoch)
   return HELD
 end
 
-local replies = {}
 while args_read < last_arg do
   local name, id, epoch = next_arg(), next_arg(), next_arg()
   replies[#replies + 1] = operations[name](id, epoch)
@@ -222,6 +193,5 @@ end
 call_in_slices('ZADD', LEASES, extended_leases)
 apply_removals()
 reconcile()
-return replies
 `,
 );

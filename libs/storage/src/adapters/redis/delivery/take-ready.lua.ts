@@ -1,7 +1,5 @@
-import { HOLDS_FORMAT_VERSION, PIECE_BYTES } from '../schema/format.js';
+import { HOLDS_FORMAT_VERSION } from '../schema/format.js';
 
-/** From this many leases on, forcing the skip list encoding saves more than its two extra commands cost. */
-const SKIP_LIST_FROM = 16;
 /** The most stale entries that one call removes. Only damage produces more than a few. */
 const MAX_STALE = 1000;
 /** The most entries that one call scans behind jobs of other types, which takes a few milliseconds. */
@@ -20,7 +18,6 @@ const SCAN_POSITION_TTL_MS = 300_000;
  * hash shows that the job is active, and the entry is reassigned to the process that runs it.
  */
 export const TAKE_READY = `
-local PROCESS = next_arg()
 local stream_was_missing, stale_count, scans_left = 0, 0, ${MAX_SCANNED}
 local has_parked_a_job = false
 
@@ -85,31 +82,11 @@ end
 -- The part of the current claim's owner that does not fit into the field "run", or nil.
 local owner_rest = nil
 
-local function activate(key, last_epoch, starts, run)
-  local epoch = next_epoch(last_epoch)
-  if owner_rest then redis.call('HSET', key, 'owner', owner_rest) end
-  redis.call('HSET', key, 'is', 'active', 'epoch', epoch, 'starts', starts, 'run', run)
-  return epoch
-end
-
--- Checks whether the hash holds only "new" and the pieces of a payload, exactly as enqueue wrote it.
-local function is_untouched(hash, entry)
-  if hash[1] ~= 'new' or string.find(hash[2], entry .. ' ', 1, true) ~= 1 or hash[3] ~= 'p1' or hash[11] then return false end
-  return (not hash[5] or hash[5] == 'p2') and (not hash[7] or hash[7] == 'p3') and (not hash[9] or hash[9] == 'p4')
-end
-
 -- Returns a ClaimedJob (see record-codec.ts), nil for a stale entry, or false for a job of another type, which is left unchanged.
 local function claim_entry(stream, entry, id, run)
   local key = JOB .. (id or '')
   local hash = redis.pcall('HGETALL', key)
   if hash.err then hash = {} end
-  if is_untouched(hash, entry) then
-    local new = hash[2]
-    if types and not is_wanted(known_options[string.sub(new, #entry + 2)] or options_of(key, new)) then return false end
-    local payload = hash[4] .. (hash[6] or '') .. (hash[8] or '') .. (hash[10] or '')
-    return activate(key, nil, '1', run) .. ' ' .. id .. ' ' .. new .. '\\n' .. payload
-  end
-
   local job = { id = id, key = key, is = 'ready', entry = false, new = false }
   for at = 1, #hash, 2 do job[hash[at]] = hash[at + 1] end
   job.entry = current_entry(job.entry, job.new)
@@ -117,21 +94,14 @@ local function claim_entry(stream, entry, id, run)
   if job.limit and job.slot ~= '1' then return return_to_wait_queue(stream, entry, job) end
   if types and not is_wanted(options_of(key, job.new)) then return false end
   local starts = job.starts and int(job.starts + 1) or '1'
-  local epoch = activate(key, job.epoch, starts, run)
+  local epoch = next_epoch(job.epoch)
+  if owner_rest then redis.call('HSET', key, 'owner', owner_rest) end
+  redis.call('HSET', key, 'is', 'active', 'epoch', epoch, 'starts', starts, 'run', run)
   if job.mark or job.percent then
     clear_text(job, 'n')
     redis.call('HDEL', key, 'mark', 'percent')
   end
   return { pack_hash(hash), id, epoch, starts, charge_reply(read_external(id, hash)) }
-end
-
--- Redis stores a small sorted set as a listpack, which it searches linearly. Briefly adding a long member converts it to a skip list.
-local LONG_MEMBER = string.rep('-', ${PIECE_BYTES + 1})
-local function add_leases(leases)
-  local needs_skip_list = #leases >= ${SKIP_LIST_FROM} and redis.call('EXISTS', LEASES) == 0
-  if needs_skip_list then redis.call('ZADD', LEASES, 0, LONG_MEMBER) end
-  call_in_slices('ZADD', LEASES, leases)
-  if needs_skip_list then redis.call('ZREM', LEASES, LONG_MEMBER) end
 end
 
 local function entry_before(entry)
@@ -141,7 +111,8 @@ end
 
 -- Returns the claimed jobs, and false if a budget ran out before the search was complete.
 local function take_ready(queue, limit, lease_ms, owner)
-  local jobs, leases = {}, {}
+  local jobs, leases, unserved = taken_by_plain or {}, {}, read_by_plain
+  taken_by_plain, read_by_plain = nil, nil
   local expires_at = int(now + lease_ms)
   local tab = string.find(owner, '\\t', 1, true)
   local run = NOW .. ' ' .. PROCESS .. ' ' .. string.sub(owner, 1, tab or -1)
@@ -157,8 +128,13 @@ local function take_ready(queue, limit, lease_ms, owner)
   local function read_group(stream, scanned_to)
     repeat
       local requested = limit - #jobs
-      local reply = call_with_group(stream, 'XREADGROUP', 'GROUP', CONSUMER_GROUP, PROCESS, 'COUNT', requested, 'STREAMS', stream, '>')
-      local entries = reply and reply[1] and reply[1][2] or {}
+      local entries
+      if unserved and unserved.stream == stream then
+        entries, unserved = unserved, nil
+      else
+        local reply = call_with_group(stream, 'XREADGROUP', 'GROUP', CONSUMER_GROUP, PROCESS, 'COUNT', requested, 'STREAMS', stream, '>')
+        entries = reply and reply[1] and reply[1][2] or {}
+      end
       local last, first_unwanted = #entries, nil
       for index, entry in ipairs(entries) do
         local id = entry[2] and entry[2][2]

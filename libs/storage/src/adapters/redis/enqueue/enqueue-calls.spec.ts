@@ -5,7 +5,7 @@ import type { JobOptions } from '../schema/format.js';
 const PLAIN: NewJob = { queue: 'default', type: 'mail', payload: '{}' };
 
 /** The type makes this table fail to compile when `NewJob` gains a field. */
-const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload'>> = {
+const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload' | 'meta'>> = {
   id: 'given',
   removeOnDone: true,
   removeOnDead: true,
@@ -13,7 +13,6 @@ const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload'>> = {
   runAt: 1,
   dedupeKey: 'key',
   fingerprint: 'print',
-  meta: { tenant: 'acme' },
   group: { key: 'acme', limit: 1 },
   unique: { key: 'key' },
   parent: 'parent',
@@ -21,9 +20,9 @@ const OTHER_FIELDS: Required<Omit<NewJob, keyof JobOptions | 'payload'>> = {
 };
 
 describe('the enqueue fast path', () => {
-  it('takes a job that has only options and a payload', () => {
-    const job = checkNewJob({ ...PLAIN, priority: 9 });
-    expect(encodePlain([[job]])).toEqual(['default mail 9 5 10 0 10 60000', '1', job.id, '{}']);
+  it('takes a job that has only options, a payload and metadata', () => {
+    const job = checkNewJob({ ...PLAIN, priority: 9, meta: { tenant: 'acme' } });
+    expect(encodePlain([[job]])).toEqual(['default mail 9 5 10 0 10 60000', 'default', '9', '1', job.id, '{}', '{"tenant":"acme"}']);
   });
 
   it.each(Object.entries(OTHER_FIELDS))('does not take a job with %s, which it would not store', (name, value) => {

@@ -2,7 +2,7 @@ import { OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from 
 import { leaseLost } from '../delivery/delivery-ops.js';
 import { weightOf, type ScriptRunner } from '../lua/script.js';
 import { encodeOptions } from '../schema/format.js';
-import { hasOnlyPayload, writeRequestFields } from '../schema/job-fields.js';
+import { hasOnlyPlainFields, writeRequestFields } from '../schema/job-fields.js';
 import { enqueue, enqueuePlain } from './enqueue.lua.js';
 
 /** The jobs of one enqueue call. Either all of them are accepted or none is. */
@@ -39,10 +39,10 @@ export function encodePlain(calls: readonly EnqueueCall[]): string[] | null {
       const options = encodeOptions(job);
       if (options !== runOptions) {
         runOptions = options;
-        countAt = args.push(options, '') - 1;
+        countAt = args.push(options, job.queue, String(job.priority), '') - 1;
       }
-      args.push(job.id, job.payload);
-      args[countAt] = String((args.length - 1 - countAt) / 2);
+      args.push(job.id, job.payload, job.meta ? JSON.stringify(job.meta) : '');
+      args[countAt] = String((args.length - 1 - countAt) / 3);
       lastId = job.id;
     }
   }
@@ -50,7 +50,7 @@ export function encodePlain(calls: readonly EnqueueCall[]): string[] | null {
 }
 
 function isPlain(job: CheckedJob): boolean {
-  return job.hasNewId && job.delayMs === 0 && job.runAt === null && hasOnlyPayload(job);
+  return job.hasNewId && job.delayMs === 0 && job.runAt === null && hasOnlyPlainFields(job);
 }
 
 /**

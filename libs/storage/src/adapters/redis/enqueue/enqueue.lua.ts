@@ -1,10 +1,10 @@
-import { script } from '../lua/script.js';
+import { scopedFunction, script } from '../lua/script.js';
 import { UNIQUE_KEYS } from '../lua/composition.lua.js';
 import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
 import { DELAY_IN_ORDER } from '../lua/index-writes.lua.js';
-import { FIELDS } from '../lua/job.lua.js';
+import { FIELDS, LONG_VALUES, piecesOf } from '../lua/job.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
-import { ARGUMENTS, CLOCK, NAMES } from '../lua/prelude.lua.js';
+import { ARGUMENTS, CLOCK, NAMES, NAMESPACE } from '../lua/prelude.lua.js';
 import { REQUESTS } from './requests.lua.js';
 import { ENTRY_TIME, STREAMS } from '../lua/streams.lua.js';
 
@@ -44,7 +44,7 @@ local function create(request, may_skip_wait_queue)
   elseif is_due then
     groups().park(request, fields, is_group_full)
   else
-    add_delayed_in_order(id, request.due)
+    add_delayed_in_order(request, request.due)
     change_field(request, fields, 'is', 'delayed')
     put(fields, 'due', int(request.due))
     -- Setting the clock back must not prolong a delay, whereas a fixed run time stays as it is (R9).
@@ -83,7 +83,7 @@ local function replace(id, request)
     if request.header.timing == 'run_at' and request.due < old then due = math.min(old, math.max(request.due, now)) end
     if due ~= old then
       put(changes, 'due', int(due))
-      add_delayed_in_order(id, due)
+      add_delayed_in_order(holder, due)
     end
   end
   write_job(holder.key, changes)
@@ -143,50 +143,51 @@ return calls
 `,
 );
 
+const OPEN_STREAM = scopedFunction('open_stream_of(options_text)', [NAMES, FIELDS, STREAMS], 'open_stream(parse_options(options_text))');
+
 /**
- * The fast path for the most common jobs, which have a generated id, no delay and no optional field. Throughput with `enqueue` alone would
- * be a fifth lower.
+ * The plain path of an enqueue (ADR 0060), for jobs that have a generated id, no delay, and no optional field except metadata.
  *
- * - Arguments: runs of jobs with the same options. A run is the options, the number of jobs, and the id and payload of each. Ids ascend.
+ * - Arguments: runs of jobs with the same options. A run is the options, the queue, the priority, the number of jobs, and the id, payload
+ *   and metadata (empty for none) of each job. Ids ascend.
  * - Reads: `lanes`.
- * - Writes: the job hashes and payloads, the streams and the id index.
+ * - Writes: the job hashes and long values, the streams and the id index.
  * - Reply: `ready`, the state of all the jobs.
  */
 export const enqueuePlain = script(
   'enqueue-plain',
   'write',
-  [NAMES, CLOCK, FIELDS, STREAMS, ENTRY_TIME, IDS, CHANGE_IDS],
+  [NAMESPACE, CLOCK, LONG_VALUES, ENTRY_TIME, IDS, CHANGE_IDS, OPEN_STREAM],
   `
--- If a key of another type has replaced a stream, this fails before the first job is written (R12).
-local run, arg_count = 1, #ARGV
-while run <= arg_count do
-  local options_text, job_count = ARGV[run], ARGV[run + 1]
-  local options = known_options[options_text] or parse_options(options_text)
-  if not opened_streams[options.stream] then
-    open_stream(options)
-    redis.call('XLEN', options.stream)
+local ARGV, call = ARGV, redis.call
+local run, streams = 1, {}
+while ARGV[run] do
+  local options_text, queue, priority = ARGV[run], ARGV[run + 1], ARGV[run + 2]
+  if not streams[options_text] then
+    streams[options_text] = NS .. 's:' .. queue .. ':' .. priority
+    if not string.find(call('HGET', NS .. 'lanes', queue) or '', priority, 1, true) then open_stream_of(options_text) end
+    -- If a key of another type has replaced a later stream, this fails before the first job is written (R12).
+    if run > 1 then call('XLEN', streams[options_text]) end
   end
-  run = run + 2 + 2 * job_count
+  run = run + 4 + 3 * ARGV[run + 3]
 end
 
-local ids, fields = {}, {}
+local ids, fields, payload_pieces, meta_pieces = {}, {}, ${piecesOf('p')}, ${piecesOf('m')}
 run = 1
-while run <= arg_count do
-  local options_text, job_count = ARGV[run], ARGV[run + 1]
-  local stream, last, first_entry = known_options[options_text].stream, run + 2 * job_count, nil
-  for at = run + 2, last, 2 do
-    local id, payload = ARGV[at], ARGV[at + 1]
+while ARGV[run] do
+  local options_text, last, is_ahead = ARGV[run], run + 1 + 3 * ARGV[run + 3], nil
+  for at = run + 4, last, 3 do
+    local id, meta = ARGV[at], ARGV[at + 2]
     ids[#ids + 1] = id
-    local entry = redis.call('XADD', stream, '*', 'j', id)
-    first_entry = first_entry or entry
-    local size = put_new(fields, entry, options_text, 0)
-    size = put_field(fields, id, 'p', payload, size)
-    redis.call('HSET', JOB .. id, unpack(fields, 1, size))
+    local entry = call('XADD', streams[options_text], '*', 'j', id)
+    if is_ahead == nil then is_ahead = is_ahead_of_clock(entry) end
+    local size = put_pieces(fields, 0, NEW_PIECES, entry .. ' ' .. options_text)
+    if meta ~= '' then size = put_text(fields, size, id, 'm', meta_pieces, meta) end
+    size = put_text(fields, size, id, 'p', payload_pieces, ARGV[at + 1])
+    call('HSET', NS .. 'j:' .. id, unpack(fields, 1, size))
+    if is_ahead then call('HSET', NS .. 'j:' .. id, 'at', NOW) end
   end
-  if is_ahead_of_clock(first_entry) then
-    for at = run + 2, last, 2 do redis.call('HSET', JOB .. ARGV[at], 'at', NOW) end
-  end
-  run = last + 2
+  run = last + 3
 end
 add_ids(ids, true)
 return 'ready'

@@ -48,9 +48,9 @@ local function add_to_indexes(job, fields)
   elseif job.is == 'delayed' then
     -- A fixed run time is kept, but the rest of a delay is never longer than the whole delay (R9).
     if job.delay_ms then due = math.min(due, now + job.delay_ms) end
-    add_delayed_in_order(job.id, due)
+    add_delayed_in_order(job, due)
   else
-    put(newly_finished[job.is], int(now_us - job.finished_for_ms * 1000), job.id)
+    change_set(job.is, job.id, job.options, int(NOW_US - job.finished_for_ms * 1000))
   end
   if job.is == 'delayed' or job.due ~= job.at then put(fields, 'due', int(due)) end
 

@@ -85,14 +85,14 @@ local function park(job, fields, is_full, at_front)
   change_field(job, fields, 'turn', int(turn))
   -- The member includes the limit, so that a full group is recognized without reading the job.
   redis.call('ZADD', group.wait_queue, int((9 - job.options.priority) * 2 ^ 48 + turn), job.limit .. ' ' .. job.id)
-  delayed_changes[job.id] = touch_parked(job.options.queue)
+  delayed_changes[job.id] = { job, touch_parked(job.options.queue) }
 end
 
 local function unpark(job, fields)
   if job.waits ~= 'group' then return end
   change_field(job, fields, 'waits', '')
   redis.call('ZREM', mark_changed(group_of(job)).wait_queue, job.limit .. ' ' .. job.id)
-  remove_delayed(job.id)
+  remove_delayed(job)
   touch_parked(job.options.queue)
 end
 
@@ -166,7 +166,7 @@ local function admit(group, id)
   local options = found[1] == 'delayed' and found[2] == 'group' and options_of(key, found[3])
   if not options then return false end
   redis.call('HSET', key, 'is', 'ready', 'waits', '', 'slot', '1', 'entry', push_ready(options, id))
-  remove_delayed(id)
+  remove_delayed({ id = id, options = options })
   touch_parked(options.queue)
   if found[4] then charge_rate(group, found[4]) end
   made_ready[id] = true

@@ -9,7 +9,7 @@ const CHUNK = 32;
  * Invariant: an id is in the chunk with the greatest start that is not above the id. The first chunk starts at the empty string.
  */
 export const IDS = `
-local CHUNK = ${CHUNK}
+local CHUNK, CHUNKS = ${CHUNK}, NS .. 'ids'
 
 -- Compares bytes, because Lua's < depends on the server's locale. Generated ids share a long prefix, which is skipped 8 bytes at a time.
 local function is_below(left, right)

@@ -1,22 +1,57 @@
 import { IMPLIED, INLINE_BYTES, PIECE_BYTES, pieceNames } from '../schema/format.js';
-import { TEXT_FIELDS } from '../schema/job-fields.js';
+import { TEXT_FIELDS, type TextField } from '../schema/job-fields.js';
 
-function piecesOf(name: string): string {
-  return `${name} = { '${pieceNames(name).join("', '")}' }`;
+/** Returns a Lua table with the names of a string field's pieces. Concatenating them in Lua would be a third of the cost of a small call. */
+export function piecesOf(name: TextField): string {
+  return `{ '${pieceNames(name).join("', '")}' }`;
 }
 
 /**
- * Encodes the fields of a job's hash. No value exceeds 64 bytes, so that Redis stores the hash as a compact listpack. A string field such
- * as the payload `p` is split into pieces (`p1`, `p2`, ...). If it is too long for that, it gets its own key, and the hash contains `@`.
+ * Encodes the long values of a job's hash. No value exceeds 64 bytes, so that Redis stores the hash as a compact listpack. A string field
+ * such as the payload `p` is split into pieces (`p1`, `p2`, ...). If it is too long for that, it gets its own key, and the hash contains `@`.
  *
- * `fields` is always the argument list of one HSET. The hot paths reuse a single table for it, so some functions take its current size and
- * return the new one.
+ * `fields` is always the argument list of one HSET. The plain path reuses a single table for it, so these functions take its current size
+ * and return the new one.
  */
-export const FIELDS = `
-local PIECE_BYTES, INLINE_BYTES = ${PIECE_BYTES}, ${INLINE_BYTES}
--- These names are literals because concatenating them would be a third of the cost of a small call.
-local PIECES = { ${TEXT_FIELDS.map(piecesOf).join(', ')} }
-local NEW_PIECES = { 'new', 'new2', 'new3', 'new4', 'new5' }
+export const LONG_VALUES = `
+local PIECE_BYTES, NEW_PIECES = ${PIECE_BYTES}, { 'new', 'new2', 'new3', 'new4', 'new5' }
+
+-- Returns the position of the last byte of a piece. The client decodes each piece separately, so a UTF-8 character must not be split.
+local function piece_end(value, from)
+  local to = from + PIECE_BYTES - 1
+  local following = string.byte(value, to + 1)
+  while following and following >= 128 and following < 192 do
+    to = to - 1
+    following = string.byte(value, to + 1)
+  end
+  return to
+end
+
+local function put_pieces(fields, size, names, value)
+  if #value <= PIECE_BYTES then
+    fields[size + 1], fields[size + 2] = names[1], value
+    return size + 2
+  end
+  local piece, from = 1, 1
+  repeat
+    local to = piece_end(value, from)
+    fields[size + 1], fields[size + 2] = names[piece], string.sub(value, from, to)
+    size, piece, from = size + 2, piece + 1, to + 1
+  until from > #value
+  return size
+end
+
+local function put_text(fields, size, id, name, names, value)
+  if #value <= ${INLINE_BYTES} then return put_pieces(fields, size, names, value) end
+  fields[size + 1], fields[size + 2] = name, '@'
+  redis.call('SET', NS .. name .. ':' .. id, value)
+  return size + 2
+end
+`;
+
+/** Encodes the fields of a job's hash. */
+export const FIELDS = `${LONG_VALUES}
+local PIECES = { ${TEXT_FIELDS.map((name) => `${name} = ${piecesOf(name)}`).join(', ')} }
 
 -- Many jobs have the same options (see encodeOptions in format.ts), so each distinct string is parsed once per script.
 local known_options = {}
@@ -41,53 +76,15 @@ local function put(fields, name, value)
   fields[#fields + 1] = value
 end
 
--- Adds the field "new", which is ASCII. Its origin is the job's first stream entry, or the creation time if the job did not start as ready.
-local function put_new(fields, origin, options_text, size)
-  local text, piece = origin .. ' ' .. options_text, 1
-  while #text > PIECE_BYTES do
-    fields[size + 1], fields[size + 2] = NEW_PIECES[piece], string.sub(text, 1, PIECE_BYTES)
-    text, size, piece = string.sub(text, PIECE_BYTES + 1), size + 2, piece + 1
-  end
-  fields[size + 1], fields[size + 2] = NEW_PIECES[piece], text
-  return size + 2
-end
-
--- Returns the position of the last byte of a piece. The client decodes each piece separately, so a UTF-8 character must not be split.
-local function piece_end(value, from)
-  local to = from + PIECE_BYTES - 1
-  local following = string.byte(value, to + 1)
-  while following and following >= 128 and following < 192 do
-    to = to - 1
-    following = string.byte(value, to + 1)
-  end
-  return to
-end
+-- Adds the field "new". Its origin is the job's first stream entry, or the creation time if the job did not start as ready.
+local function put_new(fields, origin, options_text, size) return put_pieces(fields, size, NEW_PIECES, origin .. ' ' .. options_text) end
 
 -- Adds any field, and splits it if it is a string field.
 local function put_field(fields, id, name, value, size)
   size = size or #fields
-  local names = PIECES[name]
-  if not names then
-    fields[size + 1], fields[size + 2] = name, value
-    return size + 2
-  end
-  local length = #value
-  if length <= PIECE_BYTES then
-    fields[size + 1], fields[size + 2] = names[1], value
-    return size + 2
-  end
-  if length > INLINE_BYTES then
-    fields[size + 1], fields[size + 2] = name, '@'
-    redis.call('SET', text_key(name, id), value)
-    return size + 2
-  end
-  local piece, from = 1, 1
-  repeat
-    local to = piece_end(value, from)
-    fields[size + 1], fields[size + 2] = names[piece], string.sub(value, from, to)
-    size, piece, from = size + 2, piece + 1, to + 1
-  until from > length
-  return size
+  if PIECES[name] then return put_text(fields, size, id, name, PIECES[name], value) end
+  fields[size + 1], fields[size + 2] = name, value
+  return size + 2
 end
 `;
 

@@ -1,17 +1,16 @@
 import { CONTROL_LENGTH } from '../schema/format.js';
 
-/**
- * The key names, which KEYS.md describes. Scripts declare only `{prefix}:fmt`. All other keys have the same hash tag, so a Cluster keeps
- * them on the node that runs the script.
- */
-export const NAMES = `
-local FORMAT = KEYS[1]
+/** Scripts declare only `{prefix}:fmt`. All other keys have the same hash tag, so a Cluster keeps them on the node that runs the script. */
+export const NAMESPACE = `
+local FORMAT, CONSUMER_GROUP = KEYS[1], 'orchd'
 local NS = string.sub(FORMAT, 1, -4)
-local JOB, DEDUPE, LOG, STREAM = NS .. 'j:', NS .. 'd:', NS .. 'l:', NS .. 's:'
-local LEASES, DELAYED, CHUNKS, PRIORITIES, CONTROL = NS .. 'lease', NS .. 'delayed', NS .. 'ids', NS .. 'lanes', NS .. 'ctl'
+`;
+
+/** The key names, which KEYS.md describes. */
+export const NAMES = `${NAMESPACE}local JOB, DEDUPE, LOG, STREAM = NS .. 'j:', NS .. 'd:', NS .. 'l:', NS .. 's:'
+local LEASES, DELAYED, PRIORITIES, CONTROL = NS .. 'lease', NS .. 'delayed', NS .. 'lanes', NS .. 'ctl'
 local DONE, DEAD, CANCELLED = NS .. 'done', NS .. 'dead', NS .. 'cancelled'
 local PAUSED, RATE_LOG, SCANNED = NS .. 'paused', NS .. 'begun:', NS .. 'past:'
-local CONSUMER_GROUP = 'orchd'
 
 local function text_key(name, id) return NS .. name .. ':' .. id end
 
@@ -37,27 +36,29 @@ local function next_list()
 end
 `;
 
-/** Runs a command with more arguments than the Lua stack can hold. The slice size is even, so pairs stay together. */
+/** Runs a command with more arguments than the Lua stack can hold, and sums the replies. The slice size is even, so pairs stay together. */
 export const SLICES = `
 local function call_in_slices(command, key, args)
+  local sum = 0
   for first = 1, #args, 500 do
-    redis.call(command, key, unpack(args, first, math.min(first + 499, #args)))
+    sum = sum + redis.call(command, key, unpack(args, first, math.min(first + 499, #args)))
   end
+  return sum
 end
 `;
 
 /** The storage's clock, which is read once per script, and notifications to all processes. */
 export const CLOCK = `
 local clock = redis.call('TIME')
-local now_us = clock[1] * 1000000 + clock[2]
-local now = math.floor(now_us / 1000)
+local NOW_US = clock[1] .. string.sub('00000' .. clock[2], -6)
+local NOW = string.sub(NOW_US, 1, -4)
+local now = tonumber(NOW)
 
 -- Every number is formatted with this function, because Lua would write a large one as 1.8e+15.
 local function int(number) return string.format('%.0f', number) end
-local NOW = int(now)
 
 local function notify(...)
-  redis.call('XADD', CONTROL, 'MAXLEN', '~', ${CONTROL_LENGTH}, '*', ...)
+  redis.call('XADD', NS .. 'ctl', 'MAXLEN', '~', ${CONTROL_LENGTH}, '*', ...)
 end
 `;
 

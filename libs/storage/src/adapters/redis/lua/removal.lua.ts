@@ -67,7 +67,7 @@ local function apply_removals()
     local job = read_job(id)
     if job.parent_at or job.k or job.k1 then
       deletions().empty_job(job)
-      put(newly_finished[job.is], NOW_US, id)
+      change_set(job.is, id, job.options, NOW_US)
     else
       deletions().delete_job(id, job)
     end

@@ -32,9 +32,12 @@ export function weightOf(text = ''): number {
   return 1 + Math.floor(text.length / BYTES_PER_WEIGHT);
 }
 
-/** Assembles a script from shared parts and its own body. The first line makes Redis check the mode before the script starts. */
+/**
+ * Assembles a script from shared parts and its own body. A part that is listed twice is included once. The first line makes Redis check the
+ * mode before the script starts.
+ */
 export function script(name: string, mode: ScriptMode, parts: readonly string[], body: string): Script {
-  const source = `#!lua${FLAGS[mode]}\n${[...parts, body].join('')}`;
+  const source = `#!lua${FLAGS[mode]}\n${[...new Set(parts), body].join('')}`;
   return { name, mode, source, sha: createHash('sha1').update(source).digest('hex') };
 }
 

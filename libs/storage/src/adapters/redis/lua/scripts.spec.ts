@@ -20,7 +20,7 @@ describe('the scripts', () => {
 
   it.each(named)('%s trims no stream of jobs', (_, { source }) => {
     expect(source).not.toMatch(/XTRIM|MINID/);
-    for (const [line] of source.matchAll(/.*MAXLEN.*/g)) expect(line).toContain("redis.call('XADD', CONTROL, 'MAXLEN'");
+    for (const [line] of source.matchAll(/.*MAXLEN.*/g)) expect(line).toContain("redis.call('XADD', NS .. 'ctl', 'MAXLEN'");
   });
 
   it.each(named)('%s unpacks nothing that could be long', (_, { source }) => {

@@ -15,7 +15,7 @@ local function finish(job, fields, state, text)
   put(fields, 'is', state)
   put(fields, 'ended', NOW)
   local is_removed = state == 'done' and job.rm_done or state == 'dead' and job.rm_dead
-  if is_removed then removals[#removals + 1] = job.id else put(newly_finished[state], NOW_US, job.id) end
+  if is_removed then removals[#removals + 1] = job.id else change_set(state, job.id, job.options, NOW_US) end
   if job.limit then
     groups().release_slot(job, fields)
     groups().unpark(job, fields)
@@ -35,7 +35,7 @@ end
 -- If waits is "children" or "signal", the delay is the timeout of that wait.
 local function run_again(job, fields, delay_ms, waits)
   if delay_ms <= 0 then return make_due(job, fields) end
-  add_delayed(job.id, now + delay_ms)
+  add_delayed(job, now + delay_ms)
   put(fields, 'is', 'delayed')
   put(fields, 'due', int(now + delay_ms))
   if job.limit and not groups().keeps_slot(job, waits == 'children') then groups().release_slot(job, fields) end

@@ -30,7 +30,7 @@ local function commit(job, fields)
 end
 
 local function leave_queue(job)
-  if job.is == 'delayed' then remove_delayed(job.id) else redis.call('XDEL', job.options.stream, job.entry) end
+  if job.is == 'delayed' then remove_delayed(job) else redis.call('XDEL', job.options.stream, job.entry) end
 end
 ${actions}
 local replies = {}
@@ -115,7 +115,7 @@ export const revise = script(
 function actions.promote(job, fields)
   if is_finished(job.is) then return job.is end
   if job.is == 'delayed' and job.waits ~= 'group' then
-    remove_delayed(job.id)
+    remove_delayed(job)
     if job.waits == 'children' or job.waits == 'signal' then put(fields, 'due', NOW) end
     make_due(job, fields)
     commit(job, fields)
@@ -161,7 +161,7 @@ function actions.signal(job, fields, args)
   signals().hide_from_older_workers(job, fields)
   local is_awaited = job.is == 'delayed' and job.waits == 'signal' and job.signal == name
   if is_awaited and signals().count_named(received, name) + 1 > tonumber(job.seen or 0) then
-    remove_delayed(job.id)
+    remove_delayed(job)
     put(fields, 'due', int(math.min(now, tonumber(job.due))))
     make_due(job, fields)
   end

@@ -1,5 +1,6 @@
 import { script } from '../lua/script.js';
 import { COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS } from '../lua/composition.lua.js';
+import { COUNTED_SETS } from '../lua/counters.lua.js';
 import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
 import { FIELDS, READ_JOB } from '../lua/job.lua.js';
 import { CLOCK, NAMES, SLICES } from '../lua/prelude.lua.js';
@@ -15,7 +16,8 @@ local function rule_set(state, queue) return NS .. 'kept:' .. state .. ':' .. qu
 /** Removes a finished job from the set of its state, and from the set of its retention rule if it is in one. */
 export const LEAVE_FINISHED = `${RULE_SET}
 local function leave_finished(job)
-  redis.call('ZREM', NS .. job.is, job.id)
+  change_set(job.is, job.id, job.options)
+  flush_sets()
   redis.call('ZREM', rule_set(job.is, ''), job.id)
   if job.options then redis.call('ZREM', rule_set(job.is, job.options.queue), job.id) end
 end
@@ -86,13 +88,13 @@ end
  *
  * - Arguments: the maximum number of jobs to delete, and for each rule its queue, keepFinishedMs, keepFinished, keepDeadMs and keepDead.
  * - Reads: the sets of finished jobs, and the job hashes.
- * - Writes: the sets of the rules. Deletes the jobs' keys and removes them from the indexes. Raises the epoch floor in `fmt`.
+ * - Writes: the sets of the rules, and `counts`. Deletes the jobs' keys and removes them from the indexes. Raises the epoch floor in `fmt`.
  * - Reply: the number of deleted jobs, or `behind` or `restarted` if the sets of the rules are not complete yet.
  */
 export const prune = script(
   'prune',
   'drain',
-  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS, DELETE_JOB, RULE_SETS],
+  [NAMES, SLICES, CLOCK, FIELDS, READ_JOB, IDS, CHANGE_IDS, COMPOSED_KEYS, SAVED_KEYS, UNIQUE_KEYS, DELETE_JOB, COUNTED_SETS, RULE_SETS],
   `
 local limit, rules = tonumber(ARGV[1]), {}
 for at = 2, #ARGV, 5 do
@@ -110,14 +112,14 @@ local function expire(queue, states, max_count, max_age_ms)
   for _, state in ipairs(states) do
     sets[state] = #rules == 1 and NS .. state or rule_set(state, queue)
     total = total + redis.call('ZCARD', sets[state])
-    if max_age_ms > 0 then too_old = too_old + redis.call('ZCOUNT', sets[state], '-inf', '(' .. int(now_us - max_age_ms * 1000)) end
+    if max_age_ms > 0 then too_old = too_old + redis.call('ZCOUNT', sets[state], '-inf', '(' .. int(NOW_US - max_age_ms * 1000)) end
   end
   local count = math.min(math.max(too_old, max_count > 0 and total - max_count or 0), limit - #expired)
   if count == 0 then return end
   local oldest = {}
   for state, set in pairs(sets) do
     local members = redis.call('ZRANGE', set, 0, count - 1, 'WITHSCORES')
-    for at = 1, #members, 2 do oldest[#oldest + 1] = { id = members[at], ended_us = tonumber(members[at + 1]), set = set, index = NS .. state } end
+    for at = 1, #members, 2 do oldest[#oldest + 1] = { id = members[at], ended_us = tonumber(members[at + 1]), set = set, state = state } end
   end
   table.sort(oldest, function(left, right)
     return left.ended_us < right.ended_us or left.ended_us == right.ended_us and left.id < right.id
@@ -129,22 +131,18 @@ for _, rule in ipairs(rules) do
   expire(rule.queue, { 'dead' }, rule.dead, rule.dead_ms)
 end
 
-local ids_by_set = {}
-local function remove_from(set, id)
-  ids_by_set[set] = ids_by_set[set] or {}
-  table.insert(ids_by_set[set], id)
-end
 for _, member in ipairs(expired) do
-  local is_copy = member.set ~= member.index
-  if is_copy then remove_from(member.set, member.id) end
-  if not is_copy or tonumber(redis.call('ZSCORE', member.index, member.id) or '') == member.ended_us then
-    remove_from(member.index, member.id)
+  local index = NS .. member.state
+  local is_copy = member.set ~= index
+  if is_copy then redis.call('ZREM', member.set, member.id) end
+  if not is_copy or tonumber(redis.call('ZSCORE', index, member.id) or '') == member.ended_us then
     local job = read_job(member.id)
     -- An unfinished job with this id is a new job. The finished one was deleted manually, and its id was reused.
     if not job or job.ended then delete_job(member.id, job) end
+    change_set(member.state, member.id, job and job.ended and job.options)
   end
 end
-for set, ids in pairs(ids_by_set) do call_in_slices('ZREM', set, ids) end
+flush_sets()
 local deleted = #deleted_ids
 flush_deletions()
 return deleted

@@ -1,26 +1,27 @@
 import { hasCode, matchesFilters, sumBacklogs, sumPending, sumQueueStates } from '../../../contract/index.js';
 import type { Backlog, Clock, JobCounts, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
-import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery, StateCount } from '../../../contract/index.js';
+import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery } from '../../../contract/index.js';
 import type { CheckedSignalQuery, GroupHoldReason, GroupList, StoredSignal } from '../../../contract/index.js';
 import { getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { readSignals } from '../lua/signals.lua.js';
 import { decodeRecord, decodeSaved, nameRange, type JobReply } from '../schema/record-codec.js';
+import { readCounters, recount, RECOUNT_STEP } from './count.lua.js';
 import { largestGroups } from './groups.lua.js';
-import { backlog, byQueue, counts, get, idOfDedupeKey, idsInState, list, pending, queues, wallTime } from './read.lua.js';
+import { backlog, counts, get, idOfDedupeKey, idsInState, list, pending, queues, wallTime } from './read.lua.js';
 
 /** Bounds the work for a backlog: the number of queues, the script calls per queue, and the entries per call. */
 const BACKLOG = { queues: 1000, steps: 10, stepSize: 500 };
-/** Bounds the work for the counts by queue: the jobs examined per state, and per script call. */
-const BY_QUEUE = { jobs: 10_000, stepSize: 1000 };
+/** How many script calls a count of all queues spends on rebuilding the counters. */
+const RECOUNT_STEPS = 40;
 /** How many delayed jobs are examined for the pending jobs. That takes one script call, which blocks Redis. */
 const PENDING_JOBS = 2000;
 
 type BacklogPart = readonly [type: string, ready: number, oldestAt: string];
 type GroupReply = readonly [key: string, waiting: number, slots: number, oldestAt: number | null, until: number | null, GroupHoldReason];
 type SignalReply = readonly [seq: string, at: string, name: string, key: string, text: string];
-type Totals = readonly [delayed: number, done: number, dead: number, cancelled: number];
-type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][], totals: Totals];
+type CountersReply = readonly [counts: [queue: string, JobState, jobs: number][], uncounted: number, partial: JobState[]];
+type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][]];
 
 export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patienceMs'> {
   readonly cursor: string | null;
@@ -134,23 +135,26 @@ export class ReadCalls {
     return sumPending(parts, isPartial === 1);
   }
 
-  /** Only ready and active jobs are indexed by queue, so jobs in the other states are examined one by one. */
-  async queueStates(): Promise<QueueStates> {
-    const [used, , , [delayed, done, dead, cancelled]] = (await this.#runner.run(queues, [])) as QueuesReply;
-    const totals = { delayed, done, dead, cancelled };
-    const parts: StateCount[] = [];
-    for (const [queue, ready, active] of used) {
-      parts.push({ queue, state: 'ready', jobs: ready }, { queue, state: 'active', jobs: active });
-    }
-    const others = ['delayed', 'done', 'dead', 'cancelled'] as const;
-    for (const state of others) {
-      for (let rank = 0; rank < Math.min(totals[state], BY_QUEUE.jobs); rank += BY_QUEUE.stepSize) {
-        const args = [state, String(rank), String(rank + BY_QUEUE.stepSize - 1)];
-        for (const [queue, jobs] of (await this.#runner.run(byQueue, args)) as [string, number][]) parts.push({ queue, state, jobs });
+  /**
+   * Reads the counters. If they have to be rebuilt first, a count of one queue waits for that, whereas a count of all queues only advances
+   * the rebuild and may be partial.
+   */
+  async queueStates(queue?: string): Promise<QueueStates> {
+    let reply = (await this.#runner.run(readCounters, [queue ?? ''])) as CountersReply;
+    const steps = queue === undefined ? RECOUNT_STEPS : Math.ceil(reply[1] / RECOUNT_STEP);
+    try {
+      for (let step = 0; step < steps && reply[1] > 0; step++) {
+        reply = (await this.#runner.run(recount, [queue ?? '', step === 0 ? '1' : '0'])) as CountersReply;
       }
+    } catch (error) {
+      // A Redis that rejects writes can still report what it has counted.
+      if (!hasCode(error, 'storage_unavailable')) throw error;
     }
-    const partial = others.filter((state) => totals[state] > BY_QUEUE.jobs);
-    return sumQueueStates(parts, partial);
+    const [counts, , partial] = reply;
+    return sumQueueStates(
+      counts.map(([name, state, jobs]) => ({ queue: name, state, jobs })),
+      partial,
+    );
   }
 
   /** Covers the busiest queues, and in each of them the jobs that will be delivered next. */

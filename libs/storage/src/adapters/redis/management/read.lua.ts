@@ -44,11 +44,11 @@ return jobs
 export const idOfDedupeKey = script('id-of-dedupe-key', 'read', [NAMES], `return redis.call('GET', DEDUPE .. ARGV[1])`);
 
 /** Counts the ready and active jobs of a queue. Both have a stream entry, and the entries of active jobs are pending. */
-const COUNT_ENTRIES = `
+export const COUNT_ENTRIES = `
 local function count_entries(queue, priorities)
   local ready, active = 0, 0
   for priority in string.gmatch(priorities, '%d') do
-    local key = STREAM .. queue .. ':' .. priority
+    local key = NS .. 's:' .. queue .. ':' .. priority
     local length = redis.pcall('XLEN', key)
     local summary = redis.pcall('XPENDING', key, CONSUMER_GROUP)
     local pending = summary.err and 0 or summary[1]
@@ -82,9 +82,9 @@ return sizes
 /**
  * Counts ready, active and parked jobs by queue.
  *
- * - Reads: `lanes`, the streams, `paused`, `paused-until`, `parked`, and the sorted sets of delayed and finished jobs.
- * - Reply: the ready and active jobs of each queue that has a stream, each paused queue with the expiry of its pause, the parked jobs of
- *   each queue that has any, and the total numbers of delayed, done, dead and cancelled jobs.
+ * - Reads: `lanes`, the streams, `paused`, `paused-until`, `parked` and `delayed`.
+ * - Reply: the ready and active jobs of each queue that has a stream, each paused queue with the expiry of its pause, and the parked jobs
+ *   of each queue that has any.
  */
 export const queues = script(
   'queues',
@@ -103,9 +103,7 @@ local parked = {}
 for index, queue in ipairs(redis.call('SMEMBERS', NS .. 'parked')) do
   parked[index] = { queue, redis.call('ZCOUNT', DELAYED, parked_score(queue), parked_score(queue)) }
 end
-local totals = {}
-for index, key in ipairs({ DELAYED, DONE, DEAD, CANCELLED }) do totals[index] = redis.call('ZCARD', key) end
-return { queues, paused, parked, totals }
+return { queues, paused, parked }
 `,
 );
 
@@ -284,31 +282,6 @@ for priority in string.gmatch(priorities_of(queue), '%d') do
   end
 end
 return reply('', '')
-`,
-);
-
-/**
- * Counts a range of the delayed or finished jobs by queue.
- *
- * - Arguments: the state, and the first and last rank, counted from the newest job.
- * - Reads: the sorted set of the state, and the job hashes.
- * - Reply: the name and count of each queue.
- */
-export const byQueue = script(
-  'by-queue',
-  'read',
-  [NAMES, FIELDS, READ_JOB],
-  `
-local state, first_rank, last_rank = ARGV[1], ARGV[2], ARGV[3]
-local ids = redis.call('ZREVRANGE', NS .. state, first_rank, last_rank)
-local sums, found = {}, {}
-for _, id in ipairs(ids) do
-  local new = redis.pcall('HGET', JOB .. id, 'new')
-  local options = type(new) == 'string' and options_of(JOB .. id, new)
-  if options then sums[options.queue] = (sums[options.queue] or 0) + 1 end
-end
-for queue, jobs in pairs(sums) do found[#found + 1] = { queue, jobs } end
-return found
 `,
 );
 

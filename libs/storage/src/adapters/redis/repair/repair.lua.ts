@@ -159,7 +159,7 @@ return children().parents_to_check
  *
  * - Arguments: the id to continue after, and the number of ids to examine.
  * - Reads: the id index.
- * - Writes: the id index, the sorted sets of the states, and the long values and logs of the missing jobs.
+ * - Writes: the id index, the sorted sets of the states, `counts`, and the long values and logs of the missing jobs.
  * - Reply: the id to continue after, or nil at the end.
  */
 export const dropOrphans = script(
@@ -180,6 +180,8 @@ for _, id in ipairs(ids) do
 end
 remove_ids(gone)
 for _, key in ipairs({ LEASES, DELAYED, DONE, DEAD, CANCELLED }) do call_in_slices('ZREM', key, gone) end
+-- The queues of these jobs are unknown, so all jobs are counted again.
+if gone[1] then redis.call('UNLINK', NS .. 'counts') end
 return #ids == budget and ids[#ids]
 `,
 );

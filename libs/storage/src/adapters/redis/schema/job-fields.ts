@@ -135,10 +135,10 @@ type Entries<Entry> = readonly (readonly [name: string, entry: Entry])[];
 const REQUEST_ENTRIES: Entries<Writer<unknown>> = Object.entries(REQUEST_FIELDS);
 const ALL_ENTRIES: Entries<Writer<unknown>> = [...REQUEST_ENTRIES, ...Object.entries(HISTORY_FIELDS)];
 const READABLE_ENTRIES = ALL_ENTRIES.filter((entry): entry is [string, Codec<unknown>] => 'read' in entry[1]);
-const OPTIONAL_REQUEST_NAMES = Object.keys(REQUEST_FIELDS).filter((name) => name !== 'payload') as (keyof CheckedJob)[];
+const OPTIONAL_REQUEST_NAMES = Object.keys(REQUEST_FIELDS).filter((name) => name !== 'payload' && name !== 'meta') as (keyof CheckedJob)[];
 
-/** Checks whether the payload is the only field of the job's request, which is all that the enqueue fast path stores. */
-export function hasOnlyPayload(job: CheckedJob): boolean {
+/** Checks whether the job's request has only a payload and metadata, which is all that the plain path stores. */
+export function hasOnlyPlainFields(job: CheckedJob): boolean {
   for (const name of OPTIONAL_REQUEST_NAMES) if (job[name] != null) return false;
   return true;
 }

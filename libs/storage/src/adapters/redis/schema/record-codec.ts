@@ -1,4 +1,4 @@
-import type { JobRecord, JobState, SavedKind, SavedValue } from '../../../contract/index.js';
+import type { JobMeta, JobRecord, JobState, SavedKind, SavedValue } from '../../../contract/index.js';
 import { decodeOptions, pieceNames } from './format.js';
 import { readFields, TEXT_FIELDS, type JobHash, type TextField } from './job-fields.js';
 
@@ -12,9 +12,8 @@ type PackedHash = string | readonly string[];
 export type JobReply = readonly [id: string, hash: PackedHash, external: ExternalFields];
 
 /**
- * A job as `serve_claims` returns it: its hash before the claim, and what the claim changed. A job
- * that has only a short payload and was never delivered is one string, which is the fastest to read: `<epoch> <id> <the field new>`, a line
- * feed, and the payload.
+ * A job as `serve_claims` returns it: its hash before the claim, and what the claim changed. The plain path returns one string, which is
+ * the fastest to read. Its first line is `<epoch> <id> <the field new>`, its second line is the metadata, and the rest is the payload.
  */
 export type ClaimedJob = string | readonly [hash: PackedHash, id: string, epoch: string, starts: string, external: ExternalFields];
 
@@ -45,7 +44,9 @@ function decodeFirstDelivery(job: string, startedAt: number, owner: string): Job
   record.starts = 1;
   record.owner = owner;
   record.startedAt = startedAt;
-  record.payload = job.slice(headEnd + 1);
+  const metaEnd = job.indexOf('\n', headEnd + 1);
+  if (metaEnd > headEnd + 1) record.meta = JSON.parse(job.slice(headEnd + 1, metaEnd)) as JobMeta;
+  record.payload = job.slice(metaEnd + 1);
   return record;
 }
 
