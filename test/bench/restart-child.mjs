@@ -1,6 +1,7 @@
 // node restart-child.mjs MEASUREMENT JSON: runs one measurement in its own process, and prints the result as one line of JSON.
 import { own, takeOver } from './restart/large-payloads.mjs';
 import * as restart from './restart/measure.mjs';
+import { cost } from './restart/retention.mjs';
 
 const MEASUREMENTS = {
   'restart-fill': restart.fill,
@@ -8,6 +9,7 @@ const MEASUREMENTS = {
   'restart-parse': restart.parse,
   'restart-own': own,
   'restart-take-over': takeOver,
+  'restart-cost': cost,
 };
 
 const [measurement, args] = process.argv.slice(2);

@@ -1,17 +1,20 @@
-// npm run bench -- restart [--quick]: measures how long the write-ahead log takes to open. Every measurement runs in its own process.
+// npm run bench -- restart [--quick] [--only open,takeover,retention]: measures how long the write-ahead log takes to open. Every
+// measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
 import { Report } from './lib/report.mjs';
 import { largePayloads } from './restart/large-payloads.mjs';
 import { restart } from './restart/measure.mjs';
+import { retention } from './restart/retention.mjs';
 
-const { quick } = readOptions(['restart']);
+const PARTS = { open: restart, takeover: largePayloads, retention };
+
+const { quick, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();
 const report = new Report('restart', 'Restarting the write-ahead log', work);
 const progress = (what) => process.stderr.write(`${what}\n`);
-const child = (measurement, args) => runScript('restart-child.mjs', [measurement, JSON.stringify(args)]);
+const child = (measurement, args, nodeFlags) => runScript('restart-child.mjs', [measurement, JSON.stringify(args)], nodeFlags);
 
-report.add(await restart({ work, quick, child, progress }));
-report.add(await largePayloads({ work, quick, child, progress }));
-report.finish({ keep: !quick });
+for (const part of parts) report.add(await PARTS[part]({ work, quick, child, progress }));
+report.finish({ keep: !quick && parts.length === Object.keys(PARTS).length });

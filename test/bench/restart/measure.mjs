@@ -31,10 +31,10 @@ export async function loadStorage(checkout, dataDir, settings = {}) {
 }
 
 /** Runs in the child. Writes a log that holds this many waiting jobs or, if jobs are run, this many finished ones. */
-export async function fill({ folder, jobs, runs, padding }) {
+export async function fill({ folder, jobs, runs, padding, checkout }) {
   const { payload, TYPE } = await loadJobs();
   const text = padding && 'x'.repeat(padding);
-  const storage = await loadStorage(undefined, folder);
+  const storage = await loadStorage(checkout, folder);
   await storage.open();
   for (let n = 0; n < (runs || jobs); n += BATCH) {
     const batch = Array.from({ length: BATCH }, (_, i) => ({

@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -41,6 +41,24 @@ describe('createQueue', () => {
     expect(await queue.get(id)).toMatchObject({ state: 'delayed', createdAt: clock.wallMs() });
     clock.advance(3_600_000);
     expect(await queue.result(id)).toBe('sent');
+  });
+
+  it('syncs the log twice for an awaited job: for the enqueue and for the outcome', async () => {
+    // The clock never advances, so no timer adds a sync on a slow machine.
+    const queue = await create({ clock: new ManualClock(), handlers: { one: () => 1 } });
+    const syncs = [jest.spyOn(fs, 'fdatasync'), jest.spyOn(fs, 'fdatasyncSync')];
+    const counts: number[] = [];
+    try {
+      for (let i = 0; i < 21; i++) {
+        await queue.result((await queue.enqueue({ type: 'one' })).id);
+        counts.push(syncs.reduce((sum, spy) => sum + spy.mock.calls.length, 0));
+        for (const spy of syncs) spy.mockClear();
+      }
+    } finally {
+      for (const spy of syncs) spy.mockRestore();
+    }
+    // The median ignores the syncs of spare segments, which are prepared in the background.
+    expect(counts.sort((a, b) => a - b)[10]).toBe(2);
   });
 
   it('warns that a shared storage ignores the option clock', async () => {

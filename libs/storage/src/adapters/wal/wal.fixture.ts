@@ -28,21 +28,22 @@ export class WalFixture implements StorageFixture {
 
   async reopen(): Promise<WalStorageAdapter> {
     await this.adapter.close();
-    return this.#start();
+    return this.start();
   }
 
   /** Causes the worst crash that the declared class survives: a power cut with fsync `always`, and a killed process otherwise. */
   async crash(): Promise<WalStorageAdapter> {
     if ((this.settings.fsync ?? 'always') === 'always') this.disk.cutPower();
     else this.disk.kill();
-    return this.#start();
+    return this.start();
   }
 
   async dispose(): Promise<void> {
     await this.adapter.close();
   }
 
-  #start(): Promise<WalStorageAdapter> {
+  /** Opens the directory as a new process would. */
+  start(): Promise<WalStorageAdapter> {
     this.fs = new MemoryFileSystem(this.disk);
     this.adapter = this.#boot();
     return this.adapter.open().then(() => this.adapter);
