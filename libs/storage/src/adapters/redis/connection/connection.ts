@@ -1,8 +1,12 @@
 import type { Redis } from 'ioredis';
-import { OrchdError } from '../../../contract/index.js';
-import type { Script } from '../lua/script.js';
+import { inCleanContext, OrchdError } from '../../../contract/index.js';
+import { clearTimeout, realClock, setTimeout } from '../../../contract/real-time.js';
+import type { Script, ScriptMode } from '../lua/script.js';
 import { replyCode, requiresReconnect, translate } from './reply-errors.js';
 import type { ServerFacts } from './server-facts.js';
+
+/** A connection counts as busy after this many commands that were each sent shortly after the previous one. */
+const BUSY = { commands: 16, gapMs: 20 };
 
 /**
  * A single connection to Redis, which never reconnects. All its errors are converted with `translate`. It keeps the process alive only while
@@ -14,8 +18,13 @@ export class Connection {
   readonly #redis: Redis;
   /** The number of keys that every script declares, followed by those keys. */
   readonly #keys: readonly string[];
+  readonly #timeoutMs: number;
+  /** For each command that awaits a reply, the function that fails it and its deadline. The deadlines ascend, so they share one timer. */
+  readonly #pending = new Map<(error: unknown) => void, number>();
+  #timer: NodeJS.Timeout | undefined;
+  #lastSentAtMs = 0;
+  #commandsInBurst = 0;
   #dropped = false;
-  #pendingCommands = 0;
 
   /** @param key a key of the namespace. Every script declares it, and its slot determines which node runs the script. */
   constructor(
@@ -24,10 +33,14 @@ export class Connection {
     key: string,
   ) {
     this.#redis = redis;
+    // The timeout has covered the handshake. From now on this class enforces it, because ioredis creates a timer for every command.
+    this.#timeoutMs = redis.options.commandTimeout!;
+    redis.options.commandTimeout = undefined;
     // The second key never exists. While the slot migrates, Redis therefore rejects a script with TRYAGAIN before it starts. Otherwise the
     // script would fail partway, at the first job that has already moved.
     this.#keys = facts.cluster ? ['2', key, `${key}:absent`] : ['1', key];
     this.ended = redis.status === 'end' ? Promise.resolve() : new Promise((resolve) => redis.once('end', () => resolve()));
+    void this.ended.then(() => this.#stopTimer());
     // Otherwise ioredis would keep listening to the Sentinels after the connection was lost.
     if (redis.options.sentinels) void this.ended.then(() => this.drop());
     redis.stream.unref();
@@ -39,26 +52,14 @@ export class Connection {
   }
 
   /** Runs a script by its hash, and sends the source if the server does not have it (after a restart or SCRIPT FLUSH). */
-  async run(script: Script, args: readonly string[]): Promise<unknown> {
-    try {
-      return await this.#send('evalsha', [script.sha, ...this.#keys, ...args]);
-    } catch (error) {
-      if (replyCode(error) !== 'NOSCRIPT') throw translate(error, script.mode);
-    }
-    try {
-      return await this.#send('eval', [script.source, ...this.#keys, ...args]);
-    } catch (error) {
-      throw translate(error, script.mode);
-    }
+  run(script: Script, args: readonly string[]): Promise<unknown> {
+    const sendSource = (): Promise<unknown> => this.#send('eval', [script.source].concat(this.#keys, args), script.mode);
+    return this.#send('evalsha', [script.sha].concat(this.#keys, args), script.mode, sendSource);
   }
 
   /** Runs a command that changes no stored data. */
-  async call(command: string, ...args: readonly string[]): Promise<unknown> {
-    try {
-      return await this.#send(command, args);
-    } catch (error) {
-      throw translate(error, 'read');
-    }
+  call(command: string, ...args: string[]): Promise<unknown> {
+    return this.#send(command, args, 'read');
   }
 
   /** Adds a listener for the messages of the channels that this connection subscribes to. */
@@ -74,18 +75,57 @@ export class Connection {
     this.#redis.disconnect();
   }
 
-  async #send(command: string, args: readonly string[]): Promise<unknown> {
+  #send(name: string, args: string[], mode: ScriptMode, onMissingScript?: () => Promise<unknown>): Promise<unknown> {
     // Commands are not queued for a later connection, because a rejected command must never run afterwards.
-    if (!this.isUsable) throw new OrchdError('storage_unavailable', 'the connection to Redis is lost');
-    if (this.#pendingCommands++ === 0) this.#redis.stream.ref();
-    try {
-      return await this.#redis.call(command, args as string[]);
-    } catch (error) {
-      if (requiresReconnect(error)) this.drop();
-      throw error;
-    } finally {
-      if (--this.#pendingCommands === 0 && !this.#dropped) this.#redis.stream.unref();
+    if (!this.isUsable) return Promise.reject(new OrchdError('storage_unavailable', 'the connection to Redis is lost'));
+    return new Promise((resolve, reject) => {
+      const succeed = (reply: unknown): void => {
+        this.#untrack(fail);
+        resolve(reply);
+      };
+      const fail = (error: unknown): void => {
+        if (requiresReconnect(error)) this.drop();
+        if (onMissingScript !== undefined && replyCode(error) === 'NOSCRIPT') return succeed(onMissingScript());
+        this.#untrack(fail);
+        reject(translate(error, mode));
+      };
+      this.#redis.call(name, args).then(succeed, fail);
+      this.#track(fail);
+    });
+  }
+
+  #track(fail: (error: unknown) => void): void {
+    const nowMs = realClock.monoMs();
+    if (this.#pending.set(fail, nowMs + this.#timeoutMs).size === 1) this.#redis.stream.ref();
+    this.#commandsInBurst = nowMs - this.#lastSentAtMs < BUSY.gapMs ? this.#commandsInBurst + 1 : 1;
+    this.#lastSentAtMs = nowMs;
+    if (this.#timer === undefined) this.#watchOldest();
+  }
+
+  #untrack(fail: (error: unknown) => void): void {
+    if (!this.#pending.delete(fail) || this.#pending.size > 0) return;
+    if (!this.#dropped) this.#redis.stream.unref();
+    // A busy connection keeps its timer for the next command. On any other connection, the timer would only wake an idle process.
+    if (this.#commandsInBurst < BUSY.commands) this.#stopTimer();
+  }
+
+  /** Sets the timer for the oldest command. If that command has timed out, it fails, and the connection is closed. */
+  readonly #watchOldest = (): void => {
+    this.#stopTimer();
+    for (const [fail, deadlineMs] of this.#pending) {
+      const leftMs = Math.ceil(deadlineMs - realClock.monoMs());
+      if (leftMs > 0) {
+        this.#timer = inCleanContext(() => setTimeout(this.#watchOldest, leftMs).unref());
+        return;
+      }
+      this.drop();
+      fail(new Error('Command timed out'));
     }
+  };
+
+  #stopTimer(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
   }
 }
 

@@ -33,13 +33,9 @@ function isClosed(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith("Stream isn't writeable");
 }
 
-export function isTimeout(error: unknown): boolean {
-  return error instanceof Error && error.message === 'Command timed out';
-}
-
-/** Checks whether the connection must be replaced, because it is closed, is unresponsive or leads to an unusable server. */
+/** Checks whether the connection must be replaced, because it is closed or leads to an unusable server. */
 export function requiresReconnect(error: unknown): boolean {
-  return isClosed(error) || isTimeout(error) || WRONG_SERVER.has(replyCode(error));
+  return isClosed(error) || WRONG_SERVER.has(replyCode(error));
 }
 
 /**
