@@ -53,5 +53,5 @@ export class ClaimLines {
 
 /** Identifies the parts of a request that decide whether it finds a job in its queue. */
 export function selectionOf({ types, rate, maxActive }: ClaimRequest): string {
-  return JSON.stringify([types, rate, maxActive]);
+  return ` ${rate?.jobs} ${rate?.perMs} ${maxActive} ${types?.length} ${types?.join(' ')}`;
 }

@@ -192,10 +192,10 @@ export class PendingClaims {
             resolve(NOTHING);
           });
       };
-      signal.addEventListener('abort', abort, { once: true });
+      const listeners = abortListeners(signal).add(abort);
       // The listener is removed in the step that delivers the jobs. Otherwise an abort could release jobs that the caller is about to run.
       const finish = (settle: () => void): void => {
-        signal.removeEventListener('abort', abort);
+        listeners.delete(abort);
         if (!isAborted) settle();
       };
       polling.then(
@@ -226,7 +226,7 @@ export class PendingClaims {
     return new Promise((resolve) => {
       const finish = (hasTimedOut: boolean): void => {
         cancelTimer();
-        signal?.removeEventListener('abort', waiter.wake);
+        listeners?.delete(waiter.wake);
         this.#waiters.delete(waiter);
         // This runs synchronously, so that no notification can fall between the wait and its handover.
         if (hasTimedOut) onTimeout?.();
@@ -235,10 +235,22 @@ export class PendingClaims {
       const waiter: Waiter = { queue, wake: () => finish(false) };
       const cancelTimer = this.#options.clock.setTimer(ms, () => finish(true));
       this.#waiters.add(waiter);
-      signal?.addEventListener('abort', waiter.wake, { once: true });
+      const listeners = signal && abortListeners(signal).add(waiter.wake);
       this.#scheduleSweep();
     });
   }
+}
+
+const listenersBySignal = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Returns the functions to call on an abort. A pool uses one signal for all its claims, and a set is much faster than `addEventListener`. */
+function abortListeners(signal: AbortSignal): Set<() => void> {
+  const known = listenersBySignal.get(signal);
+  if (known !== undefined) return known;
+  const listeners = new Set<() => void>();
+  listenersBySignal.set(signal, listeners);
+  signal.addEventListener('abort', () => listeners.forEach((listener) => listener()), { once: true });
+  return listeners;
 }
 
 function isLong({ waitMs = 0 }: ClaimRequest): boolean {

@@ -13,7 +13,9 @@ const SWEEP_MS = 2500;
 const IDLE_PROBE_MS = 9000;
 
 /** One request to `serve_claims`. A large or waiting claim consists of several. */
-export interface ClaimStep extends ClaimRequest {
+export interface ClaimStep {
+  readonly request: ClaimRequest;
+  readonly limit: number;
   /** Whether to promote due jobs first. Only the first step of a large claim does. */
   readonly promote: boolean;
 }
@@ -74,7 +76,7 @@ async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: 
     const sentAtMs = clock.monoMs();
     let reply: DecodedStep | null;
     try {
-      reply = decodeStep(await send({ ...request, limit, promote: jobs.length === 0 }), request.owner);
+      reply = decodeStep(await send({ request, limit, promote: jobs.length === 0 }), request.owner);
     } catch (error) {
       if (jobs.length > 0) return { jobs, lookAgainInMs: null };
       throw error;
@@ -91,7 +93,8 @@ async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: 
 /** Returns the arguments of `serve_claims` in claim.lua.ts. */
 export function encodeClaims(processId: string, steps: readonly ClaimStep[]): string[] {
   const args = [processId];
-  for (const { queue, limit, leaseMs, owner, promote, rate, maxActive, types } of steps) {
+  for (const { request, limit, promote } of steps) {
+    const { queue, leaseMs, owner, rate, maxActive, types } = request;
     args.push(
       queue,
       String(limit),

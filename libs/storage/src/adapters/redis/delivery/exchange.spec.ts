@@ -5,7 +5,7 @@ import { splitBetweenClaims } from './exchange-calls.js';
 
 describe('splitBetweenClaims', () => {
   const ack = ackOp({ id: 'job', epoch: 1 }, null);
-  const claim = { queue: 'default', limit: 8, owner: 'test', leaseMs: 1000, promote: true };
+  const claim = { request: { queue: 'default', limit: 8, owner: 'test', leaseMs: 1000 }, limit: 8, promote: true };
 
   it('keeps a single claim with all operations', () => {
     expect(splitBetweenClaims([ack, claim, ack])).toBe(3);
