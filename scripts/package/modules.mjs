@@ -18,6 +18,8 @@ const OWN_PEERS = {
 const ON_DEMAND = /\brequire\("(pg|ioredis|fs-native-extensions)"\)/g;
 /** A bundle in ES module format has no `__filename`. It must still load, although the files next to this one cannot be found from there. */
 const FILE_URL = "const fileUrl = require('node:url').pathToFileURL(typeof __filename === 'string' ? __filename : 'bundle').href;";
+const EXPORTS_ANNOTATION = /^(?=\/\/ Annotate the CommonJS export names)/m;
+const PLAIN_EXPORTS = "module.exports = Object.defineProperty({ ...module.exports }, '__esModule', { value: true });";
 
 export async function convertModules() {
   await Promise.all(MODULES.map(convert));
@@ -81,7 +83,17 @@ function loaderOf(name) {
 async function commonJs(text) {
   const classes = (code) => String(code.match(/(?<=^[^/*\n]*\bclass )\w+/gm));
   const code = await transformed(text, false);
-  return classes(code) === classes(text) ? code : transformed(text, true);
+  return withPlainExports(classes(code) === classes(text) ? code : await transformed(text, true), text);
+}
+
+/**
+ * esbuild exports getters, and adds another one for each file that re-exports a name. Every use of an import calls them all, so they are
+ * replaced with their values once the module has loaded. The values are final, because no files import each other and no export is a variable.
+ */
+function withPlainExports(code, text) {
+  if (/^export (let|var) /m.test(text)) throw new Error(`an export must be a constant: ${/^export (let|var) .*/m.exec(text)[0]}`);
+  // Node finds the names for `import` in the last assignment to `module.exports`, which must remain the annotation by esbuild.
+  return code.replace(EXPORTS_ANNOTATION, `${PLAIN_EXPORTS}\n`);
 }
 
 async function transformed(text, keepNames) {
