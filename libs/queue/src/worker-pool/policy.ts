@@ -10,7 +10,7 @@ export const POLICY = {
      * meantime need a claim of their own. The limit keeps an empty queue from holding one poll per worker.
      */
     maxOpen: 8,
-    /** Below this many workers, splitting a claim in two costs more than it gains. Measured on Redis with `npm run bench -- rivals`. */
+    /** Below this many workers, splitting a claim in two costs more than it gains, unless the storage declares `pipelinesClaims`. */
     splitFromWorkers: 16,
     /** How often free workers poll for other job types while the queue's own handlers have no thread or core left. */
     otherTypesMs: 250,

@@ -17,6 +17,8 @@ export interface BatcherOptions<Op, Reply> {
    * this for acks and claims, which must wait for each other (ADR 0061).
    */
   readonly isEager?: boolean;
+  /** A lighter batch is not split in two, because that would cost more than it gains. Default: 8. */
+  readonly halveFrom?: number;
   /** Several batchers can share a limiter. By default, one batch is in flight at a time. */
   readonly limiter?: ConcurrencyLimiter;
   /** New ops fail with `storage_busy` and this message while an earlier one has waited longer than `afterMs` to be sent. */
@@ -29,9 +31,6 @@ interface Waiting<Op, Reply> {
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: unknown) => void;
 }
-
-/** Splitting a lighter batch costs more than it gains. */
-const WORTH_HALVING = 8;
 
 /**
  * Collects the ops that arrive in one turn of the event loop, or until the limiter admits a command, and sends them together in order of
@@ -146,10 +145,11 @@ export class CommandBatcher<Op, Reply> {
   }
 
   #isWorthHalving(): boolean {
+    const { halveFrom = 8 } = this.#options;
     let weight = 0;
     for (let at = this.#first; at < this.#waiting.length; at++) {
       weight += this.#weigh(this.#waiting[at]!.op);
-      if (weight >= WORTH_HALVING) return true;
+      if (weight >= halveFrom) return true;
     }
     return false;
   }

@@ -22,6 +22,8 @@ export interface StorageCapabilities {
   readonly shared: boolean;
   /** This process's leases expire unless it extends them. If false, they last until the process exits (R8). Default: the value of `shared`. */
   readonly leasesExpire?: boolean;
+  /** Two small claims in flight are faster than one of twice the size, so a worker pool splits even the claims of two workers. */
+  readonly pipelinesClaims?: boolean;
   /** A server reaps, prunes and runs stored schedules, so a worker pool does not. */
   readonly maintained?: boolean;
   /** A claim's `holder` is stored with its leases. */

@@ -74,6 +74,19 @@ describe('ClaimPacer', () => {
     expect(storage.polls.map(({ request }) => request.limit)).toEqual([31]);
   });
 
+  it.each([
+    [false, [4]],
+    [true, [2, 2]],
+  ])('splits a small claim only if the storage pipelines claims (%s)', async (pipelinesClaims, limits) => {
+    storage.capabilities = { ...storage.capabilities, shared: true, pipelinesClaims };
+    free = size = 4;
+    await turns();
+    storage.polls.pop()!.answer(Array.from({ length: 4 }, () => job));
+    await turns();
+    await freed(4);
+    expect(storage.polls.map(({ request }) => request.limit)).toEqual(limits);
+  });
+
   it('sends one claim for the workers that become free in one turn', async () => {
     await turns();
     storage.polls.pop()!.answer(Array.from({ length: 8 }, () => job));

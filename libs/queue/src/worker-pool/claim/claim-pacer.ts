@@ -117,7 +117,8 @@ export class ClaimPacer {
   #fill(): void {
     if (this.#types.length === 0) return;
     const { workers } = this.settings.queues.get(this.queue)!;
-    const isSplit = this.#hasBacklog && workers >= POLICY.claim.splitFromWorkers && this.storage.capabilities.shared;
+    const { shared, pipelinesClaims } = this.storage.capabilities;
+    const isSplit = this.#hasBacklog && shared && workers >= (pipelinesClaims ? 2 : POLICY.claim.splitFromWorkers);
     const ahead = Math.min(this.capacity.ahead(this.queue), this.#hasBacklog ? Infinity : 0);
     const slots = workers + Math.max(0, ahead);
     const maxLimit = Math.min(isSplit ? Math.ceil(slots / 2) : slots, LIMITS.claim);

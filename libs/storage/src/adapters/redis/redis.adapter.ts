@@ -101,6 +101,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     durability: 'unknown',
     shared: true,
     persistent: true,
+    pipelinesClaims: true,
     ...BUILT_IN_CAPABILITIES,
   };
 
@@ -158,6 +159,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       ...shared,
       weigh: weighWorkerCall,
       firstHalf: splitBetweenClaims,
+      halveFrom: 2,
       send: (calls) => {
         if (calls.some(isOperation)) probe.schedule();
         return exchangeAll(runner, processId, calls, repair);
