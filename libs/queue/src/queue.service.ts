@@ -239,9 +239,12 @@ export class QueueService {
     id: string,
     options: { timeoutMs?: number; signal?: AbortSignal } = {},
   ): Promise<Job<P, R> | null> {
+    return (await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal)) as Job<P, R> | null;
+  }
+
+  #waitTimeoutMs(options: { timeoutMs?: number; signal?: AbortSignal }): number {
     this.#ignored.check('waitFor', options, WAIT_OPTIONS);
-    const timeoutMs = checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
-    return (await this.#waits.forJob(id, timeoutMs, options.signal)) as Job<P, R> | null;
+    return checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
   }
 
   /**
@@ -253,10 +256,14 @@ export class QueueService {
   result<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<ResultOf<T>>;
   result<R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<R>;
   async result(id: string, { type, ...options }: { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
-    const job = await this.waitFor(id, options).catch((error: unknown) => {
+    // A notice does not include the job's type.
+    const waiting =
+      type === undefined ? this.#waits.forResult(id, this.#waitTimeoutMs(options), options.signal) : this.waitFor(id, options);
+    const job = await waiting.catch((error: unknown) => {
       options.signal?.throwIfAborted();
       throw error;
     });
+    if (job !== null && !('state' in job)) return job.result;
     if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${id} is a '${job.type}'`);
     return resultOf(id, job, options.signal, this.#draining);
   }

@@ -63,7 +63,7 @@ export class Enqueuer {
     const { waits, ignored, isRunning } = this.parts;
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.submitted++;
-      waits.enqueued(outcome, sentAtMs, transaction !== undefined);
+      waits.enqueued(outcome, sentAtMs, transaction !== undefined, requests[i]!.id !== undefined);
       const warning = !outcome.created && mergeWarning(requests[i]!, outcome, isRunning);
       if (warning) ignored.warn(warning);
     });

@@ -11,7 +11,10 @@ export const FINISHED_CHANNEL = 'jobs-finished';
 const MAX_SENT_RESULT = 1024;
 const DONE_NOTICE = /^\S+ (\S+) =(\S+)(?: (.*))?$/s;
 
-/** Tells the caller of `enqueueAndWait` that its job is done. */
+/** The token in the notice of a job without a mark. */
+export const NO_TOKEN = '-';
+
+/** Tells the waiters of a job that it is done. */
 export interface DoneNotice {
   readonly id: string;
   /** The token of the job's mark. */

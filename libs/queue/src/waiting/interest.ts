@@ -156,6 +156,10 @@ export class KnownInterest {
     };
   }
 
+  get isEmpty(): boolean {
+    return this.#topics.size === 0;
+  }
+
   /** For how much longer another process may wait for the job or watch it, or 0 if none does. */
   waitMs(id: string): number {
     return this.#topics.size === 0 ? 0 : this.#leftMs(id) || this.#leftMs(WATCHED_JOB + id);

@@ -259,6 +259,45 @@ describe('a wait for a job of another process', () => {
   });
 });
 
+describe('a wait for the result of a job that this process has just created', () => {
+  async function resultAndReads(id: string, result: unknown, isIdGiven: boolean): Promise<[unknown, number]> {
+    await waits.interest.listen();
+    const job = await running(false, id);
+    waits.enqueued({ id, created: true, state: 'ready', queue: 'default', type: 'job' }, clock.monoMs(), false, isIdGiven);
+    const get = jest.spyOn(storage, 'get');
+    const waiting = waits.forResult(id, HOUR);
+    await turns();
+    await finish(job, result);
+    return [await waiting, get.mock.calls.length];
+  }
+
+  it.each([{ text: 'two words' }, null])('takes the result %j from the notice, without a read', async (result) => {
+    expect(await resultAndReads(newJobId(), result, false)).toEqual([{ result }, 0]);
+  });
+
+  it('takes the result from the notice if a busy worker receives the announcement during its ack', async () => {
+    await running(false, 'other');
+    await startWait('other');
+    const id = newJobId();
+    const job = await running(false, id);
+    waits.enqueued({ id, created: true, state: 'ready', queue: 'default', type: 'job' }, clock.monoMs(), false);
+    const ack = storage.ack.bind(storage);
+    jest.spyOn(storage, 'ack').mockImplementation((...args) => turns().then(() => ack(...args)));
+    const finishing = finish(job, 1);
+    expect(await waits.forResult(id, HOUR)).toEqual({ result: 1 });
+    await finishing;
+  });
+
+  it('reads a large result', async () => {
+    const result = 'x'.repeat(2000);
+    expect(await resultAndReads(newJobId(), result, false)).toMatchObject([{ state: 'done', result }, 1]);
+  });
+
+  it.each(['a', newJobId()])('reads the job if the caller has chosen its id, which may have been used before (%#)', async (id) => {
+    expect(await resultAndReads(id, 1, true)).toMatchObject([{ state: 'done', result: 1 }, 2]);
+  });
+});
+
 describe('if an id is reused, a wait', () => {
   it.each(['the same', 'another'])('does not get the outcome of the earlier job, which %s process has run', async (where) => {
     const earlier = await running(true);

@@ -1,7 +1,7 @@
 import { ID_PATTERN, type Clock, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import { parseStored, type Job } from '../job/job.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';
-import { readDoneMessage, type DoneNotice } from './channels.js';
+import { NO_TOKEN, readDoneMessage, type DoneNotice } from './channels.js';
 import { OwnInterest } from './interest.js';
 import { JobPoller, MIN_POLL_MS } from './job-poller.js';
 import { isGeneratedId, JobWait, type WaitHost, type WaitPlan } from './job-wait.js';
@@ -12,8 +12,8 @@ import { RecentIds } from './recent-ids.js';
 const RECENT_ENQUEUES = 10_000;
 const RECENT_NEWS = 256;
 
-/** A call of `enqueueAndWait`. Its notice can arrive before the reply to its enqueue. */
-interface MarkedCall {
+/** A call that needs only the result of its job. The notice for `enqueueAndWait` can arrive before the reply to its enqueue. */
+interface ResultCall {
   wait?: JobWait;
   notice?: DoneNotice;
 }
@@ -37,7 +37,8 @@ export class JobWaits implements WaitHost {
   readonly interest: OwnInterest;
   readonly removed: WaitHost['removed'];
   readonly #waits = new Map<string, Set<JobWait>>();
-  readonly #calls = new Map<string, MarkedCall>();
+  /** The key is the token of the job's mark, or else the job's id. */
+  readonly #calls = new Map<string, ResultCall>();
   /** The jobs that this process has enqueued. Such a job is known to have existed, even if no wait has seen it. */
   readonly #enqueued = new RecentIds(RECENT_ENQUEUES);
   /** The jobs that there has just been news of, perhaps before their waits started. */
@@ -68,9 +69,10 @@ export class JobWaits implements WaitHost {
   }
 
   /** Call this for each job that this process has created or joined. A job in an open transaction does not exist yet. */
-  enqueued({ id, created }: EnqueueOutcome, sentAtMs: number, isInTransaction: boolean): void {
+  enqueued({ id, created }: EnqueueOutcome, sentAtMs: number, isInTransaction: boolean, isIdGiven = false): void {
     this.#enqueued.add(id, sentAtMs);
-    if (!created || isInTransaction) this.#news.add(id);
+    // A caller may reuse an id that only looks generated.
+    if (!created || isInTransaction || (isIdGiven && isGeneratedId(id))) this.#news.add(id);
   }
 
   /** Call this when this process deletes a job. A later wait then reports at once that the job does not exist. */
@@ -80,11 +82,21 @@ export class JobWaits implements WaitHost {
   }
 
   /** Resolves with the finished job, with the unfinished one after a timeout, an abort or `close`, or with null if it does not exist. */
-  forJob(id: string, timeoutMs: number, signal?: AbortSignal): Promise<Job | null> {
+  forJob(id: string, timeoutMs: number, signal?: AbortSignal, call?: ResultCall): Promise<Job | null> {
     const enqueuedMs = this.#enqueued.timeOf(id);
     const isNew = enqueuedMs !== undefined && this.clock.monoMs() - enqueuedMs < MIN_POLL_MS && isGeneratedId(id) && this.#canSkipRead(id);
     const plan = { id, timeoutMs, enqueuedMs, isNew };
-    return this.#run(new JobWait(this, plan), plan, signal, true);
+    const wait = new JobWait(this, plan);
+    // If the job is not new, a notice may belong to an earlier job with the same id.
+    if (call && isNew) this.#calls.set(id, Object.assign(call, { wait }));
+    return this.#run(wait, plan, signal, true);
+  }
+
+  /** Like `forJob`, but it resolves with the result alone if that saves a read. */
+  async forResult(id: string, timeoutMs: number, signal?: AbortSignal): Promise<Job | null | { readonly result: unknown }> {
+    const call: ResultCall = {};
+    const job = await this.forJob(id, timeoutMs, signal, call).finally(() => call.wait && this.#calls.delete(id));
+    return call.notice?.result === undefined ? job : { result: parseStored(call.notice.result) };
   }
 
   /** Resolves with the job, or with its outcome if it has been removed since `sinceMs`. */
@@ -95,7 +107,7 @@ export class JobWaits implements WaitHost {
   /** Enqueues a marked job and waits for it. It rejects only if the enqueue does. */
   async forRequest(request: MarkedRequest, timeoutMs: number, signal?: AbortSignal): Promise<WaitEnd> {
     const mark = this.publisher.newMark(timeoutMs);
-    const call: MarkedCall = {};
+    const call: ResultCall = {};
     const wasListening = this.interest.isListening;
     const enqueuedMs = this.clock.monoMs();
     if (!this.#isClosed) void this.interest.listen();
@@ -169,7 +181,7 @@ export class JobWaits implements WaitHost {
   }
 
   #onNews(id: string, notice?: DoneNotice): void {
-    const call = notice && this.#calls.get(notice.token);
+    const call = notice && this.#calls.get(notice.token === NO_TOKEN ? id : notice.token);
     if (call) call.notice = notice;
     if (call && notice.result !== undefined) call.wait?.cancel();
     this.#news.add(id);

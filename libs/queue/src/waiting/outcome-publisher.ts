@@ -11,7 +11,7 @@ import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';
-import { doneMessage, FINISHED_CHANNEL, newTag, WordSender, type DoneNotice } from './channels.js';
+import { doneMessage, FINISHED_CHANNEL, newTag, NO_TOKEN, WordSender, type DoneNotice } from './channels.js';
 import { KnownInterest } from './interest.js';
 import { isRemovedByWaiter, leaveRemovalToWaiter, markOf, type Mark } from './marks.js';
 import { discardOutcome, isOutage, KEEP_MS, keepOutcome, MAX_KEEP_MS, outcomeOf, type Ending } from './outcomes.js';
@@ -133,16 +133,23 @@ export class OutcomePublisher {
     // Only a read shows whether the transaction commits. The waiters are notified after that.
     if (transaction !== undefined) return this.storage.ack(job, result, { transaction, remove });
     const mark = markOf(job);
-    const notice = mark && { id: job.id, token: mark.token, result: result ?? 'null' };
-    if (this.#waitMsElsewhere(job, mark) === 0) return this.#ackOwn(notice, () => this.storage.ack(job, result, { remove }));
-    this.#notified.add(job);
-    const broadcast = { channel: FINISHED_CHANNEL, text: notice ? doneMessage(this.tag, notice) : `${this.tag} ${job.id}` };
-    return this.#ackOwn(notice, () => this.storage.ack(job, result, { remove, broadcast }));
+    const notice = { id: job.id, token: mark?.token ?? NO_TOKEN, result: result ?? 'null' };
+    const isAwaited = this.#waitMsElsewhere(job, mark) > 0;
+    if (isAwaited) this.#notified.add(job);
+    const broadcast = isAwaited ? { channel: FINISHED_CHANNEL, text: doneMessage(this.tag, notice) } : undefined;
+    const acked = this.#ackOwn(notice, () => this.storage.ack(job, result, { remove, broadcast }));
+    if (isAwaited || this.interest.isEmpty) return acked;
+    // The ack of a short job often overtakes the announcement of its wait.
+    return acked.then(() => {
+      if (this.interest.waitMs(job.id) === 0) return;
+      this.#notified.add(job);
+      this.storage.broadcast(FINISHED_CHANNEL, doneMessage(this.tag, notice)).catch(() => undefined);
+    });
   }
 
   /** Gives the result to a caller in this process directly. */
-  #ackOwn(notice: DoneNotice | undefined, send: () => Promise<void>): Promise<void> {
-    if (!notice?.token.startsWith(this.tag)) return send();
+  #ackOwn(notice: DoneNotice, send: () => Promise<void>): Promise<void> {
+    if (!notice.token.startsWith(this.tag)) return send();
     const answered = (isDone: boolean): void => {
       this.acking.delete(notice.id);
       for (const waits of this.localWaits) waits.acked(notice.id, isDone ? notice : undefined);
