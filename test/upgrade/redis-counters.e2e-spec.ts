@@ -3,11 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as current from 'orchd';
-import { describeWith, eventually } from '../harness/index.js';
+import { describeWith } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { HISTORY, importRelease } from '../harness/version-0.4.js';
 
 const WEEK = 604_800_000;
+const ignore = (): void => undefined;
+const log = { debug: ignore, warn: ignore, error: ignore };
 
 describeWith([HISTORY, REDIS], 'the counts on Redis next to a process of version 0.4.0', () => {
   const redis = new RedisFixture();
@@ -27,7 +29,7 @@ describeWith([HISTORY, REDIS], 'the counts on Redis next to a process of version
   afterAll(() => rmSync(directory, { recursive: true }));
 
   async function open(version: typeof current, more = {}): Promise<current.Queue> {
-    queues.push(await version.createQueue({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${places}`, ...more }));
+    queues.push(await version.createQueue({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${places}`, log, ...more }));
     return queues.at(-1)!;
   }
 
@@ -53,12 +55,7 @@ describeWith([HISTORY, REDIS], 'the counts on Redis next to a process of version
     await older.delete(id);
     await older.enqueue({ type: 'mail', queue: 'second', delayMs: WEEK });
     await older.close();
-    await newer.enqueue({ type: 'mail', queue: 'third' });
-    await eventually(async () => {
-      expect([await newer.counts('first', ['delayed']), await newer.counts('second', ['delayed'])]).toEqual([
-        { delayed: 0 },
-        { delayed: 1 },
-      ]);
-    });
+    expect(await newer.counts('first', ['delayed'])).toEqual({ delayed: 0 });
+    expect(await newer.counts('second', ['delayed'])).toEqual({ delayed: 1 });
   });
 });
