@@ -443,8 +443,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#counter.isPaused(queue);
   }
 
-  protected override doQueueStates(): Promise<QueueStates> {
-    return this.#counter.queueStates();
+  protected override doQueueStates(queue?: string): Promise<QueueStates> {
+    return this.#counter.queueStates(queue);
   }
 
   protected override doBacklog(): Promise<Backlog[]> {

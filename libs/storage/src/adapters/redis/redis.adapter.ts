@@ -154,7 +154,13 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
     const limiter = new ConcurrencyLimiter(() => (connections.durability === 'fsync' ? MAX_IN_FLIGHT_SYNCED : MAX_IN_FLIGHT));
     const shared = { limiter, limit: MAX_WEIGHT };
-    this.#enqueues = new CommandBatcher({ ...shared, send: (calls) => enqueueAll(runner, calls), weigh: weighCall, busy: ENQUEUES_BUSY });
+    this.#enqueues = new CommandBatcher({
+      ...shared,
+      send: (calls) => enqueueAll(runner, calls),
+      weigh: weighCall,
+      busy: ENQUEUES_BUSY,
+      isEager: true,
+    });
     this.#workerCalls = new CommandBatcher({
       ...shared,
       weigh: weighWorkerCall,

@@ -26,7 +26,11 @@ const PARSERS = new Map<number, (text: string) => unknown>([
   [INT4_ARRAY, (text) => text.slice(1, -1).split(',').map(Number)],
   [TEXT_ARRAY, (text) => (text === '{}' ? [] : arrayParser.create(text).parse())],
 ]);
-const types: pg.CustomTypesConfig = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String };
+const types: pg.CustomTypesConfig = { getTypeParser: parserOf };
+
+export function parserOf(oid: number): (text: string) => unknown {
+  return PARSERS.get(oid) ?? String;
+}
 
 /** Opens a connection that does not depend on how the application has configured `pg`. Rejects with `storage_unavailable`. */
 export async function connectClient(database: Database): Promise<pg.Client> {

@@ -4,6 +4,7 @@ import type { OutageGate } from '../../../outage/outage-gate.js';
 import { closeClient, connectClient } from './client.js';
 import { ConnectionPool } from './connection-pool.js';
 import { setUpOwnSession } from './poolers.js';
+import { runPrepared, shapeOf, type RowShape } from './prepared-call.js';
 import type { Database } from '../postgres-options.js';
 import { connectionError, isOutage, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
 import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './session.sql.js';
@@ -24,6 +25,8 @@ interface Connection {
   readonly client: pg.Client;
   /** False if a pooler may share the session, in which case no setting or prepared statement may outlive a transaction. */
   ownsSession: boolean;
+  /** The statements that have run in this session, by name. */
+  readonly prepared: Map<string, RowShape>;
   hasRaisedTick: boolean;
   /** Whether the current call has sent anything that could commit. Until then, a lost connection means that nothing was done. */
   mayHaveCommitted: boolean;
@@ -158,6 +161,7 @@ export class PostgresConnections {
     const connection: Connection = {
       client,
       ownsSession: false,
+      prepared: new Map(),
       hasRaisedTick: false,
       mayHaveCommitted: false,
       skippedStandby: false,
@@ -182,10 +186,17 @@ export class PostgresConnections {
     connection.hasRaisedTick = true;
   }
 
-  async #send<R>({ client, ownsSession }: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    const query = this.#queriesFor(statement)[ownsSession ? 'ownSession' : 'sharedSession'];
-    const result: pg.QueryResult | pg.QueryResult[] = await client.query({ ...query, values: [...values] });
-    return [result].flat().at(-1)!.rows as R[];
+  #send<R>(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    const query = this.#queriesFor(statement)[connection.ownsSession ? 'ownSession' : 'sharedSession'];
+    const shape = query.name && connection.prepared.get(query.name);
+    return shape ? runPrepared(connection.client, query.name!, shape, values) : this.#sendInFull(connection, query, values);
+  }
+
+  async #sendInFull<R>({ client, prepared }: Connection, query: pg.QueryConfig, values: readonly unknown[]): Promise<R[]> {
+    const results: pg.QueryResult | pg.QueryResult[] = await client.query({ ...query, values: [...values] });
+    const { fields, rows } = [results].flat().at(-1)!;
+    if (query.name !== undefined) prepared.set(query.name, shapeOf(fields));
+    return rows as R[];
   }
 
   #queriesFor(statement: Statement): Queries {

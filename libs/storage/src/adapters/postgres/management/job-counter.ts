@@ -29,6 +29,22 @@ const COUNT_STATES: Statement = {
   lane: 'scan',
   text: 'SELECT queue, state, count(*) AS jobs FROM orchd.job GROUP BY queue, state',
 };
+/**
+ * Counts the ready and active jobs of the queue $1 in their indexes. The indexes of the other states do not contain the queue, so those jobs
+ * are counted for all queues, which also shows when they become many.
+ */
+export const COUNT_QUEUE: Statement = {
+  name: 'orchd_count_queue',
+  lane: 'scan',
+  text: [
+    ...['ready', 'active'].map(
+      (state) => `SELECT $1::text AS queue, '${state}' AS state, count(*) AS jobs FROM orchd.job WHERE state = '${state}' AND queue = $1`,
+    ),
+    ...[`= 'delayed'`, `IN ('done', 'cancelled')`, `= 'dead'`].map(
+      (test) => `SELECT queue, state, count(*) FROM orchd.job WHERE state ${test} GROUP BY queue, state`,
+    ),
+  ].join(' UNION ALL '),
+};
 /** Reads only the partial indexes of these states, so its plan can be fixed. */
 export const COUNT_BUSY: Statement = {
   name: 'orchd_count_busy',
@@ -104,6 +120,8 @@ const STALE_MS = 30_000;
 export class JobCounter {
   /** Null until the table has been counted once. */
   #isLarge: boolean | null = null;
+  /** If most jobs are delayed or finished, reading the table is faster than reading them through their indexes. */
+  #areMostJobsBusy = true;
   #last: { readonly groups: Group[]; readonly atMs: number } | null = null;
   #counting: Promise<Group[]> | null = null;
 
@@ -123,8 +141,11 @@ export class JobCounter {
     return counts;
   }
 
-  async queueStates(): Promise<QueueStates> {
-    return sumQueueStates(await this.#groups<StateCount>(COUNT_STATES));
+  async queueStates(queue?: string): Promise<QueueStates> {
+    const usesIndexes = queue !== undefined && this.#isLarge === false && this.#areMostJobsBusy;
+    const rows = await (usesIndexes ? this.#count<StateCount>(COUNT_QUEUE, [queue]) : this.#groups<StateCount>(COUNT_STATES));
+    this.#areMostJobsBusy = 2 * total(rows.filter(({ state }) => state === 'ready' || state === 'active')) >= total(rows);
+    return sumQueueStates(usesIndexes ? rows.filter((row) => row.queue === queue) : rows);
   }
 
   async queues(): Promise<QueueCounts[]> {
@@ -168,21 +189,21 @@ export class JobCounter {
     return last.groups;
   }
 
-  async #count<Row extends StateCount>(statement: Statement): Promise<Row[]> {
-    const rows = await this.run<Row>(statement);
-    if (areMany(rows)) this.#isLarge = true;
+  async #count<Row extends StateCount>(statement: Statement, values?: readonly unknown[]): Promise<Row[]> {
+    const rows = await this.run<Row>(statement, values);
+    if (total(rows) >= MANY_JOBS) this.#isLarge = true;
     return rows;
   }
 
   async #countAll(): Promise<Group[]> {
     const atMs = this.clock.monoMs();
     const groups = await this.run<Group>(COUNT_ALL);
-    this.#isLarge = areMany(groups);
+    this.#isLarge = total(groups) >= MANY_JOBS;
     this.#last = this.#isLarge ? { groups, atMs } : null;
     return groups;
   }
 }
 
-function areMany(counts: readonly StateCount[]): boolean {
-  return counts.reduce((sum, { jobs }) => sum + jobs, 0) >= MANY_JOBS;
+function total(counts: readonly StateCount[]): number {
+  return counts.reduce((sum, { jobs }) => sum + jobs, 0);
 }
