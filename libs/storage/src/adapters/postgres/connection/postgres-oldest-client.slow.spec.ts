@@ -1,6 +1,6 @@
 import { jest } from '@jest/globals';
 
-/** The oldest version in the peer dependency range. */
+// @ts-expect-error -- This alias of the oldest version in the peer dependency range has no types.
 jest.unstable_mockModule('pg', () => import('pg-8.11'));
 const { managedWalk } = await import('../../../testing/chapters/walk.js');
 const { describeChapters } = await import('../../../testing/describe-storage-adapter.js');

@@ -8,7 +8,7 @@ describePostgres('runPrepared', () => {
   let client: pg.Client;
   beforeAll(async () => {
     server = await PostgresServer.start('fsync=off');
-    client = await connectClient({ url: server.url() });
+    client = await connectClient({ url: server.url(), schema: 'orchd' });
   });
   afterAll(async () => {
     await closeClient(client);

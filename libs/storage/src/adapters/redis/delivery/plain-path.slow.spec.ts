@@ -93,7 +93,6 @@ describeRedis('the plain path', () => {
   beforeEach(async () => {
     await redis.server.do('flushall');
     differences.length = 0;
-    // eslint-disable-next-line @typescript-eslint/unbound-method -- It is called with its instance below.
     const { run } = RedisConnections.prototype;
     jest.spyOn(RedisConnections.prototype, 'run').mockImplementation(async function (this: RedisConnections, script, args) {
       if (script === exchange) comparing = comparing.then(() => compareExchange(args)).catch((error: unknown) => differences.push(error));
@@ -119,7 +118,12 @@ describeRedis('the plain path', () => {
       type: random.pick(types),
       payload: JSON.stringify(text()),
       priority: pick(5, 5, 0, 9),
-      ...pick({}, { meta: { trace: 'abc' } }, { meta: { a: 'é'.repeat(60) } }, { meta: { a: 'x'.repeat(200), b: 'y'.repeat(200) } }),
+      ...pick<Partial<NewJob>>(
+        {},
+        { meta: { trace: 'abc' } },
+        { meta: { a: 'é'.repeat(60) } },
+        { meta: { a: 'x'.repeat(200), b: 'y'.repeat(200) } },
+      ),
     });
     const { adapter } = await redis.space.opened();
     plainJobs = 0;
@@ -141,7 +145,7 @@ describeRedis('the plain path', () => {
         });
       const claimed = (await Promise.all([claim(), claim()])).flat();
       const settles = claimed.map((job) =>
-        pick(
+        pick<() => Promise<unknown>>(
           () => adapter.ack(job),
           () => adapter.ack(job, JSON.stringify(text())),
           () => adapter.ack(job, '1', { broadcast: { channel: 'finished', text: job.id } }),

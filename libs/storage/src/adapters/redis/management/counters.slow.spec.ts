@@ -108,7 +108,7 @@ describeRedis('the counters of delayed and finished jobs', () => {
         else await adapter.updateJob(id, { runAt: Date.now() + HOUR_MS * (i % 2 === 0 ? 2 : 0.5) });
       }
       await fill(adapter, 100);
-      await adapter.prune({ keepFinishedMs: 0, keepFinished: 2400, keepDeadMs: 0, keepDead: 20 }, 50);
+      await adapter.prune({ keepFinishedMs: 0, keepFinished: 2400, keepDeadMs: 0, keepDead: 20 });
     }
     expect(steps).toBeGreaterThan(2);
     expect((await run(readCounters.source))[1]).toBe(0);
