@@ -1,4 +1,5 @@
 import type { Clock, Lease } from '../../../contract/index.js';
+import { nextTurn } from '../../../contract/real-time.js';
 import type { KeyNames } from '../schema/key-names.js';
 import type { ReconnectingClient } from '../connection/reconnecting-client.js';
 import type { Connection } from '../connection/connection.js';
@@ -102,8 +103,7 @@ export class JobNotifier {
         this.#clientId = await this.#idOf(connection);
         // Jobs may have arrived while there was no connection.
         this.#options.onAnyQueue();
-        // The sleep lets notified claims return, so that the next XREAD includes their queues.
-        while (this.#running) if (this.#dispatch(await this.#read(connection))) await this.#sleep.wait(SETTLE_MS);
+        while (this.#running) if (this.#dispatch(await this.#read(connection))) await this.#letClaimsReturn();
       } catch {
         // The connection is lost or stuck, or a watched key is not a stream. Claims register their streams again when they next poll.
         this.#watched.clear();
@@ -113,6 +113,12 @@ export class JobNotifier {
         await connection.ended;
       }
     }
+  }
+
+  /** The next XREAD should include the queues of the notified claims. It also yields to the calls that their replies cause, which are urgent. */
+  async #letClaimsReturn(): Promise<void> {
+    await this.#sleep.wait(SETTLE_MS);
+    await nextTurn();
   }
 
   async #idOf(connection: Connection): Promise<string> {
