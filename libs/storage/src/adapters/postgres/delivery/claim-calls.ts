@@ -2,23 +2,28 @@ import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { LIMITS, type ClaimRequest, type JobRecord } from '../../../contract/index.js';
 import type { ClaimReply } from '../../../long-poll/pending-claims.js';
 import type { PostgresConnections, Run } from '../connection/postgres-connections.js';
+import type { Statement } from '../connection/statement.sql.js';
 import type { Heads, Bookmarks } from '../old-snapshots/bookmarks.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
 import { ackColumns, runAcks } from './ack-statements.js';
 import { CLAIM, CLAIM_AND_ACK, CLAIM_FROM_BOOKMARKS, CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK } from './claim.sql.js';
+import { FLAT_CLAIM, FLAT_CLAIM_AND_ACK, FLAT_ONE_TYPE, FLAT_ONE_TYPE_AND_ACK } from './claim.sql.js';
 import { COUNT_ACTIVE, LOCK_RATE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
 import type { Reconcile } from './reconciler.js';
 import type { SharedAcks } from './shared-acks.js';
 
+/** A flat claim omits the first four columns, because it only returns rows if it has found jobs and nothing was due or paused. */
 type ClaimRow = JobRow & {
-  readonly until_due: number | null;
-  readonly until_resumed: number | null;
-  readonly has_hints: boolean;
-  readonly contended: boolean;
+  readonly until_due?: number | null;
+  readonly until_resumed?: number | null;
+  readonly has_hints?: boolean;
+  readonly contended?: boolean;
   readonly heads?: string | null;
   readonly acked?: string[];
 };
+
+type FlatRow = ClaimRow & { readonly priority: number; readonly turn: number };
 
 /** If `isDue` or `hasHints` is true, a claim that was not prepared has delivered nothing. */
 type Attempt = ClaimReply & { readonly isDue?: boolean; readonly hasHints?: boolean };
@@ -27,11 +32,17 @@ type Attempt = ClaimReply & { readonly isDue?: boolean; readonly hasHints?: bool
 const CONTENDED_MS = 5;
 /** How often a claim polls while its queue is at `maxActive`. Settlements in other processes send no notification. */
 const AT_LIMIT_MS = 100;
+/** A flat claim that finds nothing wastes a round trip, so it is only tried on a queue that seems to have a backlog. */
+const FLAT_AFTER_FULL_CLAIMS = 2;
+/** A flat claim looks up every listed type. With more types, it is cheaper to find those that have ready jobs. */
+const MAX_FLAT_TYPES = 32;
 
 /** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
   readonly #batchers = new Map<string, CommandBatcher<ClaimRequest, ClaimReply>>();
   readonly #queuesAtLimit = new Set<string>();
+  /** For each queue, how many consecutive claims have received all the jobs that they asked for. */
+  readonly #fullClaims = new Map<string, number>();
 
   constructor(
     private readonly connections: PostgresConnections,
@@ -109,9 +120,12 @@ export class ClaimCalls {
 
   async #claimJobs(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<Attempt> {
     const rows = await this.#send(run, request, isPrepared);
-    const { until_due, until_resumed, has_hints, contended, id } = rows[0]!;
+    const { until_due = null, until_resumed, has_hints = false, contended = true, id } = rows[0]!;
     // If no job was claimed, the statement returns one row with a null id.
     const jobs: JobRecord[] = id === null ? [] : rows.map(decodeJob);
+    const { queue, limit } = request;
+    if (jobs.length < limit) this.#fullClaims.delete(queue);
+    else this.#fullClaims.set(queue, (this.#fullClaims.get(queue) ?? 0) + 1);
     return {
       jobs,
       lookAgainInMs: contended ? CONTENDED_MS : (until_resumed ?? until_due),
@@ -131,20 +145,38 @@ export class ClaimCalls {
       for (const row of rows) if (row.heads) advance(JSON.parse(row.heads) as Heads);
       return rows;
     }
-    const hasOneType = types?.length === 1;
-    // A limited claim runs in a transaction, which has not committed yet when this statement returns.
+    // A limited claim runs in a transaction, which has not committed yet when its statement returns.
     const taken = isLimited(request) ? null : this.sharedAcks.take();
-    if (taken === null) return run<ClaimRow>(hasOneType ? CLAIM_ONE_TYPE : CLAIM, values);
+    const send = <R>(alone: Statement, withAcks: Statement, parameters: unknown[]): Promise<R[]> =>
+      taken === null ? run<R>(alone, parameters) : runAcks<R>(run, withAcks, [...parameters, ...ackColumns(taken.acks)], taken.acks);
+    const hasOneType = types?.length === 1;
     try {
-      const statement = hasOneType ? CLAIM_ONE_TYPE_AND_ACK : CLAIM_AND_ACK;
-      const rows = await runAcks<ClaimRow>(run, statement, [...values, ...ackColumns(taken.acks)], taken.acks);
-      taken.resolve(rows[0]!.acked!);
+      let rows: ClaimRow[] = [];
+      if (!isPrepared && this.#suitsFlatClaim(request)) {
+        const statements = hasOneType ? ([FLAT_ONE_TYPE, FLAT_ONE_TYPE_AND_ACK] as const) : ([FLAT_CLAIM, FLAT_CLAIM_AND_ACK] as const);
+        rows = (await send<FlatRow>(...statements, [queue, limit, leaseMs, owner, [...new Set(types)]])).sort(inDeliveryOrder);
+      }
+      if (rows.length === 0) {
+        const statements = hasOneType ? ([CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK] as const) : ([CLAIM, CLAIM_AND_ACK] as const);
+        rows = await send<ClaimRow>(...statements, values);
+      }
+      taken?.resolve(rows[0]!.acked!);
       return rows;
     } catch (error) {
-      taken.reject(error);
+      taken?.reject(error);
       throw error;
     }
   }
+
+  #suitsFlatClaim(request: ClaimRequest): boolean {
+    const { queue, types } = request;
+    if (isLimited(request) || types === undefined || types.length > MAX_FLAT_TYPES) return false;
+    return (this.#fullClaims.get(queue) ?? 0) >= FLAT_AFTER_FULL_CLAIMS;
+  }
+}
+
+function inDeliveryOrder(a: FlatRow, b: FlatRow): number {
+  return b.priority - a.priority || a.turn - b.turn;
 }
 
 function isLimited({ rate, maxActive }: ClaimRequest): boolean {

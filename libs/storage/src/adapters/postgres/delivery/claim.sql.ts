@@ -2,7 +2,7 @@ import { LIMITS } from '../../../contract/index.js';
 import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
-import { ACK_PLAIN, IS_COMPOSED } from './settle.sql.js';
+import { ackPlain, IS_COMPOSED } from './settle.sql.js';
 
 const FROM_START = `
 -- Finds the types that have ready jobs, with one index lookup each. On a small table, min() would be planned as a full scan.
@@ -86,6 +86,11 @@ const FOUND_HEADS = `, CASE row_number() OVER () WHEN 1 THEN (
   )::text FROM allowed
 ) END AS heads`;
 
+const IS_PAUSED = `EXISTS (SELECT FROM orchd.paused WHERE queue = $1 AND ${PAUSE_LASTS})`;
+const ACKED = ', ARRAY(SELECT id FROM acked) AS acked';
+const START_JOBS = `UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = starts + 1, started_at = ${NOW},
+    lease_until = ${NOW} + $3::bigint, holder = $4, progress = NULL, settle = NULL`;
+
 function claim(pick: string, columns = ''): string {
   return `
 WITH RECURSIVE due AS MATERIALIZED (
@@ -95,11 +100,10 @@ WITH RECURSIVE due AS MATERIALIZED (
 ),
 allowed AS MATERIALIZED (
   SELECT until_due FROM due
-  WHERE ($6 OR (coalesce(until_due, 1) > 0 AND NOT has_hints)) AND NOT EXISTS (SELECT FROM orchd.paused WHERE queue = $1 AND ${PAUSE_LASTS})
+  WHERE ($6 OR (coalesce(until_due, 1) > 0 AND NOT has_hints)) AND NOT ${IS_PAUSED}
 ),${pick},
 job AS (
-  UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = starts + 1, started_at = ${NOW}, lease_until = ${NOW} + $3::bigint,
-    holder = $4, progress = NULL, settle = NULL
+  ${START_JOBS}
   FROM picked WHERE ${matches('job.id', 'picked.id')} RETURNING job.*
 )
 SELECT due.*, EXISTS (SELECT FROM share) AS contended, ${CLAIMED_JOB_COLUMNS}${columns}
@@ -119,11 +123,46 @@ export const CLAIM: Statement = { name: 'orchd_claim', lane: 'worker', text: cla
 /** Like {@link CLAIM}, for a single type. */
 export const CLAIM_ONE_TYPE: Statement = { name: 'orchd_claim_one_type', lane: 'worker', text: claim(OF_ONE_TYPE) };
 
-const claimAndAck = (pick: string): string => claim(`${pick},${ACK_PLAIN}`, ', ARRAY(SELECT id FROM acked) AS acked');
+const claimAndAck = (pick: string): string => claim(`${pick},${ackPlain(9)}`, ACKED);
 
-/* These also apply the acks of {@link ACK_PLAIN}, even if they deliver nothing. `acked` lists the jobs that are now done. */
+/* These also apply the acks of {@link ackPlain}, even if they deliver nothing. `acked` lists the jobs that are now done. */
 export const CLAIM_AND_ACK: Statement = { name: 'orchd_claim_and_ack', lane: 'worker', text: claimAndAck(FROM_START) };
 export const CLAIM_ONE_TYPE_AND_ACK: Statement = { name: 'orchd_claim_one_type_and_ack', lane: 'worker', text: claimAndAck(OF_ONE_TYPE) };
+
+/** The limit of a flat claim. It is 0 if the queue is paused, or if due jobs or hints must be processed first. */
+const GUARDED_LIMIT = `
+  CASE WHEN coalesce(${nextRunAt('0')} > ${NOW}, true) AND NOT ${hasUnattendedHint('0')} AND NOT ${IS_PAUSED} THEN $2::bigint ELSE 0 END`;
+
+const NEXT_OF_ONE_TYPE = `
+  SELECT id FROM ${readyJobs('= ($5::text[])[1]')} ORDER BY priority DESC, turn LIMIT ${GUARDED_LIMIT} FOR UPDATE SKIP LOCKED`;
+
+/** Picks the same jobs as {@link FROM_START}, but looks up each type in $5 instead of finding the types that have ready jobs. */
+const NEXT_OF_LISTED_TYPES = `
+  SELECT next.id FROM (
+    SELECT type, count(*) AS jobs FROM (
+      SELECT first.type FROM unnest($5::text[]) AS listed (type), LATERAL (
+        SELECT job.type, priority, turn FROM ${readyJobs('= listed.type')} ORDER BY priority DESC, turn LIMIT $2
+      ) AS first
+      ORDER BY priority DESC, turn LIMIT ${GUARDED_LIMIT}
+    ) AS firsts GROUP BY type
+  ) AS share, LATERAL (
+    SELECT id FROM ${readyJobs('= share.type')} ORDER BY priority DESC, turn LIMIT share.jobs FOR UPDATE SKIP LOCKED
+  ) AS next`;
+
+const flat = (pick: string): string => `${START_JOBS} WHERE id = ANY (ARRAY(${pick})) RETURNING ${CLAIMED_JOB_COLUMNS}, turn`;
+
+const flatAndAck = (pick: string): string => `
+WITH picked AS MATERIALIZED (${pick}),${ackPlain(6, 'EXISTS (SELECT FROM picked)')}
+${flat('SELECT id FROM picked')}${ACKED}`;
+
+/*
+ * The flat claims deliver the same jobs as {@link CLAIM}, but return them unsorted. They take its first five parameters, and $5 must list
+ * distinct types. If they return no row, they have changed nothing and applied no ack, and only {@link CLAIM} can report the reason.
+ */
+export const FLAT_CLAIM: Statement = { name: 'orchd_flat_claim', lane: 'worker', text: flat(NEXT_OF_LISTED_TYPES) };
+export const FLAT_CLAIM_AND_ACK: Statement = { name: 'orchd_flat_claim_and_ack', lane: 'worker', text: flatAndAck(NEXT_OF_LISTED_TYPES) };
+export const FLAT_ONE_TYPE: Statement = { name: 'orchd_flat_one_type', lane: 'worker', text: flat(NEXT_OF_ONE_TYPE) };
+export const FLAT_ONE_TYPE_AND_ACK: Statement = { name: 'orchd_flat_one_type_and_ack', lane: 'worker', text: flatAndAck(NEXT_OF_ONE_TYPE) };
 
 /** Like {@link CLAIM}, while an old snapshot exists. */
 export const CLAIM_FROM_BOOKMARKS: Statement = {

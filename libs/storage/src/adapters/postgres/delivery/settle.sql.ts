@@ -35,19 +35,21 @@ RETURNING job.id, job.state, ${IS_COMPOSED}, ${notifyAcked('$5', `job.state = 'd
 };
 
 /**
- * The part of a claim that acks jobs, with their ids, epochs, results and notifications in $9 to $12. A claim must not wait for a lock, so
- * this skips the jobs that are locked or that need the trigger. {@link ACK} settles those, and reports lost leases.
+ * The part of a claim that acks jobs, if `condition` holds. Their ids, epochs, results and notifications are the four parameters from
+ * number `first` on. A claim must not wait for a lock, so this skips the jobs that are locked or that need the trigger. {@link ACK} settles
+ * those, and reports lost leases.
  */
-export const ACK_PLAIN = `
+export const ackPlain = (first: number, condition = 'true'): string => `
 acked AS (
   UPDATE orchd.job SET state = 'done', result = call.result, finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
   FROM (
-    SELECT call.id, call.result FROM unnest($9::text[], $10::bigint[], $11::text[]) AS call (id, epoch, result)
+    SELECT call.id, call.result FROM unnest($${first}::text[], $${first + 1}::bigint[], $${first + 2}::text[]) AS call (id, epoch, result)
     JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL
-    WHERE NOT held.cancel_requested${sinceVersion2(` AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
+    WHERE ${condition} AND NOT held.cancel_requested
+      ${sinceVersion2(`AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
     FOR NO KEY UPDATE OF held SKIP LOCKED
   ) AS call
-  WHERE ${matches('job.id', 'call.id')} RETURNING job.id, ${notifyAcked('$12')}
+  WHERE ${matches('job.id', 'call.id')} RETURNING job.id, ${notifyAcked(`$${first + 3}`)}
 )`;
 
 /** The cheap path of an ack with removal. It skips the jobs that need the trigger or a record, and {@link ACK} settles those. */
