@@ -154,7 +154,14 @@ export class JobWait {
       // The workers of a local storage are in this process, and answer at once.
       if (!storage.capabilities.shared) outcome = await nextTurn().then(() => this.#findOutcome());
     }
+    if (outcome === undefined && record === null && this.#hasNoTimeToAsk()) return undefined;
     return outcome ? withResult(outcome) : record && toJob(record);
+  }
+
+  /** If only its last read misses the job, a wait cannot tell a deletion from a removal whose outcome it has failed to get. */
+  #hasNoTimeToAsk(): boolean {
+    const hasExisted = this.seen !== null || this.plan.token !== undefined;
+    return this.#isStopped && this.#goneAtMs === null && hasExisted && this.host.storage.capabilities.shared;
   }
 
   #isAwaitedJob(record: JobRecord): boolean {

@@ -208,6 +208,15 @@ describe('a wait for a job of another process', () => {
     expect(await wait.job).toMatchObject({ result: 1 });
   });
 
+  it('does not report a removed job as missing if it is closed before it can get the outcome', async () => {
+    const job = await running(true);
+    lostChannels = [INTEREST_CHANNEL];
+    const wait = await startWait();
+    await finish(job, 1);
+    waits.close();
+    expect(await wait.job).toMatchObject({ id: 'a', state: 'active' });
+  });
+
   it('gets the error of a removed job that has died without a worker', async () => {
     await storage.enqueue([newJob({ removeOnDead: true, maxRequeues: 0 })]);
     const job = await claim();
