@@ -22,8 +22,8 @@ export const LOADS = {
   result: { ...SMALL, title: 'enqueue and await the result', start: awaitResults, warmUpCalls: 1000 },
   enqueue: { ...SMALL, title: 'one caller enqueues', start: (queue) => ({ slice: (ms) => repeat(ms, 1, () => queue.enqueue()) }) },
   count: { ...SMALL, title: 'enqueue and count', start: enqueueAndCount, warmUpCalls: 200 },
-  'one-worker': { ...SMALL, title: 'one job at a time', start: (queue) => runBacklog(queue, 1) },
-  'four-workers': { ...SMALL, title: 'four jobs at a time', start: (queue) => runBacklog(queue, 4) },
+  'one-worker': { ...SMALL, title: 'one job at a time', start: (queue, settings) => runBacklog(queue, settings, 1) },
+  'four-workers': { ...SMALL, title: 'four jobs at a time', start: (queue, settings) => runBacklog(queue, settings, 4) },
   heavy: { ...LARGE, title: `${CALLERS} callers and ${WORKERS} workers`, start: (queue) => enqueueAndRun(queue, () => queue.enqueue()) },
   transactions: { ...LARGE, title: 'enqueue in transactions', start: enqueueInTransactions },
   steps: { ...LARGE, title: 'five durable steps', start: runWorkflows, warmUpCalls: 500 },
@@ -86,8 +86,16 @@ async function enqueueAndCount(queue) {
   return { slice: (ms) => repeat(ms, 1, call) };
 }
 
+/** Autovacuum would take up to a minute. Until then, a library may keep the plan that it made for an empty table. */
+async function analyze(connectionString) {
+  const client = new pg.Client({ connectionString });
+  await client.connect();
+  await client.query('VACUUM ANALYZE');
+  await client.end();
+}
+
 /** Between two slices, the workers are held in the handler. */
-async function runBacklog(queue, workers) {
+async function runBacklog(queue, { postgresUrl }, workers) {
   let gate;
   let openGate;
   const closeGate = () => (gate = new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
@@ -102,6 +110,7 @@ async function runBacklog(queue, workers) {
       if (waiting < BACKLOG.low) {
         await fill(queue, BACKLOG.refill);
         waiting += BACKLOG.refill;
+        if (postgresUrl) await analyze(postgresUrl);
         await sleep(REST_MS.afterRefill);
       }
       const [before, start] = [waiting, performance.now()];
