@@ -51,16 +51,22 @@ export {
   type JobDefinitionOptions,
   type RequestOptions,
 } from './handler/define-job.js';
+export { defineSignal, type SignalArguments, type SignalDefinition, type SignalOptions } from './handler/define-signal.js';
 export {
   JobSuspended,
   type ChildOutcome,
   type ChildOutcomes,
+  type DefinedSignalWait,
+  type DefinedWorkflowContext,
   type DefinitionContext,
   type DurableContext,
   type HandlerContext,
   type HandlerFunction,
   type SignalOutcome,
+  type StepAttempt,
   type StepContext,
+  type StepOptions,
+  type WorkflowContext,
 } from './handler/durable-context.js';
 export {
   DeliveryEnded,

@@ -22,6 +22,7 @@ import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
 import { Fleet } from './fleet/fleet.js';
+import { rejectReservedSignal, type SignalArguments, type SignalDefinition } from './handler/define-signal.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
 import { IgnoredOptions } from './ignored-options.js';
@@ -31,11 +32,12 @@ import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import { payloadText, signalText, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf } from './job/job-types.js';
-import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
+import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
+import { validate } from './job/schema.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
 import { readTimeline } from './timeline/timeline.js';
-import { changeWait, getIfAllowed, WAIT_CHANGE_SIGNAL } from './saved/wait-changes.js';
+import { changeWait, getIfAllowed } from './saved/wait-changes.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
@@ -330,21 +332,25 @@ export class QueueService {
    * the signal for its retry. Rejects with `not_found`, with `already_finished` if the job is done or cancelled, and with `conflict` if the
    * job already has 1,000 signals.
    *
-   * @param name up to 128 letters, digits and the characters `_.:-`, starting with a letter or a digit
-   * @param value a JSON value of up to 64 KiB
-   * @param options.key makes the call safe to repeat. A repeat with the same name and key stores nothing, and `created` is then false.
-   * @param options.transaction an open PostgreSQL transaction. The signal exists only if it commits.
+   * @param name a definition of `defineSignal`, whose schema then validates the value, or the signal's name. A name has up to 128 letters, digits
+   * and the characters `_.:-`, and starts with a letter or a digit.
    */
-  async signal(
+  async signal<Signal extends string | SignalDefinition>(
     id: string,
-    name: string,
-    value?: unknown,
-    options: { key?: string } & TransactionOption = {},
+    name: Signal,
+    ...[value, options = {}]: SignalArguments<Signal>
   ): Promise<{ created: boolean }> {
     checkObject('options', options);
     checkOptions('signal', options, { key: is.anything, transaction: is.anything });
-    if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
-    return { created: await this.storage.signal(id, name, signalText(value), options) };
+    const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
+    rejectReservedSignal(signal.name);
+    const text = signalText(value);
+    const checked =
+      signal.schema &&
+      validate(signal.schema, text ? parseStored(text) : undefined, 'value', (field, problem) => new InvalidArgumentError(field, problem));
+    // Signals that are not awaited keep their order unless the schema is asynchronous.
+    if (checked && 'then' in checked) await checked;
+    return { created: await this.storage.signal(id, signal.name, text, options) };
   }
 
   /**

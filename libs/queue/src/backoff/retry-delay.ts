@@ -1,6 +1,6 @@
-import { inspect } from 'node:util';
 import { backoffDelayMs, LIMITS, type BackoffBounds, type JobRecord } from '@orchd/storage';
 import { toJob, type Job } from '../job/job.js';
+import { checkedDelay } from './checked-delay.js';
 
 /**
  * Returns the delay before the next attempt, in milliseconds. It must be synchronous, and is not called after the last attempt.
@@ -21,15 +21,8 @@ export interface BackoffOptions extends Partial<BackoffBounds> {
 /** Returns the delay after the job's current attempt (R5). Throws if the handler's function throws or returns an invalid value. */
 export function retryDelayMs(job: JobRecord, { delayMs, jitter }: BackoffOptions, error: () => Error, random: () => number): number {
   const attempt = job.attempts + 1;
-  const ms = typeof delayMs === 'function' ? checked(delayMs(attempt, error(), toJob(job))) : delayMs;
+  const ms = typeof delayMs === 'function' ? checkedDelay(delayMs(attempt, error(), toJob(job))) : delayMs;
   if (ms === undefined && jitter === undefined) return backoffDelayMs(job.backoff, attempt, random);
   const plainMs = ms ?? backoffDelayMs(job.backoff, attempt, () => 0);
   return Math.min(LIMITS.durationMs, Math.round(plainMs * (1 + random() * (jitter ?? 0))));
-}
-
-function checked(ms: unknown): number {
-  if (typeof ms === 'number' && Number.isFinite(ms) && ms >= 0) return ms;
-  // If an async function rejects and nothing listens, the process terminates.
-  Promise.resolve(ms).catch(() => undefined);
-  throw new Error(`it must return a finite number of 0 or more, not ${inspect(ms, { depth: -1 })}`);
 }

@@ -5,7 +5,7 @@ import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { BatchContext, BatchResults } from './batch-handler.js';
 import type { JobDefinition } from './define-job.js';
-import type { DefinitionContext, HandlerContext } from './durable-context.js';
+import type { DefinedWorkflowContext, WorkflowContext } from './durable-context.js';
 import {
   JOB_EVENT_METADATA,
   JOB_HANDLER_METADATA,
@@ -43,7 +43,7 @@ export function JobHandler<Input, Returned, Payload, Result>(
 export function JobHandler<Input, Returned, Payload, Result>(
   definition: JobDefinition<Input, Returned, Payload, Result>,
   options?: JobHandlerOptions,
-): CheckedDecorator<'handle', (job: Job<Payload>, ctx: DefinitionContext) => Returned | PromiseLike<Returned>>;
+): CheckedDecorator<'handle', (job: Job<Payload>, ctx: DefinedWorkflowContext) => Returned | PromiseLike<Returned>>;
 export function JobHandler<const T extends string>(type: T, options?: JobHandlerOptions): HandlerDecorator<T>;
 export function JobHandler(subject: string | Pick<JobDefinition, 'type' | 'options'>, options: JobHandlerOptions = {}): unknown {
   // A circular import leaves a definition undefined.
@@ -73,7 +73,7 @@ function declareMethod(prototype: object, declared: JobHandlerMetadata): void {
 
 /** The decorator that {@link JobHandler} returns. For a type in {@link JobTypes}, it accepts only a method or a `handle` that matches. */
 export type HandlerDecorator<T extends string> = T extends keyof JobTypes
-  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: HandlerContext) => ResultOf<T> | PromiseLike<ResultOf<T>>>
+  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: WorkflowContext) => ResultOf<T> | PromiseLike<ResultOf<T>>>
   : ClassDecorator & MethodDecorator;
 
 /** The decorator that {@link JobHandler} returns with the option `batch`. */

@@ -1,7 +1,9 @@
 import type { JobState, Transaction, TransactionOption } from '@orchd/storage';
+import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
+import type { SignalDefinition } from './define-signal.js';
 import type { JobContext, TransactionalContext } from './handler.js';
 
 /**
@@ -12,6 +14,45 @@ import type { JobContext, TransactionalContext } from './handler.js';
  * immediately. Calls are identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can have
  * 1,000 names.
  */
+export interface WorkflowContext extends HandlerContext {
+  /** Runs a step like {@link DurableContext.step}. Its function also receives a `signal` and the number of its attempt. */
+  step<T>(this: void, name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  /**
+   * Waits like {@link HandlerContext.waitForSignal} for a signal of `defineSignal`, and skips the values that its schema rejects. To wait for it
+   * more than once, give each wait a name and pass the definition as `options.signal`.
+   */
+  readonly waitForSignal: DefinedSignalWait & HandlerContext['waitForSignal'];
+  /**
+   * Marks a change of the handler's code. It resolves with `version - 1` for a job that older code has taken past this point, and with `version`
+   * for any other job. The answer is saved. Give each change its own integer. Rejects with `invalid_argument` while a step or a wait is pending.
+   */
+  version(this: void, version: number): Promise<number>;
+}
+
+/** The forms of `ctx.waitForSignal` that take a definition. */
+export interface DefinedSignalWait {
+  <T>(
+    signal: SignalDefinition<unknown, T>,
+    options?: { readonly timeoutMs?: undefined },
+  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
+  <T>(signal: SignalDefinition<unknown, T>, options: { readonly timeoutMs?: number }): Promise<SignalOutcome<T>>;
+  <T>(
+    name: string,
+    options: { readonly timeoutMs?: undefined; readonly signal: SignalDefinition<unknown, T> },
+  ): Promise<Extract<SignalOutcome<T>, { timedOut: false }>>;
+  <T>(name: string, options: { readonly timeoutMs?: number; readonly signal: SignalDefinition<unknown, T> }): Promise<SignalOutcome<T>>;
+}
+
+/** The context of a definition's handler. It differs from {@link WorkflowContext} only in the types that it infers. */
+export interface DefinedWorkflowContext extends WorkflowContext {
+  /** Runs a step like {@link WorkflowContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
+  readonly step: (<T>(name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
+    WorkflowContext['step'];
+  /** See {@link DefinitionContext.children}. */
+  readonly children: DefinitionContext['children'];
+}
+
+/** The part of {@link WorkflowContext} that version 0.4.0 had. It does not grow, so that mocks of it keep compiling. */
 export interface HandlerContext extends DurableContext, TransactionalContext {
   /**
    * Waits like `ctx.sleep` for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
@@ -33,10 +74,11 @@ export interface HandlerContext extends DurableContext, TransactionalContext {
   ): Promise<SignalOutcome<T>>;
 }
 
-/** The context of a definition's handler. It differs from {@link HandlerContext} only in the types that it infers. */
+/** The part of {@link DefinedWorkflowContext} that version 0.4.0 had. */
 export interface DefinitionContext extends HandlerContext {
   /** Runs a step like {@link DurableContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
-  readonly step: (<T>(name: string, run: (step: StepContext) => T | PromiseLike<T>) => Promise<JsonOf<T>>) & HandlerContext['step'];
+  readonly step: (<T>(name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
+    HandlerContext['step'];
   /** Enqueues children like {@link DurableContext.children}. With requests of several definitions, the results are a union. */
   readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
     name: string,
@@ -50,11 +92,14 @@ export interface DefinitionContext extends HandlerContext {
 export interface DurableContext extends JobContext {
   /**
    * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
-   * that is not JSON or exceeds 64 KiB makes the job dead, unless you catch the `invalid_argument` error.
+   * that is not JSON or exceeds 64 KiB makes the job dead.
+   *
+   * With `options`, or the handler's option `steps`, the step has its own attempts, and rejects only when its failure is final. Otherwise it
+   * rejects with whatever `run` throws. An invalid option rejects with `invalid_argument`.
    *
    * The step runs again if the process dies before the value is saved. {@link StepContext.complete} closes that gap on PostgreSQL.
    */
-  step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>): Promise<T>;
+  step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
    * Saves how far the job has come, as a JSON value of up to 64 KiB, and resolves when it is durable. It replaces the previous cursor.
    *
@@ -95,13 +140,31 @@ export interface DurableContext extends JobContext {
 
 /**
  * A function that runs the jobs of one type. It is declared as a method, so that `ctx` can have any of the context types. To call
- * `ctx.waitForSignal`, pass {@link HandlerContext} as `Context`. The default lacks that method, so that mocks written for 0.3.0 still compile.
+ * `ctx.waitForSignal`, pass {@link WorkflowContext} as `Context`. The default lacks that method, so that mocks written for 0.3.0 still compile.
  */
 export type HandlerFunction<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> = {
   handle(job: Job<P>, ctx: Context): R | PromiseLike<R>;
 }['handle'];
 
+/** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
+export interface StepOptions {
+  /** How many attempts may fail before the failure is final. Defaults to the job's `maxAttempts`. */
+  readonly maxAttempts?: number;
+  /** The delay between attempts. Defaults to the job's backoff. */
+  readonly backoff?: BackoffOptions;
+  /** Aborts the `signal` of an attempt after this many milliseconds. A value that is returned later still counts. Defaults to 0, for no limit. */
+  readonly timeoutMs?: number;
+}
+
 /** The argument of a step's function. */
+export interface StepAttempt extends StepContext {
+  /** Fires when the step's `timeoutMs` has passed, or when `ctx.signal` fires. */
+  readonly signal: AbortSignal;
+  /** The number of this attempt, starting at 1. For a step without attempts of its own, it is `ctx.attempt`. */
+  readonly attempt: number;
+}
+
+/** The part of {@link StepAttempt} that version 0.4.0 had. */
 export interface StepContext {
   /**
    * Saves the step inside the handler's PostgreSQL transaction, so that both are committed or neither is. Call it just before the commit, and
@@ -136,7 +199,7 @@ export interface ChildOutcomes<R = unknown> extends AsyncIterable<ChildOutcome<R
 }
 
 /**
- * `ctx.sleep`, `ctx.children` and `ctx.waitForSignal` throw this to leave the handler. The job is already waiting by then, so catching it
+ * `ctx.sleep`, `ctx.children`, `ctx.waitForSignal` and a step that waits for its next attempt throw this to leave the handler. The job is already waiting by then, so catching it
  * changes nothing.
  */
 export class JobSuspended extends Error {

@@ -1,10 +1,12 @@
 import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage';
-import { checkDuration, checkOptions, is, rephrased, shownValue, type OptionChecks } from '@orchd/storage/internal';
+import { checkDuration, checkObject, checkOptions, is, rephrased, shownValue, type OptionChecks } from '@orchd/storage/internal';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
 import { isSchema, validate, type Schema } from '../job/schema.js';
 import { Recurrence } from '../schedule/job-schedule.js';
+import { checkStepOptions } from '../worker-pool/durable/step-options.js';
+import type { StepOptions } from './durable-context.js';
 import { RUN_IN, type BatchOptions, type HandlerOptions, type HandlerResourceLimits } from './handler.js';
 
 const megabytes = is.integer(1, 1024 * 1024);
@@ -40,6 +42,7 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
   recycleAfter: is.integer(0),
   schedules: checkSchedules,
   batch: checkBatch,
+  steps: checkSteps,
 };
 
 /** Throws `invalid_argument` for the first option that is invalid or unknown. */
@@ -48,6 +51,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   const { atMostOnce, maxAttempts = 1, schedules = {} } = options;
   rephrased(() => checkOptions('a handler', options, HANDLER_OPTIONS, { queue: 'default', backoff: {} }), invalid);
   if (atMostOnce && maxAttempts > 1) throw invalid('maxAttempts', 'cannot be combined with atMostOnce');
+  if (options.steps && options.batch) throw invalid('steps', 'cannot be combined with batch');
   for (const [name, schedule] of Object.entries(schedules)) {
     const { job } = new Recurrence(type, name, schedule, options);
     if (!options.payload) continue;
@@ -57,7 +61,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   }
 }
 
-function checkSchema(field: string, schema: Schema): void {
+export function checkSchema(field: string, schema: Schema): void {
   if (!isSchema(schema)) throw new InvalidArgumentError(field, 'must be a Standard Schema, such as a schema of zod, Valibot or ArkType');
 }
 
@@ -72,6 +76,12 @@ function checkBackoff(field: string, { delayMs, baseMs, capMs, jitter = 0 }: Bac
   if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) {
     throw new InvalidArgumentError(`${field}.jitter`, `must be a number from 0 to 1, not ${shownValue(jitter)}`);
   }
+}
+
+function checkSteps(field: string, steps: StepOptions): void {
+  checkObject(field, steps);
+  const [unknown] = checkStepOptions(steps, `${field}.`);
+  if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, 'is not an option of a step');
 }
 
 function checkBatch(field: string, batch: BatchOptions): void {

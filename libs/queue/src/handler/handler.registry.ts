@@ -1,7 +1,7 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage';
 import { singleJobHandler, type BatchHandler } from './batch-handler.js';
 import { checkHandlerOptions } from './handler-options.js';
-import type { HandlerContext, HandlerFunction } from './durable-context.js';
+import type { WorkflowContext, HandlerFunction } from './durable-context.js';
 import type { Handler, HandlerOptions, RunIn } from './handler.js';
 import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Log } from '../logging/log.js';
@@ -50,7 +50,7 @@ export class HandlerRegistry {
     type: T,
     handler:
       | Handler<PayloadOf<T, P>, ResultOf<T, R>>
-      | HandlerFunction<PayloadOf<T, P>, ResultOf<T, R>, HandlerContext>
+      | HandlerFunction<PayloadOf<T, P>, ResultOf<T, R>, WorkflowContext>
       | BatchHandler<PayloadOf<T, P>, ResultOf<T, R>>
       | URL,
     options: HandlerOptions = {},

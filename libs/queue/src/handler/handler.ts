@@ -3,11 +3,12 @@ import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import type { JobSchedules } from '../schedule/job-schedule.js';
+import type { StepOptions } from './durable-context.js';
 
 /** Runs the jobs of one type. */
 export interface Handler<P = unknown, R = unknown> {
   /**
-   * Runs one job. The returned JSON value, if any, becomes the job's result. Throwing fails the attempt. Declare `ctx` as a `HandlerContext`
+   * Runs one job. The returned JSON value, if any, becomes the job's result. Throwing fails the attempt. Declare `ctx` as a `WorkflowContext`
    * to use all of its methods.
    */
   handle(job: Job<P>, ctx: JobContext): R | PromiseLike<R>;
@@ -98,6 +99,8 @@ export interface HandlerOptions {
   readonly resourceLimits?: HandlerResourceLimits;
   /** Replaces a thread or process after this many jobs, for handlers that leak memory. Defaults to 0, which means never. */
   readonly recycleAfter?: number;
+  /** Gives every step of this handler its own attempts. The options of a `ctx.step` call take precedence. */
+  readonly steps?: StepOptions;
   /** Passes several jobs at a time to the handler's `handleBatch`. Such a handler can only run `inline`. */
   readonly batch?: BatchOptions;
 }

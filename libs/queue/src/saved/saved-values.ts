@@ -1,6 +1,6 @@
 import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
 import { parseStored } from '../job/job.js';
-import { readStep, withoutReserved, type SavedFailure, type StepKind } from './step-format.js';
+import { readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StepKind } from './step-format.js';
 
 /** Selects a page of `QueueService.saved`. */
 export interface SavedListQuery {
@@ -25,7 +25,7 @@ export interface SavedEntry {
    * `{ count, until }`, where `until` is its timeout. It is null if there is no value.
    */
   readonly value: unknown;
-  /** The error message of a dead child, or of a failed step that the handler has caught. It is null otherwise. */
+  /** The error message of a dead child, or of a step whose failure is saved. It is null otherwise. */
   readonly error: string | null;
   /** True if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
   readonly omitted?: true;
@@ -45,11 +45,12 @@ export async function listSaved(storage: StorageAdapter, id: string, query: Save
   return { values: query.of === 'steps' ? withoutReserved(values).flatMap(stepEntries) : values.map(toSavedEntry), nextCursor };
 }
 
-/** A forgotten failure has no entry. */
+/** A forgotten failure, a step between its attempts and a version have no entry. */
 function stepEntries({ name: key, text }: SavedValue): SavedEntry[] {
   const { name, kind, json } = readStep(key, text ?? '');
   const value = json === '' ? null : parseStored(json);
-  if (kind !== 'failure') return [{ name, kind, state: null, value, error: null }];
+  if (kind === 'version' || (kind === 'attempts' && !(value as SavedAttempts | null)?.final)) return [];
+  if (kind !== 'failure' && kind !== 'attempts') return [{ name, kind, state: null, value, error: null }];
   return value === null ? [] : [{ name, kind: 'step', state: null, value: null, error: (value as SavedFailure).error.message }];
 }
 

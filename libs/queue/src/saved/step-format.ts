@@ -6,8 +6,8 @@ import { stringify } from '../job/json-text.js';
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
 export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';
 
-/** Version 0.3.0 takes a `failure` for a step that no handler asks for. */
-export type StoredKind = StepKind | 'failure';
+/** Older versions take a kind that they do not know for a step that no handler asks for. */
+export type StoredKind = StepKind | 'failure' | 'attempts' | 'version';
 
 /** The value of a `failure`. A failure that was forgotten has no value. */
 export interface SavedFailure {
@@ -27,6 +27,23 @@ export interface SuspendedState {
   readonly releases?: number;
 }
 
+/**
+ * The value of `attempts`, which a step with its own attempts saves after each failure. It stays when the step succeeds, and has no value once a
+ * retry of the job has given the step new attempts. `until` is when the next attempt is due.
+ */
+export interface SavedAttempts extends SuspendedState {
+  /** How many attempts have failed. */
+  readonly failed: number;
+  readonly maxAttempts: number;
+  /** The error of the last attempt, and its time by the storage's clock. */
+  readonly error: SavedFailure['error'];
+  readonly failedAt: number;
+  /** The step has no attempt left. */
+  readonly final?: true;
+  /** A later step or wait has started, so even a retry of the job replays the final failure. */
+  readonly locked?: true;
+}
+
 /** The value of a `ctx.waitForSignal` call. The wait has finished once it has `seq` or `timedOut`. */
 export interface SignalState extends SuspendedState {
   /** The name of the awaited signal. */
@@ -41,6 +58,10 @@ export interface SignalState extends SuspendedState {
   readonly value?: unknown;
   /** True if the value is large, and has to be read from the signal. */
   readonly omitted?: true;
+  /** True if the schema's output differs from the signal and is too large to save, so that every delivery applies the schema. */
+  readonly isTransformed?: true;
+  /** The signals that the wait's schema has rejected. Only the latest of them keep their reason. */
+  readonly skipped?: readonly { readonly seq: number; readonly reason?: string }[];
 }
 
 export interface Step {
@@ -52,7 +73,7 @@ export interface Step {
 
 /** A storage accepts names of up to 255 printable ASCII characters, which must also hold the kind. */
 const PLAIN_NAME = /^[ -~]{1,240}$/;
-const KEY = /^(step|sleep|children|signal|cursor|failure)([:#])(.*)$/;
+const KEY = /^(step|sleep|children|signal|cursor|failure|attempts|version)([:#])(.*)$/;
 
 /** Drops the values that orchd saves for its own use. Their names start with `orchd:`, which the key of a step never does. */
 export function withoutReserved<T extends { readonly name: string }>(values: readonly T[]): T[] {

@@ -11,20 +11,33 @@ export interface StepNote {
   readonly order: number;
   readonly startedAt: number;
   readonly savedAt: number;
+  /** Only the outcomes of steps have a place, and only since version 0.5.0. */
+  readonly place?: StepPlace | undefined;
+}
+
+export interface StepPlace {
+  /** The outcomes of a job's steps reach its handler in this order, which starts at 1. */
+  readonly turn: number;
+  /** Whether the step ran inside another step. */
+  readonly isNested: boolean;
 }
 
 const RADIX = 36;
 const NOTE = /^[0-9a-z]{1,10}( [0-9a-z]{1,10}){5}/;
 
-/** Writes six numbers in base 36. A later version can append more. */
-export function noteText({ claimedAt, queuedMs, attempt, order, startedAt, savedAt }: StepNote): string {
+/** Writes six numbers in base 36, and two for the place. A later version can append more. */
+export function noteText({ claimedAt, queuedMs, attempt, order, startedAt, savedAt, place }: StepNote): string {
   const numbers = [claimedAt, queuedMs, attempt, order, startedAt - claimedAt, savedAt - startedAt];
+  if (place) numbers.push(place.turn, Number(place.isNested));
   return numbers.map((number) => Math.max(0, Math.floor(number)).toString(RADIX)).join(' ');
 }
 
 /** Returns undefined for a value that was saved without times. */
 export function readNote(text: string | undefined): StepNote | undefined {
   if (text === undefined || !NOTE.test(text)) return undefined;
-  const [claimedAt = 0, queuedMs = 0, attempt = 0, order = 0, offset = 0, ms = 0] = text.split(' ').map((part) => parseInt(part, RADIX));
-  return { claimedAt, queuedMs, attempt, order, startedAt: claimedAt + offset, savedAt: claimedAt + offset + ms };
+  const [claimedAt = 0, queuedMs = 0, attempt = 0, order = 0, offset = 0, ms = 0, turn, nested] = text
+    .split(' ')
+    .map((part) => parseInt(part, RADIX));
+  const place = turn ? { turn, isNested: nested === 1 } : undefined;
+  return { claimedAt, queuedMs, attempt, order, startedAt: claimedAt + offset, savedAt: claimedAt + offset + ms, place };
 }

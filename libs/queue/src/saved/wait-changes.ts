@@ -18,21 +18,26 @@ const REJECTED = ['already_finished', 'not_finished', 'conflict'] as const;
 
 interface WaitChange {
   readonly id: string;
-  /** The keys of the saved waits. */
+  /** The ids of the saved waits. */
   readonly waits: readonly string[];
   /** The new deadline, in epoch milliseconds. */
   readonly until: number;
 }
 
-/** Resolves with the keys of the waits that a delayed job was released for, if they have a deadline. */
-export async function currentWaits(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
+/** Identifies a wait in a request. A step waits under the same key before each of its attempts, so its waits also have an epoch. */
+export function waitId(key: string, { epoch }: SuspendedState): string {
+  return key.startsWith('attempts') ? `${key}@${epoch}` : key;
+}
+
+/** Resolves with the ids of the waits of one kind that a delayed job was released for, if they have a deadline. */
+export async function currentWaits(storage: StorageAdapter, job: JobRecord, prefix: string = job.waitsFor ?? 'sleep'): Promise<string[]> {
   if (job.state !== 'delayed' || job.waitsFor === 'group' || job.releases === 0 || !storage.capabilities.steps) return [];
   const keys: string[] = [];
-  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: job.waitsFor ?? 'sleep' })) {
+  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix })) {
     for (const { name, text } of page) {
       const { until, epoch } = Object(parseStored(readStep(name, text ?? '').json)) as SuspendedState;
       // Versions before 0.5.0 saved no epoch, so each of their waits counts that had not expired at the last delivery.
-      if (until !== undefined && (epoch === undefined ? until > job.startedAt! : epoch === job.epoch)) keys.push(name);
+      if (until !== undefined && (epoch === undefined ? until > job.startedAt! : epoch === job.epoch)) keys.push(waitId(name, { epoch }));
     }
   }
   return keys;
@@ -53,6 +58,7 @@ export function getIfAllowed(storage: StorageAdapter, id: string): Promise<JobRe
  */
 export async function changeWait<T>(storage: StorageAdapter, job: JobRecord | null, until: number, move: () => Promise<T>): Promise<T> {
   const waits = job === null ? [] : await currentWaits(storage, job);
+  if (job !== null && job.waitsFor === undefined && waits.length === 0) waits.push(...(await currentWaits(storage, job, 'attempts')));
   if (job === null || waits.length === 0) return move();
   const id = newJobId();
   const text = JSON.stringify({ id, waits, until } satisfies WaitChange);

@@ -3,7 +3,7 @@ import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
 import { checkObject, createStorageFor } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
-import type { DurableContext, HandlerContext, HandlerFunction } from '../handler/durable-context.js';
+import type { DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
 import type { BatchOptions, Handler, HandlerOptions, TransactionalContext } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
@@ -78,7 +78,7 @@ export interface CreateQueueOptions extends StorageSettings, QueueOptions, Worke
    * An array of `definition.handler(fn)`, or an object with a handler for each job type. Without this option, the process has no workers
    * and only enqueues and manages jobs.
    */
-  readonly handlers?: HandlerDefinitions<HandlerContext> | readonly DefinedHandler[];
+  readonly handlers?: HandlerDefinitions<WorkflowContext> | readonly DefinedHandler[];
   /**
    * How many jobs of the queue `default` run at a time. Defaults to 16. With 0 the process has no workers, and `handlers` only supplies the
    * defaults for the jobs that it enqueues.

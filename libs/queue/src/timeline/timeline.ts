@@ -16,7 +16,7 @@ const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
 const WAITS: readonly string[] = ['sleep', 'children', 'signal'];
 
 interface Saved {
-  readonly kind: StoredKind;
+  readonly kind: Exclude<StoredKind, 'attempts' | 'version'>;
   readonly name: string;
   readonly value: unknown;
   readonly isLarge: boolean;
@@ -75,7 +75,7 @@ async function readSaved(storage: StorageAdapter, id: string): Promise<Saved[]> 
   for await (const page of savedValues(storage, id, { of: 'steps' })) {
     for (const { name: key, text, note } of withoutReserved(page)) {
       const { kind, name, json } = readStep(key, text ?? '');
-      if (kind === 'failure' && json === '') continue;
+      if ((kind === 'failure' && json === '') || kind === 'attempts' || kind === 'version') continue;
       const isLarge = json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor');
       saved.push({ kind, name, value: json === '' || isLarge ? undefined : parseStored(json), isLarge, note: readNote(note) });
     }

@@ -40,8 +40,8 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     | { readonly kind: 'progress' | 'progressSent'; readonly progress: JobProgress }
     /** The handler has called `ctx.send`. */
     | { readonly kind: 'message'; readonly json: string }
-    /** A problem that every job of a type may have. The warnings of each topic are rate limited. */
-    | { readonly kind: 'warning'; readonly topic: string; readonly message: string }
+    /** A problem that every job of a type may have. The warnings of each topic are rate limited, or logged only `once`. */
+    | { readonly kind: 'warning'; readonly topic: string; readonly message: string; readonly once?: boolean }
     /** The handler has thrown `RateLimited`. */
     | { readonly kind: 'rateLimited'; readonly scope: RateLimitScope; readonly forMs: number }
     /** The delivery has finished. The storage may not have recorded its outcome yet. */

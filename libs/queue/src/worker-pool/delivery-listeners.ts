@@ -31,16 +31,16 @@ export function addDeliveryListeners(
 
 function logOutput({ log, clock }: PoolSettings): Listener {
   const warnedAtMs = new Map<string, number>();
-  const mayWarn = (topic: string, { type }: JobRecord): boolean => {
+  const mayWarn = (topic: string, { type }: JobRecord, once = false): boolean => {
     const key = `${topic} ${type}`;
     const nowMs = clock.monoMs();
-    if (nowMs - (warnedAtMs.get(key) ?? -Infinity) < POLICY.settle.warnEveryMs) return false;
+    if (nowMs - (warnedAtMs.get(key) ?? -Infinity) < (once ? Infinity : POLICY.settle.warnEveryMs)) return false;
     warnedAtMs.set(key, nowMs);
     return true;
   };
   return (event) => {
     const { job } = event;
-    if (event.kind === 'warning') jobLog(log, job)[mayWarn(event.topic, job) ? 'warn' : 'debug'](event.message);
+    if (event.kind === 'warning') jobLog(log, job)[mayWarn(event.topic, job, event.once) ? 'warn' : 'debug'](event.message);
     if (event.kind === 'diedUnattended') jobLog(log, job).warn(`${jobLabel(job)} is dead: ${job.error?.code}: ${job.error?.message}`);
     if (event.kind !== 'failed') return;
     const { state, error, thrown } = event;

@@ -42,7 +42,8 @@ export interface DeliveryHost {
  */
 export class Delivery implements ContextPort {
   readonly signals = new DeliverySignals();
-  unwind: ContextPort['unwind'] = null;
+  exit: ContextPort['exit'] = null;
+  hasReturned = false;
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
   silentMs: (() => number) | null = null;
   /** Set for a handler in a sandbox, to forward signals to it. */
@@ -156,6 +157,10 @@ export class Delivery implements ContextPort {
   log(line: string): void {
     this.heartbeat();
     this.progress.log(line);
+  }
+
+  setTimer(ms: number, onDue: () => void): () => void {
+    return this.clock.setTimer(ms, onDue);
   }
 
   call<Name extends keyof ContextCalls>(name: Name, argument: ContextCalls[Name]['argument']): Promise<ContextCalls[Name]['result']> {

@@ -14,6 +14,7 @@ import type { ChildStore } from './durable/child-store.js';
 import { assertActive, DurableCallHandler } from './durable/durable-calls.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
+import { handlerReturned } from './run/context-port.js';
 import type { Runners } from './run/runners.js';
 import type { Settler, Wait } from './settle/settler.js';
 import type { PoolCounters } from './supervise/pool-snapshot.js';
@@ -109,8 +110,9 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     let outcome: Outcome;
     try {
       outcome = { kind: 'returned', value: await this.#start(delivery) };
+      handlerReturned(delivery);
     } catch (thrown) {
-      outcome = { kind: 'threw', error: inspectable(delivery.unwind ? await delivery.unwind(thrown) : thrown) };
+      outcome = { kind: 'threw', error: inspectable(delivery.exit ? await delivery.exit.threw(thrown) : thrown) };
     }
     const wasSuspended = delivery.state === 'suspended';
     delivery.finish();
@@ -196,11 +198,12 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.onChange();
   }
 
-  /** Releases the job of an active delivery for a sleep or another wait. What the handler returns or throws afterwards is ignored. */
-  suspend(delivery: Delivery, wait: Wait): void {
+  /** Settles an active delivery with a wait, or with an outcome that a step has asked for. What the handler does afterwards is ignored. */
+  suspend(delivery: Delivery, outcome: Wait | Outcome): void {
     delivery.suspend(POLICY.sandbox.unwindMs, () => this.runners.terminate(delivery));
     this.#free(delivery);
-    this.settler.wait(delivery, wait);
+    if ('release' in outcome) this.settler.wait(delivery, outcome);
+    else this.settler.settle(delivery, outcome);
     this.#startPrefetched(delivery);
   }
 
@@ -339,6 +342,8 @@ function contextCalls(settler: Settler, { deliveryEvents, log }: PoolSettings, d
       if (isActive) deliveryEvents.emit({ kind: 'message', job, json });
     },
     warn: async ({ job }, { message }) => jobLog(log, job).warn(`${jobLabel(job)}: ${message}`),
+    warnOnce: async ({ job }, { topic, message }) =>
+      deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true }),
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
     complete: async (delivery, completion) => {
       // The release of a waiting job may still be on its way, so the storage could accept this call.

@@ -35,6 +35,15 @@ export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGe
   if (batch.jobs > 0) yield batch.requests;
 }
 
+/** Returns undefined unless the requests can be counted synchronously. */
+export function countOf(requests: ChildRequests): number | undefined {
+  if (Array.isArray(requests)) return requests.length;
+  if (typeof requests !== 'object' || requests === null || !(Symbol.iterator in requests)) return undefined;
+  let count = 0;
+  for (const iterator = requests[Symbol.iterator](); !iterator.next().done;) count++;
+  return count;
+}
+
 /** A request's schema does not survive JSON, so it is applied here, where the handler runs. */
 async function validateTree(request: JobRequest | null, path: string): Promise<void> {
   const schema = request && schemaOf(request);

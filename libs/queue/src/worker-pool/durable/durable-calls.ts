@@ -1,29 +1,33 @@
-import { hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability, SIGNAL_NAME_PATTERN } from '@orchd/storage';
-import type { Lease, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage';
+import { backoffDelayMs, hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability, SIGNAL_NAME_PATTERN } from '@orchd/storage';
+import type { Lease, ReleaseOptions, StorageAdapter, StoredSignal } from '@orchd/storage';
 import { is } from '@orchd/storage/internal';
+import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
+import { HANDLER_OUTCOME } from '../../handler/handler-outcome.js';
 import { parseStored } from '../../job/job.js';
+import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
 import { firstSaved } from '../../saved/saved-values.js';
-import { readStep, stepKey, stepText, type SignalState, type StepKind } from '../../saved/step-format.js';
-import { changedDeadline } from '../../saved/wait-changes.js';
-import { inWords, jobLog } from '../../logging/log.js';
-import type { ContextCallTable, Delivery, DeliveryHost } from '../delivery.js';
+import { readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
+import type { StepPlace } from '../../saved/step-note.js';
+import { changedDeadline, waitId } from '../../saved/wait-changes.js';
+import { inWords, jobLabel, jobLog } from '../../logging/log.js';
+import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { ChildBatch, DurableCalls, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
+import type { ChildBatch, DurableCalls, FailedAttempt, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
+import { failureText } from '../settle/failure-text.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
-import { waitCall } from './errors.js';
+import { savedError, waitCall } from './errors.js';
+import { MAX_COPIED_SIGNAL } from './signal-waits.js';
 import { StepTimes } from './step-times.js';
 
-const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal'];
-/** Every delivery loads all steps, so a step copies the value of its signal only up to this many characters. */
-const MAX_COPIED_SIGNAL = 1024;
+const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal', 'attempts'];
 
 /** The ways in which a call can finish its delivery. `WorkerLoop` implements them. */
 interface Loop extends Pick<DeliveryHost, 'abandon'> {
   cancel(lease: Lease): void;
-  suspend(delivery: Delivery, wait: Wait): void;
+  suspend(delivery: Delivery, outcome: Wait | Outcome): void;
 }
 
 /** Answers the `DurableCalls` in the main thread. */
@@ -40,14 +44,20 @@ export class DurableCallHandler {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
       return { text: first?.name === key ? first.text : null };
     },
-    saveStep: async (delivery, { key, text, transaction }) => {
-      if (transaction === undefined) return this.#save(delivery, key, text);
+    saveStep: async (delivery, { key, text, transaction, place }) => {
+      if (transaction === undefined) return this.#save(delivery, key, text, place);
       // An error may have aborted the transaction, so this call is not repeated.
       assertActive(delivery);
-      return this.storage.save(delivery.job, key, text, { transaction, note: this.#times.note(delivery, key) });
+      return this.storage.save(delivery.job, key, text, { transaction, note: this.#times.note(delivery, key, place) });
+    },
+    failStep: async (delivery, attempt) => this.#failStep(delivery, attempt),
+    stop: async (delivery, { message, outcome }) => {
+      assertActive(delivery);
+      this.loop.suspend(delivery, { kind: 'threw', error: Object.assign(new Error(message), { [HANDLER_OUTCOME]: outcome }) });
+      return true;
     },
     wait: (delivery, request) => this.#wait(delivery, request),
-    waitForSignal: async (delivery, request) => ({ outcome: await this.#waitForSignal(delivery, request) }),
+    waitForSignal: (delivery, request) => this.#waitForSignal(delivery, request),
     readSignal: (delivery, { seq }) => this.#readSignal(delivery, seq),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
     hasRetriedChildren: (delivery) => this.#retrying(delivery, () => this.children.hasRetried(delivery.job)),
@@ -64,7 +74,7 @@ export class DurableCallHandler {
     this.#times = new StepTimes(settings.clock);
   }
 
-  async #listSteps(delivery: Delivery, cursor: string): Promise<SavedPage> {
+  async #listSteps(delivery: Delivery, cursor: string): Promise<DurableCalls['listSteps']['result']> {
     requireCapability(this.storage.capabilities, 'steps', 'step');
     // Even a job with one start may have steps, because a retry resets its counters.
     const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
@@ -72,7 +82,32 @@ export class DurableCallHandler {
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
     this.#times.load(delivery, page.values);
-    return page;
+    const { steps } = delivery.handler.options;
+    return { page, facts: { now: this.#times.now(delivery), starts: delivery.job.starts, steps: steps && { timeoutMs: steps.timeoutMs } } };
+  }
+
+  #failStep(delivery: Delivery, attempt: FailedAttempt): SavedAttempts {
+    const { job, handler } = delivery;
+    const { name, failed, error, text, maxAttempts = handler.options.steps?.maxAttempts ?? job.maxAttempts } = attempt;
+    const problem = `step '${name}' failed, attempt ${failed} of ${maxAttempts}: ${text}`;
+    delivery.progress.log(problem);
+    this.settings.deliveryEvents.emit({ kind: 'warning', job, topic: 'step failed', message: `${jobLabel(job)}: ${problem}` });
+    const state = { failed, maxAttempts, error, failedAt: this.#times.now(delivery) };
+    if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts };
+    return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
+  }
+
+  /** A step takes the backoff of its call, of the handler's `steps` or of its job, in that order. */
+  #backoffMs({ job, handler: { options } }: Delivery, { failed, error, thrown, backoff: own }: FailedAttempt): number {
+    const { random, deliveryEvents } = this.settings;
+    const backoff = own ?? options.steps?.backoff;
+    const asJob = { ...job, attempts: failed - 1, backoff: mergeBackoff(backoff, job.backoff) };
+    try {
+      return retryDelayMs(asJob, backoff ?? options.backoff ?? {}, () => (thrown instanceof Error ? thrown : savedError(error)), random);
+    } catch (failure) {
+      deliveryEvents.emitLoss(job, `a step's backoff.delayMs failed, so the default applies: ${failureText(failure, LIMITS.logLine)}`);
+      return backoffDelayMs(asJob.backoff, failed, random);
+    }
   }
 
   /** Asks the storage only if the lease could have expired, for example because the process was frozen. */
@@ -93,8 +128,8 @@ export class DurableCallHandler {
     delivery.signals.signal.throwIfAborted();
   }
 
-  async #save(delivery: Delivery, key: string, text: string): Promise<void> {
-    const note = this.#times.note(delivery, key);
+  async #save(delivery: Delivery, key: string, text: string, place?: StepPlace): Promise<void> {
+    const note = this.#times.note(delivery, key, place);
     try {
       await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
     } catch (error) {
@@ -121,20 +156,23 @@ export class DurableCallHandler {
     const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
     const now = this.#times.now(delivery);
     const key = stepKey(kind, name);
-    const { count, until: savedUntil = now + ms } = state;
+    const { until: savedUntil = now + ms } = state;
+    const kept = { ...state, epoch: undefined, starts: undefined, releases: undefined };
     const isResumed = state.until !== undefined;
     if (isResumed && (isSatisfied || savedUntil <= now)) return false;
-    const until = (isResumed ? await this.#changedDeadline(delivery, key) : undefined) ?? savedUntil;
+    const until = (isResumed ? await this.#changedDeadline(delivery, waitId(key, state)) : undefined) ?? savedUntil;
     if (isSatisfied || until <= now) {
-      await this.#save(delivery, key, stepText(name, stringify({ count, until: isResumed ? now : until })));
+      await this.#save(delivery, key, stepText(name, stringify({ ...kept, until: isResumed ? now : until })));
       return false;
     }
-    this.#suspend(delivery, kind, name, { count, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
+    this.#suspend(delivery, kind, name, { ...kept, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
     return true;
   }
 
-  /** Resolves with the outcome once it is saved, or with null if the job is now waiting. */
-  async #waitForSignal(delivery: Delivery, { name, signal, timeoutMs, state, taken }: SignalRequest): Promise<SignalState | null> {
+  async #waitForSignal(
+    delivery: Delivery,
+    { name, signal, timeoutMs, state, taken }: SignalRequest,
+  ): Promise<DurableCalls['waitForSignal']['result']> {
     requireCapability(this.storage.capabilities, 'signals', 'waitForSignal');
     assertCanWait(delivery, 'signal', name);
     is.matching(SIGNAL_NAME_PATTERN)(signal === name ? 'name' : 'signal', signal as never);
@@ -148,17 +186,12 @@ export class DurableCallHandler {
     const changedUntil = isInTime || savedUntil === undefined ? undefined : await this.#changedDeadline(delivery, key);
     const until = timeoutMs === undefined ? undefined : (changedUntil ?? savedUntil ?? now + timeoutMs);
 
-    let outcome: SignalState;
-    if (oldest && (isInTime || oldest.at <= until!)) outcome = receivedState(oldest);
-    else if (until !== undefined && (oldest || until <= now)) outcome = { signal, until: Math.min(until || now, now), timedOut: true };
-    else {
-      const seen = taken.length;
-      const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
-      this.#suspend(delivery, 'signal', name, { signal, until, seen }, { inMs, forSignal: { name: signal, seen } });
-      return null;
-    }
-    await this.#save(delivery, key, stepText(name, stringify(outcome)));
-    return outcome;
+    if (oldest && (isInTime || oldest.at <= until!)) return { outcome: receivedState(oldest), until };
+    if (until !== undefined && (oldest || until <= now)) return { outcome: { signal, until: Math.min(until || now, now), timedOut: true } };
+    const seen = taken.length;
+    const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
+    this.#suspend(delivery, 'signal', name, { signal, until, seen, skipped: state?.skipped }, { inMs, forSignal: { name: signal, seen } });
+    return { outcome: null };
   }
 
   #changedDeadline(delivery: Delivery, key: string): Promise<number | undefined> {
@@ -173,7 +206,7 @@ export class DurableCallHandler {
   }
 
   /** Saves the state of a wait, and releases the job. */
-  #suspend(delivery: Delivery, kind: StepKind, name: string, state: WaitState | SignalState, release: ReleaseOptions): void {
+  #suspend(delivery: Delivery, kind: StoredKind, name: string, state: WaitState | SignalState, release: ReleaseOptions): void {
     assertActive(delivery);
     const { epoch, starts, releases } = delivery.job;
     const key = stepKey(kind, name);
@@ -203,7 +236,7 @@ function receivedState({ name: signal, seq, at, text }: StoredSignal): SignalSta
   return { signal, seq, at, value: text === '' ? undefined : parseStored(text) };
 }
 
-function assertCanWait({ isCompleted }: Delivery, kind: StepKind, name: string): void {
+function assertCanWait({ isCompleted }: Delivery, kind: StoredKind, name: string): void {
   if (isCompleted) throw new InvalidArgumentError('name', `${waitCall(kind, name)} cannot be called after ctx.complete`);
 }
 

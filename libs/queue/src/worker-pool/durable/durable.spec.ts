@@ -105,7 +105,7 @@ describe('a durable handler', () => {
         await save(1, { ttlMs: 5 } as never);
       });
       await f.inState(id, 'done');
-      expect(f.logged).toEqual([expect.stringContaining('ctx.step takes no options'), expect.stringContaining('ctx.save ignored')]);
+      expect(f.logged).toEqual([expect.stringContaining("ctx.step ignored 'retries'"), expect.stringContaining('ctx.save ignored')]);
     });
 
     it('resumes from the last cursor', async () => {

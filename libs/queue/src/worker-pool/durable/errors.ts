@@ -1,20 +1,18 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
-import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { jsonText } from '../../job/json-text.js';
-import type { SavedFailure, StepKind } from '../../saved/step-format.js';
-import { causesOf, errorFields } from '../settle/failure-text.js';
+import type { SavedFailure, StoredKind } from '../../saved/step-format.js';
 
 const DISCARD: HandlerOutcome = { verb: 'discard' };
-const RUN_AGAIN: HandlerOutcome = { verb: 'snooze', inMs: 0 };
 
 /** `instanceof InvalidArgumentError` accepts the result, because it checks these properties. */
 export function invalidArgument(field: string, problem: string): Error {
   return Object.assign(new Error(`${field}: ${problem}`), { name: 'OrchdError', code: 'invalid_argument', field, problem });
 }
 
-/** Describes a wait as the handler has written it. */
-export function waitCall(kind: StepKind, name: string): string {
-  return `ctx.${kind === 'signal' ? 'waitForSignal' : kind}('${name}')`;
+/** Describes a step or a wait as the handler has written it. */
+export function waitCall(kind: StoredKind, name: string): string {
+  return `ctx.${kind === 'signal' ? 'waitForSignal' : kind === 'attempts' ? 'step' : kind}('${String(name)}')`;
 }
 
 /** Marks an error so that it makes the job dead, like `DiscardJob`. */
@@ -30,104 +28,7 @@ export function strictJson(value: unknown, field: string, fail = invalidArgument
   return jsonText(value, field, reject) ?? '';
 }
 
-/** Where failures are stored. */
-export interface FailureStore {
-  /** Saves the failure of a step, or forgets it. */
-  write(name: string, failure: SavedFailure | undefined): Promise<unknown>;
-  warn(message: string): Promise<void>;
-}
-
-/** What one delivery knows about a step that has failed, now or in an earlier delivery. */
-interface FailedStep {
-  /** What earlier deliveries have saved. */
-  readonly inherited: SavedFailure | undefined;
-  /** What the storage has now. */
-  stored: SavedFailure | undefined;
-  /** The failures that the handler has seen in this delivery. */
-  seen: SavedFailure | undefined;
-  /** The number of the last step that had started when this one failed. */
-  failedAt: number;
-}
-
-/**
- * Keeps a handler on the path that it took after a step failed. The failure is saved once the handler moves on to another step or a wait, and
- * later deliveries get the same error without running the step. A failed attempt forgets it again, so that a retry repeats the step.
- */
-export class StepFailures {
-  readonly #steps = new Map<string, FailedStep>();
-  /** For each error that a step has thrown, the number of that step. Steps are numbered as they start. */
-  readonly #sources = new Map<unknown, number>();
-  /** For each replayed error, the name of its step. */
-  readonly #replayed = new Map<unknown, string>();
-  #started = 0;
-  #lastWrite: Promise<unknown> = Promise.resolve();
-
-  constructor(private readonly store: FailureStore) {}
-
-  /** Runs a step that has no saved value, unless this call of it has failed in an earlier delivery. */
-  async run<T>(name: string, saved: SavedFailure | undefined, work: () => Promise<T>): Promise<T> {
-    const step = this.#steps.get(name) ?? { inherited: saved, stored: saved, seen: undefined, failedAt: 0 };
-    const calls = (step.seen?.calls ?? 0) + 1;
-    const number = ++this.#started;
-    if (step.inherited && calls <= step.inherited.calls) {
-      this.#steps.set(name, Object.assign(step, { seen: { ...step.inherited, calls } }));
-      const error = Object.assign(new Error(step.inherited.error.message), step.inherited.error);
-      this.#replayed.set(error, name);
-      throw error;
-    }
-    try {
-      const value = await work();
-      // The saved value takes precedence, so this write only keeps the failure out of the list of steps.
-      if (this.#steps.delete(name) && step.stored) await this.#inTurn(() => this.store.write(name, undefined));
-      return value;
-    } catch (error) {
-      // A snooze, a rate limit and a shutdown ask for the step to run again.
-      if ((outcomeOf(error)?.verb ?? 'discard') !== 'discard') throw error;
-      this.#steps.set(name, Object.assign(step, { seen: { error: errorFields(error), calls }, failedAt: this.#started }));
-      this.#sources.set(error, Math.max(number, this.#sources.get(error) ?? 0));
-      throw error;
-    }
-  }
-
-  /** Saves the failures of all other steps. Call this before the step or wait with this name starts. */
-  async saveBefore(next: string): Promise<void> {
-    if (this.#steps.size === 0) return;
-    await this.#inTurn(async () => {
-      for (const [name, step] of this.#steps) {
-        if (name !== next && (step.seen?.calls ?? 0) > (step.stored?.calls ?? 0)) await this.#write(name, step, step.seen);
-      }
-    });
-  }
-
-  /** Forgets what the next delivery must not replay, now that the handler has thrown. Resolves with the error to settle the job with. */
-  async unwind(thrown: unknown): Promise<unknown> {
-    if ((outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return thrown;
-    const causes = causesOf(thrown);
-    const escaped = causes.map((cause) => this.#replayed.get(cause)).find((name) => name !== undefined);
-    const source = Math.max(...causes.map((cause) => this.#sources.get(cause) ?? 0));
-    await this.#inTurn(async () => {
-      for (const [name, step] of this.#steps) {
-        if (name === escaped) await this.#write(name, step, undefined);
-        else if (step.stored !== step.inherited && source <= step.failedAt) await this.#write(name, step, step.inherited);
-      }
-    });
-    if (escaped === undefined) return thrown;
-    await this.store.warn(
-      `the saved failure of step '${escaped}' was not caught, so the step runs again. A saved error keeps its name, message and code, ` +
-        'but not its class. Test one of those, or catch the error inside the step and return the outcome',
-    );
-    return Object.assign(new Error(`step '${escaped}' runs again`), { [HANDLER_OUTCOME]: RUN_AGAIN });
-  }
-
-  async #write(name: string, step: FailedStep, failure: SavedFailure | undefined): Promise<void> {
-    await this.store.write(name, failure);
-    step.stored = failure;
-  }
-
-  /** Writes happen one at a time, so that a slow one cannot replace a newer one. */
-  #inTurn(write: () => Promise<unknown>): Promise<unknown> {
-    const writing = this.#lastWrite.then(write);
-    this.#lastWrite = writing.catch(() => undefined);
-    return writing;
-  }
+/** Builds the error that a handler receives for a saved failure. */
+export function savedError(fields: SavedFailure['error']): Error {
+  return Object.assign(new Error(fields.message), fields);
 }

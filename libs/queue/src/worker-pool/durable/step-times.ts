@@ -1,8 +1,8 @@
 import type { Clock, SavedValue } from '@orchd/storage';
-import { noteText, readNote, type StepNote } from '../../saved/step-note.js';
+import { noteText, readNote, type StepNote, type StepPlace } from '../../saved/step-note.js';
 import type { Delivery } from '../delivery.js';
 
-type Start = Omit<StepNote, 'savedAt'>;
+type Start = Omit<StepNote, 'savedAt' | 'place'>;
 
 /** Remembers when the steps and waits of each delivery started, and writes the notes that the timeline reads. */
 export class StepTimes {
@@ -42,9 +42,11 @@ export class StepTimes {
     return this.#startsOf(delivery).get(key) ?? this.start(delivery, key);
   }
 
-  /** The note for a value that is saved now. A failure started when its step did. */
-  note(delivery: Delivery, key: string): string {
-    return noteText({ ...this.startOnce(delivery, key.replace(/^failure/, 'step')), savedAt: this.now(delivery) });
+  /** The note for a value that is saved now. A failure started when its step did, and the attempts started with the first of them. */
+  note(delivery: Delivery, key: string, place?: StepPlace): string {
+    const starts = this.#startsOf(delivery);
+    if (key.startsWith('attempts') && !starts.has(key)) starts.set(key, this.startOnce(delivery, key.replace('attempts', 'step')));
+    return noteText({ ...this.startOnce(delivery, key.replace(/^failure/, 'step')), savedAt: this.now(delivery), place });
   }
 
   #startsOf(delivery: Delivery): Map<string, Start> {

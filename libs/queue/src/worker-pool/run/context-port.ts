@@ -1,8 +1,10 @@
 import type { SavedPage, Transaction } from '@orchd/storage';
+import type { StepOptions } from '../../handler/durable-context.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
 import type { SavedList } from '../../saved/saved-values.js';
-import type { SignalState, SuspendedState } from '../../saved/step-format.js';
+import type { SavedAttempts, SignalState, SuspendedState } from '../../saved/step-format.js';
+import type { StepPlace } from '../../saved/step-note.js';
 
 /** The saved value of a sleep or of a `ctx.children` call. */
 export interface WaitState extends SuspendedState {
@@ -14,7 +16,7 @@ export interface WaitState extends SuspendedState {
 export const RETRIED_CHILDREN = '(retried children)';
 
 export interface WaitRequest {
-  readonly kind: 'sleep' | 'children';
+  readonly kind: 'sleep' | 'children' | 'attempts';
   readonly name: string;
   /** The length of the sleep, or the timeout for the children. */
   readonly ms: number;
@@ -27,7 +29,7 @@ export interface SignalRequest {
   readonly timeoutMs?: number;
   /** What an earlier delivery saved when it started this wait. */
   readonly state?: SignalState;
-  /** The `seq` of each signal of that name that another wait has taken. */
+  /** The `seq` of each signal of that name that a wait has taken or skipped. */
   readonly taken: readonly number[];
 }
 
@@ -40,17 +42,41 @@ export interface ChildBatch {
   readonly inheritMeta?: boolean;
 }
 
+/** What the handler's side needs to know about its delivery. */
+export interface DeliveryFacts {
+  /** The time by the storage's clock. */
+  readonly now: number;
+  /** How often the job has started since it was enqueued or retried. */
+  readonly starts: number;
+  /** Present if the handler has the option `steps`. The pool applies the other members of that option. */
+  readonly steps?: Pick<StepOptions, 'timeoutMs'>;
+}
+
+/** A failure of a step that has its own attempts, with the options of its call. */
+export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, Pick<StepOptions, 'maxAttempts' | 'backoff'> {
+  readonly name: string;
+  /** Describes the error with its causes. */
+  readonly text: string;
+  readonly isDiscarded: boolean;
+  /** It is not enumerable, so it does not leave a thread or a process. */
+  readonly thrown?: unknown;
+}
+
 /** The requests behind the methods of `DurableContext`. */
 export interface DurableCalls {
-  listSteps: { argument: { cursor: string }; result: SavedPage };
+  listSteps: { argument: { cursor: string }; result: { page: SavedPage; facts: DeliveryFacts } };
   /** Rejects if another worker may have run the job since this delivery read its steps. `starting` is the key of the step that runs next. */
   confirmLease: { argument: { starting?: string }; result: void };
   readStep: { argument: { key: string }; result: { text: string | null } };
-  saveStep: { argument: { key: string; text: string; transaction?: Transaction }; result: void };
+  saveStep: { argument: { key: string; text: string; transaction?: Transaction; place?: StepPlace }; result: void };
+  /** Reports the failure, and decides whether and when the step runs again. The caller saves the result. */
+  failStep: { argument: FailedAttempt; result: SavedAttempts };
+  /** Finishes the delivery as if the handler had thrown. The result is true, like that of a `wait` that has started. */
+  stop: { argument: { message: string; outcome: HandlerOutcome | null }; result: boolean };
   /** The result is true if the job is now waiting, and false if the handler can continue. */
   wait: { argument: WaitRequest; result: boolean };
-  /** The outcome has been saved. It is null if the job is now waiting. */
-  waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null } };
+  /** The outcome is null if the job is now waiting. Otherwise the caller saves it, or skips the signal and waits on `until` then. */
+  waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null; until?: number } };
   readSignal: { argument: { seq: number }; result: { text: string } };
   addChildren: { argument: ChildBatch; result: void };
   /** Whether the job has open children, and all of them have been retried. */
@@ -70,6 +96,8 @@ export interface ContextCalls extends DurableCalls {
   send: { argument: { json: string }; result: void };
   /** Logs a warning about the job. */
   warn: { argument: { message: string }; result: void };
+  /** Logs a warning about the handler's code, once per topic and job type. */
+  warnOnce: { argument: { topic: string; message: string }; result: void };
   /** Logs that a report or an option was truncated or dropped. Every job of a type may do that, so these warnings are rate limited. */
   reportLoss: { argument: { loss: string }; result: void };
 }
@@ -79,11 +107,22 @@ export type ContextCall = <Name extends keyof ContextCalls>(
   argument: ContextCalls[Name]['argument'],
 ) => Promise<ContextCalls[Name]['result']>;
 
+/** Lets the steps of a delivery react when its handler finishes. */
+export interface HandlerExit {
+  returned(): void;
+  /** Resolves with the error to settle the job with. Never rejects. */
+  threw(thrown: unknown): Promise<unknown>;
+}
+
 /** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
 export interface ContextPort {
   readonly signals: DeliverySignals;
-  /** Set once the handler uses steps. Await it if the handler throws, and settle the job with the error that it resolves with. Never rejects. */
-  unwind: ((thrown: unknown) => Promise<unknown>) | null;
+  /** Set once the handler uses steps or waits. */
+  exit: HandlerExit | null;
+  /** Whether the handler has returned a result. */
+  hasReturned: boolean;
+  /** Returns a function that cancels the timer. */
+  setTimer(ms: number, onDue: () => void): () => void;
   heartbeat(): void;
   reportProgress(percent: number, note?: string): void;
   log(line: string): void;
@@ -93,6 +132,16 @@ export interface ContextPort {
 /** Never throws, because reporting must not fail a job. */
 export function reportLoss(port: ContextPort, loss: string): void {
   port.call('reportLoss', { loss }).catch(() => undefined);
+}
+
+export function warnOnce(port: ContextPort, topic: string, message: string): void {
+  port.call('warnOnce', { topic, message }).catch(() => undefined);
+}
+
+/** Call this when the handler has returned a result. */
+export function handlerReturned(port: ContextPort): void {
+  port.hasReturned = true;
+  port.exit?.returned();
 }
 
 /** `draining` fires `ctx.shutdown`, and every other value fires `ctx.signal`. */

@@ -18,7 +18,7 @@ export function runWithMiddleware(
 ): unknown {
   const { job: record } = delivery;
   const view = jobWith(record, parsePayload(record.payload));
-  const ctx = new DeliveryContext(record.epoch, record.attempts + 1, delivery);
+  const ctx = new DeliveryContext(view, record.attempts + 1, delivery);
   if (middleware.length === 0) return inCleanContext(() => asKeyHolder(record, () => handle(view, ctx)));
   const core = (job: Job): unknown => {
     // The job may have timed out or been cancelled while the middleware was busy.

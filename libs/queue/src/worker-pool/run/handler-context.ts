@@ -1,18 +1,23 @@
-import type { HandlerContext } from '../../handler/durable-context.js';
+import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { Completion } from '../../handler/handler.js';
+import type { Job } from '../../job/job.js';
 import type { ContextPort } from './context-port.js';
 import { DurableMethods } from '../durable/durable-methods.js';
 
 /** The `ctx` argument of every handler. Threads and processes load this file, so it must import very little. */
-export class DeliveryContext implements HandlerContext {
+export class DeliveryContext implements WorkflowContext {
+  readonly epoch: number;
+  readonly #job: Job;
   readonly #port: ContextPort;
   #durableMethods: DurableMethods | null = null;
 
   constructor(
-    readonly epoch: number,
+    job: Job,
     readonly attempt: number,
     port: ContextPort,
   ) {
+    this.epoch = job.epoch;
+    this.#job = job;
     this.#port = port;
   }
 
@@ -24,41 +29,45 @@ export class DeliveryContext implements HandlerContext {
     return this.#port.signals.shutdown;
   }
 
-  get step(): HandlerContext['step'] {
+  get step(): WorkflowContext['step'] {
     return this.#durable.step;
   }
 
-  get save(): HandlerContext['save'] {
+  get save(): WorkflowContext['save'] {
     return this.#durable.save;
   }
 
-  get cursor(): HandlerContext['cursor'] {
+  get cursor(): WorkflowContext['cursor'] {
     return this.#durable.cursor;
   }
 
-  get sleep(): HandlerContext['sleep'] {
+  get sleep(): WorkflowContext['sleep'] {
     return this.#durable.sleep;
   }
 
-  get children(): HandlerContext['children'] {
+  get children(): WorkflowContext['children'] {
     return this.#durable.children;
   }
 
-  get waitForSignal(): HandlerContext['waitForSignal'] {
+  get waitForSignal(): WorkflowContext['waitForSignal'] {
     return this.#durable.waitForSignal;
   }
 
-  get outcomes(): HandlerContext['outcomes'] {
+  get version(): WorkflowContext['version'] {
+    return this.#durable.version;
+  }
+
+  get outcomes(): WorkflowContext['outcomes'] {
     return this.#durable.outcomes;
   }
 
-  get send(): HandlerContext['send'] {
+  get send(): WorkflowContext['send'] {
     return this.#durable.send;
   }
 
   /** Created on first use, so that other jobs do not pay for it. */
   get #durable(): DurableMethods {
-    return (this.#durableMethods ??= new DurableMethods(this.#port));
+    return (this.#durableMethods ??= new DurableMethods(this.#port, this.#job));
   }
 
   // These are arrow functions because handlers may destructure them: `const { heartbeat } = ctx`.

@@ -4,6 +4,7 @@ import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
 import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
+import { handlerReturned } from '../../run/context-port.js';
 import { DeliveryContext } from '../../run/handler-context.js';
 import { failureText, stackOf } from '../../settle/failure-text.js';
 import { setInterval } from './primordials.js';
@@ -71,19 +72,20 @@ export class HandlerHost {
   async #run({ job, payload, attempt }: ToSandbox & { kind: 'run' }): Promise<void> {
     const { limits } = this.settings;
     const port = new SandboxPort(this.parent, limits);
-    const ctx = new DeliveryContext(job.epoch, attempt, port);
     this.#current = port;
     let reply: HandlerReply;
     try {
       const view = { ...job, payload: parsePayload(payload) };
+      const ctx = new DeliveryContext(view, attempt, port);
       this.parent.enter();
       // In its own context, a handler cannot leave a store for the next job with `enterWith`.
       const value = await new AsyncResource('orchd.job').runInAsyncScope(() => this.#handle(view, ctx));
+      handlerReturned(port);
       // The result is serialized here, so that it does not block the main thread.
       const { text, losses } = resultText(value, limits.text);
       reply = { kind: 'returned', result: text, losses };
     } catch (thrown) {
-      reply = { kind: 'threw', ...serializeThrown(port.unwind ? await port.unwind(thrown) : thrown, limits.errorMessage) };
+      reply = { kind: 'threw', ...serializeThrown(port.exit ? await port.exit.threw(thrown) : thrown, limits.errorMessage) };
     }
     this.#current = null;
     port.finish();

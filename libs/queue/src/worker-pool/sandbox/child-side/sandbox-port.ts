@@ -13,7 +13,8 @@ let lastCallId = 0;
 /** Connects the context of one job in a thread or process to the pool. It sends nothing after the handler has returned. */
 export class SandboxPort implements ContextPort {
   readonly signals = new DeliverySignals();
-  unwind: ContextPort['unwind'] = null;
+  exit: ContextPort['exit'] = null;
+  hasReturned = false;
   readonly #reports: ProgressBuffer;
   readonly #openCalls = new Map<number, (answer: CallAnswer) => void>();
   #isFinished = false;
@@ -44,6 +45,11 @@ export class SandboxPort implements ContextPort {
     this.heartbeat();
     this.#reports.log(line);
     this.#scheduleFlush();
+  }
+
+  setTimer(ms: number, onDue: () => void): () => void {
+    const timer = setTimeout(onDue, ms);
+    return () => clearTimeout(timer);
   }
 
   async call<Name extends keyof ContextCalls>(name: Name, argument: ContextCalls[Name]['argument']): Promise<ContextCalls[Name]['result']> {

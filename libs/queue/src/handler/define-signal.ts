@@ -1,0 +1,47 @@
+import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type TransactionOption } from '@orchd/storage';
+import { is } from '@orchd/storage/internal';
+import type { JsonOf } from '../job/job-types.js';
+import type { Schema } from '../job/schema.js';
+import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
+import { checkSchema } from './handler-options.js';
+
+/** A signal, as {@link defineSignal} returns it. The sender passes an `Input`, which the wait receives as a `Value`. */
+export interface SignalDefinition<Input = unknown, Value = unknown> {
+  /** The name under which the signal is stored, and under which HTTP callers send it. */
+  readonly name: string;
+  /** The schema that it was defined with. */
+  readonly schema?: Schema;
+  /** Exists only for TypeScript. */
+  readonly '~types'?: { readonly input: Input; readonly value: Value };
+}
+
+/** The options of `queue.signal`. With a `transaction`, the signal exists only if that commits. */
+export interface SignalOptions extends TransactionOption {
+  /** Makes the call safe to repeat. A repeat with the same name and key stores nothing, and `created` is then false. */
+  key?: string;
+}
+
+/** The last arguments of `queue.signal`. The value is JSON of up to 64 KiB. */
+export type SignalArguments<Signal> = [Signal] extends [SignalDefinition<infer Input>]
+  ? undefined extends Input
+    ? [value?: Input, options?: SignalOptions]
+    : [value: Input, options?: SignalOptions]
+  : [value?: unknown, options?: SignalOptions];
+
+/**
+ * Defines a signal once, for `queue.signal` and `ctx.waitForSignal`. Both validate its value, and the wait receives the JSON form of the schema's
+ * output. Without a schema, pass the type, as in `defineSignal<{ by: string }>('approval')`. Throws `invalid_argument` for an invalid name or schema.
+ */
+export function defineSignal<Input = void, Output = Input>(
+  name: string,
+  schema?: Schema<Input, Output>,
+): SignalDefinition<Input, JsonOf<Output>> {
+  is.matching(SIGNAL_NAME_PATTERN)('name', name as never);
+  rejectReservedSignal(name);
+  if (schema !== undefined) checkSchema('schema', schema);
+  return Object.freeze({ name, schema });
+}
+
+export function rejectReservedSignal(name: string): void {
+  if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
+}

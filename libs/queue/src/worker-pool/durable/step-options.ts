@@ -1,0 +1,47 @@
+// Threads and processes load this file, so it cannot use the option checks of the storage package.
+import { inspect } from 'node:util';
+import type { BackoffOptions } from '../../backoff/retry-delay.js';
+import type { StepOptions } from '../../handler/durable-context.js';
+import { invalidArgument } from './errors.js';
+
+/** This is `LIMITS.durationMs` (100 years). */
+export const MAX_WAIT_MS = 3_155_760_000_000;
+/** This is `LIMITS.attempts`. */
+const MAX_ATTEMPTS = 1000;
+/** This is the longest delay of a timer, about 24 days. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+/**
+ * Throws `invalid_argument` for an invalid value, and returns the names of unknown options.
+ *
+ * @param prefix the start of the field in the error
+ */
+export function checkStepOptions({ maxAttempts, timeoutMs, backoff, ...others }: StepOptions, prefix = ''): string[] {
+  checkInteger(`${prefix}maxAttempts`, maxAttempts, 1, MAX_ATTEMPTS);
+  checkInteger(`${prefix}timeoutMs`, timeoutMs, 0, MAX_TIMEOUT_MS);
+  return [...Object.keys(others), ...(backoff === undefined ? [] : checkBackoff(`${prefix}backoff`, backoff))];
+}
+
+function checkBackoff(field: string, backoff: BackoffOptions): string[] {
+  if (typeof backoff !== 'object' || backoff === null) throw invalidArgument(field, 'must be { baseMs, capMs } or { delayMs }');
+  const { baseMs, capMs, delayMs, jitter = 0, ...others } = backoff;
+  checkInteger(`${field}.baseMs`, baseMs, 0, MAX_WAIT_MS);
+  checkInteger(`${field}.capMs`, capMs, 0, MAX_WAIT_MS);
+  if (typeof delayMs !== 'function') checkInteger(`${field}.delayMs`, delayMs, 0, MAX_WAIT_MS);
+  if (delayMs !== undefined && (baseMs ?? capMs) !== undefined) {
+    throw invalidArgument(`${field}.delayMs`, 'cannot be combined with baseMs or capMs');
+  }
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) {
+    throw invalidArgument(`${field}.jitter`, `must be a number from 0 to 1, not ${shown(jitter)}`);
+  }
+  return Object.keys(others).map((name) => `backoff.${name}`);
+}
+
+export function checkInteger(field: string, value: number | undefined, min: number, max: number): void {
+  if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return;
+  throw invalidArgument(field, `must be an integer from ${min} to ${max}, not ${shown(value)}`);
+}
+
+function shown(value: unknown): string {
+  return inspect(value, { depth: -1, maxStringLength: 40 });
+}
