@@ -106,6 +106,8 @@ export class PoolFixture {
   readonly queue: QueueService;
   readonly entries: Entry[] = [];
   readonly logged: string[] = [];
+  /** The lines of `logged` that are warnings. */
+  readonly warned: string[] = [];
   /** The highest number of concurrent handlers, not counting those that the pool had abandoned. */
   mostBusy = 0;
 
@@ -117,7 +119,11 @@ export class PoolFixture {
     const note = (message: string): void => {
       this.logged.push(message);
     };
-    const log = { debug: note, warn: note, error: note };
+    const warn = (message: string): void => {
+      this.warned.push(message);
+      note(message);
+    };
+    const log = { debug: note, warn, error: note };
     this.pool = new WorkerPool(storage, this.registry, { clock, random: () => 0, log, shutdownGraceMs: 0, ...options });
     this.queue = new QueueService(storage, this.registry, { maxAttempts: 5, retryBaseMs: 10 }, this.pool);
   }

@@ -28,9 +28,16 @@ const MAX_REASON_LENGTH = 500;
 const MAX_LISTED_CALLS = 3;
 
 type ChildrenOptions = NonNullable<Parameters<DurableContext['children']>[2]>;
-type SignalOptions = { readonly timeoutMs?: number; readonly signal?: string | SignalDefinition };
+interface SignalOptions {
+  readonly timeoutMs?: number;
+  readonly signal?: string | SignalDefinition;
+}
 /** A call of a step or a wait. `order` is its position among the calls of this delivery. */
-type Call = { readonly kind: StepKind; readonly name: string; readonly order: number };
+interface Call {
+  readonly kind: StepKind;
+  readonly name: string;
+  readonly order: number;
+}
 
 /** The durable methods of `WorkflowContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
 export class DurableMethods implements Omit<WorkflowContext, keyof TransactionalContext> {

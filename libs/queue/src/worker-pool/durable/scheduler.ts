@@ -7,8 +7,8 @@ export interface StepFrame {
   isRunning: boolean;
   /** How many steps enclose this one. */
   readonly depth: number;
-  /** Whether this step, or one that encloses it, has its own attempts. */
-  hasAttempts: boolean;
+  /** Set if this step, or one that encloses it, has its own attempts. It collects the names of the steps inside the attempt. */
+  innerNames: string[] | undefined;
 }
 
 /**
@@ -53,7 +53,7 @@ export class Scheduler {
     const outer = runningStep();
     const gate = this.#gate ?? (outer ? null : this.#stopping);
     if (gate) return handled(gate.then(() => this.track(work)));
-    const step = { isRunning: true, depth: outer ? outer.depth + 1 : 0, hasAttempts: outer?.hasAttempts ?? false };
+    const step = { isRunning: true, depth: outer ? outer.depth + 1 : 0, innerNames: outer?.innerNames };
     runningInProcess++;
     const running = currentStep.run(step, work);
     const forget = (): void => {

@@ -39,16 +39,17 @@ export class StepLog {
 
   /** Reserves a name and tracks `work`, which gets the saved JSON. A failure frees the name, so that the handler can try again. */
   named<T>(kind: StepKind, name: string, work: (saved: string | undefined) => T | Promise<T>): Promise<T> {
-    const isNested = runningStep() !== undefined;
+    const outer = runningStep();
     this.called.add(name);
     return this.scheduler.track(async () => {
       if (typeof name !== 'string' || name === '' || name.length > MAX_NAME_LENGTH) {
         throw invalidArgument('name', `must be a string of 1..${MAX_NAME_LENGTH} characters`);
       }
-      if (isNested && kind !== 'step') throw invalidArgument('name', `${waitCall(kind, name)} cannot be called inside a step`);
+      if (outer && kind !== 'step') throw invalidArgument('name', `${waitCall(kind, name)} cannot be called inside a step`);
       if (this.#usedNames.has(name))
         throw invalidArgument('name', `'${name}' is used twice. In a loop, add the index or an id to the name`);
       this.#usedNames.add(name);
+      outer?.innerNames?.push(name);
       try {
         await this.load();
         this.#reserve(stepKey(kind, name), name);
@@ -59,6 +60,11 @@ export class StepLog {
         throw error;
       }
     });
+  }
+
+  /** Lets this delivery use the names again. */
+  free(names: readonly string[]): void {
+    for (const name of names) this.#usedNames.delete(name);
   }
 
   /** The JSON that this delivery last saved or read under the name. */
@@ -89,7 +95,9 @@ export class StepLog {
   async reread(kind: StepKind, name: string): Promise<string | undefined> {
     const key = stepKey(kind, name);
     const { text } = await this.port.call('readStep', { key });
-    return text === null ? undefined : readStep(key, text).json;
+    if (text === null) return undefined;
+    this.#saved.set(key, readStep(key, text));
+    return this.get(kind, name);
   }
 
   /** Resolves with the value's JSON when it is durable, or when it is part of the transaction. */

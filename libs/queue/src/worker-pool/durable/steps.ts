@@ -120,7 +120,7 @@ export class Steps {
       throw outcome.thrown;
     };
     // The enclosing step repeats this one in its next attempt.
-    return runningStep()!.hasAttempts ? work() : this.#failures.run(name, failure, work);
+    return runningStep()!.innerNames ? work() : this.#failures.run(name, failure, work);
   }
 
   async #prepare(name: string): Promise<void> {
@@ -133,7 +133,7 @@ export class Steps {
   #resume(call: Call, state: SavedAttempts | undefined): Progress | Promise<Progress> {
     const { now, starts } = this.log.facts;
     // Only an operator's retry resets the number of starts.
-    const isRevived = state?.final && !state.locked && starts <= state.starts!;
+    const isRevived = state?.final === true && !state.locked && starts <= state.starts!;
     const isDue = state === undefined || isRevived || (!state.final && state.until! <= now);
     return isDue ? this.#attempt(call, isRevived ? 0 : (state?.failed ?? 0)) : () => this.#afterFailure(call, state);
   }
@@ -142,13 +142,14 @@ export class Steps {
   async #attempt(call: Call, failed: number): Promise<Progress> {
     const { name } = call;
     const { signals } = this.port;
-    runningStep()!.hasAttempts = true;
+    const innerNames = (runningStep()!.innerNames = []);
     try {
       if (failed === 0 && this.log.get('attempts', name)) await this.log.save('attempts', name, undefined);
       await this.#prepare(name);
       const outcome = await this.#execute(call, failed + 1, call.options?.timeoutMs ?? this.log.facts.steps?.timeoutMs);
       if (typeof outcome === 'string') return outcome;
       const { thrown } = outcome;
+      this.log.free(innerNames);
       signals.signal.throwIfAborted();
       if (this.log.unsavable && causesOf(thrown).includes(this.log.unsavable)) throw this.log.unsavable;
       // Applications close their connections during a shutdown, so a failure at that time says nothing about the step.
@@ -251,14 +252,18 @@ export class Steps {
 }
 
 /** Calls `run` with a signal that fires after the timeout, if there is one, or when `ctx.signal` does. */
-function withTimeout(port: ContextPort, timeoutMs: number, run: (signal: AbortSignal) => unknown): unknown {
+async function withTimeout(port: ContextPort, timeoutMs: number, run: (signal: AbortSignal) => unknown): Promise<unknown> {
   if (timeoutMs === 0) return run(port.signals.signal);
   const timeout = new AbortController();
   const reason = savedError({ name: 'TimeoutError', message: `took longer than ${timeoutMs} ms (timeoutMs of the step)` });
   const cancel = port.setTimer(timeoutMs, () => timeout.abort(reason));
-  return new Promise((resolve) => resolve(run(AbortSignal.any([port.signals.signal, timeout.signal]))))
-    .catch((error: unknown) => Promise.reject(causesOf(error).includes(reason) ? reason : error))
-    .finally(cancel);
+  try {
+    return await run(AbortSignal.any([port.signals.signal, timeout.signal]));
+  } catch (error) {
+    throw causesOf(error).includes(reason) ? reason : error;
+  } finally {
+    cancel();
+  }
 }
 
 function repeatWarning(name: string): string {

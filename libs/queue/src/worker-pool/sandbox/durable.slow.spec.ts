@@ -43,6 +43,30 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
+  it('gives steps their own attempts and timeouts, keeps the winner of a race, and validates signals', async () => {
+    f.handler(
+      'main',
+      `import { once } from 'node:events';
+       const schema = { '~standard': { validate: (value) => (value > 0 ? { value: value * 2 } : { issues: [{ message: 'too small' }] }) } };
+       export async function handle(job, ctx) {
+         const fast = ctx.step('fast', () => 'fast');
+         const winner = await Promise.race([ctx.step('slow', () => fast.then(() => 'slow')), fast]);
+         const flaky = await ctx.step('flaky', ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('503')) : attempt));
+         const hung = ({ signal }) => once(signal, 'abort').then(() => signal.throwIfAborted());
+         const failure = await ctx.step('hung', hung, { timeoutMs: 1, backoff: { delayMs: () => 1 } }).catch((error) => error.name);
+         const { value } = await ctx.waitForSignal({ name: 'paid', schema });
+         const version = await ctx.version(2);
+         [1].forEach(async () => await ctx.step('forgotten', () => 1));
+         return [winner, flaky, failure, value, version];
+       }`,
+      { steps: { maxAttempts: 3, backoff: { delayMs: () => 20 } } },
+    );
+    const id = await f.enqueue('main', { maxAttempts: 1 });
+    for (const value of [0, 21]) await f.queue.signal(id, 'paid', value);
+    expect(JSON.parse((await f.done(id)).result!)).toEqual(['fast', 3, 'TimeoutError', 42, 2]);
+    expect(f.logged.join()).toContain("did not await ctx.step('forgotten')");
+  });
+
   it('waits for signals', async () => {
     f.handler(
       'main',
