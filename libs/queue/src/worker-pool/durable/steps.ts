@@ -35,7 +35,7 @@ interface Call {
 /** The JSON of a step's value, or the pause that the step needs next. A pause cannot start while its step counts as running. */
 type Progress = string | (() => Promise<Progress>);
 
-/** Runs the steps of one delivery (ADR 0062). A step with its own attempts shows the handler only a final failure. */
+/** Runs the steps of one delivery (ADR 0063). A step with its own attempts shows the handler only a final failure. */
 export class Steps {
   /** By depth. The steps inside a step report to its function, so they have an order of their own. */
   readonly #orders: OutcomeOrder[] = [];
