@@ -51,7 +51,7 @@ export {
   type JobDefinitionOptions,
   type RequestOptions,
 } from './handler/define-job.js';
-export { defineSignal, type SignalArguments, type SignalDefinition, type SignalOptions } from './handler/define-signal.js';
+export { defineSignal, type SignalArguments, type SignalOptions } from './handler/define-signal.js';
 export {
   JobSuspended,
   type ChildOutcome,
@@ -62,12 +62,13 @@ export {
   type DurableContext,
   type HandlerContext,
   type HandlerFunction,
+  type SignalDefinition,
   type SignalOutcome,
   type StepAttempt,
   type StepContext,
-  type StepOptions,
   type WorkflowContext,
 } from './handler/durable-context.js';
+export type { StepOptions } from './handler/step-options.js';
 export {
   DeliveryEnded,
   type BatchOptions,

@@ -3,17 +3,8 @@ import { is } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
 import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
+import type { SignalDefinition } from './durable-context.js';
 import { checkSchema } from './handler-options.js';
-
-/** A signal, as {@link defineSignal} returns it. The sender passes an `Input`, which the wait receives as a `Value`. */
-export interface SignalDefinition<Input = unknown, Value = unknown> {
-  /** The name under which the signal is stored, and under which HTTP callers send it. */
-  readonly name: string;
-  /** The schema that it was defined with. */
-  readonly schema?: Schema;
-  /** Exists only for TypeScript. */
-  readonly '~types'?: { readonly input: Input; readonly value: Value };
-}
 
 /** The options of `queue.signal`. With a `transaction`, the signal exists only if that commits. */
 export interface SignalOptions extends TransactionOption {

@@ -1,10 +1,10 @@
 import type { JobState, Transaction, TransactionOption } from '@orchd/storage';
-import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
-import type { SignalDefinition } from './define-signal.js';
+import type { Schema } from '../job/schema.js';
 import type { JobContext, TransactionalContext } from './handler.js';
+import type { StepOptions } from './step-options.js';
 
 /**
  * The second argument of every handler, whether it runs inline, in a thread or in a process. It connects one delivery of a job to the worker
@@ -146,16 +146,6 @@ export type HandlerFunction<P = unknown, R = unknown, Context = DurableContext &
   handle(job: Job<P>, ctx: Context): R | PromiseLike<R>;
 }['handle'];
 
-/** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
-export interface StepOptions {
-  /** How many attempts may fail before the failure is final. Defaults to the job's `maxAttempts`. */
-  readonly maxAttempts?: number;
-  /** The delay between attempts. Defaults to the job's backoff. */
-  readonly backoff?: BackoffOptions;
-  /** Aborts the `signal` of an attempt after this many milliseconds. A value that is returned later still counts. Defaults to 0, for no limit. */
-  readonly timeoutMs?: number;
-}
-
 /** The argument of a step's function. */
 export interface StepAttempt extends StepContext {
   /** Fires when the step's `timeoutMs` has passed, or when `ctx.signal` fires. */
@@ -173,6 +163,16 @@ export interface StepContext {
    * Rejects with `lease_lost` if the job was taken from this worker. Roll back in that case.
    */
   complete(this: void, completion: { readonly transaction: Transaction; readonly result?: unknown }): Promise<void>;
+}
+
+/** A signal, as `defineSignal` returns it. The sender passes an `Input`, which the wait receives as a `Value`. */
+export interface SignalDefinition<Input = unknown, Value = unknown> {
+  /** The name under which the signal is stored, and under which HTTP callers send it. */
+  readonly name: string;
+  /** The schema that it was defined with. */
+  readonly schema?: Schema;
+  /** Exists only for TypeScript. */
+  readonly '~types'?: { readonly input: Input; readonly value: Value };
 }
 
 /** How a wait for a signal finished. `value` is undefined if the signal was sent without one. */

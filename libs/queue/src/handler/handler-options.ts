@@ -5,9 +5,8 @@ import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
 import { isSchema, validate, type Schema } from '../job/schema.js';
 import { Recurrence } from '../schedule/job-schedule.js';
-import { checkStepOptions } from '../worker-pool/durable/step-options.js';
-import type { StepOptions } from './durable-context.js';
 import { RUN_IN, type BatchOptions, type HandlerOptions, type HandlerResourceLimits } from './handler.js';
+import { checkStepOptions, type StepOptions } from './step-options.js';
 
 const megabytes = is.integer(1, 1024 * 1024);
 

@@ -3,7 +3,7 @@ import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import type { JobSchedules } from '../schedule/job-schedule.js';
-import type { StepOptions } from './durable-context.js';
+import type { StepOptions } from './step-options.js';
 
 /** Runs the jobs of one type. */
 export interface Handler<P = unknown, R = unknown> {

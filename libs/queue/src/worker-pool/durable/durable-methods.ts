@@ -1,14 +1,14 @@
 import type { TransactionOption } from '@orchd/storage';
-import type { SignalDefinition } from '../../handler/define-signal.js';
 import type {
   ChildOutcomes,
   DurableContext,
+  SignalDefinition,
   SignalOutcome,
   StepAttempt,
-  StepOptions,
   WorkflowContext,
 } from '../../handler/durable-context.js';
 import type { TransactionalContext } from '../../handler/handler.js';
+import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
 import { parsePayload, type Job } from '../../job/job.js';
 import type { StepKind } from '../../saved/step-format.js';
 import { reportLoss, RETRIED_CHILDREN, warnOnce, type ContextPort, type WaitState } from '../run/context-port.js';
@@ -18,7 +18,6 @@ import { invalidArgument, strictJson, waitCall } from './errors.js';
 import { handled, runningStep, Scheduler } from './scheduler.js';
 import { SignalWaits } from './signal-waits.js';
 import { StepLog } from './step-log.js';
-import { checkInteger, MAX_WAIT_MS } from './step-options.js';
 import { Steps } from './steps.js';
 
 const CURSOR = 'cursor';

@@ -1,6 +1,5 @@
 // The handler's side of `ctx.waitForSignal`. Taking a signal is saving a step, so a crash can neither lose a signal nor take it twice.
-import type { SignalDefinition } from '../../handler/define-signal.js';
-import type { SignalOutcome } from '../../handler/durable-context.js';
+import type { SignalDefinition, SignalOutcome } from '../../handler/durable-context.js';
 import { parseStored } from '../../job/job.js';
 import { stringify } from '../../job/json-text.js';
 import { validate, type Schema } from '../../job/schema.js';

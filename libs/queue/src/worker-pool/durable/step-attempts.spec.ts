@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
-import type { StepOptions, WorkflowContext } from '../../handler/durable-context.js';
+import type { WorkflowContext } from '../../handler/durable-context.js';
+import type { StepOptions } from '../../handler/step-options.js';
 import { DiscardJob, RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { turns, until } from '../pool.fixture.js';
 import { HOUR, latch, Workflow } from './workflow.fixture.js';

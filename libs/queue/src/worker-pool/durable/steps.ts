@@ -1,7 +1,8 @@
 import type { Transaction } from '@orchd/storage';
 import { checkedDelay } from '../../backoff/checked-delay.js';
-import type { StepAttempt, StepOptions } from '../../handler/durable-context.js';
+import type { StepAttempt } from '../../handler/durable-context.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { checkStepOptions, type StepOptions } from '../../handler/step-options.js';
 import { parseStored, type Job } from '../../job/job.js';
 import { stepKey, type SavedAttempts, type SavedFailure } from '../../saved/step-format.js';
 import { reportLoss, warnOnce, type ContextPort, type FailedAttempt } from '../run/context-port.js';
@@ -11,7 +12,6 @@ import { OutcomeOrder, type Turn } from './outcome-order.js';
 import { runningStep, type Scheduler } from './scheduler.js';
 import { StepFailures } from './step-failures.js';
 import type { StepLog } from './step-log.js';
-import { checkStepOptions } from './step-options.js';
 
 const MAX_MESSAGE_LENGTH = 2000;
 const INTERRUPTED: HandlerOutcome = { verb: 'snooze', inMs: 0, isInterrupted: true };

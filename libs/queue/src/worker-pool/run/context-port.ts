@@ -1,5 +1,5 @@
 import type { SavedPage, Transaction } from '@orchd/storage';
-import type { StepOptions } from '../../handler/durable-context.js';
+import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
 import type { SavedList } from '../../saved/saved-values.js';

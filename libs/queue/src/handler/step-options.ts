@@ -1,8 +1,17 @@
 // Threads and processes load this file, so it cannot use the option checks of the storage package.
 import { inspect } from 'node:util';
-import type { BackoffOptions } from '../../backoff/retry-delay.js';
-import type { StepOptions } from '../../handler/durable-context.js';
-import { invalidArgument } from './errors.js';
+import type { BackoffOptions } from '../backoff/retry-delay.js';
+import { invalidArgument } from '../worker-pool/durable/errors.js';
+
+/** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
+export interface StepOptions {
+  /** How many attempts may fail before the failure is final. Defaults to the job's `maxAttempts`. */
+  readonly maxAttempts?: number;
+  /** The delay between attempts. Defaults to the job's backoff. */
+  readonly backoff?: BackoffOptions;
+  /** Aborts the `signal` of an attempt after this many milliseconds. A value that is returned later still counts. Defaults to 0, for no limit. */
+  readonly timeoutMs?: number;
+}
 
 /** This is `LIMITS.durationMs` (100 years). */
 export const MAX_WAIT_MS = 3_155_760_000_000;
