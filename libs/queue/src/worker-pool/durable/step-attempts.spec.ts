@@ -57,7 +57,7 @@ describe('a step with its own attempts', () => {
     const options = { maxAttempts: 3, backoff: { delayMs } };
     await w.start(order(w.work('ship', 3, error), source === 'call' ? options : undefined), source === 'call' ? {} : { steps: options });
     expect([await w.skipWait(), await w.skipWait(), (await w.finish()).state]).toEqual([7, 14, 'dead']);
-    expect(delayMs.mock.calls).toEqual([1, 2].map((attempt) => [attempt, error, expect.objectContaining({ id: w.id })]));
+    expect(delayMs.mock.calls).toMatchObject([1, 2].map((attempt) => [attempt, error, { id: w.id }]));
   });
 
   it.each(['call', 'handler'])('falls back to the default if a backoff function of the %s fails', async (source) => {
@@ -84,7 +84,10 @@ describe('a step with its own attempts', () => {
     ['a wait for a signal', (ctx) => ctx.waitForSignal('seen', { timeoutMs: 1 })],
   ])('locks a final failure before %s', async (_, respond) => {
     await w.start((ctx) =>
-      ctx.step('ship', w.work('ship', 1), { maxAttempts: 1 }).catch((error: unknown) => respond(ctx).then(() => Promise.reject(error))),
+      ctx.step('ship', w.work('ship', 1), { maxAttempts: 1 }).catch(async (error: unknown) => {
+        await respond(ctx);
+        throw error;
+      }),
     );
     await w.finish();
     await w.f.queue.retry(w.id);
