@@ -62,11 +62,13 @@ export {
   type DurableContext,
   type HandlerContext,
   type HandlerFunction,
+  type PendingOutcomes,
   type SignalDefinition,
   type SignalOutcome,
   type StepAttempt,
   type StepContext,
   type WorkflowContext,
+  type WorkflowOutcomes,
 } from './handler/durable-context.js';
 export type { StepOptions } from './handler/step-options.js';
 export {

@@ -32,8 +32,8 @@ import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import { payloadText, signalText, type JobRequest } from './job/job-request.js';
-import type { JobRequestOf, ResultOf } from './job/job-types.js';
-import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
+import type { JobRequestOf, ResultOf, StoredJobOf } from './job/job-types.js';
+import { checkedType, parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { validate } from './job/schema.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
@@ -79,7 +79,7 @@ export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
 export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' | 'runAt'>;
 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
-const WAIT_OPTIONS = ['timeoutMs', 'signal'];
+const WAIT_OPTIONS = ['timeoutMs', 'signal', 'type'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
 const LIST_FIELDS = [...LIST_FILTERS, 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
 
@@ -206,10 +206,16 @@ export class QueueService {
     return resultOfRequest(end, signal, this.#draining, () => this.#jobs.create(request, request)) as ResultOf<T>;
   }
 
-  /** Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report. */
-  async get<P = unknown, R = unknown>(id: string): Promise<Job<P, R> | null> {
+  /**
+   * Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report.
+   *
+   * @param options.type the type that the job must have, such as a definition's `type`. It types the payload and the result.
+   */
+  get<T extends string>(id: string, options: { type: T }): Promise<StoredJobOf<T> | null>;
+  get<P = unknown, R = unknown>(id: string): Promise<Job<P, R> | null>;
+  async get(id: string, options?: { type?: string }): Promise<Job | null> {
     const record = await this.storage.get(id);
-    const job = record && toJob<P, R>(record);
+    const job = checkedType(record && toJob(record), options?.type);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
     return job && progress ? { ...job, progress: { ...progress } } : job;
   }
@@ -237,12 +243,13 @@ export class QueueService {
    * It also resolves after `timeoutMs` (30,000 by default), when `signal` fires and when the application shuts down. The job may then be
    * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload. The wait
    * continues through an outage of the storage, and rejects with the storage's error only if it stops without ever having read the job.
+   *
+   * @param options.type as in {@link get}
    */
-  async waitFor<P = unknown, R = unknown>(
-    id: string,
-    options: { timeoutMs?: number; signal?: AbortSignal } = {},
-  ): Promise<Job<P, R> | null> {
-    return (await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal)) as Job<P, R> | null;
+  waitFor<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<StoredJobOf<T> | null>;
+  waitFor<P = unknown, R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<Job<P, R> | null>;
+  async waitFor(id: string, options: { type?: string; signal?: AbortSignal } = {}): Promise<Job | null> {
+    return checkedType(await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type);
   }
 
   #waitTimeoutMs(options: { timeoutMs?: number; signal?: AbortSignal }): number {
@@ -267,8 +274,7 @@ export class QueueService {
       throw error;
     });
     if (job !== null && !('state' in job)) return job.result;
-    if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${id} is a '${job.type}'`);
-    return resultOf(id, job, options.signal, this.#draining);
+    return resultOf(id, checkedType(job, type), options.signal, this.#draining);
   }
 
   /**

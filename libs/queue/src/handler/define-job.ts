@@ -53,8 +53,8 @@ export interface DefinedHandler {
  * handler returns a `Returned`, which callers receive as a `Result`.
  */
 export interface JobDefinition<Input = unknown, Returned = unknown, Payload = JsonOf<Input>, Result = JsonOf<Returned>> {
-  /** The job type. Pass it as the option `type` of `queue.result` to get a typed result. */
-  readonly type: DefinedType<Result>;
+  /** The job type. Pass it as the option `type` of `queue.get`, `waitFor` or `result` to get a typed job or result. */
+  readonly type: DefinedType<Result, JsonOf<Input>>;
   /** The options that it was defined with. */
   readonly options: HandlerOptions;
   /** Returns a request for `enqueue`, `enqueueMany` or `children`. The payload is validated when the request is enqueued. */

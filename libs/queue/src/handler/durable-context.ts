@@ -27,6 +27,15 @@ export interface WorkflowContext extends HandlerContext {
    * for any other job. The answer is saved. Give each change its own integer. Rejects with `invalid_argument` while a step or a wait is pending.
    */
   version(this: void, version: number): Promise<number>;
+  /** Enqueues children and waits for them, like {@link DurableContext.children}. */
+  children<C extends string = string>(
+    this: void,
+    name: string,
+    requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
+    options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
+  ): PendingOutcomes<ResultOf<C>>;
+  /** The outcomes of the children that this job was enqueued with. See {@link DurableContext.outcomes}. */
+  outcomes<R = unknown>(this: void): WorkflowOutcomes<R>;
 }
 
 /** The forms of `ctx.waitForSignal` that take a definition. */
@@ -49,7 +58,12 @@ export interface DefinedWorkflowContext extends WorkflowContext {
   readonly step: (<T>(name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     WorkflowContext['step'];
   /** See {@link DefinitionContext.children}. */
-  readonly children: DefinitionContext['children'];
+  readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
+    name: string,
+    requests: Iterable<Request> | AsyncIterable<Request>,
+    options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
+  ) => PendingOutcomes<ResultOf<Request['type']>>) &
+    WorkflowContext['children'];
 }
 
 /** The part of {@link WorkflowContext} that version 0.4.0 had. It does not grow, so that mocks of it keep compiling. */
@@ -197,6 +211,16 @@ export interface ChildOutcomes<R = unknown> extends AsyncIterable<ChildOutcome<R
   /** Resolves with all results. If a child is not done, it throws an error that reports the first such child and makes the job dead. */
   results(): Promise<R[]>;
 }
+
+/** {@link ChildOutcomes} for which `state === 'done'` narrows `result` to `R`. If results can exceed 64 KiB, check `omitted` as well. */
+export interface WorkflowOutcomes<R = unknown> extends ChildOutcomes<R> {
+  [Symbol.asyncIterator](): AsyncIterator<
+    ChildOutcome<R> & ({ readonly state: 'done'; readonly result: R } | { readonly state: Exclude<JobState, 'done'> })
+  >;
+}
+
+/** What `ctx.children` returns. Await it for the outcomes, or call `results()` on it. */
+export type PendingOutcomes<R = unknown> = Promise<WorkflowOutcomes<R>> & Pick<ChildOutcomes<R>, 'results'>;
 
 /**
  * `ctx.sleep`, `ctx.children`, `ctx.waitForSignal` and a step that waits for its next attempt throw this to leave the handler. The job is already waiting by then, so catching it

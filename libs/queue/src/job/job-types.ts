@@ -22,8 +22,8 @@ export type DeclaredType = Exclude<keyof JobTypes, 'strict'>;
 /** Any job type: one that {@link JobTypes} declares if it has `strict: true`, and otherwise any string. */
 export type JobType = JobTypes extends { strict: true } ? DeclaredType : string;
 
-/** The type of a definition. At run time it is a plain string, and for TypeScript it also carries the type of the job's result. */
-export type DefinedType<R = unknown> = string & { readonly '~result': R };
+/** The type of a definition. At run time it is a plain string, and for TypeScript it also carries the types of the result and the stored payload. */
+export type DefinedType<R = unknown, P = unknown> = string & { readonly '~result': R; readonly '~payload'?: P };
 
 /** The type of a value after a round trip through JSON. For example, a `Date` becomes a string. */
 export type JsonOf<T> = unknown extends T
@@ -68,6 +68,9 @@ export type ResultOf<T extends string, Otherwise = unknown> = T extends keyof Jo
 
 /** The job that the handler of a definition or a type receives, as in `JobOf<typeof sendMail>` or `JobOf<'mail.send'>`. */
 export type JobOf<T extends string | { readonly type: DefinedType }> = Job<PayloadOf<T>, ResultOf<T & string>>;
+
+/** A job of the type `T` as `get` returns it. Its payload is the JSON form of what was enqueued, before any schema has transformed it. */
+export type StoredJobOf<T extends string> = Job<T extends DefinedType<unknown, infer P> ? P : PayloadOf<T>, ResultOf<T>>;
 
 /** The payload is required only if {@link JobTypes} requires it. */
 export type PayloadField<T extends string, P = unknown> =

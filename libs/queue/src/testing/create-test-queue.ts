@@ -10,7 +10,7 @@ export interface TestQueueOptions extends Omit<CreateQueueOptions, 'clock' | 'ra
 }
 
 /** A queue for tests. It has all methods of a real queue, so you can pass it to the code under test. */
-export interface TestQueue extends Queue, Pick<OrchdTesting, 'clock' | 'drain' | 'advance' | 'enqueued'> {
+export interface TestQueue extends Queue, Pick<OrchdTesting, 'clock' | 'drain' | 'advance' | 'enqueued' | 'runUntilSignal'> {
   /** Resolves with the job when it is done, dead or cancelled. Unlike `waitFor`, it advances the clock past delays, backoffs and sleeps. */
   readonly runToCompletion: OrchdTesting['waitFor'];
 }
@@ -38,6 +38,7 @@ export async function createTestQueue(options: TestQueueOptions = {}): Promise<T
     advance: testing.advance.bind(testing),
     enqueued: testing.enqueued.bind(testing),
     runToCompletion: testing.waitFor.bind(testing),
+    runUntilSignal: testing.runUntilSignal.bind(testing),
     close: () => {
       setup.startClock();
       return close().finally(() => setup.stopClock());

@@ -3,8 +3,8 @@ import { checkInteger } from '@orchd/storage/internal';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { JobDefinition } from '../handler/define-job.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
-import type { JsonOf, PayloadOf } from '../job/job-types.js';
-import type { Job } from '../job/job.js';
+import type { JsonOf, PayloadOf, StoredJobOf } from '../job/job-types.js';
+import { checkedType, type Job } from '../job/job.js';
 import type { QueueService } from '../queue.service.js';
 import { nextTurn, setTimeout } from '../real-timers.js';
 import { schedulePages } from '../schedule/stored-schedule.js';
@@ -63,18 +63,51 @@ export class OrchdTesting {
    * Resolves with the job when it is done, dead or cancelled. It advances the clock past the job's delays, backoffs and sleeps, and past those
    * of other jobs while it waits for its children, its group or a signal. A wait for a signal therefore times out. Rejects if the job does
    * not exist, if no worker takes it, or if only a signal can make it continue.
+   *
+   * @param options.type the type that the job must have, such as a definition's `type`. It types the payload and the result.
    */
-  async waitFor<P = unknown>(jobId: string): Promise<Job<P>> {
+  waitFor<T extends string>(jobId: string, options: { type: T }): Promise<StoredJobOf<T>>;
+  waitFor<P = unknown, R = unknown>(jobId: string): Promise<Job<P, R>>;
+  waitFor(jobId: string, options?: { type?: string }): Promise<Job> {
+    return this.#runUntil(jobId, options?.type, () => Promise.resolve(false));
+  }
+
+  /**
+   * Advances the clock past a job's delays, backoffs and sleeps until the job or one of its descendants waits for a signal, and resolves with
+   * the job that waits. The wait does not time out. Rejects if the job finishes first, if it does not exist, or if no worker takes it.
+   */
+  async runUntilSignal(jobId: string): Promise<Job> {
+    let waiting: Job | undefined;
+    const job = await this.#runUntil(jobId, undefined, async () => (waiting = await this.#signalWaiterOf(jobId)) !== undefined);
+    if (waiting) return waiting;
+    throw new Error(`job ${jobId} is ${job.state}, and did not wait for a signal${job.error ? `: ${job.error.message}` : ''}`);
+  }
+
+  /** Runs the job until it has finished, or until `stops` returns true at a moment when no handler is running. */
+  async #runUntil(jobId: string, type: string | undefined, stops: () => Promise<boolean>): Promise<Job> {
     const isOver = (job: Job | null): boolean => job === null || FINAL.includes(job.state);
     // Unlike `get`, this also finds a job that was removed when it finished.
-    const read = (): Promise<Job<P> | null> => this.queue.waitFor<P>(jobId, { timeoutMs: 0 });
+    const read = async (): Promise<Job | null> => checkedType(await this.queue.waitFor(jobId, { timeoutMs: 0 }), type);
     for (;;) {
       await this.#settle(async () => isOver(await read()));
       const job = await read();
       if (job === null) throw new Error(`job ${jobId} does not exist`);
-      if (isOver(job)) return job;
+      if (isOver(job) || (await stops())) return job;
       const dueAt = job.state === 'delayed' && job.waitsFor === undefined ? job.runAt : await this.#nextDelayAt();
       if (!this.#moveTo(Math.min(dueAt, this.#nextBatchAt()))) throw await this.#whyBlocked(job);
+    }
+  }
+
+  async #signalWaiterOf(jobId: string): Promise<Job | undefined> {
+    for (let cursor: string | undefined; ;) {
+      const { jobs, nextCursor } = await this.queue.search({ waitsFor: ['signal'], cursor });
+      for (const waiter of jobs) {
+        let id: string | undefined = waiter.id;
+        while (id !== undefined && id !== jobId) id = (await this.storage.get(id))?.parent;
+        if (id === jobId) return waiter;
+      }
+      if (nextCursor === null) return undefined;
+      cursor = nextCursor;
     }
   }
 

@@ -111,14 +111,14 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
   readonly children = ((name: string, requests: ChildRequests, options?: ChildrenOptions) => {
     const outcomes = this.#call('children', name, (call) => this.#children(call, requests, options ?? {}));
     return Object.assign(outcomes, { results: () => handled(outcomes.then((children) => children.results())) });
-  }) as DurableContext['children'];
+  }) as WorkflowContext['children'];
 
   readonly waitForSignal = ((wait: string | SignalDefinition, options?: SignalOptions) =>
     this.#call('signal', isDefinition(wait) ? wait.name : wait, (call) =>
       this.#waitForSignal(call, wait, options ?? {}),
     )) as WorkflowContext['waitForSignal'];
 
-  readonly outcomes = <R>(): ChildOutcomes<R> => childOutcomes(this.port, null, () => this.#waitForRetriedChildren());
+  readonly outcomes = (() => childOutcomes(this.port, null, () => this.#waitForRetriedChildren())) as WorkflowContext['outcomes'];
 
   readonly send = (message: unknown): void => {
     try {

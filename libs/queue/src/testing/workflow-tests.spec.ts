@@ -1,0 +1,102 @@
+import { z } from 'zod';
+import { defineJob } from '../handler/define-job.js';
+import type { ChildOutcome, ChildOutcomes, DefinitionContext, HandlerContext } from '../handler/durable-context.js';
+import type { Job } from '../job/job.js';
+import { silentLog } from '../logging/log.js';
+import type { QueueService } from '../queue.service.js';
+import { createTestQueue, type TestQueue, type TestQueueOptions } from './create-test-queue.js';
+
+// `npm run types` checks this file too: a line below `@ts-expect-error` must not compile, and every other one must.
+
+let queue: TestQueue;
+const start = async (handlers: TestQueueOptions['handlers']) => (queue = await createTestQueue({ startAt: 0, log: silentLog, handlers }));
+afterEach(() => queue?.close());
+
+const count = defineJob('count', {
+  payload: z.object({ text: z.string().transform((text) => text.split(' ')) }),
+  result: z.object({ words: z.number() }),
+});
+const counting = count.handler(({ payload }) => ({ words: payload.text.length }));
+
+describe('the option type', () => {
+  it('types the stored payload and the result in get, waitFor and runToCompletion', async () => {
+    await start([counting]);
+    const { id } = await queue.enqueue(count.request({ text: 'a b' }));
+    const { type } = count;
+    const jobs = [await queue.runToCompletion(id, { type }), (await queue.get(id, { type }))!, (await queue.waitFor(id, { type }))!];
+    for (const job of jobs) {
+      const values: [string, number | undefined] = [job.payload.text, job.result?.words];
+      expect(values).toEqual(['a b', 2]);
+      // @ts-expect-error The result has no such member.
+      expect(job.result?.lines).toBeUndefined();
+    }
+    expect(await queue.get('missing', { type })).toBeNull();
+  });
+
+  it('rejects a job of another type', async () => {
+    await start({ other: () => 1 });
+    const { id } = await queue.enqueue({ type: 'other' });
+    for (const read of [queue.runToCompletion, queue.get.bind(queue), queue.waitFor.bind(queue)]) {
+      await expect(read(id, { type: count.type })).rejects.toMatchObject({ code: 'invalid_argument', field: 'type' });
+    }
+  });
+
+  it('still accepts mocks that were written without it', async () => {
+    const read = <P, R>(): Promise<Job<P, R> | null> => Promise.resolve(null);
+    const mock: Pick<QueueService, 'get' | 'waitFor'> = { get: read, waitFor: read };
+    expect(await mock.get('a', { type: count.type })).toBeNull();
+  });
+});
+
+describe('the outcome of a child', () => {
+  it('has a result that is not null once its state is done', async () => {
+    const sum = defineJob('sum').handler(async (_, ctx) => {
+      const released: [DefinitionContext, HandlerContext] = [ctx, ctx];
+      const outcomes = await ctx.children('count', [count.request({ text: 'a b' }), count.request({ text: 'c' })]);
+      const plain: ChildOutcomes<{ words: number }> = outcomes;
+      const seen: ChildOutcome[] = [];
+      let words = 0;
+      for await (const outcome of outcomes) {
+        // @ts-expect-error The state has not been checked.
+        words += outcome.result.words;
+        if (outcome.state === 'done') words += outcome.result.words;
+        seen.push(outcome);
+      }
+      for await (const { state, result } of ctx.outcomes<number>()) if (state === 'done') words += result;
+      return [words, seen.length, (await plain.results()).length, released.length];
+    });
+    await start([counting, sum]);
+    expect((await queue.runToCompletion((await queue.enqueue({ type: 'sum' })).id)).result).toEqual([6, 2, 2, 2]);
+  });
+});
+
+describe('runUntilSignal', () => {
+  const order = defineJob('order').handler(async (_, ctx) => {
+    const options = { maxAttempts: 3, backoff: { baseMs: 1000 } };
+    await ctx.step('charge', ({ attempt }) => (attempt < 3 ? Promise.reject(new Error('503')) : attempt), options);
+    await ctx.sleep('nap', 500);
+    return ctx.waitForSignal('approval', { timeoutMs: 100 });
+  });
+
+  it('runs through backoffs and sleeps, and stops before the wait times out', async () => {
+    await start([order]);
+    const { id } = await queue.enqueue({ type: 'order' });
+    expect(await queue.runUntilSignal(id)).toMatchObject({ id, awaitedSignal: 'approval' });
+    expect(queue.clock.wallMs()).toBe(3500);
+    await queue.signal(id, 'approval', true);
+    expect((await queue.runToCompletion(id)).result).toEqual({ timedOut: false, value: true });
+  });
+
+  it('resolves with a descendant that waits, and ignores other jobs that do', async () => {
+    await start([order, defineJob('parent').handler(() => 1), defineJob('idle').handler((_, ctx) => ctx.waitForSignal('never'))]);
+    await queue.enqueue({ type: 'idle' });
+    const { id } = await queue.enqueue({ type: 'parent', children: [{ type: 'parent', children: [{ type: 'order' }] }] });
+    expect(await queue.runUntilSignal(id)).toMatchObject({ type: 'order', awaitedSignal: 'approval' });
+  });
+
+  it('rejects with the error of a job that dies first', async () => {
+    await start({ fail: () => Promise.reject(new Error('no stock')) });
+    const { id } = await queue.enqueue({ type: 'fail' });
+    await expect(queue.runUntilSignal(id)).rejects.toThrow(`job ${id} is dead, and did not wait for a signal: no stock`);
+  });
+});
