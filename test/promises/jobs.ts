@@ -1,6 +1,16 @@
 // The kinds of job. Each entry of KINDS has a handler, and a function that enqueues one job or a series of related jobs.
-import { defineJob, RateLimited, SnoozeJob } from 'orchd';
-import type { ChildOutcomes, CreateQueueOptions, HandlerContext, HandlerOptions, Job, JobRequest, Queue } from 'orchd';
+import { defineJob, defineSignal, RateLimited, SnoozeJob } from 'orchd';
+import type {
+  ChildOutcomes,
+  CreateQueueOptions,
+  HandlerOptions,
+  Job,
+  JobRequest,
+  Queue,
+  StepAttempt,
+  StepOptions,
+  WorkflowContext,
+} from 'orchd';
 import { z } from 'zod';
 import type { SeededRandom } from '../harness/seeded-random.js';
 import type { Child, Delivery, Facts, Payload, Recorder } from './ledger.js';
@@ -11,7 +21,9 @@ export const LEASE_MS = 1000;
 export const OUTAGE_MS = 3.5 * LEASE_MS;
 export const EXPIRE_AFTER_MS = 100;
 export const QUOTA = { limit: 2, rate: { jobs: 2, perMs: 400 } };
+export const SHIP_ATTEMPTS = 3;
 const VOTES = 2;
+const VOTE = defineSignal('vote', z.number().positive());
 
 /** What a process provides to its handlers. */
 export interface Host {
@@ -39,6 +51,46 @@ export const KINDS: Record<string, Kind> = {
       await run.stepOrFallback('card', 'invoice');
       await run.sleep();
       await run.step('ship');
+    },
+  },
+  // Its steps have their own attempts. The operator retries the dead job, whether the refund has started or not.
+  sale: {
+    options: { steps: { maxAttempts: 2, backoff: { baseMs: 40, capMs: 100 } } },
+    async enqueue(op) {
+      const id = `sale-${op.newKey()}`;
+      await op.enqueue({ type: 'sale', sleepMs: op.random.pick([0, 100]) }, { id });
+      for (let retries = 0; retries < 2; retries++) {
+        await op.pause(3000);
+        await op.onJob({ id }, 'retry', () => op.queue.retry(id));
+      }
+    },
+    async handle(run) {
+      await run.step('charge', () => run.work(40, 0.3));
+      try {
+        await run.step('ship', (attempt) => run.ship(attempt), { maxAttempts: SHIP_ATTEMPTS, timeoutMs: 20 });
+      } catch (error) {
+        const attempt = /^not shipped in attempt (\d+)$/.exec((error as Error).message)?.[1];
+        if (attempt !== undefined) run.record('caught', { attempt: Number(attempt) });
+        // There is no guard for `JobSuspended`, because the manual says that steps need none.
+        await run.step('refund', () => run.work(40, 0.3));
+        await run.sleep();
+        throw error;
+      }
+      await run.sleep();
+    },
+  },
+  // Three carriers are asked at once. The sleep starts when all have answered, so the next delivery finds several saved values.
+  booking: {
+    enqueue: (op) =>
+      op.enqueue({ type: 'booking', sleepMs: 100, race: op.random.pick(['race', 'any'] as const), hasAttempts: op.chance(0.5) }, {}),
+    async handle(run) {
+      const options = run.payload.hasAttempts ? { maxAttempts: 2 } : undefined;
+      const offers = ['air', 'rail', 'sea'].map((carrier) => run.step(carrier, () => run.work(60, 0.2), options).then(() => carrier));
+      const winner = await (run.payload.race === 'any' ? Promise.any(offers) : Promise.race(offers));
+      // A delivery that has lost its lease may not know which values it has saved, but it cannot start another step either.
+      if (!run.ctx.signal.aborted) run.record('raced', { winner });
+      await run.step(`book ${winner}`);
+      await run.sleep();
     },
   },
   import: {
@@ -166,13 +218,19 @@ export const KINDS: Record<string, Kind> = {
     handle: (run) => run.work(150),
   },
   // The votes arrive at any point of the job's life. Another signal arrives too, which must neither wake the job nor end its sleep.
+  // Some jobs validate their votes, and the operator, who does not know the schema, also sends them invalid ones.
   approval: {
     async enqueue(op) {
       const id = `approval-${op.newKey()}`;
       const fields = { type: 'approval', timeoutMs: op.random.pick([60, HOUR_MS, HOUR_MS]), sleepMs: op.random.pick([0, 300]) };
-      await op.enqueue(fields, { id, removeOnDone: op.chance(0.5), ...(op.chance(0.3) && { group: { key: id, limit: 1 } }) });
+      const isTyped = op.chance(0.5);
+      await op.enqueue(
+        { ...fields, isTyped },
+        { id, removeOnDone: op.chance(0.5), ...(op.chance(0.3) && { group: { key: id, limit: 1 } }) },
+      );
       let stored = 0;
       for (let vote = 1; vote <= VOTES; vote++) {
+        if (isTyped) await op.pause(200).then(() => op.invalidVote(id));
         await op.pause(op.random.pick([0, 20, 300]));
         if (await op.signal(id, 'vote', vote)) stored++;
         await op.signal(id, op.random.pick(['vote', 'votes']), vote);
@@ -182,7 +240,10 @@ export const KINDS: Record<string, Kind> = {
     async handle(run) {
       run.maySnooze();
       for (let wait = 0; wait < VOTES; wait++) {
-        const answer = await run.ctx.waitForSignal<number>(`vote ${wait}`, { signal: 'vote', timeoutMs: run.payload.timeoutMs });
+        const { isTyped, timeoutMs } = run.payload;
+        const answer = isTyped
+          ? await run.ctx.waitForSignal(`vote ${wait}`, { signal: VOTE, timeoutMs })
+          : await run.ctx.waitForSignal<number>(`vote ${wait}`, { signal: 'vote', timeoutMs });
         run.record('signalled', { wait, vote: answer.timedOut ? null : answer.value });
         if (wait === 0) await run.sleep();
         await run.step(`count ${wait}`);
@@ -245,7 +306,7 @@ class Run {
 
   constructor(
     private readonly job: Job<Payload>,
-    readonly ctx: HandlerContext,
+    readonly ctx: WorkflowContext,
     private readonly host: Host,
   ) {
     this.payload = job.payload;
@@ -271,13 +332,21 @@ class Run {
     if (this.host.random.next() < 0.1) throw new RateLimited(200, { scope: 'group' });
   }
 
-  async step(step: string, work = () => this.work()): Promise<void> {
-    const savedBy = await this.ctx.step(step, async () => {
+  /** It often takes longer than its timeout, and often fails. */
+  async ship(attempt: number): Promise<void> {
+    await this.work(40, 0);
+    this.maySnooze();
+    if (this.host.random.next() < 0.75) throw new Error(`not shipped in attempt ${attempt}`);
+  }
+
+  async step(step: string, work: (attempt: number) => Promise<void> = () => this.work(), options?: StepOptions): Promise<void> {
+    const run = async ({ attempt }: StepAttempt): Promise<number> => {
       this.record('stepStarted', { step });
-      await work();
+      await work(attempt);
       this.record('stepStopped', { step });
       return this.job.epoch;
-    });
+    };
+    const savedBy = await this.ctx.step(step, run, options);
     this.record('stepSaved', { step, savedBy });
   }
 
@@ -321,7 +390,7 @@ const payload = z.looseObject({ type: z.string(), serial: z.number() }).transfor
 /** The options of `createQueue` for a worker process. */
 export function workerOptions(host: Host): CreateQueueOptions {
   const handlers = Object.entries(KINDS).map(([type, kind]) => {
-    async function handle(job: Job<Payload>, ctx: HandlerContext): Promise<unknown> {
+    async function handle(job: Job<Payload>, ctx: WorkflowContext): Promise<unknown> {
       const run = new Run(job, ctx, host);
       const { starts, requeues, payload, group } = job;
       const startedAt = job.startedAt!;

@@ -21,6 +21,8 @@ export interface Request {
   readonly payload?: Payload;
   /** The value of a signal. */
   readonly vote?: number;
+  /** Whether the value of the signal violates its schema. */
+  readonly isInvalid?: boolean;
   /** The key of the group that the call pauses or resumes. */
   readonly group?: string;
   /** A time before which the pause cannot expire. */
@@ -38,6 +40,11 @@ export interface Payload {
   readonly sleepMs?: number;
   /** The timeout of each wait for a signal. */
   readonly timeoutMs?: number;
+  /** Whether the waits for signals have a schema. */
+  readonly isTyped?: boolean;
+  /** The method of `Promise` that races the steps, and whether those have their own attempts. */
+  readonly race?: 'race' | 'any';
+  readonly hasAttempts?: boolean;
   readonly children?: readonly Child[];
   /** How long the handler works at most. */
   readonly workMs?: number;
@@ -88,6 +95,9 @@ export interface Facts {
   stepSaved: Delivery & { step: string; savedBy: number };
   /** The handler has caught the failure of `step` in the epoch `failedIn`, and another step has started since. */
   fellBack: Delivery & { step: string; failedIn: number };
+  /** The handler has caught the error of this attempt of a step. */
+  caught: Delivery & { attempt: number };
+  raced: Delivery & { winner: string };
   cursorRead: Delivery & { cursor: number };
   cursorSaved: Delivery & { cursor: number };
   sleeps: Delivery & { until: number };

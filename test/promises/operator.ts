@@ -165,6 +165,12 @@ export class Operator {
     return isStored;
   }
 
+  invalidVote(job: string): Promise<void> {
+    return this.#call({ verb: 'signal', job, isInvalid: true }, async () => {
+      await this.queue.signal(job, 'vote', this.random.pick([undefined, -1, 'yes', 'x'.repeat(2000)]));
+    });
+  }
+
   pauseGroup(group: string, forMs: number): Promise<void> {
     return this.#call({ verb: 'pauseGroup', group, until: this.fleet.now() + forMs }, () =>
       this.queue.pauseGroup('default', group, { forMs }),

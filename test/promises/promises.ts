@@ -1,7 +1,7 @@
 // The promises of the manual, as checks of a ledger. A check yields one case for each time that its promise applied, and skips whatever
 // the manual allows. It must hold for any timing, so it compares epochs and positions in the ledger, and trusts only saved work: a worker
 // that has lost its lease can record anything at any later time.
-import { EXPIRE_AFTER_MS, QUOTA } from './jobs.js';
+import { EXPIRE_AFTER_MS, QUOTA, SHIP_ATTEMPTS } from './jobs.js';
 import { ANY_CHANGE, type Call, type Entry, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
 import { HOUR_MS, isFinished, isParked } from './operator.js';
 
@@ -73,6 +73,25 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
   *'A caught failure stays failed'(ledger) {
     for (const { job, step, failedIn } of ledger.all('fellBack')) {
       if (hasStartedAfter(ledger, job, failedIn)) yield [!hasRunAfter(ledger, job, step, failedIn), job];
+    }
+  },
+
+  *'A handler sees the failure of a step with attempts only after the last one'(ledger) {
+    for (const { job, attempt } of ledger.all('caught')) yield [attempt === SHIP_ATTEMPTS, job];
+  },
+
+  *'No job both undoes a step and completes it'(ledger) {
+    for (const { job, step, epoch } of ledger.all('stepStarted')) {
+      if (step !== 'refund' || !hasStartedAfter(ledger, job, epoch)) continue;
+      const isShipped = ledger.all('stepSaved', job).some((saved) => saved.step === 'ship');
+      yield [!isShipped && !hasRunAfter(ledger, job, 'ship', epoch), job];
+    }
+  },
+
+  *'A race has the same winner in every delivery'(ledger) {
+    for (const { job, epoch, winner } of ledger.all('raced')) {
+      const [first] = ledger.all('raced', job);
+      if (first!.epoch !== epoch) yield [first!.winner === winner, job];
     }
   },
 
@@ -154,6 +173,13 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
       const older = calls.filter((call) => call.outcome === 'ok' && call.answered < sent!);
       const isTaken = (call: Call): boolean => ledger.all('signalled', job).some((other) => other.wait < wait && other.vote === call.vote);
       yield [sent !== undefined && older.every(isTaken), job];
+    }
+  },
+
+  *'A handler never receives an invalid signal'(ledger) {
+    const invalid = ledger.calls.filter(({ isInvalid, outcome }) => isInvalid && outcome !== 'rejected');
+    for (const { job, seq, vote } of ledger.all('signalled')) {
+      if (invalid.some((call) => call.job === job && call.sent < seq)) yield [vote === null || (typeof vote === 'number' && vote > 0), job];
     }
   },
 
