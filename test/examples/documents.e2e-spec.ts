@@ -87,6 +87,15 @@ it('keeps an approval that arrives while no worker runs, and publishes once', as
   expect(callsOf('globex', 200)).toBe(3);
 });
 
+it('skips an approval without a name that arrives through the admin API', async () => {
+  const id = await submit('hooli', 1);
+  const send = (json: unknown) => call(port, 'POST', `/admin/jobs/jobs/${id}/signals/approval`, { json });
+  for (const value of [{}, { by: 'grace' }]) expect(await send(value)).toMatchObject({ status: 201 });
+  await reached(id, 'published');
+  await eventually('the output of the worker', () => output.worker.includes('published 1 summaries'));
+  expect(output.worker).toContain('published 1 summaries, approved by grace');
+});
+
 it('rejects an invalid document and an unknown id', async () => {
   const invalid = await call(port, 'POST', '/documents', { json: { customer: 'acme', pages: [1] } });
   expect(invalid).toMatchObject({ status: 400, body: { error: expect.stringContaining('payload.pages[0]') } });

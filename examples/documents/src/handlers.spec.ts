@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
 import { createTestQueue, type TestQueue } from 'orchd/testing';
 import { jobOptions, type Services } from './handlers.js';
-import { review } from './jobs.js';
+import { approval, review } from './jobs.js';
 
 const callModel = jest.fn<Services['callModel']>();
 const publish = jest.fn<Services['publish']>();
@@ -24,9 +24,32 @@ async function submit(customer: string, pages: string[]): Promise<string> {
 it('publishes the summaries after the approval', async () => {
   const id = await submit('acme', ['one', 'two']);
   expect(publish).not.toHaveBeenCalled();
-  await queue.signal(id, 'approval', { by: 'ada' });
+  await queue.signal(id, approval, { by: 'ada' });
   expect(await queue.runToCompletion(id)).toMatchObject({ result: 'published' });
-  expect(publish.mock.calls).toEqual([[['ONE', 'TWO'], { by: 'ada' }]]);
+  expect(publish.mock.calls).toEqual([[['ONE', 'TWO'], 'ada', expect.any(AbortSignal)]]);
+});
+
+it('keeps waiting after an approval without a name', async () => {
+  const id = await submit('acme', ['one']);
+  await queue.signal(id, 'approval'); // This is what the dashboard sends if its form is left empty.
+  await queue.drain();
+  expect(await queue.get(id)).toMatchObject({ waitsFor: 'signal' });
+  await queue.signal(id, approval, { by: 'ada' });
+  expect(await queue.runToCompletion(id)).toMatchObject({ result: 'published' });
+});
+
+it('tries to publish eight times, and continues with that step when the dead job is retried', async () => {
+  publish.mockImplementation(() => Promise.reject(new Error('the site is down')));
+  const id = await submit('acme', ['one']);
+  await queue.signal(id, approval, { by: 'ada' });
+  const dead = await queue.runToCompletion(id);
+  expect(dead).toMatchObject({ state: 'dead', error: { message: expect.stringContaining("step 'publish' failed after 8 attempts") } });
+  expect(publish).toHaveBeenCalledTimes(8);
+
+  publish.mockReset();
+  await queue.retry(id);
+  expect(await queue.runToCompletion(id)).toMatchObject({ result: 'published' });
+  expect(callModel).toHaveBeenCalledTimes(1);
 });
 
 it('expires after a day without an approval', async () => {
@@ -56,7 +79,7 @@ it('holds only the customer who got a 429, for as long as the model asks', async
 it('retries a page after an error of the model', async () => {
   callModel.mockResolvedValueOnce(new Response('overloaded', { status: 500 }));
   const id = await submit('acme', ['one']);
-  await queue.signal(id, 'approval', { by: 'ada' });
+  await queue.signal(id, approval, { by: 'ada' });
   await queue.runToCompletion(id);
-  expect(publish).toHaveBeenCalledWith(['ONE'], { by: 'ada' });
+  expect(publish).toHaveBeenCalledWith(['ONE'], 'ada', expect.any(AbortSignal));
 });

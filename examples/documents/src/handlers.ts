@@ -1,10 +1,10 @@
 import { RateLimited } from 'orchd';
-import { readPage, review, type Approval } from './jobs.js';
+import { approval, readPage, review } from './jobs.js';
 
 /** The outside world, which the unit tests replace. */
 export interface Services {
   readonly callModel: (customer: string, text: string, signal: AbortSignal) => Promise<Response>;
-  readonly publish: (summaries: string[], approval: Approval) => Promise<void> | void;
+  readonly publish: (summaries: string[], approvedBy: string, signal: AbortSignal) => Promise<void> | void;
 }
 
 export function jobOptions({ callModel, publish }: Services) {
@@ -24,9 +24,10 @@ export function jobOptions({ callModel, publish }: Services) {
         const group = { key: customer, limit: 4, rate: { jobs: 30, perMs: 10_000 } };
         const requests = pages.map((text) => readPage.request({ customer, text }, { group }));
         const summaries = await ctx.children('read', requests).results();
-        const approval = await ctx.waitForSignal<Approval>('approval', { timeoutMs: 86_400_000 });
-        if (approval.timedOut) return 'expired';
-        await ctx.step('publish', () => publish(summaries, approval.value));
+        const decision = await ctx.waitForSignal(approval, { timeoutMs: 86_400_000 });
+        if (decision.timedOut) return 'expired';
+        // The step has its own attempts. If all of them fail, the job is dead, and a retry needs no new approval.
+        await ctx.step('publish', ({ signal }) => publish(summaries, decision.value.by, signal), { maxAttempts: 8, timeoutMs: 10_000 });
         return 'published';
       }),
     ],

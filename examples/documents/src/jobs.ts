@@ -1,5 +1,5 @@
 // The web process and the worker both import these definitions.
-import { defineJob } from 'orchd';
+import { defineJob, defineSignal } from 'orchd';
 import { z } from 'zod';
 
 const customer = z.string().regex(/^[a-z0-9-]{1,40}$/);
@@ -16,7 +16,5 @@ export const review = defineJob('document.review', {
   result: z.enum(['published', 'expired']),
 });
 
-/** The value of the signal `approval`. */
-export interface Approval {
-  readonly by: string;
-}
+// The dashboard can send any value, so the wait skips a signal that does not say who approved.
+export const approval = defineSignal('approval', z.object({ by: z.string().min(1) }));

@@ -2,7 +2,7 @@ import express, { type ErrorRequestHandler } from 'express';
 import { fileURLToPath } from 'node:url';
 import { createQueue, OrchdError } from 'orchd';
 import { createHandler } from 'orchd/http';
-import { review, type Approval } from './jobs.js';
+import { approval, review } from './jobs.js';
 
 const { DATA_DIR = './data', PORT = '3000' } = process.env;
 const STATUS: Record<string, number> = { invalid_argument: 400, not_found: 404, already_finished: 409 };
@@ -30,7 +30,7 @@ app.get('/documents/:id', async (request, response) => {
 
 app.post('/documents/:id/approval', async (request, response) => {
   // With the key, a second click stores nothing.
-  await queue.signal(request.params.id, 'approval', { by: user.name } satisfies Approval, { key: user.name });
+  await queue.signal(request.params.id, approval, { by: user.name }, { key: user.name });
   response.sendStatus(204);
 });
 

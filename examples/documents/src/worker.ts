@@ -8,7 +8,7 @@ const queue = await createQueue({
   shareDataDir: true,
   ...jobOptions({
     callModel: (customer, text, signal) => fetch(`http://127.0.0.1:${MODEL_PORT}/${customer}`, { method: 'POST', body: text, signal }),
-    publish: (summaries, { by }) => console.log(`published ${summaries.length} summaries, approved by ${by}`),
+    publish: (summaries, by) => console.log(`published ${summaries.length} summaries, approved by ${by}`),
   }),
 });
 
