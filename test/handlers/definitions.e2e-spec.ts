@@ -32,7 +32,7 @@ describe.each(['thread', 'process'])('Definitions in the --handlers directory th
     }
     const service = await orchd.start({ flags: ['--handlers', folder] });
     const client = new JobClient(service);
-    const run = async (type: string, payload: unknown, state: 'done' | 'dead') =>
+    const run = async (type: string, payload: unknown, state: 'done' | 'dead' | 'delayed') =>
       client.reached(await client.accepted({ type, payload }), state);
 
     expect(await run('year', { at: '2030-01-01' }, 'done')).toMatchObject({ result: 2030, priority: 8, max_attempts: 3 });
@@ -45,7 +45,7 @@ describe.each(['thread', 'process'])('Definitions in the --handlers directory th
 
     // This payload stops the thread of the schema, so the next one is validated only when its job runs.
     expect(await run('fragile', 'exit', 'dead')).toMatchObject({ error: { code: 'crashed' } });
-    expect(await run('fragile', 5, 'dead')).toMatchObject({ error: { code: 'discarded' } });
+    expect((await run('fragile', 5, 'delayed')).log[0]).toContain('payload is invalid');
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 });

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { setImmediate } from 'node:timers/promises';
 import * as v from 'valibot';
 import { z } from 'zod';
 import { createQueue, defineJob } from '../standalone/index.js';
@@ -22,6 +23,16 @@ async function open(options: CreateQueueOptions = {}): Promise<Queue> {
 
 async function finished(queue: Queue, request: JobRequest, options?: { validate: boolean }) {
   return (await queue.waitFor((await queue.enqueue(request, options)).id, { timeoutMs: 100_000 }))!;
+}
+
+/** Skips the delays between the deliveries of a job with an invalid payload. */
+async function hurried(queue: Pick<Queue, 'get' | 'runNow'>, id: string) {
+  for (;;) {
+    const job = (await queue.get(id))!;
+    if (job.finishedAt !== null) return job;
+    if (job.state === 'delayed') await queue.runNow(id);
+    await setImmediate();
+  }
 }
 
 const invalid = (field: string) => ({ code: 'invalid_argument', field });
@@ -180,10 +191,10 @@ describe.each<[string, Schema<Order, { at: Date; tag: string }>]>([
     expect(await queue.update(id, { payload: { ...good, items: [] } })).toMatchObject({ payload: { items: [] } });
   });
 
-  it('makes a job dead at once if its stored payload is invalid, and runs it after an update and a retry', async () => {
+  it('makes a job dead if its stored payload stays invalid, and runs it after an update and a retry', async () => {
     const queue = await open({ handlers });
-    const job = await finished(queue, order.request(bad), { validate: false });
-    expect(job).toMatchObject({ state: 'dead', starts: 1, error: { code: 'discarded' } });
+    const job = await hurried(queue, (await queue.enqueue(order.request(bad), { validate: false })).id);
+    expect(job).toMatchObject({ state: 'dead', starts: 7, error: { code: 'discarded' } });
     expect(job.error!.message).toMatch(/^payload\.items\[1\]\.count is invalid: .*number/);
     await queue.update(job.id, { payload: good });
     await queue.retry(job.id);
@@ -259,10 +270,10 @@ describe('A payload schema', () => {
     const queue = await open({ adapter, handlers: [] });
     await expect(queue.schedules.put('often', { ...badMail(), everyMs: 1000 })).rejects.toMatchObject(invalid('payload.to'));
     await queue.schedules.put('often', { ...mail.request({ to: 'ada' }), everyMs: 1000 });
-    const dead = new Promise((resolve) => queue.on('dead', (job) => resolve(job.error)));
     const { type, handle, options } = defineJob('mail', { payload: z.object({ to: z.email() }) }).handler(() => 1);
     queue.registry.register(type, handle!, options);
-    expect(await dead).toMatchObject({ code: 'discarded' });
+    while ((await queue.list()).jobs.length === 0) await setImmediate();
+    expect(await hurried(queue, (await queue.list()).jobs[0]!.id)).toMatchObject({ state: 'dead', error: { code: 'discarded' } });
   });
 });
 
@@ -296,7 +307,7 @@ describe('A module that exports a plain function', () => {
     const { module, options } = greet.handler(sandbox.module('export const handle = (job) => job.payload.name;'));
     sandbox.registry.register('greet', module!, options);
     const bad = await sandbox.queue.enqueue({ type: 'greet', payload: 5 }, { validate: false });
-    expect(await sandbox.dead(bad.id)).toMatchObject({ starts: 1, error: { code: 'discarded' } });
+    expect(await hurried(sandbox.queue, bad.id)).toMatchObject({ starts: 7, error: { code: 'discarded' } });
     expect(await sandbox.done(await sandbox.enqueue('greet', greet.request({})))).toMatchObject({ result: '"world"' });
   });
 });

@@ -5,7 +5,8 @@ export const HANDLER_OUTCOME = Symbol.for('orchd.verdict');
 export type RateLimitScope = 'queue' | 'group';
 
 export type HandlerOutcome =
-  | { readonly verb: 'discard' }
+  /** `isInvalidPayload` means that the schema has rejected the stored payload, so the handler has not run. */
+  | { readonly verb: 'discard'; readonly isInvalidPayload?: boolean }
   | { readonly verb: 'rateLimit'; readonly inMs: number; readonly scope?: RateLimitScope }
   /** `isInterrupted` means that a shutdown has stopped the handler, which did not choose to wait. */
   | { readonly verb: 'snooze'; readonly inMs: number; readonly isInterrupted?: boolean };

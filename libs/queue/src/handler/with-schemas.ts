@@ -1,17 +1,36 @@
 // Threads and processes load this file, so it must not import the storage package.
-import { validate } from '../job/schema.js';
+import { inspect } from 'node:util';
+import { validate, type Schema } from '../job/schema.js';
 import { fatal } from '../worker-pool/durable/errors.js';
+import { DeliveryContext } from '../worker-pool/run/handler-context.js';
+import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 import type { Completion, Handler, HandlerOptions, JobContext, TransactionalContext } from './handler.js';
+
+const INVALID_PAYLOAD: HandlerOutcome = { verb: 'discard', isInvalidPayload: true };
+const UNSTABLE =
+  "its payload's schema gives a different output each time, so every delivery gets a different payload. Generate ids and timestamps before enqueueing, or in a step";
+
+/** The options of the handlers whose payload schema has been run twice in this thread. */
+const compared = new WeakSet<HandlerOptions>();
 
 /**
  * Wraps a handler so that it receives the output of the `payload` schema, and its result passes through the `result` schema. A handler
  * without schemas is returned as it is.
  */
-export function withSchemas(handler: Handler, { payload, result }: HandlerOptions): Handler {
+export function withSchemas(handler: Handler, options: HandlerOptions): Handler {
+  const { payload, result } = options;
   if (!payload && !result) return handler;
   return {
     async handle(job, ctx: JobContext & Partial<TransactionalContext>) {
-      const valid = payload ? { ...job, payload: (await validate(payload, job.payload, 'payload', discard)).value } : job;
+      // A schema may change its input in place, so the second run needs a copy.
+      const copy = payload && !compared.has(options) ? copyOf(job.payload) : undefined;
+      const valid = payload ? { ...job, payload: (await validate(payload, job.payload, 'payload', invalidPayload)).value } : job;
+      if (copy !== undefined && !compared.has(options)) {
+        compared.add(options);
+        const outcome = isRepeatable(payload!, copy, valid.payload);
+        // Awaiting a synchronous schema would let the next job overtake this one.
+        if (!(typeof outcome === 'boolean' ? outcome : await outcome)) DeliveryContext.warnOnce(ctx, 'unstable schema', UNSTABLE);
+      }
       if (!result) return handler.handle(valid, ctx);
       const outputOf = async (returned: unknown): Promise<unknown> => (await validate(result, returned, 'result', discard)).value;
       const { complete } = ctx;
@@ -26,7 +45,35 @@ export function withSchemas(handler: Handler, { payload, result }: HandlerOption
   };
 }
 
-/** Another attempt would find the same payload, or repeat work that is already done. */
+/** Returns undefined if middleware has made the payload a value that cannot be copied. */
+function copyOf(payload: unknown): unknown {
+  try {
+    return structuredClone(payload);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Runs the schema a second time, and compares the outputs. A failure of this run must not affect the job, so it is ignored. */
+function isRepeatable(schema: Schema, input: unknown, output: unknown): boolean | Promise<boolean> {
+  // Comparing the values themselves would report equal closures as different, and also the copies that a test runner's realm makes.
+  const shown = (value: unknown): string => inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null });
+  const isSame = ({ value }: { value: unknown }): boolean => shown(value) === shown(output);
+  try {
+    // A default such as `new Date()` differs only in a later millisecond. Unlike a timer, this pause keeps the order of the jobs.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
+    const again = validate(schema, input, 'payload', invalidPayload);
+    return 'then' in again ? again.then(isSame, () => true) : isSame(again);
+  } catch {
+    return true;
+  }
+}
+
+function invalidPayload(field: string, problem: string): Error {
+  return Object.assign(new Error(`${field} ${problem}`), { [HANDLER_OUTCOME]: INVALID_PAYLOAD });
+}
+
+/** Another attempt would repeat work that is already done. */
 function discard(field: string, problem: string): Error {
   return fatal(new Error(`${field} ${problem}`));
 }

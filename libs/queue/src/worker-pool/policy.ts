@@ -39,6 +39,8 @@ export const POLICY = {
   snoozeLoop: { belowMs: 10, afterReleases: 25, cycleMs: 100 },
   /** From this many refusals in a row, a job waits longer than its queue's pause. The extra wait doubles each time, up to `capMs`. */
   rateLimit: { afterRefusals: 5, capMs: 3_600_000 },
+  /** The delays between the deliveries of a job whose stored payload is invalid. Together they outlast a typical rolling deploy. */
+  invalidPayloadDelaysMs: [2000, 4000, 8000, 16_000, 32_000, 64_000],
   /** The minimum interval between two progress updates of a job in the storage. */
   progressMs: 1000,
   monitor: {

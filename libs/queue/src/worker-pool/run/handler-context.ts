@@ -1,7 +1,7 @@
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { Completion } from '../../handler/handler.js';
 import type { Job } from '../../job/job.js';
-import type { ContextPort } from './context-port.js';
+import { warnOnce, type ContextPort } from './context-port.js';
 import { DurableMethods } from '../durable/durable-methods.js';
 
 /** The `ctx` argument of every handler. Threads and processes load this file, so it must import very little. */
@@ -19,6 +19,11 @@ export class DeliveryContext implements WorkflowContext {
     this.epoch = job.epoch;
     this.#job = job;
     this.#port = port;
+  }
+
+  /** It is static so that handlers do not see it. A context that a test has built by hand has nowhere to report to. */
+  static warnOnce(ctx: object, topic: string, message: string): void {
+    if (#port in ctx) warnOnce(ctx.#port, topic, message);
   }
 
   get signal(): AbortSignal {

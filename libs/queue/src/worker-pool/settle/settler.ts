@@ -16,6 +16,7 @@ import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
 import { failureText, shortLocation, stackFrames } from './failure-text.js';
+import { planInvalidPayload, type InvalidPayloadPlan } from './invalid-payloads.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
 import { Refusals } from './refusals.js';
 
@@ -29,6 +30,8 @@ export interface Wait {
 
 const INTERRUPTED: JobError = { code: 'discarded', message: 'a shutdown interrupted it, and its handler has the option atMostOnce' };
 const CANCELLED: JobError = { code: 'discarded', message: 'a cancellation interrupted it, and its handler has the option atMostOnce' };
+const STATEFUL_SCHEMA =
+  'The job has saved steps, which may have changed what the schema checks. A schema runs in every delivery, so it must not depend on state';
 
 /** Turns the outcome of a delivery into an ack, nack, release or requeue. The worker moves on without waiting for the storage. */
 export class Settler {
@@ -133,7 +136,26 @@ export class Settler {
     if (requested?.verb === 'snooze' && requested.isInterrupted) return this.#interrupted(delivery);
     if (requested?.verb === 'snooze') return this.#snooze(delivery, requested.inMs);
     const message = failureText(thrown, LIMITS.errorMessage);
+    if (requested?.verb === 'discard' && requested.isInvalidPayload) return this.#invalidPayload(delivery, message, thrown);
     this.#fail(delivery, { code: requested?.verb === 'discard' ? 'discarded' : 'failed', message }, thrown);
+  }
+
+  /** The handler has not run, so the job is released without using an attempt until its last delivery. */
+  #invalidPayload(delivery: Delivery, problem: string, thrown: unknown): void {
+    const { job, handler, cancelRequested: cancelled } = delivery;
+    let plan: InvalidPayloadPlan;
+    const send = async (): Promise<void> => {
+      plan = await planInvalidPayload(this.storage, job, handler.options.expireAfterMs);
+    };
+    const onStored = (): void => {
+      const message = plan.hasSteps ? `${problem}. ${STATEFUL_SCHEMA}` : problem;
+      if (plan.inMs === null) return this.#fail(delivery, { code: 'discarded', message }, thrown);
+      const line = `is delivered again in ${plan.inMs} ms, in case another worker has a newer schema: ${message}`;
+      delivery.progress.log(`the job ${line}`);
+      this.#events.emit({ kind: 'warning', job, topic: 'invalid payload', message: `${jobLabel(job)} ${line}` });
+      this.#snooze(delivery, plan.inMs);
+    };
+    this.pending.add({ job, cancelled, send, onStored });
   }
 
   #abandoned(delivery: Delivery, reason: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
