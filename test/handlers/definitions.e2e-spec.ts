@@ -45,9 +45,30 @@ describe.each(['thread', 'process'])('Definitions in the --handlers directory th
 
     // This payload stops the thread of the schema, so the next one is validated only when its job runs.
     expect(await run('fragile', 'exit', 'dead')).toMatchObject({ error: { code: 'crashed' } });
-    expect((await run('fragile', 5, 'delayed')).log[0]).toContain('payload is invalid');
+    expect((await run('fragile', 5, 'delayed')).log?.[0]).toContain('payload is invalid');
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
+});
+
+it('derives the group of a job over HTTP from a definition in the --handlers directory', async () => {
+  const folder = orchd.folder();
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  const source = `${JOBS}
+    const payload = z.object({ customer: z.string().toLowerCase().optional() });
+    const group = ({ customer }) => (customer === 'exit' ? process.exit(3) : customer);
+    export default defineJob('bill', { payload, group, groupLimit: 2 }).handler(() => null);`;
+  writeFileSync(join(folder, 'bill.mjs'), source);
+  const service = await orchd.start({ flags: ['--handlers', folder] });
+  const client = new JobClient(service);
+  const run = async (request: object) => client.reached(await client.accepted({ type: 'bill', ...request }), 'done');
+  const rejection = (problem: string) => ({ status: 400, body: { fields: { group: expect.stringContaining(problem) } } });
+
+  expect(await run({ payload: { customer: 'ACME' } })).toMatchObject({ group: { key: 'acme', limit: 2 } });
+  expect(await run({ payload: { customer: 'ACME' }, group: 'vip' })).toMatchObject({ group: { key: 'vip', limit: 2 } });
+  expect(await service.post('/jobs', { type: 'bill', payload: {} })).toMatchObject(rejection('returned undefined'));
+  expect(await service.post('/jobs', { type: 'bill', payload: { customer: 'exit' } })).toMatchObject(rejection('thread has stopped'));
+  expect(await run({ payload: { customer: 'Other' } })).toMatchObject({ group: { key: 'other' } });
+  expect(await service.stop()).toEqual({ code: 0, signal: null });
 });
 
 it('reports each mistake in one short type error, and accepts definitions next to a strict JobTypes', () => {

@@ -135,8 +135,9 @@ export class QueueService {
       handlers: () => this.#jobs.handlers(),
       isRemoteType: (type) => registry.remoteTypes.has(type),
       check: async (request) => {
-        checkNewJob(this.#jobs.create(request, request));
-        await this.#jobs.validate(request);
+        const prepared = (await this.#jobs.prepare(request))?.value ?? request;
+        checkNewJob(this.#jobs.create(prepared, request));
+        return prepared;
       },
       enqueue: (request, sentAs) => this.enqueue(request, { sentAs }),
       warn: (message) => (options.log ?? defaultLog('schedules')).warn(message),
@@ -323,14 +324,16 @@ export class QueueService {
    */
   async update<P = unknown>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
     const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
-    const validates = payload !== undefined && this.#jobs.hasSchemas;
+    const validates = payload !== undefined && this.#jobs.hasPayloadRules;
     const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);
     const write = async (update: JobUpdate): Promise<JobRecord> => {
       const move = (): Promise<JobRecord> => this.storage.updateJob(id, update);
       return update.runAt === undefined ? move() : changeWait(this.storage, job, checkUpdate(update).runAt!, move);
     };
     if (payload === undefined) return toJob(await write(change));
-    if (job) await this.#jobs.validate({ type: job.type, payload });
+    if (job && (await this.#jobs.checkReplacement(job, payload))) {
+      throw new InvalidArgumentError('payload', "must not change the job's group. Cancel the job, and start it over with the new payload");
+    }
     return toJob(await this.#middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
   }
 
@@ -404,9 +407,9 @@ export class QueueService {
   async startOver(id: string, change: Pick<JobChange, 'payload'> = {}): Promise<EnqueueOutcome> {
     this.#assertAccepting();
     const { payload } = checkOptions('startOver', change, { payload: is.anything });
-    const outcome = await startOver(this.storage, id, payload, async ({ type }, write) => {
-      await this.#jobs.validate({ type, payload });
-      return this.#middleware.update(this.storage, id, payload, write);
+    const outcome = await startOver(this.storage, id, payload, async (job, write) => {
+      const group = await this.#jobs.checkReplacement(job, payload);
+      return this.#middleware.update(this.storage, id, payload, (final) => write(final, group));
     });
     if (outcome.created) this.#enqueuer.submitted++;
     return outcome;

@@ -1,6 +1,6 @@
-// Loads a handler module, and either reports what it declares or applies its payload schema. This runs in its own thread, because user code
-// may hang or exit.
-import type { HandlerModuleExports, HandlerOptions, Schema } from '@orchd/queue';
+// Loads a handler module, and either reports what it declares or applies its payload schema or group function. This runs in its own
+// thread, because user code may hang or exit.
+import type { HandlerModuleExports, HandlerOptions } from '@orchd/queue';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { SchemaAnswer, SchemaQuestion } from './thread-schema.js';
 
@@ -28,15 +28,16 @@ const memberOf = <Name extends keyof ModuleExports>(name: Name): ModuleExports[N
 const options = memberOf('options') ?? {};
 
 if (task === 'declare') declare();
-else parentPort!.on('message', (question: SchemaQuestion) => void answer(question, options.payload!));
+else parentPort!.on('message', (question: SchemaQuestion) => void answer(question));
 
 function declare(): void {
   // Schemas cannot be sent. The handler's own threads apply them, and any other value is sent so that the registry rejects it.
   const schemas = (['payload', 'result'] as const).filter((name) => options[name]?.['~standard']);
-  const plain = schemas.reduce((rest, name) => ({ ...rest, [name]: undefined }), options);
+  const hasGroup = typeof options.group === 'function';
+  const plain = [...schemas, ...(hasGroup ? ['group'] : [])].reduce((rest, name) => ({ ...rest, [name]: undefined }), options);
   const hasSchema = schemas.includes('payload');
   try {
-    parentPort!.postMessage({ type: memberOf('type'), options: plain, groupLimit: memberOf('groupLimit'), handles, hasSchema });
+    parentPort!.postMessage({ type: memberOf('type'), options: plain, groupLimit: memberOf('groupLimit'), handles, hasSchema, hasGroup });
   } catch (error) {
     // A value that cannot be cloned causes a DOMException, which cannot be sent to the parent thread either.
     throw new Error(`its \`type\` or \`options\` contain a value that is not plain data: ${(error as Error).message}`, { cause: error });
@@ -44,10 +45,11 @@ function declare(): void {
   process.exit();
 }
 
-async function answer({ id, payload }: SchemaQuestion, schema: Schema): Promise<void> {
+async function answer({ id, payload, isForGroup }: SchemaQuestion): Promise<void> {
+  if (isForGroup) return answerGroup({ id, payload });
   let issue: SchemaAnswer['issue'];
   try {
-    const [first] = (await schema['~standard'].validate(payload)).issues ?? [];
+    const [first] = (await options.payload!['~standard'].validate(payload)).issues ?? [];
     // A segment can hold the whole input, which may not be cloneable.
     const keys = Array.from(first?.path ?? [], (segment) => (typeof segment === 'object' ? segment.key : segment));
     issue = first && { message: String(first.message), path: keys.map((key) => (typeof key === 'number' ? key : String(key))) };
@@ -55,6 +57,19 @@ async function answer({ id, payload }: SchemaQuestion, schema: Schema): Promise<
     // The payload is accepted, so that the schema's error is recorded when the job runs.
   }
   parentPort!.postMessage({ id, issue } satisfies SchemaAnswer);
+}
+
+async function answerGroup({ id, payload }: SchemaQuestion): Promise<void> {
+  const schema = options.payload?.['~standard'];
+  try {
+    let output = (await schema?.validate(payload)) ?? { value: payload };
+    // An omitted payload arrives as null, but schemas express "optional" as undefined.
+    if (output.issues && payload === null) output = await schema!.validate(undefined);
+    if (output.issues) throw new Error(`the payload is invalid: ${output.issues[0]?.message}`);
+    parentPort!.postMessage({ id, key: options.group!(output.value as never) } satisfies SchemaAnswer);
+  } catch (error) {
+    parentPort!.postMessage({ id, issue: { message: String(error), path: [] } } satisfies SchemaAnswer);
+  }
 }
 
 /** A class cannot be called as a handler. Only classes have a read-only `prototype`. */

@@ -28,11 +28,13 @@ export async function registerUserHandlers(folder: string, registry: HandlerRegi
     try {
       const outcome = read[i]!;
       if (outcome.status === 'rejected') throw outcome.reason;
-      const { type, options, hasSchema } = outcome.value;
+      const { type, options, hasSchema, hasGroup } = outcome.value;
       if (BUILT_IN_PAYLOADS.checks.has(type)) throw new Error(`'${type}' is a built-in type`);
       const warn = (reason: string): void => log.warn(`payloads of '${type}' are now validated only when their jobs run: ${reason}`);
-      const payload = hasSchema ? new ThreadSchema(() => startThread(modules[i]!, 'validate'), warn) : options.payload;
-      registry.register(type, modules[i]!, { ...options, payload });
+      const standIn = new ThreadSchema(() => startThread(modules[i]!, 'validate'), warn);
+      // The queue awaits the key of a group, although the public type asks users for a synchronous function.
+      const group = hasGroup ? (standIn.groupOf as unknown as HandlerOptions['group']) : options.group;
+      registry.register(type, modules[i]!, { ...options, payload: hasSchema ? standIn : options.payload, group });
       types.push(type);
     } catch (error) {
       log.error(`handler module ${name} is not used: ${error instanceof Error ? error.message : String(error)}`);
@@ -98,6 +100,8 @@ export interface Declaration {
   readonly options: HandlerOptions;
   /** Whether the module has a payload schema. */
   readonly hasSchema: boolean;
+  /** Whether the module has a group function. */
+  readonly hasGroup: boolean;
 }
 
 /** The thread's message is untrusted, because the module can post to the same port. */
@@ -138,12 +142,12 @@ function startThread({ href }: URL, task: 'declare' | 'validate'): Worker {
 
 function checked(declared: Declared): Declaration {
   const { type, options, groupLimit, handles } = declared ?? {};
-  const hasSchema = declared?.hasSchema === true;
+  const rules = { hasSchema: declared?.hasSchema === true, hasGroup: declared?.hasGroup === true };
   if (typeof type !== 'string') throw new Error('it does not export a string `type`');
   if (handles !== true) throw new Error('it does not export a function `handle`');
   if (typeof options !== 'object' || options === null) throw new Error('its `options` export is not an object');
-  if (groupLimit === undefined) return { type, options, hasSchema };
+  if (groupLimit === undefined) return { type, options, ...rules };
   if ('groupLimit' in options) throw new Error('it exports `groupLimit` both by itself and in `options`');
   // The registry validates the value.
-  return { type, options: { ...options, groupLimit: groupLimit as number }, hasSchema };
+  return { type, options: { ...options, groupLimit: groupLimit as number }, ...rules };
 }

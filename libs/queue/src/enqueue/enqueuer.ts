@@ -28,17 +28,17 @@ export class Enqueuer {
     const { storage, jobs, middleware } = this.parts;
     if (request.children !== undefined || !middleware.isEmpty)
       return (await this.batch([{ request, sentAs, path: '' }], options, validate))[0]!;
-    const checked = validate && jobs.validate(request);
-    if (checked && 'then' in checked) await checked;
-    const sentAtMs = this.#sending([request]);
-    return this.#stored([request], await storage.enqueue([jobs.create(request, sentAs)], options), sentAtMs, options)[0]!;
+    const checked = jobs.prepare(request, '', validate);
+    const prepared = (checked && 'then' in checked ? await checked : checked)?.value ?? request;
+    const sentAtMs = this.#sending([prepared]);
+    return this.#stored([prepared], await storage.enqueue([jobs.create(prepared, sentAs)], options), sentAtMs, options)[0]!;
   }
 
   /** Stores all of the jobs or none, and resolves with one outcome per entry. */
   async batch(entries: readonly BatchEntry[], options: EnqueueOptions, validate = true): Promise<EnqueueOutcome[]> {
     const { storage, jobs, middleware } = this.parts;
     const batch = new JobBatch(jobs, entries);
-    if (validate) for (const pending of batch.validate()) await pending;
+    for (const pending of batch.prepare(validate)) await pending;
     const ctx = { transaction: options.transaction, parent: options.lease?.id, capabilities: storage.capabilities };
     const store = async (requests: readonly JobRequest[]): Promise<EnqueueOutcome[]> => {
       const sentAtMs = this.#sending(requests);
@@ -60,9 +60,10 @@ export class Enqueuer {
     sentAtMs: number,
     { transaction }: EnqueueOptions,
   ): EnqueueOutcome[] {
-    const { waits, ignored, isRunning } = this.parts;
+    const { jobs, waits, ignored, isRunning } = this.parts;
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.submitted++;
+      jobs.warnIfUngrouped(requests[i]!);
       waits.enqueued(outcome, sentAtMs, transaction !== undefined, requests[i]!.id !== undefined);
       const warning = !outcome.created && mergeWarning(requests[i]!, outcome, isRunning);
       if (warning) ignored.warn(warning);

@@ -3,6 +3,7 @@ import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@or
 import { problemOf } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import type { JobFactory } from './job-factory.js';
+import { whenReady } from '../job/schema.js';
 import { requestFingerprint, type BatchEntry, type JobRequest } from '../job/job-request.js';
 
 /** How many jobs of a batch are validated before yielding to the event loop. 10,000 large jobs with keys take more than a second. */
@@ -31,13 +32,14 @@ export class JobBatch {
     return this.#entries.map(({ request }) => request);
   }
 
-  /** Validates the payloads that have a schema, and yields what the caller must await. A batch that needs no wait keeps its place in line. */
-  *validate(): Generator<Promise<unknown>> {
+  /** Applies the schemas and group functions, and yields what the caller must await. A batch that needs no wait keeps its place in line. */
+  *prepare(validates: boolean): Generator<Promise<unknown>> {
     let validated = 0;
-    for (const { request, path } of this.#entries) {
-      const checked = this.factory.validate(request, path);
+    for (const [position, entry] of this.#entries.entries()) {
+      const checked = this.factory.prepare(entry.request, entry.path, validates);
       if (checked === undefined) continue;
-      if ('then' in checked) yield checked;
+      const replaced = whenReady(checked, ({ value: request }) => (this.#entries[position] = { ...entry, request }));
+      if ('then' in replaced) yield replaced;
       if (++validated % JOBS_PER_TURN === 0) yield nextTurn();
     }
   }

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, type JobGroup, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
 import { is } from '@orchd/storage/internal';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
@@ -6,16 +6,18 @@ import { declaredOptions } from '../handler/handler-metadata.js';
 import { REQUEST_DEFAULTS } from '../handler/handler-options.js';
 import type { IgnoredOptions } from '../ignored-options.js';
 import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
-import { compositionOf, isComposed } from '../job/composition.js';
+import { compositionOf, groupOf, isComposed } from '../job/composition.js';
 import { mergeBackoff, payloadText, toNewJob, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
-import { PAYLOAD_SCHEMA, schemaOf, validate, type Checked } from '../job/schema.js';
+import { applyRules, rulesOf } from '../job/payload-rules.js';
+import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
 import type { WorkerPool } from '../worker-pool/worker-pool.js';
 
 const BACKOFF_OPTIONS = ['baseMs', 'capMs'];
 const HANDLER_BACKOFF_OPTIONS = [...BACKOFF_OPTIONS, 'delayMs', 'jitter'];
 const NO_OPTIONS: HandlerOptions = {};
+const invalid = (field: string, problem: string): Error => new InvalidArgumentError(field, problem);
 const checkDefaults = is.object(REQUEST_DEFAULTS);
 
 /** Turns requests into jobs for the storage, using the defaults of the handler, the queue and the module. */
@@ -48,23 +50,48 @@ export class JobFactory {
     return [...this.#remoteOptions, ...Array.from(this.registry.all(), ({ type, options }) => [type, options] as const)];
   }
 
-  /** Whether this process knows the payload schema of any type. */
-  get hasSchemas(): boolean {
-    return this.handlers().some(([, options]) => options.payload !== undefined);
+  /** Whether this process knows the payload schema or the group function of any type. */
+  get hasPayloadRules(): boolean {
+    return this.handlers().some(([, options]) => (options.payload ?? options.group) !== undefined);
   }
 
   /**
-   * Validates the JSON form of the payload with the schema of the request's definition or of its handler, and throws `invalid_argument`. It
-   * returns undefined if there is no schema, and a promise if the schema is asynchronous.
+   * Applies the schema and the group function of the request's definition or of its handler, and throws `invalid_argument`. The resulting
+   * value is the request with its group. It returns undefined if there is nothing to apply, and a promise if the schema is asynchronous.
    *
    * @param path the prefix of the field in an error, such as `jobs[3].`
    */
-  validate(request: JobRequest, path = ''): Checked | undefined {
-    const schema = schemaOf(request) ?? this.#handlerOptions(request.type).payload;
-    if (schema === undefined) return undefined;
-    const root = `${path}payload`;
-    const payload = parsePayload(payloadText(request.payload, root));
-    return validate(schema, payload, root, (field, problem) => new InvalidArgumentError(field, problem));
+  prepare(request: JobRequest, path = '', validates = true): Checked<JobRequest> | undefined {
+    const { type } = request;
+    const rules = rulesOf(request, this.#handlerOptions(type));
+    if (!rules.group && !(rules.payload && validates)) return undefined;
+    const payload = parsePayload(payloadText(request.payload, `${path}payload`));
+    return whenReady(applyRules(rules, payload, { type, path, fail: invalid, validates }), ({ value: group }) => ({
+      value: group === undefined ? request : { ...request, group },
+    }));
+  }
+
+  /**
+   * Validates a new payload for a stored job, and resolves with the group that the payload would move the job to, if any. A group that was
+   * not derived from the stored payload counts as explicit, and stays.
+   */
+  async checkReplacement({ type, payload: stored, group: current }: JobRecord, payload: unknown): Promise<JobGroup | undefined> {
+    const groupFor = async (value: unknown, validates: boolean): Promise<JobGroup | undefined> => {
+      const group = (await this.prepare({ type, payload: value }, '', validates))?.value.group;
+      return group === undefined ? undefined : groupOf(group, type, this.#handlerOptions(type));
+    };
+    const next = await groupFor(payload, true);
+    if (next === undefined || current === undefined || next.key === current.key) return undefined;
+    const derived = await groupFor(parsePayload(stored), false).catch(() => undefined);
+    return derived?.key === current.key ? next : undefined;
+  }
+
+  /** Warns if a request has no group, although its type has a limit or a rate for groups. */
+  warnIfUngrouped({ type, group, defaults }: JobRequest): void {
+    if (group !== undefined) return;
+    const warning =
+      (defaults && this.registry.ungroupedWarning(type, defaults)) ?? this.registry.ungroupedWarning(type, this.#handlerOptions(type));
+    if (warning) this.ignored.warn(warning);
   }
 
   /** Throws `invalid_argument` for a bad request, and for a job that this process's workers could not run and no remote handler covers. */

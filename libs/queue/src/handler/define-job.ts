@@ -3,7 +3,8 @@ import { checkObject } from '@orchd/storage/internal';
 import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
-import { PAYLOAD_SCHEMA, type Schema } from '../job/schema.js';
+import { carrying } from '../job/payload-rules.js';
+import type { Schema } from '../job/schema.js';
 import type { BatchHandler } from './batch-handler.js';
 import type { DefinedWorkflowContext } from './durable-context.js';
 import { checkHandlerOptions, REQUEST_DEFAULTS } from './handler-options.js';
@@ -21,6 +22,11 @@ export interface JobDefinitionOptions<Input = unknown, Returned = unknown, Paylo
   readonly payload?: Schema<Input, Payload>;
   /** Validates what the handler returns. The schema's output becomes the job's result, and an invalid value makes the job dead. */
   readonly result?: Schema<Returned, Result>;
+  /**
+   * Returns the key of the group for a request that specifies none. It receives the same payload as the handler, and requires `groupLimit`. If
+   * it throws or does not return a non-empty string, the request is rejected with `invalid_argument`.
+   */
+  readonly group?: (payload: Payload) => string;
 }
 
 /** The options of one job. They take precedence over those of its definition. */
@@ -91,7 +97,7 @@ export function defineJob<Input = unknown, Returned = unknown, Payload = JsonOf<
 export function defineJob(type: string, options: JobDefinitionOptions = {}): JobDefinition {
   if (typeof type !== 'string' || !TYPE_PATTERN.test(type)) throw new InvalidArgumentError('type', `must match ${TYPE_PATTERN.source}`);
   checkObject('options', options);
-  const known: readonly string[] = [...Object.keys(REQUEST_DEFAULTS), ...WORKER_OPTIONS];
+  const known: readonly string[] = [...Object.keys(REQUEST_DEFAULTS), ...WORKER_OPTIONS, 'group'];
   const [unknown] = Object.keys(membersOf(options, (name) => !known.includes(name)));
   if (unknown !== undefined) throw new InvalidArgumentError(unknown, `of '${type}' is not an option of defineJob`);
   const own: HandlerOptions = Object.freeze(membersOf(options, (name) => known.includes(name)));
@@ -132,7 +138,7 @@ function defaultsOf(options: HandlerOptions): RequestDefaults {
   const defaults = membersOf(options, (name) => name in REQUEST_DEFAULTS);
   // The worker applies `delayMs`, which may be a function, and `jitter`.
   if (options.backoff) defaults.backoff = membersOf(options.backoff, (name) => name === 'baseMs' || name === 'capMs');
-  return Object.freeze(Object.defineProperty(defaults, PAYLOAD_SCHEMA, { value: options.payload }));
+  return Object.freeze(carrying(defaults, options));
 }
 
 /** Copies the selected members that have a value. */

@@ -3,7 +3,8 @@ import { checkDuration, checkObject, checkOptions, is, rephrased, shownValue, ty
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
-import { isSchema, validate, type Schema } from '../job/schema.js';
+import { applyRules, rulesOf } from '../job/payload-rules.js';
+import { isSchema, type Schema } from '../job/schema.js';
 import { Recurrence } from '../schedule/job-schedule.js';
 import { RUN_IN, type BatchOptions, type HandlerOptions, type HandlerResourceLimits } from './handler.js';
 import { checkStepOptions, type StepOptions } from './step-options.js';
@@ -33,6 +34,7 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
   expireAfterMs: is.duration(1),
   payload: checkSchema,
   result: checkSchema,
+  group: checkGroupFunction,
   resourceLimits: is.object<HandlerResourceLimits>({
     maxOldGenerationSizeMb: megabytes,
     maxYoungGenerationSizeMb: megabytes,
@@ -51,10 +53,11 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   rephrased(() => checkOptions('a handler', options, HANDLER_OPTIONS, { queue: 'default', backoff: {} }), invalid);
   if (atMostOnce && maxAttempts > 1) throw invalid('maxAttempts', 'cannot be combined with atMostOnce');
   if (options.steps && options.batch) throw invalid('steps', 'cannot be combined with batch');
+  if (options.group && !options.groupLimit) throw invalid('group', 'requires groupLimit');
   for (const [name, schedule] of Object.entries(schedules)) {
     const { job } = new Recurrence(type, name, schedule, options);
-    if (!options.payload) continue;
-    const checked = validate(options.payload, JSON.parse(payloadText(job.payload)), `schedules.${name}.payload`, invalid);
+    const context = { type, path: `schedules.${name}.`, fail: invalid };
+    const checked = applyRules(rulesOf(job, options), JSON.parse(payloadText(job.payload)), context);
     // An asynchronous schema answers too late for this check. It rejects the payload when the job runs.
     Promise.resolve(checked).catch(() => undefined);
   }
@@ -62,6 +65,10 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
 
 export function checkSchema(field: string, schema: Schema): void {
   if (!isSchema(schema)) throw new InvalidArgumentError(field, 'must be a Standard Schema, such as a schema of zod, Valibot or ArkType');
+}
+
+function checkGroupFunction(field: string, group: unknown): void {
+  if (typeof group !== 'function') throw new InvalidArgumentError(field, `must be a function of the payload, not ${shownValue(group)}`);
 }
 
 /** Unknown properties are allowed, because released versions ignore them. */

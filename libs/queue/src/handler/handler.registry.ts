@@ -33,6 +33,7 @@ export class HandlerRegistry {
   /** @internal The defaults and the retention of the queues that this process declares. */
   readonly queues = new DeclaredQueues();
   readonly #handlers = new Map<string, RegisteredHandler>();
+  readonly #ungroupedTypes = new Set<string>();
   readonly #listeners = new Set<(handler: RegisteredHandler) => void>();
 
   /** @param log receives the errors that event listeners throw */
@@ -85,6 +86,14 @@ export class HandlerRegistry {
   /** Returns the handler of a job type, if there is one. */
   get(type: string): RegisteredHandler | undefined {
     return this.#handlers.get(type);
+  }
+
+  /** @internal Returns the warning about a job that has no group, once per type. The enqueueing side and the workers both ask for it. */
+  ungroupedWarning(type: string, { groupLimit, groupRate }: Pick<HandlerOptions, 'groupLimit' | 'groupRate'>): string | null {
+    if (!(groupLimit ?? groupRate) || this.#ungroupedTypes.has(type)) return null;
+    this.#ungroupedTypes.add(type);
+    const ignored = groupLimit && groupRate ? 'groupLimit and groupRate do' : groupLimit ? 'groupLimit does' : 'groupRate does';
+    return `a '${type}' job has no group, so ${ignored} not apply to it. Give every request a group, or the definition a group function`;
   }
 
   /** Returns all handlers in the order of their registration. */

@@ -76,10 +76,15 @@ export interface HandlerOptions {
   readonly payload?: Schema;
   /** The schema of the result. Set it with `defineJob`, which also infers the types. */
   readonly result?: Schema;
+  /**
+   * Returns the key of the group for a job that specifies none. It receives the output of the `payload` schema, and requires `groupLimit`.
+   * The enqueueing process must know this handler. Set it with `defineJob`, which also infers the payload's type.
+   */
+  readonly group?: (payload: never) => string;
   /** The limit, from 1 to 1,000, for jobs whose `group` is a string. The enqueueing process must know this handler. */
   readonly groupLimit?: number;
   /**
-   * How often each group can start a job, for jobs whose `group` has no `rate`. It has no effect on jobs without a group. The enqueueing
+   * How often each group can start a job, for jobs whose `group` has no `rate`. A job without a group causes a warning. The enqueueing
    * process must know this handler.
    */
   readonly groupRate?: GroupRate;

@@ -39,24 +39,27 @@ export function isSchema(value: unknown): value is Schema {
  * @param root the start of the field in the error, as in `payload.items[3].at`
  */
 export function validate(schema: Schema, value: unknown, root: string, fail: (field: string, problem: string) => Error): Checked {
-  return whenReady(schema['~standard'].validate(value), (result) => {
+  return whenReady(outputOf(schema, value), (result) => {
     if (!result.issues) return result;
-    // An omitted payload is stored as null, but schemas express "optional" as undefined.
-    return whenReady(value === null ? schema['~standard'].validate(undefined) : result, (omitted) => {
-      if (!omitted.issues) return omitted;
-      const { path = [], message = 'the schema gave no reason' } = result.issues[0] ?? {};
-      const keys = Array.from(path, (segment) => (typeof segment === 'object' ? segment.key : segment));
-      throw fail(keys.reduce(fieldOf, root), `is invalid: ${message}`);
-    });
+    const { path = [], message = 'the schema gave no reason' } = result.issues[0] ?? {};
+    const keys = Array.from(path, (segment) => (typeof segment === 'object' ? segment.key : segment));
+    throw fail(keys.reduce(fieldOf, root), `is invalid: ${message}`);
   });
 }
 
-export type Checked = { readonly value: unknown } | Promise<{ readonly value: unknown }>;
+/** Like `validate`, but returns the problems. */
+export function outputOf(schema: Schema, value: unknown): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
+  return whenReady(schema['~standard'].validate(value), (result) => {
+    if (!result.issues || value !== null) return result;
+    // An omitted payload is stored as null, but schemas express "optional" as undefined.
+    return whenReady(schema['~standard'].validate(undefined), (omitted) => (omitted.issues ? result : omitted));
+  });
+}
 
-function whenReady(
-  result: SchemaResult<unknown> | Promise<SchemaResult<unknown>>,
-  next: (result: SchemaResult<unknown>) => Checked,
-): Checked {
+export type Checked<T = unknown> = { readonly value: T } | Promise<{ readonly value: T }>;
+
+/** Calls `next` synchronously unless the result is a promise. */
+export function whenReady<T extends object, R>(result: T | Promise<T>, next: (result: T) => R | Promise<R>): R | Promise<R> {
   return 'then' in result ? result.then(next) : next(result);
 }
 

@@ -1,12 +1,21 @@
 // "Start over" enqueues a copy of a dead or cancelled job. Unlike a retry, the copy has no saved steps, children or signals.
-import { hasCode, jobIsEmptied, OrchdError, type EnqueueOutcome, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import {
+  hasCode,
+  jobIsEmptied,
+  OrchdError,
+  type EnqueueOutcome,
+  type JobGroup,
+  type JobRecord,
+  type NewJob,
+  type StorageAdapter,
+} from '@orchd/storage';
 import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
 import { firstSaved } from '../saved/saved-values.js';
 import { idPrefix } from '../saved/child-ids.js';
 
-/** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result. */
-type Prepare = (job: JobRecord, write: (payload: unknown) => Promise<JobRecord>) => Promise<unknown>;
+/** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result and any new group. */
+type Prepare = (job: JobRecord, write: (payload: unknown, group?: JobGroup) => Promise<JobRecord>) => Promise<unknown>;
 
 /** @param payload the new payload as the caller wrote it, or undefined to keep the stored one */
 export async function startOver(storage: StorageAdapter, id: string, payload: unknown, prepare: Prepare): Promise<EnqueueOutcome> {
@@ -16,8 +25,8 @@ export async function startOver(storage: StorageAdapter, id: string, payload: un
   // The stored payload has already passed through the middleware, which would otherwise encrypt it a second time.
   if (payload === undefined) return enqueueCopy(storage, job, job.payload, fingerprintOf({}));
   let outcome: EnqueueOutcome | undefined;
-  await prepare(job, async (final) => {
-    outcome = await enqueueCopy(storage, job, payloadText(final), fingerprintOf({ payload }));
+  await prepare(job, async (final, group = job.group) => {
+    outcome = await enqueueCopy(storage, { ...job, group }, payloadText(final), fingerprintOf({ payload }));
     return job;
   });
   return outcome!;

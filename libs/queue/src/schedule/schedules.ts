@@ -42,7 +42,7 @@ export interface SchedulesHost {
   handlers(): Iterable<readonly [type: string, options: HandlerOptions]>;
   /** Whether remote workers run the type, which then needs no handler. */
   isRemoteType?(type: string): boolean;
-  /** Throws or rejects with `invalid_argument` if `enqueue` would reject the request. */
+  /** Throws or rejects with `invalid_argument` if `enqueue` would reject the request. It may resolve with the request and its derived group. */
   check(request: JobRequest): unknown;
   enqueue(request: JobRequest, sentAs?: unknown): Promise<EnqueueOutcome>;
   warn?(message: string): void;
@@ -106,8 +106,10 @@ export class Schedules {
     checkObject('schedule', definition);
     const { defaults, ...own } = definition as ScheduleRequest & Pick<JobRequest, 'defaults'>;
     const schedule = defaults ? withDefaults(own, defaults) : own;
-    const request = checkedRequest(schedule);
-    await this.host.check({ ...jobOf(schedule), defaults });
+    let request = checkedRequest(schedule);
+    const prepared = (await this.host.check({ ...jobOf(schedule), defaults })) as JobRequest | undefined;
+    // The process that enqueues the jobs may not know the definition's group function.
+    if (defaults && own.group === undefined) request = checkedRequest(withDefaults({ ...own, group: prepared?.group }, defaults));
     const { before, after } = await this.#change(name, (old, now) => {
       if (old !== null && canonicalJson(old.request) === canonicalJson(request)) return old;
       assertVersion(name, old, ifVersion);

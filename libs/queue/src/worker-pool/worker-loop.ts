@@ -303,6 +303,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       this.settler.release(job);
       return null;
     }
+    const warning = job.group === undefined && this.registry.ungroupedWarning(job.type, handler.options);
+    if (warning) jobLog(settings.log, job).warn(warning);
     const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
     const delivery = new Delivery(job, handler, limits, leaseUntilMs, settings.clock, this);
     lane.busy++;

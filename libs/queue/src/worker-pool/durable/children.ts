@@ -3,7 +3,7 @@ import type { ChildOutcome, ChildOutcomes } from '../../handler/durable-context.
 import type { JobRequest } from '../../job/job-request.js';
 import { countJobs, parseStored } from '../../job/job.js';
 import type { SavedEntry, SavedList } from '../../saved/saved-values.js';
-import { schemaOf, validate } from '../../job/schema.js';
+import { applyRules, rulesOf } from '../../job/payload-rules.js';
 import type { ContextPort } from '../run/context-port.js';
 import { fatal, invalidArgument, strictJson } from './errors.js';
 
@@ -21,9 +21,11 @@ export async function* batchesOf(requests: ChildRequests, skip: number): AsyncGe
   let index = -1;
   for await (const request of requests) {
     if (++index < skip) continue;
-    const json = strictJson(request ?? null, `children[${index}]`);
+    const path = `children[${index}]`;
+    let json = strictJson(request ?? null, path);
     const jobs = countJobs(request);
-    if (request?.defaults || jobs > 1) await validateTree(request, `children[${index}]`);
+    const prepared = request?.defaults || jobs > 1 ? await prepareTree(request, path) : request;
+    if (prepared !== request) json = strictJson(prepared, path);
     if (batch.jobs > 0 && (batch.jobs + jobs > BATCH_JOBS || batch.characters + json.length > BATCH_CHARACTERS)) {
       yield batch.requests;
       batch = { requests: [], jobs: 0, characters: 0 };
@@ -44,13 +46,20 @@ export function countOf(requests: ChildRequests): number | undefined {
   return count;
 }
 
-/** A request's schema does not survive JSON, so it is applied here, where the handler runs. */
-async function validateTree(request: JobRequest | null, path: string): Promise<void> {
-  const schema = request && schemaOf(request);
-  const root = `${path}.payload`;
-  if (schema) await validate(schema, parseStored(strictJson(request.payload ?? null, root)), root, invalidArgument);
-  if (!Array.isArray(request?.children)) return;
-  for (const [i, child] of (request.children as JobRequest[]).entries()) await validateTree(child, `${path}.children[${i}]`);
+/** A request's schema and group function do not survive JSON, so they are applied here, where the handler runs. */
+async function prepareTree(request: JobRequest, path: string): Promise<JobRequest> {
+  if (typeof request !== 'object' || request === null) return request;
+  const rules = rulesOf(request);
+  let prepared = request;
+  if (rules.payload ?? rules.group) {
+    const payload = parseStored(strictJson(request.payload ?? null, `${path}.payload`));
+    const { value: group } = await applyRules(rules, payload, { type: request.type, path: `${path}.`, fail: invalidArgument });
+    if (group !== undefined) prepared = { ...request, group };
+  }
+  if (!Array.isArray(request.children)) return prepared;
+  const children: JobRequest[] = [];
+  for (const [i, child] of (request.children as JobRequest[]).entries()) children.push(await prepareTree(child, `${path}.children[${i}]`));
+  return { ...prepared, children };
 }
 
 /**
