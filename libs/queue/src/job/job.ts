@@ -1,4 +1,4 @@
-import { InvalidArgumentError, type ChildCounts, type JobMeta, type JobRecord } from '@orchd/storage';
+import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage';
 
 /** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
 export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result' | 'children'> {
@@ -102,12 +102,6 @@ export function toJob<P = unknown, R = unknown>(record: JobRecord): Job<P, R> {
 /** Omits the payload and the result, which can be slow to parse. */
 export function toBriefJob(record: JobRecord): Job {
   return jobWith(record, null, null);
-}
-
-/** A caller that specifies a type relies on its payload and result, so a job of another type is an error. */
-export function checkedType(job: Job | null, type: string | undefined): Job | null {
-  if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${job.id} is a '${job.type}'`);
-  return job;
 }
 
 /** Counts a request and its nested children. The request may be invalid, but it must contain no cycle. */

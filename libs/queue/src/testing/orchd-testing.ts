@@ -4,10 +4,11 @@ import type { ManualClock } from '@orchd/storage/testing';
 import type { JobDefinition } from '../handler/define-job.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JsonOf, PayloadOf, StoredJobOf } from '../job/job-types.js';
-import { checkedType, type Job } from '../job/job.js';
+import type { Job } from '../job/job.js';
 import type { QueueService } from '../queue.service.js';
 import { nextTurn, setTimeout } from '../real-timers.js';
 import { schedulePages } from '../schedule/stored-schedule.js';
+import { checkedType } from '../waiting/results.js';
 import type { WorkerPool } from '../worker-pool/worker-pool.js';
 import type { EnqueuedJob, WatchedStorage } from './watched-storage.js';
 

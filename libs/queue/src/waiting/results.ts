@@ -1,5 +1,5 @@
 // Turns the end of a wait into a result, or into the error that explains why there is none.
-import { checkNewJob, OrchdError, type EnqueueOutcome, type NewJob } from '@orchd/storage';
+import { checkNewJob, InvalidArgumentError, OrchdError, type EnqueueOutcome, type NewJob } from '@orchd/storage';
 import { expiryOf } from '../job/expiry.js';
 import { toJob, type Job } from '../job/job.js';
 import { inWords } from '../logging/log.js';
@@ -93,4 +93,10 @@ function unreadJob({ id, state, queue, type }: EnqueueOutcome, sent: NewJob): Jo
     },
     ...{ createdAt, runAt: runAt ?? createdAt + delayMs, startedAt: null, finishedAt: null },
   });
+}
+
+/** A caller that specifies a type relies on its payload and result, so a job of another type is an error. */
+export function checkedType(job: Job | null, type: string | undefined): Job | null {
+  if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${job.id} is a '${job.type}'`);
+  return job;
 }
