@@ -1,29 +1,29 @@
 import { describeRefusal, readObject, type Refusal } from './answer.js';
 import type { Request } from './connection.js';
-import { RetryingClient, type AttemptObserver, type Delivery } from './retrying-client.js';
-import { isFinal, type FinalState, type Ledger, type LedgerEntry } from './ledger.js';
+import { RetryingClient, type Delivery } from './retrying-client.js';
+import { isFinal, type Ledger, type LedgerEntry } from './ledger.js';
 import type { Options } from './options.js';
 import { sharedController, type Environment } from './environment.js';
 
 export interface Audit {
-  readonly done: number;
-  readonly dead: number;
-  readonly cancelled: number;
+  done: number;
+  dead: number;
+  cancelled: number;
   /** Acknowledged jobs whose id is unknown to the service, or was given to two submits. */
-  readonly lost: readonly LedgerEntry[];
+  lost: LedgerEntry[];
   /** Jobs that were reported as finished and are now unfinished. */
-  readonly undone: readonly LedgerEntry[];
+  undone: LedgerEntry[];
   /** Jobs that were never reported as finished. */
-  readonly unfinished: readonly LedgerEntry[];
+  unfinished: LedgerEntry[];
   /** Jobs that could not be read. */
-  readonly unchecked: readonly LedgerEntry[];
+  unchecked: LedgerEntry[];
   /** The number of failed attempts that were retried. */
-  readonly retried: number;
-  readonly requeued: number;
+  retried: number;
+  requeued: number;
   /** The first response that was neither a job nor a 404. */
-  readonly refusal: Refusal | undefined;
+  refusal?: Refusal;
   /** Whether the service was unreachable at some point during the audit. */
-  readonly broken: boolean;
+  broken: boolean;
 }
 
 export interface AuditPlan {
@@ -45,103 +45,57 @@ const DEADLINE_CHECK_MS = 100;
 
 /** Reads every acknowledged job by its id, `clients` at a time. Each read starts at the target that acknowledged the job. */
 export async function auditAll(plan: AuditPlan): Promise<Audit> {
-  return new Auditor(plan).run();
-}
+  const { options, ledger, environment, deadlineAt, interrupt } = plan;
+  const counts = { done: 0, dead: 0, cancelled: 0, retried: 0, requeued: 0 };
+  const audit: Audit = { ...counts, lost: [], undone: [], unfinished: [], unchecked: [], broken: false };
+  const acked = ledger.entries.filter((entry) => entry.standing === 'acked');
+  const queue = acked.values();
+  const giveUp = sharedController();
+  let answeredAt = environment.now();
+  let interruptedAt: number | undefined;
 
-class Auditor implements AttemptObserver {
-  private readonly lost: LedgerEntry[] = [];
-  private readonly undone: LedgerEntry[] = [];
-  private readonly unfinished: LedgerEntry[] = [];
-  private readonly unchecked: LedgerEntry[] = [];
-  private readonly finals: Record<FinalState, number> = { done: 0, dead: 0, cancelled: 0 };
-  private retried = 0;
-  private requeued = 0;
-  private refusal: Refusal | undefined;
-  private broken = false;
-  private answeredAt: number;
-  private interruptedAt: number | undefined;
-  private readonly giveUp = sharedController();
-
-  constructor(private readonly plan: AuditPlan) {
-    this.answeredAt = plan.environment.now();
-  }
-
-  async run(): Promise<Audit> {
-    const { options, ledger } = this.plan;
-    const acked = ledger.entries.filter((entry) => entry.standing === 'acked');
-    const queue = acked.values();
-    const clients = Math.min(options.clients, acked.length);
-    const timer = setInterval(() => this.checkDeadline(), DEADLINE_CHECK_MS);
-    try {
-      await Promise.all(Array.from({ length: clients }, () => this.client(queue)));
-    } finally {
-      clearInterval(timer);
-    }
-    return {
-      ...this.finals,
-      lost: this.lost,
-      undone: this.undone,
-      unfinished: this.unfinished,
-      unchecked: this.unchecked,
-      retried: this.retried,
-      requeued: this.requeued,
-      refusal: this.refusal,
-      broken: this.broken,
-    };
-  }
-
-  sending(): void {
-    // A read changes nothing, so there is nothing to record before it.
-  }
-
-  failed(): void {
-    this.broken = true;
-  }
-
-  private async client(queue: Iterator<LedgerEntry>): Promise<void> {
-    const client = new RetryingClient(this.plan.options.targets, this.plan.environment, this.giveUp.signal);
-    for (let next = queue.next(); !next.done; next = queue.next()) {
-      const entry = next.value;
-      const delivery = await client.deliver(readRequest(entry), entry.target, this);
-      if (delivery) this.classify(entry, delivery);
-      else this.unchecked.push(entry);
+  const readAll = async (): Promise<void> => {
+    const client = new RetryingClient(options.targets, environment, giveUp.signal);
+    for (const entry of queue) {
+      const delivery = await client.deliver(readRequest(entry), entry.target, { failed: () => (audit.broken = true) });
+      if (delivery) {
+        answeredAt = environment.now();
+        classify(audit, ledger, entry, delivery);
+      } else audit.unchecked.push(entry);
     }
     client.close();
-  }
-
-  private classify(entry: LedgerEntry, { answer, target }: Delivery): void {
-    const { ledger, environment } = this.plan;
-    this.answeredAt = environment.now();
-    const job = answer.status === 200 ? readObject(answer.body) : undefined;
-    if (answer.status === 404 || (job && job.id !== entry.id) || ledger.sharedIds.includes(entry)) {
-      ledger.audited(entry, target, { state: 'missing' });
-      this.lost.push(entry);
-      return;
-    }
-    if (!job) {
-      this.refusal ??= describeRefusal(answer);
-      this.unchecked.push(entry);
-      return;
-    }
-    const state = String(job.state);
-    const attempts = count(job.attempts);
-    const requeues = count(job.requeues);
-    const wasFinal = entry.final;
-    ledger.audited(entry, target, { state, attempts, requeues });
-    if (isFinal(state)) this.finals[state]++;
-    else (wasFinal ? this.undone : this.unfinished).push(entry);
-    this.requeued += requeues;
-    this.retried += state === 'dead' && !diedOfRequeues(job) ? Math.max(0, attempts - 1) : attempts;
-  }
-
-  private checkDeadline(): void {
-    const { environment, deadlineAt, interrupt } = this.plan;
+  };
+  const timer = setInterval(() => {
     const now = environment.now();
-    if (interrupt.aborted) this.interruptedAt ??= now;
-    const idleLimitAt = Math.max(deadlineAt, this.answeredAt) + IDLE_LIMIT_MS;
-    const limit = this.interruptedAt === undefined ? idleLimitAt : this.interruptedAt + INTERRUPT_GRACE_MS;
-    if (now >= limit) this.giveUp.abort();
+    if (interrupt.aborted) interruptedAt ??= now;
+    const limit = interruptedAt === undefined ? Math.max(deadlineAt, answeredAt) + IDLE_LIMIT_MS : interruptedAt + INTERRUPT_GRACE_MS;
+    if (now >= limit) giveUp.abort();
+  }, DEADLINE_CHECK_MS);
+  await Promise.all(Array.from({ length: Math.min(options.clients, acked.length) }, readAll)).finally(() => clearInterval(timer));
+  return audit;
+}
+
+function classify(audit: Audit, ledger: Ledger, entry: LedgerEntry, { answer, target }: Delivery): void {
+  const job = answer.status === 200 ? readObject(answer.body) : undefined;
+  if (answer.status === 404 || (job && job.id !== entry.id) || ledger.sharedIds.includes(entry)) {
+    ledger.audited(entry, target, { state: 'missing' });
+    audit.lost.push(entry);
+    return;
   }
+  if (!job) {
+    audit.refusal ??= describeRefusal(answer);
+    audit.unchecked.push(entry);
+    return;
+  }
+  const state = String(job.state);
+  const attempts = count(job.attempts);
+  const requeues = count(job.requeues);
+  const wasFinal = entry.final;
+  ledger.audited(entry, target, { state, attempts, requeues });
+  if (isFinal(state)) audit[state]++;
+  else (wasFinal ? audit.undone : audit.unfinished).push(entry);
+  audit.requeued += requeues;
+  audit.retried += state === 'dead' && !diedOfRequeues(job) ? Math.max(0, attempts - 1) : attempts;
 }
 
 function readRequest(entry: LedgerEntry): Request {

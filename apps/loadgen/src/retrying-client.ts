@@ -14,7 +14,7 @@ export type Fate =
 
 /** Is notified before every attempt, and after every failure that will be retried. */
 export interface AttemptObserver {
-  sending(target: number): void;
+  sending?(target: number): void;
   failed(target: number, fate: Fate, reason: string): void;
 }
 
@@ -23,6 +23,9 @@ export interface Delivery {
   /** The index of the target that responded. */
   readonly target: number;
 }
+
+/** These statuses report a temporary condition or a proxy failure. A retry would not change any other response. */
+const RETRYABLE = new Set([429, 502, 503, 504]);
 
 /** These 503 codes guarantee that the request was not processed. With any other 503 the outcome is unknown. */
 const NOT_DONE = new Set(['storage_unavailable', 'storage_full', 'starting', 'draining']);
@@ -40,7 +43,7 @@ const SKIP_MS = 1_000;
  * A client sends one request at a time, and keeps one connection to each target that it has used.
  */
 export class RetryingClient {
-  private readonly connections: (Connection | undefined)[];
+  private readonly connections: (Connection | undefined)[] = [];
   private readonly skippedUntil: number[];
 
   constructor(
@@ -48,7 +51,6 @@ export class RetryingClient {
     private readonly environment: Environment,
     private readonly signal: AbortSignal,
   ) {
-    this.connections = targets.map(() => undefined);
     this.skippedUntil = targets.map(() => 0);
     signal.addEventListener('abort', () => this.close(), { once: true });
   }
@@ -60,15 +62,15 @@ export class RetryingClient {
   async deliver(request: Request, home: number, observer: AttemptObserver): Promise<Delivery | undefined> {
     for (let failures = 1; !this.signal.aborted; failures++) {
       const target = this.choose(home);
-      observer.sending(target);
+      observer.sending?.(target);
       const answer = await this.attempt(request, target, observer);
-      if (answer && !isRetryable(answer)) {
+      if (answer && !RETRYABLE.has(answer.status)) {
         this.skippedUntil[target] = 0;
         return { answer, target };
       }
       this.skippedUntil[target] = this.environment.now() + SKIP_MS;
       if (this.skippedUntil.every((until) => until > this.environment.now())) {
-        await this.backOff(failures, answer?.retryAfter);
+        await pause(repeatDelayMs(failures, answer?.retryAfter, this.environment.random(), this.environment.wallClock()), this.signal);
       }
     }
     return undefined;
@@ -80,8 +82,8 @@ export class RetryingClient {
 
   private async attempt(request: Request, target: number, observer: AttemptObserver): Promise<Answer | undefined> {
     try {
-      const answer = await this.connection(target).send(request);
-      if (isRetryable(answer)) {
+      const answer = await (this.connections[target] ??= new Connection(this.targets[target]!)).send(request);
+      if (RETRYABLE.has(answer.status)) {
         const code = errorCode(answer.body);
         const refused = answer.status === 429 || NOT_DONE.has(code);
         observer.failed(target, refused ? 'refused' : 'unknown', `${answer.status} ${code}`.trimEnd());
@@ -92,11 +94,6 @@ export class RetryingClient {
       observer.failed(target, NOT_SENT.has(reason) ? 'refused' : 'unknown', reason);
       return undefined;
     }
-  }
-
-  private backOff(failures: number, retryAfter: string | undefined): Promise<void> {
-    const delay = repeatDelayMs(failures, retryAfter, this.environment.random(), this.environment.wallClock());
-    return pause(delay, this.signal);
   }
 
   /** Returns the first target, starting at `home`, that is not being skipped. If all are, returns the one that failed longest ago. */
@@ -112,19 +109,6 @@ export class RetryingClient {
     }
     return best;
   }
-
-  private connection(index: number): Connection {
-    const target = this.targets[index];
-    if (!target) throw new RangeError(`no target ${index}`);
-    return (this.connections[index] ??= new Connection(target));
-  }
-}
-
-/** These statuses report a temporary condition or a proxy failure. A retry would not change any other response. */
-const RETRYABLE = new Set([429, 502, 503, 504]);
-
-function isRetryable(answer: Answer): boolean {
-  return RETRYABLE.has(answer.status);
 }
 
 function failureReason(error: unknown): string {

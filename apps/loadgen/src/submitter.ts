@@ -1,6 +1,5 @@
 import { describeRefusal, readObject, type Answer, type Refusal } from './answer.js';
-import type { Request } from './connection.js';
-import { RetryingClient, type AttemptObserver, type Fate } from './retrying-client.js';
+import { RetryingClient, type Delivery } from './retrying-client.js';
 import type { Ledger, LedgerEntry } from './ledger.js';
 import type { Options } from './options.js';
 import type { Environment } from './environment.js';
@@ -24,75 +23,46 @@ export async function submitAll(plan: SubmitPlan): Promise<Refusal | undefined> 
   const { options, ledger } = plan;
   const entries = ledger.entries.values();
   const clients = Math.min(options.clients, options.jobs);
-  const submitters = Array.from({ length: clients }, (_, i) => new Submitter(plan, i % options.targets.length));
-  const refusals = await Promise.all(submitters.map((submitter) => submitter.drain(entries)));
+  const refusals = await Promise.all(Array.from({ length: clients }, (_, i) => submitEach(plan, entries, i % options.targets.length)));
   return refusals.find((refusal) => refusal !== undefined);
 }
 
-/** A client that submits one entry at a time, and retries each until it is acknowledged. */
-class Submitter implements AttemptObserver {
-  private readonly client: RetryingClient;
-  private readonly body: Buffer;
-  private entry: LedgerEntry | undefined;
-
-  constructor(
-    private readonly plan: SubmitPlan,
-    private readonly home: number,
-  ) {
-    const { options, environment, stop } = plan;
-    this.client = new RetryingClient(options.targets, environment, stop.signal);
-    this.body = Buffer.from(JSON.stringify({ work_ms: options.workMs, fail_prob: options.failProb, hang_prob: options.hangProb }));
-  }
-
-  async drain(entries: Iterator<LedgerEntry>): Promise<Refusal | undefined> {
-    const { stop } = this.plan;
-    try {
-      for (let next = entries.next(); !next.done && !stop.signal.aborted; next = entries.next()) {
-        const refusal = await this.submit(next.value);
-        if (!refusal) continue;
-        stop.abort('refused');
-        return refusal;
-      }
-      return undefined;
-    } finally {
-      this.client.close();
+/** Submits one entry at a time, starting at the target `home`, and retries each until it is acknowledged. */
+async function submitEach(plan: SubmitPlan, entries: Iterable<LedgerEntry>, home: number): Promise<Refusal | undefined> {
+  const { options, ledger, environment, stop } = plan;
+  const client = new RetryingClient(options.targets, environment, stop.signal);
+  const body = Buffer.from(JSON.stringify({ work_ms: options.workMs, fail_prob: options.failProb, hang_prob: options.hangProb }));
+  try {
+    for (const entry of entries) {
+      const headers = ['content-type', 'application/json', 'idempotency-key', entry.key];
+      const delivery = await client.deliver({ method: 'POST', path: '/jobs', headers, body, timeoutMs: SUBMIT_TIMEOUT_MS }, home, {
+        sending: (target) => ledger.sent(entry, target),
+        failed: (target, fate, reason) => ledger.failed(entry, target, fate, reason),
+      });
+      if (!delivery) break;
+      const refusal = record(ledger, entry, delivery);
+      if (!refusal) continue;
+      stop.abort('refused');
+      return refusal;
     }
+    return undefined;
+  } finally {
+    client.close();
   }
+}
 
-  sending(target: number): void {
-    if (this.entry) this.plan.ledger.sent(this.entry, target);
+/** Records the final response to a submit, and returns the rejection if it is not an acknowledgement. */
+function record(ledger: Ledger, entry: LedgerEntry, { answer, target }: Delivery): Refusal | undefined {
+  const ack = readAck(answer);
+  if (ack) {
+    ledger.ackedAs(entry, target, ack);
+    return undefined;
   }
-
-  failed(target: number, fate: Fate, reason: string): void {
-    if (this.entry) this.plan.ledger.failed(this.entry, target, fate, reason);
-  }
-
-  private async submit(entry: LedgerEntry): Promise<Refusal | undefined> {
-    this.entry = entry;
-    const delivery = await this.client.deliver(this.request(entry.key), this.home, this);
-    if (!delivery) return undefined;
-    const { answer, target } = delivery;
-    const ack = readAck(answer);
-    if (ack) {
-      this.plan.ledger.ackedAs(entry, target, ack);
-      return undefined;
-    }
-    const refusal = describeRefusal(answer);
-    // Only a 4xx guarantees that nothing was stored.
-    const fate = answer.status >= 400 && answer.status < 500 ? 'refused' : 'unknown';
-    this.plan.ledger.failed(entry, target, fate, `${refusal.status} ${refusal.code}`.trimEnd());
-    return refusal;
-  }
-
-  private request(key: string): Request {
-    return {
-      method: 'POST',
-      path: '/jobs',
-      headers: ['content-type', 'application/json', 'idempotency-key', key],
-      body: this.body,
-      timeoutMs: SUBMIT_TIMEOUT_MS,
-    };
-  }
+  const refusal = describeRefusal(answer);
+  // Only a 4xx guarantees that nothing was stored.
+  const fate = answer.status >= 400 && answer.status < 500 ? 'refused' : 'unknown';
+  ledger.failed(entry, target, fate, `${refusal.status} ${refusal.code}`.trimEnd());
+  return refusal;
 }
 
 /** The status is 201 for a new job, and 200 if an earlier attempt with the same key stored it. */
