@@ -77,35 +77,29 @@ exit codes:
  * @param apiToken The default for `--token`.
  */
 export function parseOptions(argv: readonly string[], apiToken?: string): ParsedOptions {
-  const flags = readFlags(argv);
-  if (flags.help) return { kind: 'help' };
-  const problems = [...flags.problems];
-  const number = (name: NumberName): number => readNumber(name, flags.values.get(name)?.at(-1), problems);
+  const { values, problems, help } = readFlags(argv);
+  if (help) return { kind: 'help' };
 
-  const token = flags.values.get('token')?.at(-1) ?? (apiToken === '' ? undefined : apiToken);
+  const number = (name: NumberName): number => readNumber(name, values.get(name)?.at(-1), problems);
+
+  const token = values.get('token')?.at(-1) ?? (apiToken === '' ? undefined : apiToken);
   if (token !== undefined && !/^[!-~]+$/.test(token)) problems.push('--token (ORCHD_API_TOKEN) must be printable ASCII without spaces');
   const options: Options = {
-    targets: readTargets(flags.values.get('url') ?? [], token, problems),
+    targets: readTargets(values.get('url') ?? [], token, problems),
     jobs: number('jobs'),
     workMs: number('work-ms'),
     failProb: number('fail-prob'),
     hangProb: number('hang-prob'),
     clients: number('clients'),
-    label: flags.values.get('label')?.at(-1) ?? 'loadgen',
+    label: values.get('label')?.at(-1) ?? 'loadgen',
     timeoutMs: number('timeout-s') * 1000,
-    ledgerFile: flags.values.get('ledger')?.at(-1),
+    ledgerFile: values.get('ledger')?.at(-1),
   };
   if (options.ledgerFile === '') problems.push('--ledger needs a file name');
   return problems.length > 0 ? { kind: 'bad', problems } : { kind: 'run', options };
 }
 
-interface RawFlags {
-  readonly values: ReadonlyMap<FlagName, readonly string[]>;
-  readonly problems: readonly string[];
-  readonly help: boolean;
-}
-
-function readFlags(argv: readonly string[]): RawFlags {
+function readFlags(argv: readonly string[]): { values: Map<FlagName, string[]>; problems: string[]; help: boolean } {
   const values = new Map<FlagName, string[]>();
   const problems: string[] = [];
   const options = Object.fromEntries([...VALUE_FLAGS].map((name) => [name, { type: 'string' as const }]));

@@ -18,55 +18,33 @@ const LINE_EVERY_MS = 5_000;
 
 /** Shows a progress bar on a terminal. Otherwise it prints a line every five seconds, starting after two seconds. */
 export function createProgress(stream: ProgressStream, jobs: number, environment: Environment): Progress {
-  return stream.isTTY ? new ProgressBar(stream, jobs) : new ProgressLines(stream, jobs, environment);
+  return stream.isTTY ? progressBar(stream, jobs) : progressLines(stream, jobs, environment);
 }
 
-class ProgressBar implements Progress {
-  private readonly bar: cliProgress.SingleBar;
-
-  constructor(stream: ProgressStream, jobs: number) {
-    this.bar = new cliProgress.SingleBar(
-      {
-        stream,
-        format: '{bar} {value}/{total} finished | {submitted} submitted | {duration_formatted}{note}',
-        hideCursor: true,
-        gracefulExit: false,
-      },
-      cliProgress.Presets.shades_classic,
-    );
-    this.bar.start(jobs, 0, { submitted: 0, note: '' });
-  }
-
-  update(submitted: number, finished: number | undefined): void {
-    if (finished === undefined) this.bar.update({ submitted, note: ' | no response' });
-    else this.bar.update(finished, { submitted, note: '' });
-  }
-
-  stop(): void {
-    if (this.bar.isActive) this.bar.stop();
-  }
+function progressBar(stream: ProgressStream, jobs: number): Progress {
+  const format = '{bar} {value}/{total} finished | {submitted} submitted | {duration_formatted}{note}';
+  const bar = new cliProgress.SingleBar({ stream, format, hideCursor: true, gracefulExit: false }, cliProgress.Presets.shades_classic);
+  bar.start(jobs, 0, { submitted: 0, note: '' });
+  return {
+    update(submitted, finished) {
+      if (finished === undefined) bar.update({ submitted, note: ' | no response' });
+      else bar.update(finished, { submitted, note: '' });
+    },
+    stop() {
+      if (bar.isActive) bar.stop();
+    },
+  };
 }
 
-class ProgressLines implements Progress {
-  private nextAt: number;
-
-  constructor(
-    private readonly stream: ProgressStream,
-    private readonly jobs: number,
-    private readonly environment: Environment,
-  ) {
-    this.nextAt = environment.now() + FIRST_LINE_MS;
-  }
-
-  update(submitted: number, finished: number | undefined): void {
-    const now = this.environment.now();
-    if (now < this.nextAt) return;
-    this.nextAt = now + LINE_EVERY_MS;
-    const rest = finished === undefined ? 'no response' : `${finished} finished`;
-    this.stream.write(`loadgen: ${submitted}/${this.jobs} submitted, ${rest}\n`);
-  }
-
-  stop(): void {
-    // Plain lines leave nothing to restore.
-  }
+function progressLines(stream: ProgressStream, jobs: number, environment: Environment): Progress {
+  let nextAt = environment.now() + FIRST_LINE_MS;
+  return {
+    update(submitted, finished) {
+      const now = environment.now();
+      if (now < nextAt) return;
+      nextAt = now + LINE_EVERY_MS;
+      stream.write(`loadgen: ${submitted}/${jobs} submitted, ${finished === undefined ? 'no response' : `${finished} finished`}\n`);
+    },
+    stop: () => undefined,
+  };
 }

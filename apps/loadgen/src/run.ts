@@ -99,7 +99,8 @@ class LoadRun {
   private async submit(): Promise<Refusal | undefined> {
     const { options, ledger, stop } = this;
     const submitted = sharedController();
-    const observing = this.observe(submitted.signal);
+    // These counts only update the progress display.
+    const observing = this.watchUntil(() => false, OBSERVE_EVERY_MS, submitted.signal);
     try {
       return await submitAll({ options, ledger, stop, environment: this.context.environment });
     } finally {
@@ -108,23 +109,13 @@ class LoadRun {
     }
   }
 
-  /** Updates the progress display while jobs are submitted. These counts are not used for anything else. */
-  private async observe(signal: AbortSignal): Promise<void> {
-    await this.watch.watch({
-      everyMs: OBSERVE_EVERY_MS,
-      signal,
-      until: () => false,
-      onView: (view) => this.show(view),
-    });
-  }
-
   /**
    * The clock stops at the first empty view. If a target was silent in that view, or the service was unreachable during the audit, a restart
    * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running.
    */
   private async drainAndAudit(): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
     for (;;) {
-      const empty = await this.untilEmpty();
+      const empty = await this.watchUntil((view) => view.empty, DRAIN_EVERY_MS, this.stop.signal);
       const ending: Ending = empty ? 'drained' : (this.stop.signal.reason as Ending);
       const totalMs = empty ? empty.at - this.startedAt : this.elapsedMs();
       const audit = await this.audit();
@@ -133,13 +124,8 @@ class LoadRun {
     }
   }
 
-  private untilEmpty(): Promise<View | undefined> {
-    return this.watch.watch({
-      everyMs: DRAIN_EVERY_MS,
-      signal: this.stop.signal,
-      until: (view) => view.empty,
-      onView: (view) => this.show(view),
-    });
+  private watchUntil(until: (view: View) => boolean, everyMs: number, signal: AbortSignal): Promise<View | undefined> {
+    return this.watch.watch({ everyMs, signal, until, onView: (view) => this.show(view) });
   }
 
   private audit(): Promise<Audit> {
