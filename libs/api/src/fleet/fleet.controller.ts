@@ -1,4 +1,4 @@
-import { Delete, Get, HttpCode, Post, Put, Req } from '@nestjs/common';
+import { Delete, Get, Post, Put, Req } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from '../http/api-controller.js';
 import { QueueOverrideDto, toProcessDto, toQueueOverride, toQueueSettingsDto } from './fleet.dto.js';
@@ -24,7 +24,6 @@ export class FleetController {
 
   /** Stop a process from claiming jobs. Its running jobs continue. */
   @Post('processes/:process/stop')
-  @HttpCode(200)
   @Operation({
     id: 'stopProcess',
     responses: { 200: 'The order is stored. It holds until the process is resumed or restarted.', 404: NO_PROCESS },
@@ -36,7 +35,6 @@ export class FleetController {
 
   /** Let a stopped process claim jobs again. */
   @Post('processes/:process/resume')
-  @HttpCode(200)
   @Operation({ id: 'resumeProcess', responses: { 200: 'The order is stored.', 404: NO_PROCESS } })
   async resume(@Req() { params: { process: id } }: HttpRequest<'process'>): Promise<ProcessIdDto> {
     await this.queue.fleet.resumeClaiming(id);

@@ -1,4 +1,4 @@
-import { SetMetadata } from '@nestjs/common';
+import { applyDecorators, HttpCode, SetMetadata } from '@nestjs/common';
 import type { Scope } from '../access/caller.js';
 import type { DtoClass } from '../validation/dto-check.js';
 
@@ -30,7 +30,8 @@ export interface OperationOptions {
 }
 
 export function Operation(options: OperationOptions): MethodDecorator {
-  return SetMetadata(OPERATION, options);
+  // Nest would respond to every POST with 201.
+  return applyDecorators(SetMetadata(OPERATION, options), ...(201 in options.responses ? [] : [HttpCode(200)]));
 }
 
 export function operationOf(handler: object): OperationOptions | undefined {

@@ -1,4 +1,4 @@
-import { Get, HttpCode, Post, Req } from '@nestjs/common';
+import { Get, Post, Req } from '@nestjs/common';
 import { QueueService, type BulkAction, type BulkActionError, type BulkFilter, type BulkReport, type SkipReason } from '@orchd/queue';
 import { hasCode, type JobState } from '@orchd/storage';
 import { ApiController } from '../http/api-controller.js';
@@ -38,7 +38,6 @@ export class BulkController {
 
   /** Retry, run, cancel or delete the jobs that match a filter. Repeat the request with `next_cursor` and `as_of` until `next_cursor` is null. */
   @Post(':action')
-  @HttpCode(200)
   @Operation({ id: 'applyBulkAction', scope: 'operate', query: BulkQueryDto, responses: { 200: 'What this step has done.' } })
   async apply(@Req() http: HttpRequest<'action'>): Promise<BulkStepDto> {
     const ids: string[] = [];

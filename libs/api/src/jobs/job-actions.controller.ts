@@ -1,4 +1,4 @@
-import { Delete, HttpCode, Inject, Patch, Post, Req, Res } from '@nestjs/common';
+import { Delete, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage';
 import { ApiController } from '../http/api-controller.js';
@@ -75,7 +75,6 @@ export class JobActionsController {
 
   /** Retry a dead or cancelled job. It becomes ready, and its counters are reset to 0. */
   @Post(':id/retry')
-  @HttpCode(200)
   @Operation({ id: 'retryJob', scope: 'operate', responses: RETRY })
   async retry(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
     return toJobDto(await this.queue.retry(params.id));
@@ -83,7 +82,6 @@ export class JobActionsController {
 
   /** Run a delayed job now. A job in a group still needs a slot. */
   @Post(':id/run')
-  @HttpCode(200)
   @Operation({ id: 'runJob', scope: 'operate', query: RunJobQueryDto, lenient: true, responses: RUN })
   async runNow(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     const { id } = http.params;
@@ -102,7 +100,6 @@ export class JobActionsController {
 
   /** Delete a job that is not running. Its id and its keys can then be used again. */
   @Post(':id/delete')
-  @HttpCode(200)
   @Operation({ id: 'deleteJob', scope: 'operate', responses: DELETE })
   async delete(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
     const job = await this.queue.get(params.id);
@@ -118,7 +115,6 @@ export class JobActionsController {
    * @deprecated Use `POST /bulk/retry` instead.
    */
   @Post('retry')
-  @HttpCode(200)
   @Operation({ id: 'retryJobs', scope: 'operate', query: RetryJobsQueryDto, responses: RETRY_MANY })
   async retryMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
     const { ids, nextCursor } = await this.queue.redriveMany(readQuery(RetryJobsQueryDto, http));
@@ -131,7 +127,6 @@ export class JobActionsController {
    * @deprecated Use `POST /jobs/{id}/retry` instead.
    */
   @Post(':id/redrive')
-  @HttpCode(200)
   @Operation({ id: 'redriveJob', scope: 'operate', lenient: true, responses: RETRY })
   redrive(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     return this.retry(http);
@@ -143,7 +138,6 @@ export class JobActionsController {
    * @deprecated Use `POST /bulk/retry` instead.
    */
   @Post('redrive')
-  @HttpCode(200)
   @Operation({ id: 'redriveJobs', scope: 'operate', query: RetryJobsQueryDto, responses: RETRY_MANY })
   redriveMany(@Req() http: HttpRequest): Promise<RedrivenDto> {
     return this.retryMany(http);
@@ -166,7 +160,6 @@ export class JobActionsController {
    * @deprecated Use `POST /jobs/{id}/delete` instead.
    */
   @Post(':id/forget')
-  @HttpCode(200)
   @Operation({ id: 'forgetJob', scope: 'operate', lenient: true, responses: FORGET })
   async forget(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
     return toJobDto(await this.queue.forget(params.id));

@@ -1,4 +1,4 @@
-import { Get, HttpCode, Post, Req } from '@nestjs/common';
+import { Get, Post, Req } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { ApiController } from '../http/api-controller.js';
 import type { HttpRequest } from '../http/http-message.js';
@@ -21,7 +21,6 @@ export class GroupsController {
 
   /** Pause a group. Jobs that already have a slot can still start, and the others wait until it is resumed or `for_ms` has passed. */
   @Post(':queue/groups/pause')
-  @HttpCode(200)
   @Operation({
     id: 'pauseGroup',
     scope: 'operate',
@@ -37,7 +36,6 @@ export class GroupsController {
 
   /** Resume a group. This also lifts a hold that a rate limit has caused. */
   @Post(':queue/groups/resume')
-  @HttpCode(200)
   @Operation({ id: 'resumeGroup', scope: 'operate', query: GroupKeyQueryDto, responses: { 200: 'The group is not held.' } })
   async resume(@Req() http: HttpRequest<'queue'>): Promise<PausableGroupDto> {
     const { queue } = http.params;

@@ -1,4 +1,4 @@
-import { Get, HttpCode, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
+import { Get, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
 import { StorageAdapter, type JobState } from '@orchd/storage';
 import { ApiController } from '../http/api-controller.js';
@@ -55,7 +55,6 @@ export class QueuesController {
 
   /** Pause a queue. It delivers no jobs until it is resumed or `for_ms` has passed, but running jobs continue. */
   @Post(':queue/pause')
-  @HttpCode(200)
   @Operation({
     id: 'pauseQueue',
     scope: 'operate',
@@ -78,7 +77,6 @@ export class QueuesController {
 
   /** Resume a paused queue. */
   @Post(':queue/resume')
-  @HttpCode(200)
   @Operation({ id: 'resumeQueue', scope: 'operate', responses: { 200: 'The queue is not paused.' } })
   async resume(@Req() { params: { queue } }: HttpRequest<'queue'>): Promise<PausableQueueDto> {
     await this.queue.resume(queue);

@@ -1,4 +1,4 @@
-import { HttpCode, Logger, Post, Req, Res, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { Logger, Post, Req, Res, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { RemoteWorkers, type Job } from '@orchd/queue';
 import { StorageAdapter, type Lease } from '@orchd/storage';
 import { setMaxListeners } from 'node:events';
@@ -45,7 +45,6 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Claim jobs. A batch of claims stops waiting as soon as one of them has jobs. */
   @Post('claim')
-  @HttpCode(200)
   @Operation({ id: 'claimJobs', scope: 'work', body: ClaimRequestDto, maxBatch: MAX_CLAIMS, responses: { 200: 'The jobs, if any.' } })
   claim(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<OneOrMany<ClaimedDto>> {
     const gone = whenGone(reply);
@@ -66,7 +65,6 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Extend the lease of a job, and report its progress. */
   @Post('extend')
-  @HttpCode(200)
   @Operation({
     id: 'extendLease',
     scope: 'work',
@@ -85,7 +83,6 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Mark a job as done. */
   @Post('ack')
-  @HttpCode(200)
   @Operation({ id: 'ackJob', scope: 'work', body: AckRequestDto, maxBatch: MAX_BATCH, responses: SETTLED })
   ack(@Req() http: HttpRequest): Promise<OneOrMany<SettledDto>> {
     return this.#each(AckRequestDto, http, MAX_BATCH, async (request) => {
@@ -96,7 +93,6 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Record a failed attempt. The job is retried if it has attempts left. */
   @Post('nack')
-  @HttpCode(200)
   @Operation({ id: 'nackJob', scope: 'work', body: NackRequestDto, maxBatch: MAX_BATCH, responses: SETTLED })
   nack(@Req() http: HttpRequest): Promise<OneOrMany<SettledDto>> {
     return this.#each(NackRequestDto, http, MAX_BATCH, async (request) => {
@@ -110,7 +106,6 @@ export class WorkController implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Return a job to its queue without using an attempt. */
   @Post('release')
-  @HttpCode(200)
   @Operation({ id: 'releaseJob', scope: 'work', body: ReleaseRequestDto, maxBatch: MAX_BATCH, responses: SETTLED })
   release(@Req() http: HttpRequest): Promise<OneOrMany<SettledDto>> {
     return this.#each(ReleaseRequestDto, http, MAX_BATCH, async (request) => {
