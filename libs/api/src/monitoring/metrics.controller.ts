@@ -75,7 +75,7 @@ const LABELLED = {
 export class MetricsController {
   readonly #registry: Registry;
   readonly #gauges: Readonly<Record<keyof typeof LABELLED, Gauge>>;
-  readonly #figures: ((stats: ProcessStats, health: StorageHealth) => void)[];
+  readonly #figures: readonly (readonly [Gauge | Counter, Figure[2]])[];
 
   constructor(
     private readonly queue: QueueService,
@@ -92,21 +92,8 @@ export class MetricsController {
     });
     this.#gauges = Object.fromEntries(labelled) as Record<keyof typeof LABELLED, Gauge>;
     this.#figures = [
-      ...GAUGES.map(([name, help, value]) => {
-        const gauge = new Gauge({ name, help, registers });
-        return (...now: Parameters<typeof value>) => {
-          const figure = value(...now);
-          if (figure === undefined) gauge.remove();
-          else gauge.set(figure);
-        };
-      }),
-      ...COUNTERS.map(([name, help, value]) => {
-        const counter = new Counter({ name, help, registers });
-        return (...now: Parameters<typeof value>) => {
-          counter.reset();
-          counter.inc(value(...now));
-        };
-      }),
+      ...GAUGES.map(([name, help, value]) => [new Gauge({ name, help, registers }), value] as const),
+      ...COUNTERS.map(([name, help, value]) => [new Counter({ name, help, registers }), value] as const),
     ];
     collectDefaultMetrics({ register: registry });
   }
@@ -144,7 +131,13 @@ export class MetricsController {
     const stats = this.remote.addTo(this.queue.processStats());
     for (const state of processes ? ['alive', 'draining', 'missing'] : []) gauges.processes.set({ state }, 0);
     for (const { state } of processes ?? []) gauges.processes.inc({ state });
-    for (const update of this.#figures) update(stats, this.storage.health());
+    const health = this.storage.health();
+    for (const [metric, valueOf] of this.#figures) {
+      const value = valueOf(stats, health);
+      metric.reset();
+      if (value === undefined) metric.remove();
+      else metric.inc(value);
+    }
     return this.#registry.metrics();
   }
 
@@ -163,15 +156,8 @@ export class MetricsController {
     });
   }
 
-  #setQueue({
-    queue,
-    paused,
-    ready,
-    active,
-    oldest_at: oldestAt,
-    waiting_for_slot: parked,
-    oldest_slot_wait_at: parkedAt,
-  }: QueueDto): void {
+  #setQueue(counts: QueueDto): void {
+    const { queue, paused, ready, active, oldest_at: oldestAt, waiting_for_slot: parked, oldest_slot_wait_at: parkedAt } = counts;
     const gauges = this.#gauges;
     gauges.queueJobs.set({ queue, state: 'ready' }, ready);
     gauges.queueJobs.set({ queue, state: 'active' }, active);
