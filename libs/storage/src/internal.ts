@@ -23,6 +23,7 @@ export {
   onOff,
   plainText,
   readVariable,
+  withFlags,
   type SettingDefinition,
   type SettingParser,
 } from './settings/setting-text.js';

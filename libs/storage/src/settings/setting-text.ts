@@ -150,6 +150,14 @@ export interface SettingDefinition<T> {
   readonly file?: true;
 }
 
+/** Gives each setting the flag that is its name in kebab case, unless it specifies another one. */
+export function withFlags<Table extends Record<keyof Table, SettingDefinition<unknown>>>(table: {
+  readonly [Name in keyof Table]: Omit<Table[Name], 'flag'> & { readonly flag?: string };
+}): Table {
+  const flagOf = (name: string): string => name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+  return Object.fromEntries(Object.entries<object>(table).map(([name, setting]) => [name, { flag: flagOf(name), ...setting }])) as Table;
+}
+
 export function environmentName(flag: string): string {
   return `ORCHD_${flag.toUpperCase().replaceAll('-', '_')}`;
 }

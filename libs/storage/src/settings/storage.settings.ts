@@ -13,6 +13,7 @@ import {
   readVariable,
   shownText,
   size,
+  withFlags,
   type SettingDefinition,
   type SettingParser,
 } from './setting-text.js';
@@ -134,20 +135,18 @@ const PEM_FILE = { ...SECRET, value: 'FILE', file: true } as const;
 const SWITCH = { value: '', default: 'off', parse: onOff } as const;
 
 /** Describes the storage settings for both the library and the service, in the order of --help. */
-export const STORAGE_SETTINGS: { readonly [K in keyof StorageFlags]: StorageSetting<StorageFlags[K]> } = {
-  storage: { flag: 'storage', value: 'KIND', default: 'wal', parse: oneOf(STORAGE_KINDS), help: 'wal, redis, postgres, remote or memory' },
+export const STORAGE_SETTINGS = withFlags<{ readonly [K in keyof StorageFlags]: StorageSetting<StorageFlags[K]> }>({
+  storage: { value: 'KIND', default: 'wal', parse: oneOf(STORAGE_KINDS), help: 'wal, redis, postgres, remote or memory' },
   ...usedBy('wal', {
-    dataDir: { flag: 'data-dir', value: 'DIR', default: './data', parse: folder, help: 'directory of the write-ahead log' },
-    shareDataDir: { flag: 'share-data-dir', ...SWITCH, help: 'use the data directory together with other processes that set this too' },
+    dataDir: { value: 'DIR', default: './data', parse: folder, help: 'directory of the write-ahead log' },
+    shareDataDir: { ...SWITCH, help: 'use the data directory together with other processes that set this too' },
     fsync: {
-      flag: 'fsync',
       value: 'MODE',
       default: 'always',
       parse: oneOf(FSYNC_MODES),
       help: 'always (before every acknowledgement), interval or never',
     },
     walSegmentBytes: {
-      flag: 'wal-segment-bytes',
       value: 'BYTES',
       default: '16777216',
       parse: size(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES),
@@ -160,47 +159,29 @@ export const STORAGE_SETTINGS: { readonly [K in keyof StorageFlags]: StorageSett
       parse: durationOrForever,
       help: 'how long to wait for a locked data directory; 0 exits with 75 at once',
     },
-    force: { flag: 'force', ...SWITCH, help: 'start on a data directory that is marked MIGRATED' },
+    force: { ...SWITCH, help: 'start on a data directory that is marked MIGRATED' },
   }),
   ...usedBy('redis', {
-    redisUrl: {
-      flag: 'redis-url',
-      value: 'URL',
-      default: 'redis://127.0.0.1:6379',
-      parse: anyText,
-      secret: true,
-      help: 'Redis server for --storage redis',
-    },
-    redisPrefix: { flag: 'redis-prefix', ...NAME, default: 'orchd', help: 'prefix of all Redis keys' },
-    redisCa: { flag: 'redis-ca', ...PEM_FILE, help: 'CA certificates for Redis over TLS, in PEM, instead of those of Node' },
-    redisCert: { flag: 'redis-cert', ...PEM_FILE, help: 'client certificate for Redis, in PEM' },
-    redisKey: { flag: 'redis-key', ...PEM_FILE, help: 'private key of the client certificate, in PEM' },
-    redisTlsName: { flag: 'redis-tls-name', ...NAME, help: 'name in the Redis certificate, if it differs from the host in the URL' },
-    redisSentinelUser: { flag: 'redis-sentinel-user', ...NAME, help: 'Sentinel user name' },
-    redisSentinelPassword: {
-      flag: 'redis-sentinel-password',
-      ...SECRET,
-      help: 'Sentinel password; the password in --redis-url is for the master',
-    },
-    redisSentinelTls: {
-      flag: 'redis-sentinel-tls',
-      ...SWITCH,
-      value: 'on|off',
-      help: 'use TLS for the Sentinels, not only for the master',
-    },
+    redisUrl: { value: 'URL', default: 'redis://127.0.0.1:6379', parse: anyText, secret: true, help: 'Redis server for --storage redis' },
+    redisPrefix: { ...NAME, default: 'orchd', help: 'prefix of all Redis keys' },
+    redisCa: { ...PEM_FILE, help: 'CA certificates for Redis over TLS, in PEM, instead of those of Node' },
+    redisCert: { ...PEM_FILE, help: 'client certificate for Redis, in PEM' },
+    redisKey: { ...PEM_FILE, help: 'private key of the client certificate, in PEM' },
+    redisTlsName: { ...NAME, help: 'name in the Redis certificate, if it differs from the host in the URL' },
+    redisSentinelUser: { ...NAME, help: 'Sentinel user name' },
+    redisSentinelPassword: { ...SECRET, help: 'Sentinel password; the password in --redis-url is for the master' },
+    redisSentinelTls: { ...SWITCH, value: 'on|off', help: 'use TLS for the Sentinels, not only for the master' },
   }),
   ...usedBy('postgres', {
     postgresUrl: {
-      flag: 'postgres-url',
       value: 'URL',
       default: 'postgres://orchd@127.0.0.1',
       parse: anyText,
       secret: true,
       help: 'database for --storage postgres, as postgres://user:password@host/database',
     },
-    postgresSchema: { flag: 'postgres-schema', ...NAME, default: 'orchd', help: 'PostgreSQL schema that holds the jobs' },
+    postgresSchema: { ...NAME, default: 'orchd', help: 'PostgreSQL schema that holds the jobs' },
     postgresConnections: {
-      flag: 'postgres-connections',
       value: 'N',
       default: '13',
       // Unlike the other numbers, this one has always accepted leading zeros.
@@ -208,7 +189,6 @@ export const STORAGE_SETTINGS: { readonly [K in keyof StorageFlags]: StorageSett
       help: 'maximum number of PostgreSQL connections that this process opens',
     },
     postgresDurability: {
-      flag: 'postgres-durability',
       value: 'CLASS',
       default: 'auto',
       parse: oneOf(POSTGRES_DURABILITIES),
@@ -216,26 +196,19 @@ export const STORAGE_SETTINGS: { readonly [K in keyof StorageFlags]: StorageSett
     },
   }),
   ...usedBy('remote', {
-    remoteUrl: {
-      flag: 'remote-url',
-      value: 'URL',
-      default: 'http://127.0.0.1:8080',
-      parse: anyText,
-      help: 'orchd service for --storage remote',
-    },
-    remoteToken: { flag: 'remote-token', ...SECRET, value: 'TOKEN', help: 'API token of that service' },
-    remoteCa: { flag: 'remote-ca', ...PEM_FILE, help: 'CA certificates for an https --remote-url, in PEM, instead of those of Node' },
+    remoteUrl: { value: 'URL', default: 'http://127.0.0.1:8080', parse: anyText, help: 'orchd service for --storage remote' },
+    remoteToken: { ...SECRET, value: 'TOKEN', help: 'API token of that service' },
+    remoteCa: { ...PEM_FILE, help: 'CA certificates for an https --remote-url, in PEM, instead of those of Node' },
   }),
   outageWaitMs: {
-    flag: 'outage-wait-ms',
     value: 'MS',
     default: String(DEFAULT_OUTAGE_WAIT_MS),
     parse: duration(0, MAX_OUTAGE_WAIT_MS),
     help: "calls wait for the storage's server until its outage is this old; 0 fails them at once",
   },
-};
+});
 
-function usedBy<const Table extends Record<string, SettingDefinition<unknown>>>(storage: StorageKind, table: Table): NoInfer<Table> {
+function usedBy<const Table extends Record<string, object>>(storage: StorageKind, table: Table): NoInfer<Table> {
   return Object.fromEntries(Object.entries(table).map(([option, setting]) => [option, { ...setting, storage }])) as unknown as Table;
 }
 
