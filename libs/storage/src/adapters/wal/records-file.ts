@@ -2,7 +2,7 @@ import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { OrchdError } from '../../contract/index.js';
 import type { RecordStore, StoredRecord } from '../../local/index.js';
-import { readFile, replaceFile, writeChunks, type FileSystem } from './log/disk/file-system.js';
+import { readFile, replaceFile, withFile, writeChunks, type FileSystem } from './log/disk/file-system.js';
 
 export const RECORDS_NAME = 'RECORDS';
 const CRC_DIGITS = 8;
@@ -142,13 +142,10 @@ export class RecordsFile implements RecordStore {
 
   async #append(position: number): Promise<void> {
     const records = this.#unwritten.splice(0);
-    const file = await this.fs.open(path.join(this.dir, RECORDS_NAME), 'write');
-    try {
+    await withFile(this.fs, path.join(this.dir, RECORDS_NAME), 'write', async (file) => {
       this.#end = await writeChunks(file, chunksOf(records), position);
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
   }
 
   async #rewrite(): Promise<void> {

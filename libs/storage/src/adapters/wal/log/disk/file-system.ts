@@ -100,16 +100,24 @@ export async function writeChunks(file: OpenFile, chunks: Iterable<Buffer>, posi
   return end;
 }
 
+/** Opens a file, and closes it when `use` has succeeded or failed. */
+export async function withFile<T>(
+  fs: FileSystem,
+  filePath: string,
+  mode: 'read' | 'write',
+  use: (file: OpenFile) => Promise<T>,
+): Promise<T> {
+  const file = await fs.open(filePath, mode);
+  return use(file).finally(() => file.close());
+}
+
 /** Resolves with the whole content of a file, or with null if the file does not exist. */
 export async function readFile(fs: FileSystem, dir: string, name: string): Promise<Buffer | null> {
   try {
-    const file = await fs.open(path.join(dir, name), 'read');
-    try {
+    return await withFile(fs, path.join(dir, name), 'read', async (file) => {
       const bytes = Buffer.alloc(await file.size());
       return bytes.subarray(0, await file.read(bytes, 0));
-    } finally {
-      await file.close();
-    }
+    });
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return null;
     throw error;

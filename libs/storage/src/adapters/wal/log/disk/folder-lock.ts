@@ -4,7 +4,7 @@ import { OrchdError } from '../../../../contract/errors.js';
 import { unavailable } from '../recovery/damage.js';
 import { isOpenInThisProcess } from './file-lock.js';
 import { LOCK_NAME } from '../segments/file-names.js';
-import { errorCode, isGone, writeAll, type FileSystem, type OpenFile } from './file-system.js';
+import { errorCode, isGone, withFile, writeAll, type FileSystem, type OpenFile } from './file-system.js';
 import type { LogOptions } from '../log-options.js';
 
 const LINE_BYTES = 64;
@@ -140,16 +140,11 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
 
 async function lockedError(folder: string, holder = 'pid unknown'): Promise<FolderLockedError> {
   // The pid alone is no proof, because the containers of a pod share a host name and can have the same pid.
-  if (holder === `pid ${process.pid}` && (await isOpenInThisProcess(path.join(folder, LOCK_NAME))) !== false) {
-    return new FolderLockedError(
-      holder,
-      `${folder} is already open in this process (${holder}). Reuse the queue that opened it, or close that queue first. If a development server reloaded your code, see docs/getting-started/bundlers.md.`,
-    );
-  }
-  return new FolderLockedError(
-    holder,
-    `${folder} is in use by another orchd (${holder}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.`,
-  );
+  const isOwn = holder === `pid ${process.pid}` && (await isOpenInThisProcess(path.join(folder, LOCK_NAME))) !== false;
+  const problem = isOwn
+    ? `is already open in this process (${holder}). Reuse the queue that opened it, or close that queue first. If a development server reloaded your code, see docs/getting-started/bundlers.md.`
+    : `is in use by another orchd (${holder}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.`;
+  return new FolderLockedError(holder, `${folder} ${problem}`);
 }
 
 /**
@@ -176,13 +171,8 @@ function holderLine(boot: number): Buffer {
   return Buffer.from(`held since boot ${boot} by pid ${process.pid} on ${hostname()}\n`);
 }
 
-async function readLock(fs: FileSystem, folder: string): Promise<LockText> {
-  const file = await fs.open(path.join(folder, LOCK_NAME), 'read');
-  try {
-    return await readText(file);
-  } finally {
-    await file.close();
-  }
+function readLock(fs: FileSystem, folder: string): Promise<LockText> {
+  return withFile(fs, path.join(folder, LOCK_NAME), 'read', readText);
 }
 
 async function readText(file: OpenFile): Promise<LockText> {

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { promisify } from 'node:util';
 import { realClock } from '../../../../contract/real-time.js';
 import { openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
@@ -9,11 +10,15 @@ const FILE_MODE = 0o600;
 const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = fs.constants;
 const FLAGS = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT | O_EXCL };
 
+const open = promisify(fs.open);
+const read = promisify(fs.read);
+const fstat = promisify(fs.fstat);
+const ftruncate = promisify(fs.ftruncate);
+const close = promisify(fs.close);
+
 /** Wraps each node:fs callback in one promise. FileHandle creates several per call, and the log makes two calls per flush. */
 export const nodeFileSystem: FileSystem = {
-  async makeFolder(folder) {
-    await makeFolder(path.resolve(folder));
-  },
+  makeFolder: (folder) => makeFolder(path.resolve(folder)),
 
   async openFolder(folder) {
     return new NodeFolder(await open(folder, O_RDONLY | fs.constants.O_DIRECTORY));
@@ -25,7 +30,7 @@ export const nodeFileSystem: FileSystem = {
 
   async open(file, mode) {
     if (mode !== 'create' && !(await look(file)).isRegular) throw new Error(`${file} is not a regular file`);
-    return new NodeFile(await open(file, FLAGS[mode]));
+    return new NodeFile(await open(file, FLAGS[mode], FILE_MODE));
   },
 
   async openLocked(file, sharing) {
@@ -84,17 +89,11 @@ class NodeFile implements OpenFile {
   async read(into: Buffer, position: number): Promise<number> {
     let filled = 0;
     while (filled < into.length) {
-      const count = await this.#readOnce(into, filled, position + filled);
-      if (count === 0) break;
-      filled += count;
+      const { bytesRead } = await read(this.descriptor, into, filled, into.length - filled, position + filled);
+      if (bytesRead === 0) break;
+      filled += bytesRead;
     }
     return filled;
-  }
-
-  #readOnce(into: Buffer, offset: number, position: number): Promise<number> {
-    return new Promise((resolve, reject) =>
-      fs.read(this.descriptor, into, offset, into.length - offset, position, (error, count) => (error ? reject(error) : resolve(count))),
-    );
   }
 
   write(from: Buffer, length: number, position: number): Promise<number> {
@@ -118,17 +117,15 @@ class NodeFile implements OpenFile {
   }
 
   truncate(length: number): Promise<void> {
-    return new Promise((resolve, reject) => fs.ftruncate(this.descriptor, length, (error) => (error ? reject(error) : resolve())));
+    return ftruncate(this.descriptor, length);
   }
 
-  size(): Promise<number> {
-    return new Promise((resolve, reject) => fs.fstat(this.descriptor, (error, stats) => (error ? reject(error) : resolve(stats.size))));
+  async size(): Promise<number> {
+    return (await fstat(this.descriptor)).size;
   }
 
   async hasName(file: string): Promise<boolean> {
-    const mine = await new Promise<fs.BigIntStats>((resolve, reject) =>
-      fs.fstat(this.descriptor, { bigint: true }, (error, stats) => (error ? reject(error) : resolve(stats))),
-    );
+    const mine = await fstat(this.descriptor, { bigint: true });
     try {
       const named = await fs.promises.stat(file, { bigint: true });
       return named.ino === mine.ino && named.dev === mine.dev;
@@ -141,16 +138,6 @@ class NodeFile implements OpenFile {
   close(): Promise<void> {
     return close(this.descriptor);
   }
-}
-
-function open(file: string, flags: number): Promise<number> {
-  return new Promise((resolve, reject) =>
-    fs.open(file, flags, FILE_MODE, (error, descriptor) => (error ? reject(error) : resolve(descriptor))),
-  );
-}
-
-function close(descriptor: number): Promise<void> {
-  return new Promise((resolve, reject) => fs.close(descriptor, (error) => (error ? reject(error) : resolve())));
 }
 
 /** Avoids the `recursive` option of mkdir, because Node 20 retries it forever under a directory such as /proc. */
@@ -177,9 +164,5 @@ async function syncName(folder: string): Promise<void> {
     throw error;
   }
   const parent = new NodeFolder(descriptor);
-  try {
-    await parent.sync();
-  } finally {
-    await parent.close();
-  }
+  await parent.sync().finally(() => parent.close());
 }

@@ -2,7 +2,7 @@ import path from 'node:path';
 import { OrchdError } from '../../../../contract/errors.js';
 import { lacksSpace, isTransient, unavailable } from './damage.js';
 import { brokenName, draftName, segmentName, spareName, type FolderContents } from '../segments/file-names.js';
-import { writeAll, type FileSystem, type OpenFile, type OpenFolder } from '../disk/file-system.js';
+import { withFile, writeAll, type FileSystem, type OpenFile, type OpenFolder } from '../disk/file-system.js';
 import type { TornTail, RecoveryResult } from './recovery.js';
 
 /** How many torn tails are kept in the directory for inspection. */
@@ -88,7 +88,7 @@ export class Repair {
   async #change(segment: number, spares: number[], change: (file: OpenFile) => Promise<void>): Promise<boolean> {
     for (;;) {
       try {
-        await this.#withSegment(segment, change);
+        await withFile(this.fs, this.#path(segmentName(segment)), 'write', (file) => change(file).then(() => file.sync()));
         return true;
       } catch (error) {
         if (!lacksSpace(error)) throw error;
@@ -96,16 +96,6 @@ export class Repair {
       const spare = spares.pop();
       if (spare === undefined) return false;
       await this.fs.unlink(this.#path(spareName(spare)));
-    }
-  }
-
-  async #withSegment(segment: number, change: (file: OpenFile) => Promise<void>): Promise<void> {
-    const file = await this.fs.open(this.#path(segmentName(segment)), 'write');
-    try {
-      await change(file);
-      await file.sync();
-    } finally {
-      await file.close();
     }
   }
 

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { BatchCodec, align, ALIGNMENT, BATCH_MAGIC, type DecodedBatch } from './batch-codec.js';
 import { unavailable } from '../recovery/damage.js';
 import { segmentName } from './file-names.js';
-import type { FileSystem, OpenFile } from '../disk/file-system.js';
+import { withFile, type FileSystem, type OpenFile } from '../disk/file-system.js';
 import { decodeHeader, HEADER_BYTES, saltOf, type SegmentHeader } from './segment-header.js';
 
 /** Larger files are not read into memory. A segment needs at most MAX_BODY_BYTES for one call, plus its first records. */
@@ -125,16 +125,9 @@ export async function readHeader(fs: FileSystem, folder: string, segment: number
   });
 }
 
-async function withSegment<T>(fs: FileSystem, folder: string, segment: number, read: (file: OpenFile) => Promise<T>): Promise<T> {
+function withSegment<T>(fs: FileSystem, folder: string, segment: number, read: (file: OpenFile) => Promise<T>): Promise<T> {
   const name = segmentName(segment);
-  try {
-    const file = await fs.open(path.join(folder, name), 'read');
-    try {
-      return await read(file);
-    } finally {
-      await file.close();
-    }
-  } catch (error) {
+  return withFile(fs, path.join(folder, name), 'read', read).catch((error: unknown) => {
     throw unavailable(`Cannot read ${name}`, error);
-  }
+  });
 }
