@@ -97,14 +97,10 @@ export class RecordDecoder {
       case 'j':
       case 'J':
         return { kind: 'put', entry: decodeJob(fields, this.#options) };
-      case 'c':
-        return {
-          kind: 'claim',
-          at: fields[1] as number,
-          leases: leases(fields[2] as (string | number)[]),
-          holder: fields[3] as LeaseHolder | undefined,
-          owner: (fields[4] ?? undefined) as string | undefined,
-        };
+      case 'c': {
+        const { 1: at, 2: pairs, 3: holder, 4: owner } = fields as [string, number, (string | number)[], LeaseHolder?, (string | null)?];
+        return { kind: 'claim', at, leases: leases(pairs), holder, owner: owner ?? undefined };
+      }
       case 'a':
         return ackEvent(fields);
       case 's':
@@ -132,14 +128,10 @@ export class RecordDecoder {
         return { kind: 'cancel', id: fields[1] as string, epoch: fields[2] as number, at: fields[3] as number, mono: fields[4] as number };
       case 'r':
         return { kind: 'redrive', id: fields[1] as string, epoch: fields[2] as number, at: fields[3] as number, turn: fields[4] as number };
-      case 'n':
-        return {
-          kind: 'note',
-          id: fields[1] as string,
-          epoch: fields[2] as number,
-          progress: fields[3] as JobProgress | null,
-          log: fields[4] as string[],
-        };
+      case 'n': {
+        const [, id, epoch, progress, log] = fields as [string, string, number, JobProgress | null, string[]];
+        return { kind: 'note', id, epoch, progress, log };
+      }
       case 'p':
         return { kind: 'prune', ids: fields[1] as string[] };
       case 'q':
@@ -178,23 +170,12 @@ function ackEvent(fields: unknown[]): SettleEvent {
   };
 }
 
+type SettledLease = [kind: string, verb: SettleVerb, id: string, epoch: number, nextEpoch: number];
+type SettleOutcome = [to: JobState, at: number, mono: number, delayMs: number, digest: number | null, turn: number];
+type SettleFields = [...SettledLease, ...SettleOutcome, code?: JobErrorCode, message?: string, place?: string];
+
 function settleEvent(fields: unknown[]): SettleEvent {
-  const [, verb, id, epoch, nextEpoch, to, at, mono, delayMs, digest, turn, code, message = '', place] = fields as [
-    string,
-    SettleVerb,
-    string,
-    number,
-    number,
-    JobState,
-    number,
-    number,
-    number,
-    number | null,
-    number,
-    JobErrorCode | undefined,
-    string | undefined,
-    string | undefined,
-  ];
+  const [, verb, id, epoch, nextEpoch, to, at, mono, delayMs, digest, turn, code, message = '', place] = fields as SettleFields;
   const error = code === undefined ? null : { code, message, ...(place !== undefined && { place }) };
   return { kind: 'settle', verb, id, epoch, nextEpoch, to, at, mono, delayMs, result: null, error, digest, turn };
 }
@@ -211,16 +192,10 @@ function signalEvent(fields: unknown[]): SignalEvent {
   return { kind: 'signal', id, createdAt, signal: { name, text, key, seq, at } };
 }
 
+type GroupTimeFields = [kind: string, queue: string, key: string, reason: GroupHoldReason | undefined, ...times: [number, number, number]];
+
 function groupTimeEvent(fields: unknown[]): GroupTimeEvent {
-  const [, queue, key, reason, at, restMs, keepMs] = fields as [
-    string,
-    string,
-    string,
-    GroupHoldReason | undefined,
-    number,
-    number,
-    number,
-  ];
+  const [, queue, key, reason, at, restMs, keepMs] = fields as GroupTimeFields;
   return { kind: 'groupTime', queue, key, time: reason === undefined ? null : { reason, at, restMs, keepMs } };
 }
 

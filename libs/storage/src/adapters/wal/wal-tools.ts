@@ -29,11 +29,7 @@ export type BadPlace = Extract<Finding, { kind: 'bad' }>;
 /** Checks the log and reports what the next start would find. */
 export async function verify(dir: string): Promise<LogVerdict> {
   const release = await lockForReading(dir);
-  try {
-    return await verdictOf(dir);
-  } finally {
-    await release();
-  }
+  return verdictOf(dir).finally(release);
 }
 
 /** Yields every batch and every damaged range, in log order. Only one segment is in memory at a time. */

@@ -76,7 +76,8 @@ export class Recovery {
   ) {}
 
   async run(segments: number[]): Promise<RecoveryResult> {
-    this.#assertNoGap(segments);
+    const afterGap = segments.find((segment, i) => segment !== segments[0]! + i);
+    if (afterGap !== undefined) this.#fail(afterGap, 0, `the previous segment, ${segmentName(afterGap - 1)}, is missing`);
     for (const segment of segments) this.#totalBytes += await this.#fileBytes(segment);
     const oldest = segments[0] ?? 1;
     for await (const image of readAhead(this.fs, this.folder, segments)) {
@@ -93,16 +94,6 @@ export class Recovery {
       this.#fail(oldest, 0, `the log should start with segment ${this.#result.cleaned + 1}, so older segments are missing`);
     }
     return this.#result;
-  }
-
-  #assertNoGap(segments: number[]): void {
-    segments.reduce(
-      (before, segment) => {
-        if (segment !== before + 1) this.#fail(segment, 0, `the previous segment, ${segmentName(segment - 1)}, is missing`);
-        return segment;
-      },
-      (segments[0] ?? 1) - 1,
-    );
   }
 
   /** Returns false if the creation of the segment was interrupted. */

@@ -53,11 +53,7 @@ export async function salvageLog({ fs, clock, from, to, segmentBytes }: SalvageO
     },
     { records: () => undefined },
   );
-  try {
-    return await copyInto(log, fs, from);
-  } finally {
-    await log.close();
-  }
+  return copyInto(log, fs, from).finally(() => log.close());
 }
 
 async function copyInto(log: WriteAheadLog, fs: FileSystem, from: string): Promise<SalvageReport> {
