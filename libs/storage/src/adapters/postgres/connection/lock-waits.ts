@@ -1,3 +1,4 @@
+import { ConcurrencyLimiter } from '../../../batching/command-batcher.js';
 import type { Clock } from '../../../contract/index.js';
 import { isLocked } from './server-errors.js';
 
@@ -11,8 +12,7 @@ const MAX_WAITING_CONNECTIONS = 2;
  * wait on a connection at a time, so that the rest of the pool stays available.
  */
 export class LockWaits {
-  #waiting = 0;
-  readonly #next: (() => void)[] = [];
+  readonly #waiting = new ConcurrencyLimiter(() => MAX_WAITING_CONNECTIONS);
 
   constructor(private readonly clock: Clock) {}
 
@@ -26,24 +26,10 @@ export class LockWaits {
       if (!isLocked(error)) throw error;
       lockError = error;
     }
-    await this.#enter();
-    try {
+    return this.#waiting.run(async () => {
       const remainingMs = Math.floor(untilMs - this.clock.monoMs());
       if (remainingMs <= 0) throw lockError;
-      return await attempt(`${remainingMs}ms`);
-    } finally {
-      this.#leave();
-    }
-  }
-
-  async #enter(): Promise<void> {
-    if (this.#waiting < MAX_WAITING_CONNECTIONS) this.#waiting++;
-    else await new Promise<void>((resolve) => this.#next.push(resolve));
-  }
-
-  #leave(): void {
-    const next = this.#next.shift();
-    if (next) next();
-    else this.#waiting--;
+      return attempt(`${remainingMs}ms`);
+    });
   }
 }

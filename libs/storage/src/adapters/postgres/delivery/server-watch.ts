@@ -161,18 +161,11 @@ export class ServerWatch {
 
   /** Returns the one poll that covers all waiting claims. */
   sweep(connections: PostgresConnections, isNotified: boolean): Sweep {
-    if (isNotified)
-      return {
-        everyMs: PROBE_MS,
-        run: async (queues, forMs) => {
-          await this.#bookmarks.refresh(PROBE_MS);
-          return this.#probe(connections, queues, forMs);
-        },
-      };
     return {
-      everyMs: UNNOTIFIED_SWEEP_MS,
-      run: async (queues) => {
+      everyMs: isNotified ? PROBE_MS : UNNOTIFIED_SWEEP_MS,
+      run: async (queues, forMs) => {
         await this.#bookmarks.refresh(PROBE_MS);
+        if (isNotified) return this.#probe(connections, queues, forMs);
         return (await connections.run<Probe>(SWEEP, this.#pollValues(queues, UNNOTIFIED_SWEEP_MS)))[0]!.to_poll;
       },
     };
