@@ -29,14 +29,10 @@ export interface OperatorOptions {
 
 /** Carries out the changes that need no lease, such as cancelling a job or pausing a queue. */
 export class Operator {
-  readonly #options: OperatorOptions;
-
-  constructor(options: OperatorOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: OperatorOptions) {}
 
   async cancel(id: string): Promise<JobRecord> {
-    const { table, journal, now, whenDurable, emit } = this.#options;
+    const { table, journal, now, whenDurable, emit } = this.options;
     journal.assertAccepts('settle');
     const event = table.cancel(id, now());
     const record = table.jobs.get(id)!.toRecord();
@@ -48,7 +44,7 @@ export class Operator {
   }
 
   async promote(id: string): Promise<JobRecord> {
-    const { table, journal, now, reconcile, whenDurable } = this.#options;
+    const { table, journal, now, reconcile, whenDurable } = this.options;
     journal.assertAccepts('settle');
     const event = table.promoteOne(id, now());
     const receipt = event === null ? reconcile() : this.#append(event);
@@ -56,13 +52,13 @@ export class Operator {
   }
 
   async redrive(id: string): Promise<JobRecord> {
-    const { table, journal, now } = this.#options;
+    const { table, journal, now } = this.options;
     journal.assertAccepts('enqueue');
     return this.#changed(id, this.#append(table.redrive(id, now())));
   }
 
   async update(id: string, update: JobUpdate): Promise<JobRecord> {
-    const { table, journal, now, makeRoom } = this.#options;
+    const { table, journal, now, makeRoom } = this.options;
     journal.assertAccepts('enqueue');
     const growth = (update.payload?.length ?? 0) - (table.jobs.get(id)?.payload.length ?? Infinity);
     if (growth > 0) makeRoom(growth);
@@ -70,7 +66,7 @@ export class Operator {
   }
 
   async forget(id: string): Promise<JobRecord> {
-    const { table, journal, emit } = this.#options;
+    const { table, journal, emit } = this.options;
     journal.assertAccepts('settle');
     const record = table.jobs.get(id)?.toRecord();
     const durable = journal.append(table.forget(id)).durable();
@@ -80,7 +76,7 @@ export class Operator {
   }
 
   async delete(id: string, states: readonly JobState[]): Promise<boolean> {
-    const { table, journal, now, whenDurable, emit } = this.#options;
+    const { table, journal, now, whenDurable, emit } = this.options;
     journal.assertAccepts('settle');
     const entry = table.jobs.get(id);
     if (entry === undefined || !states.includes(entry.state)) return whenDurable(false);
@@ -95,7 +91,7 @@ export class Operator {
   }
 
   async prune(policy: PrunePolicy): Promise<number> {
-    const { table, journal, now, reconcile } = this.#options;
+    const { table, journal, now, reconcile } = this.options;
     journal.assertAccepts('settle');
     // Claims do this too, but a storage without workers must also drop the expired times of groups.
     table.jobs.states.groups.advance(now());
@@ -108,7 +104,7 @@ export class Operator {
 
   /** @param forMs Infinity pauses the queue until it is resumed, and 0 resumes it. */
   async pause(queue: string, forMs: number): Promise<void> {
-    const { table, journal, now, wake } = this.#options;
+    const { table, journal, now, wake } = this.options;
     // The last space on a disk is reserved for finishing jobs and resuming queues.
     journal.assertAccepts(forMs > 0 ? 'enqueue' : 'settle');
     const event = forMs > 0 ? table.jobs.pauses.pause(queue, forMs, now()) : table.jobs.pauses.resume(queue);
@@ -118,7 +114,7 @@ export class Operator {
 
   /** @param forMs Null resumes the group. */
   async pauseGroup(queue: string, key: string, forMs: number | null): Promise<void> {
-    const { table, journal, now, wake } = this.#options;
+    const { table, journal, now, wake } = this.options;
     const { groups } = table.jobs.states;
     journal.assertAccepts(forMs === null ? 'settle' : 'enqueue');
     const event =
@@ -128,9 +124,9 @@ export class Operator {
   }
 
   async importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
-    const { table, journal, wake } = this.#options;
+    const { table, journal, wake } = this.options;
     journal.assertAccepts('enqueue');
-    const now = this.#options.now();
+    const now = this.options.now();
     for (const { queue, key, reason, until, expiresAt } of holds) {
       const event = table.jobs.states.groups.hold(queue, key, { reason, restMs: until - now.wall, keepMs: expiresAt - until }, now);
       if (event !== null) this.#append(event);
@@ -140,7 +136,7 @@ export class Operator {
   }
 
   async signal(id: string, signal: NewSignal): Promise<boolean> {
-    const { table, journal, now, makeRoom, whenDurable } = this.#options;
+    const { table, journal, now, makeRoom, whenDurable } = this.options;
     journal.assertAccepts('enqueue');
     const event = table.prepareSignal(id, signal, now());
     if (event === null) return whenDurable(false);
@@ -150,7 +146,7 @@ export class Operator {
   }
 
   async changeSchedule(change: ScheduleChange): Promise<boolean> {
-    const { table, journal } = this.#options;
+    const { table, journal } = this.options;
     journal.assertAccepts(change.next === null ? 'settle' : 'enqueue');
     const event = table.jobs.schedules.change(change);
     if (event !== null) await journal.append(event).durable();
@@ -159,14 +155,14 @@ export class Operator {
 
   /** Appends an event and its consequences. The receipt covers all of them. */
   #append(event: JobEvent): WriteReceipt {
-    const receipt = this.#options.journal.append(event);
-    return this.#options.reconcile() ?? receipt;
+    const receipt = this.options.journal.append(event);
+    return this.options.reconcile() ?? receipt;
   }
 
   /** Resolves with the job as it is now, once its change is durable. The change may have made it ready, or due at another time. */
   async #changed(id: string, receipt: WriteReceipt): Promise<JobRecord> {
-    const record = this.#options.table.jobs.get(id)!.toRecord();
-    this.#options.wake();
+    const record = this.options.table.jobs.get(id)!.toRecord();
+    this.options.wake();
     await receipt.durable();
     return record;
   }

@@ -88,7 +88,6 @@ export class FolderJournal implements Journal {
   readonly records: RecordsFile;
   /** Each `open` replaces it. */
   deletions: RecentDeletions | undefined;
-  readonly #options: WalStorageOptions;
   #log: WriteAheadLog | null = null;
   #compactor: Compactor | null = null;
   #table!: JobTable;
@@ -103,8 +102,7 @@ export class FolderJournal implements Journal {
   /** Why the directory is not open yet. */
   #waitReason: string | null = null;
 
-  constructor(options: WalStorageOptions) {
-    this.#options = options;
+  constructor(private readonly options: WalStorageOptions) {
     this.records = new RecordsFile(options.fs ?? nodeFileSystem, options.dir);
     this.capabilities = { kind: 'wal', durability: DURABILITY[options.fsync ?? 'always'], persistent: true, ...LOCAL_CAPABILITIES };
   }
@@ -118,8 +116,8 @@ export class FolderJournal implements Journal {
   async open(table: JobTable, owner: JournalOwner): Promise<void> {
     this.#failure = null;
     this.#isFull = false;
-    const deletions = new RecentDeletions(this.#options.clock ?? realClock);
-    const { dir, fs = nodeFileSystem, warn = () => undefined } = this.#options;
+    const deletions = new RecentDeletions(this.options.clock ?? realClock);
+    const { dir, fs = nodeFileSystem, warn = () => undefined } = this.options;
     const files = new SegmentFiles(fs, dir, warn);
     const replayer = new Replayer(table, deletions, files);
     const log = await this.#replayWith(replayer, owner);
@@ -128,7 +126,7 @@ export class FolderJournal implements Journal {
       throw error;
     });
     if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
-    await this.records.load((this.#options.clock ?? systemClock).wallMs(), warn);
+    await this.records.load((this.options.clock ?? systemClock).wallMs(), warn);
     table.jobs.raiseEpochFloor(log.epochFloor);
     this.#evictor = new TextEvictor(files);
     const compactor = new Compactor(table, log, this.#evictor);
@@ -258,8 +256,8 @@ export class FolderJournal implements Journal {
   }
 
   async #replayWith(replayer: Replayer, owner: JournalOwner): Promise<WriteAheadLog> {
-    const { dir, fsync = 'always', segmentBytes = DEFAULT_SEGMENT_BYTES, maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.#options;
-    const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = realClock, newSalt } = this.#options;
+    const { dir, fsync = 'always', segmentBytes = DEFAULT_SEGMENT_BYTES, maxWaitingBytes = DEFAULT_MAX_WAITING_BYTES } = this.options;
+    const { force = false, fs = nodeFileSystem, warn = () => undefined, clock = realClock, newSalt } = this.options;
     try {
       return await WriteAheadLog.open(
         {
@@ -291,7 +289,7 @@ export class FolderJournal implements Journal {
             if (owner.isClosing()) throw new OrchdError('not_open', 'the log was closed before it was replayed');
             this.#waitReason = null;
             this.#replay = { done, total };
-            this.#options.onReplay?.(done, total);
+            this.options.onReplay?.(done, total);
           },
         },
       );
@@ -303,7 +301,7 @@ export class FolderJournal implements Journal {
 
   /** Returns a function that resolves with true when it is time to try again, and with false once `lockWaitMs` has passed. */
   #lockWait(owner: JournalOwner): (holder?: string) => Promise<boolean> {
-    const { dir, lockWaitMs = 0, clock = realClock, warn } = this.#options;
+    const { dir, lockWaitMs = 0, clock = realClock, warn } = this.options;
     const deadlineMs = clock.monoMs() + lockWaitMs;
     return async (holder = 'another process (pid unknown)') => {
       const leftMs = deadlineMs - clock.monoMs();
@@ -322,10 +320,10 @@ export class FolderJournal implements Journal {
   /** Every sync uses libuv's thread pool. With the default size, four pbkdf2 calls were measured to delay a sync by two seconds. */
   #warnOfSmallThreadPool(): void {
     const threads = Number(process.env.UV_THREADPOOL_SIZE ?? DEFAULT_THREADS);
-    if (this.#options.fs !== undefined || threads >= ENOUGH_THREADS || isPoolSizeTold) return;
+    if (this.options.fs !== undefined || threads >= ENOUGH_THREADS || isPoolSizeTold) return;
     isPoolSizeTold = true;
     const message = `libuv has ${threads} threads: crypto, DNS or other files may hold up the log; start Node with UV_THREADPOOL_SIZE=${ENOUGH_THREADS}`;
-    this.#options.warn?.(message, { threads });
+    this.options.warn?.(message, { threads });
   }
 
   #onLogState(state: LogState, cause: OrchdError | undefined, owner: JournalOwner): void {
@@ -357,7 +355,7 @@ export class FolderJournal implements Journal {
   async #refreshFreeBytes(): Promise<void> {
     if (this.#isRefreshingFreeBytes) return;
     this.#isRefreshingFreeBytes = true;
-    const { dir, fs = nodeFileSystem } = this.#options;
+    const { dir, fs = nodeFileSystem } = this.options;
     this.#diskFreeBytes = await fs.freeBytes(dir).catch(() => undefined);
     this.#isRefreshingFreeBytes = false;
   }

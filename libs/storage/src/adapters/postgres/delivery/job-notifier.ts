@@ -31,7 +31,6 @@ const HEARTBEAT = { text: `SELECT current_setting('transaction_read_only') = 'of
  * here never fails a call. A heartbeat detects a connection that a NAT or a failover has dropped without closing it.
  */
 export class JobNotifier {
-  readonly #options: JobNotifierOptions;
   readonly #channels = new Map<string, Channel>();
   #client: pg.Client | null = null;
   /** The last operation on the connection. Operations run one at a time, and never reject. */
@@ -40,17 +39,15 @@ export class JobNotifier {
   #isLost = false;
   #cancelTimer = (): void => undefined;
 
-  constructor(options: JobNotifierOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: JobNotifierOptions) {}
 
   get missesNotifications(): boolean {
-    return !this.#options.canListen || this.#isLost;
+    return !this.options.canListen || this.#isLost;
   }
 
   /** Resolves after the first attempt to listen. If that fails, it keeps trying in the background. A channel keeps its first receiver. */
   listen(name: string, receive: Channel['receive']): Promise<unknown> {
-    if (!this.#options.canListen) return this.#last;
+    if (!this.options.canListen) return this.#last;
     const channel = this.#channels.get(name) ?? {
       receive,
       subscribed: this.#inTurn(() => (this.#client === null && !this.#isLost ? this.#connect() : this.#query(`LISTEN "${name}"`))),
@@ -81,7 +78,7 @@ export class JobNotifier {
       this.#isLost = false;
       return;
     }
-    const client = await connectClient(this.#options.database).catch(() => null);
+    const client = await connectClient(this.options.database).catch(() => null);
     if (client === null) return this.#reconnectLater();
     if (!this.#isRunning) return closeClient(client);
     this.#client = client;
@@ -89,13 +86,13 @@ export class JobNotifier {
     (client as pg.Client & { unref(): void }).unref();
     client.on('notification', ({ channel, payload = '' }) => this.#channels.get(channel)?.receive(payload));
     client.on('error', () => void this.#drop(client));
-    await setUpOwnSession(client, this.#options.database, NO_IDLE_TIMEOUT).catch(() => this.#drop(client));
+    await setUpOwnSession(client, this.options.database, NO_IDLE_TIMEOUT).catch(() => this.#drop(client));
     await this.#query(Array.from(this.#channels.keys(), (name) => `LISTEN "${name}"`).join('; '));
     if (client !== this.#client) return;
     this.#heartbeatLater(client);
     if (!this.#isLost) return;
     this.#isLost = false;
-    this.#options.onReconnect();
+    this.options.onReconnect();
   }
 
   /** Drops the connection if the query fails. */
@@ -108,7 +105,7 @@ export class JobNotifier {
 
   #heartbeatLater(client: pg.Client): void {
     this.#after(HEARTBEAT_MS, async () => {
-      const isAlive = !this.#options.wasInUse() || (await this.#query<{ is_writable: boolean }>(HEARTBEAT))?.is_writable;
+      const isAlive = !this.options.wasInUse() || (await this.#query<{ is_writable: boolean }>(HEARTBEAT))?.is_writable;
       if (!isAlive) await this.#drop(client);
       else if (client === this.#client) this.#heartbeatLater(client);
     });
@@ -130,6 +127,6 @@ export class JobNotifier {
 
   #after(ms: number, operation: () => Promise<void>): void {
     this.#cancelTimer();
-    if (this.#isRunning) this.#cancelTimer = this.#options.clock.setTimer(ms, () => void this.#inTurn(operation));
+    if (this.#isRunning) this.#cancelTimer = this.options.clock.setTimer(ms, () => void this.#inTurn(operation));
   }
 }

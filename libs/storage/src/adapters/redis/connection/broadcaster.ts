@@ -22,7 +22,6 @@ export interface BroadcasterParts {
  * Redis is unreachable or denies pub/sub. A published message starts with its sender's process id, so that the sender can ignore it.
  */
 export class Broadcaster {
-  readonly #parts: BroadcasterParts;
   readonly #client: ReconnectingClient;
   #listeners = new BroadcastListeners();
   /** The channels that the current connection has subscribed to. */
@@ -36,8 +35,7 @@ export class Broadcaster {
   #deniedAtMs: number | null = null;
   #hasWarned = false;
 
-  constructor(parts: BroadcasterParts) {
-    this.#parts = parts;
+  constructor(private readonly parts: BroadcasterParts) {
     this.#client = new ReconnectingClient({
       ...parts.subscriber,
       prepare: async (connection) => this.#receiveFrom(connection),
@@ -47,7 +45,7 @@ export class Broadcaster {
   }
 
   get missesMessages(): boolean {
-    if (!this.#parts.commands.isReady) return true;
+    if (!this.parts.commands.isReady) return true;
     const channels = this.#listeners.channels();
     if (channels.length === 0) return this.#deniedAtMs !== null;
     return !this.#client.isReady || channels.some((channel) => !this.#subscribed.has(channel));
@@ -55,7 +53,7 @@ export class Broadcaster {
 
   /** Never rejects, because a message may be lost anyway. */
   async send(channel: string, text: string): Promise<void> {
-    const { commands, clock } = this.#parts;
+    const { commands, clock } = this.parts;
     this.#listeners.deliver(channel, text);
     const message = this.encode(channel, text);
     if (message === null) return;
@@ -69,7 +67,7 @@ export class Broadcaster {
 
   /** Returns the arguments of PUBLISH, or null if Redis has recently denied that command. */
   encode(channel: string, text: string): [channel: string, message: string] | null {
-    const { channelPrefix, processId, clock } = this.#parts;
+    const { channelPrefix, processId, clock } = this.parts;
     if (this.#deniedAtMs !== null && clock.monoMs() - this.#deniedAtMs < CHECK_MS) return null;
     return [channelPrefix + channel, processId + text];
   }
@@ -97,7 +95,7 @@ export class Broadcaster {
 
   /** Detects a connection that has died silently, and retries denied subscriptions. It does nothing if it ran recently. */
   check(): void {
-    const nowMs = this.#parts.clock.monoMs();
+    const nowMs = this.parts.clock.monoMs();
     if (!this.#client.isReady || nowMs - this.#checkedAtMs < CHECK_MS) return;
     this.#checkedAtMs = nowMs;
     this.#client.call('ping').catch(() => undefined); // A timeout replaces the connection.
@@ -117,7 +115,7 @@ export class Broadcaster {
   }
 
   #receiveFrom(connection: Connection): void {
-    const { channelPrefix, processId } = this.#parts;
+    const { channelPrefix, processId } = this.parts;
     this.#subscribed.clear();
     connection.onMessage((channel, message) => {
       if (!message.startsWith(processId)) this.#listeners.deliver(channel.slice(channelPrefix.length), message.slice(processId.length));
@@ -135,7 +133,7 @@ export class Broadcaster {
   }
 
   async #updateSubscriptions(): Promise<void> {
-    const { channelPrefix } = this.#parts;
+    const { channelPrefix } = this.parts;
     const channels = this.#listeners.channels();
     for (const channel of this.#subscribed) {
       if (channels.includes(channel)) continue;
@@ -152,8 +150,8 @@ export class Broadcaster {
   /** Returns whether the error is a denial. The first one is logged. */
   #reportDenial(error: unknown): boolean {
     if (!isDenied(error)) return false;
-    const details = { channels: `${this.#parts.channelPrefix}*`, reason: error.message };
-    if (!this.#hasWarned) this.#parts.warn('Redis denies pub/sub to this user, so processes do not receive broadcasts', details);
+    const details = { channels: `${this.parts.channelPrefix}*`, reason: error.message };
+    if (!this.#hasWarned) this.parts.warn('Redis denies pub/sub to this user, so processes do not receive broadcasts', details);
     this.#hasWarned = true;
     return true;
   }

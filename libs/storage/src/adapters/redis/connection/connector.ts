@@ -38,18 +38,16 @@ const KEEP_ALIVE_MS = 30_000;
  * tried last.
  */
 export class Connector {
-  readonly #options: ConnectorOptions;
   #nodes: Address[];
   #sentinelsShareThePassword = false;
 
-  constructor(options: ConnectorOptions) {
-    this.#options = options;
+  constructor(private readonly options: ConnectorOptions) {
     this.#nodes = [...options.target.seeds];
   }
 
   /** Rejects with `storage_unavailable`, including when it is aborted. An `UnfitServerError` means that retrying cannot help. */
   async connect(signal: AbortSignal): Promise<Connected> {
-    if (this.#options.target.sentinelName !== null) return this.#openBehindSentinels(signal);
+    if (this.options.target.sentinelName !== null) return this.#openBehindSentinels(signal);
     let failure: unknown;
     for (const node of [...this.#nodes]) {
       try {
@@ -68,7 +66,7 @@ export class Connector {
     try {
       return await this.#open(null, signal);
     } catch (error) {
-      if (this.#sentinelsShareThePassword || this.#options.target.password === null || !String(error).includes('NOAUTH')) throw error;
+      if (this.#sentinelsShareThePassword || this.options.target.password === null || !String(error).includes('NOAUTH')) throw error;
       this.#sentinelsShareThePassword = true;
       return this.#open(null, signal);
     }
@@ -117,7 +115,7 @@ export class Connector {
     } catch (error) {
       redis.disconnect();
       if (error instanceof OrchdError) throw error;
-      const { db } = this.#options.target;
+      const { db } = this.options.target;
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
       const why = cause instanceof Error ? cause.message || cause.name : error instanceof Error ? error.message : String(error);
       const last = why.replace(/^All sentinels are unreachable.* Last error: /, '');
@@ -135,15 +133,15 @@ export class Connector {
 
   /** The timeout is short if there are other Cluster nodes to try. With Sentinels, it includes the time to query each of them. */
   #connectTimeoutMs(node: Address | null): number {
-    const { timeoutMs } = this.#options;
+    const { timeoutMs } = this.options;
     if (node === null) return timeoutMs + this.#nodes.length * NODE_TIMEOUT_MS;
     return this.#nodes.length > 1 ? Math.min(NODE_TIMEOUT_MS, timeoutMs) : timeoutMs;
   }
 
   #redisOptions(node: Address | null): RedisOptions {
-    const { target, name, timeoutMs } = this.#options;
+    const { target, name, timeoutMs } = this.options;
     const { username, password, db, tls } = target;
-    const ioredis = typeof this.#options.ioredis === 'function' ? this.#options.ioredis() : this.#options.ioredis;
+    const ioredis = typeof this.options.ioredis === 'function' ? this.options.ioredis() : this.options.ioredis;
     const sentinel = {
       sentinels: [...this.#nodes],
       name: target.sentinelName!,
@@ -183,7 +181,7 @@ export class Connector {
   /** Resolves with null if this node owns the slot. */
   async #slotOwner(redis: Redis, asked: Address): Promise<Address | null> {
     try {
-      await redis.exists(this.#options.key);
+      await redis.exists(this.options.key);
       return null;
     } catch (error) {
       if (replyCode(error) === 'MOVED') return movedTo(error as Error, asked);
@@ -195,7 +193,7 @@ export class Connector {
   async #learnNodes(redis: Redis, owner: Address): Promise<void> {
     const ranges = (await redis.call('cluster', 'slots').catch(() => [])) as [number, number, ...[string, number][]][];
     const others = ranges.flatMap(([, , ...nodes]) => nodes.map(([host, port]) => ({ host: host || owner.host, port })));
-    const known = new Map([owner, ...this.#options.target.seeds, ...others].map((node) => [`${node.host}:${node.port}`, node]));
+    const known = new Map([owner, ...this.options.target.seeds, ...others].map((node) => [`${node.host}:${node.port}`, node]));
     this.#nodes = [...known.values()];
   }
 

@@ -2,16 +2,13 @@ import type { Clock } from '../../../contract/index.js';
 
 /** A timer that can be cut short, for loops that must stop promptly. */
 export class InterruptibleSleep {
-  readonly #clock: Clock;
   #wake = (): void => undefined;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Clock) {}
 
   wait(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.setTimer(ms, resolve);
+      const cancel = this.clock.setTimer(ms, resolve);
       this.#wake = () => {
         cancel();
         resolve();

@@ -22,7 +22,6 @@ const RETRY = { baseMs: 25, capMs: 1000 };
 
 /** Maintains one connection to Redis, and reconnects until it is closed. */
 export class ReconnectingClient {
-  readonly #options: ClientOptions;
   #connection: Connection | null = null;
   #failure: OrchdError | null = null;
   #failures = 0;
@@ -33,8 +32,7 @@ export class ReconnectingClient {
   #waiters: (() => void)[] = [];
   #loop: Promise<void> = Promise.resolve();
 
-  constructor(options: ClientOptions) {
-    this.#options = options;
+  constructor(private readonly options: ClientOptions) {
     this.#sleep = new InterruptibleSleep(options.clock);
   }
 
@@ -98,12 +96,12 @@ export class ReconnectingClient {
         this.#failures = 0;
         this.#failure = null;
         this.#notify();
-        this.#options.onReady?.();
+        this.options.onReady?.();
         await connection.ended;
         this.#connection = null;
         if (!this.#closed) this.#lost(this.#failure ?? new OrchdError('storage_unavailable', 'the connection to Redis was lost'));
       }
-      if (!this.#closed) await this.#sleep.wait(backoffDelayMs(RETRY, this.#failures, this.#options.random));
+      if (!this.#closed) await this.#sleep.wait(backoffDelayMs(RETRY, this.#failures, this.options.random));
     }
   }
 
@@ -111,10 +109,10 @@ export class ReconnectingClient {
     let connection: Connection | null = null;
     const { signal } = (this.#attempt = new AbortController());
     try {
-      const { redis, facts } = await this.#options.connector.connect(signal);
-      connection = new Connection(redis, facts, this.#options.key);
+      const { redis, facts } = await this.options.connector.connect(signal);
+      connection = new Connection(redis, facts, this.options.key);
       signal.addEventListener('abort', () => connection!.drop(), { once: true });
-      if (!this.#closed) await this.#options.prepare(connection);
+      if (!this.#closed) await this.options.prepare(connection);
       if (!this.#closed && connection.isUsable) return connection;
     } catch (error) {
       this.#lost(error instanceof OrchdError ? error : new OrchdError('storage_unavailable', String(error), { cause: error }));
@@ -127,7 +125,7 @@ export class ReconnectingClient {
   #lost(error: OrchdError): void {
     const first = this.#failures++ === 0;
     this.#failure = error;
-    if (first) this.#options.onLost?.(error);
+    if (first) this.options.onLost?.(error);
   }
 
   #notify(): void {

@@ -46,7 +46,6 @@ export class RedisConnections {
   readonly broadcaster: Broadcaster;
   readonly probe: WriteProbe;
   readonly outage: OutageGate;
-  readonly #parts: ConnectionParts;
   readonly #urlWarnings: readonly string[];
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
@@ -57,8 +56,7 @@ export class RedisConnections {
   #giveUp: ((error: OrchdError) => void) | null = null;
   #closing = false;
 
-  constructor(parts: ConnectionParts) {
-    this.#parts = parts;
+  constructor(private readonly parts: ConnectionParts) {
     const { options, names, processId, clock, random, warn } = parts;
     const { ioredis } = options;
     const target = parseRedisUrl(options.url ?? DEFAULT_URL);
@@ -126,7 +124,7 @@ export class RedisConnections {
   /** Resolves when Redis is connected. Rejects if the server is unusable, or if `stopWaiting` is called before it connects. */
   async open(): Promise<void> {
     this.#closing = false;
-    for (const message of this.#urlWarnings) this.#parts.warn(message, {});
+    for (const message of this.#urlWarnings) this.parts.warn(message, {});
     const givenUp = new Promise<never>((_, reject) => (this.#giveUp = reject));
     this.commands.start();
     try {
@@ -158,7 +156,7 @@ export class RedisConnections {
     if (this.#giveUp !== null && (isPermanent(error) || this.#closing)) return this.#giveUp(error);
     if (!isPermanent(error)) this.outage.lost(error);
     this.broadcaster.reconnect(error);
-    this.#parts.warn(this.#giveUp === null ? 'lost the connection to Redis' : 'waiting for Redis', { reason: error.message });
+    this.parts.warn(this.#giveUp === null ? 'lost the connection to Redis' : 'waiting for Redis', { reason: error.message });
   }
 
   async #prepare(connection: Connection): Promise<void> {
@@ -168,7 +166,7 @@ export class RedisConnections {
     this.#check(await readStatus(connection, handshake));
     if (this.#runId !== null) await this.#releaseLostClaims(connection);
     else if (this.#durability === 'memory')
-      this.#parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });
+      this.parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });
     this.#runId = connection.facts.runId;
   }
 
@@ -177,7 +175,7 @@ export class RedisConnections {
    * so it is left to the reaper, which counts a requeue (R6).
    */
   async #releaseLostClaims(connection: Connection): Promise<void> {
-    const { held, processId, warn, repair } = this.#parts;
+    const { held, processId, warn, repair } = this.parts;
     const restarted = connection.facts.runId !== this.#runId;
     const [rows, missing] = (await connection.run(running, [processId])) as [[id: string, epoch: string, startedAt: string][], number];
     const jobs = rows.map(([id, epoch, startedAt]) => ({ id, epoch: Number(epoch), startedAt: Number(startedAt) }));
@@ -200,7 +198,7 @@ export class RedisConnections {
       const settings = await this.#readSettings(this.commands, this.#mayUseConfig);
       assertNoEviction(settings);
       this.#durability = durabilityOf(settings);
-      if (this.#durability !== before) this.#parts.warn('the durability of Redis changed', { before, durability: this.#durability });
+      if (this.#durability !== before) this.parts.warn('the durability of Redis changed', { before, durability: this.#durability });
     } catch (error) {
       if (isPermanent(error)) this.commands.drop(error);
       throw error;
@@ -214,14 +212,14 @@ export class RedisConnections {
   }
 
   #check({ version, wasEmpty, lastControlEntry, repairIsDue }: NamespaceStatus): void {
-    const { warn, repair } = this.#parts;
+    const { warn, repair } = this.parts;
     if (![FORMAT_VERSION, COMPOSED_FORMAT_VERSION, HOLDS_FORMAT_VERSION].includes(version)) {
       throw new OrchdError(
         'storage_damaged',
         `Redis holds jobs in format ${version}, but this version of orchd reads formats ${FORMAT_VERSION} to ${HOLDS_FORMAT_VERSION}`,
       );
     }
-    this.#parts.onControlPosition(lastControlEntry);
+    this.parts.onControlPosition(lastControlEntry);
     if (this.#runId === null) return;
     if (wasEmpty) warn('Redis has lost the jobs and the paused queues of this namespace', { run_id: this.#runId });
     if (repairIsDue) repair();

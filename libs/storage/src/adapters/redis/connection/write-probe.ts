@@ -35,10 +35,6 @@ export interface Unwritable {
  * writes or the last probe has failed. Otherwise it probes only on request, so an idle process sends nothing.
  */
 export class WriteProbe {
-  readonly #runner: ScriptRunner;
-  readonly #client: ReconnectingClient;
-  readonly #clock: Clock;
-  readonly #onStatus: (status: NamespaceStatus) => Promise<void>;
   #startedAtMs = -Infinity;
   #failure: OrchdError | null = null;
   #running = false;
@@ -46,12 +42,12 @@ export class WriteProbe {
   #cancelTimer: (() => void) | null = null;
 
   /** @param onStatus receives the result of each probe, and rejects if the namespace must not be written to */
-  constructor(runner: ScriptRunner, client: ReconnectingClient, clock: Clock, onStatus: (status: NamespaceStatus) => Promise<void>) {
-    this.#runner = runner;
-    this.#client = client;
-    this.#clock = clock;
-    this.#onStatus = onStatus;
-  }
+  constructor(
+    private readonly runner: ScriptRunner,
+    private readonly client: ReconnectingClient,
+    private readonly clock: Clock,
+    private readonly onStatus: (status: NamespaceStatus) => Promise<void>,
+  ) {}
 
   /** Resolves after the first probe. */
   start(): Promise<void> {
@@ -69,7 +65,7 @@ export class WriteProbe {
   /** Runs a probe within a second, but no sooner than a second after the last one. */
   schedule(): void {
     if (this.#cancelTimer !== null || !this.#running) return;
-    this.#cancelTimer = this.#clock.setTimer(Math.max(0, this.#startedAtMs + INTERVAL_MS - this.#clock.monoMs()), () => {
+    this.#cancelTimer = this.clock.setTimer(Math.max(0, this.#startedAtMs + INTERVAL_MS - this.clock.monoMs()), () => {
       this.#cancelTimer = null;
       void this.refresh(0);
     });
@@ -82,8 +78,8 @@ export class WriteProbe {
 
   /** Probes unless the last probe is younger than `maxAgeMs`. Resolves when the current probe, if any, has finished. */
   async refresh(maxAgeMs: number): Promise<void> {
-    if (this.#running && this.#probing === null && this.#clock.monoMs() - this.#startedAtMs >= maxAgeMs) {
-      this.#startedAtMs = this.#clock.monoMs();
+    if (this.#running && this.#probing === null && this.clock.monoMs() - this.#startedAtMs >= maxAgeMs) {
+      this.#startedAtMs = this.clock.monoMs();
       this.#probing = this.#probe().finally(() => (this.#probing = null));
     }
     await this.#probing;
@@ -92,24 +88,24 @@ export class WriteProbe {
   /** Resolves when the last probe is recent, or when a new one takes too long. */
   check(): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.setTimer(CHECK_WAIT_MS, resolve);
+      const cancel = this.clock.setTimer(CHECK_WAIT_MS, resolve);
       void this.refresh(INTERVAL_MS).then(cancel).then(resolve);
     });
   }
 
   /** Returns null if an enqueue would be accepted. */
   unwritable(): Unwritable | null {
-    if (!this.#client.isReady) return { full: false, reason: this.#client.failure?.message ?? 'there is no connection to Redis' };
+    if (!this.client.isReady) return { full: false, reason: this.client.failure?.message ?? 'there is no connection to Redis' };
     if (this.#failure !== null) return { full: hasCode(this.#failure, 'storage_full'), reason: this.#failure.message };
-    const silentMs = this.#probing === null ? 0 : this.#clock.monoMs() - this.#startedAtMs;
+    const silentMs = this.#probing === null ? 0 : this.clock.monoMs() - this.#startedAtMs;
     return silentMs > SILENT_MS ? { full: false, reason: `Redis has not accepted a write for ${Math.round(silentMs)} ms` } : null;
   }
 
   async #probe(): Promise<void> {
     try {
-      const status = await readStatus(this.#runner, probe);
+      const status = await readStatus(this.runner, probe);
       this.#failure = null;
-      await this.#onStatus(status);
+      await this.onStatus(status);
     } catch (error) {
       this.#failure = error instanceof OrchdError ? error : new OrchdError('storage_unavailable', String(error), { cause: error });
       this.schedule();

@@ -41,7 +41,6 @@ type ReadReply = readonly (readonly [key: string, entries: Entries])[] | null;
  * claims are waiting for. A notification only makes a claim poll again, so a spurious one is harmless.
  */
 export class JobNotifier {
-  readonly #options: NotifierOptions;
   /** The watched streams by key, each with its queue and the last entry that is already known. */
   readonly #watched = new Map<string, { queue: string; after: string }>();
   #controlAfter = '0-0';
@@ -54,8 +53,7 @@ export class JobNotifier {
   #running = false;
   #loop: Promise<void> = Promise.resolve();
 
-  constructor(options: NotifierOptions) {
-    this.#options = options;
+  constructor(private readonly options: NotifierOptions) {
     this.#sleep = new InterruptibleSleep(options.clock);
   }
 
@@ -63,14 +61,14 @@ export class JobNotifier {
   start(): void {
     if (this.#running) return;
     this.#running = true;
-    this.#options.blocking.start();
+    this.options.blocking.start();
     this.#loop = this.#run();
   }
 
   async stop(): Promise<void> {
     this.#running = false;
     this.#sleep.wake();
-    await this.#options.blocking.close();
+    await this.options.blocking.close();
     await this.#loop;
     this.#watched.clear();
   }
@@ -84,7 +82,7 @@ export class JobNotifier {
   watch(queue: string, ends: StreamEnds): void {
     let unseen = false;
     for (const [priority, after] of ends) {
-      const key = this.#options.names.stream(queue, priority);
+      const key = this.options.names.stream(queue, priority);
       this.#watched.set(key, { queue, after });
       unseen ||= this.#keysBeingRead !== null && !this.#keysBeingRead.has(key);
     }
@@ -97,12 +95,12 @@ export class JobNotifier {
 
   async #run(): Promise<void> {
     while (this.#running) {
-      const connection = await this.#options.blocking.connection();
+      const connection = await this.options.blocking.connection();
       if (connection === null) return;
       try {
         this.#clientId = await this.#idOf(connection);
         // Jobs may have arrived while there was no connection.
-        this.#options.onAnyQueue();
+        this.options.onAnyQueue();
         while (this.#running) if (this.#dispatch(await this.#read(connection))) await this.#letClaimsReturn();
       } catch {
         // The connection is lost or stuck, or a watched key is not a stream. Claims register their streams again when they next poll.
@@ -137,7 +135,7 @@ export class JobNotifier {
     this.#readNumber++;
     this.#keysBeingRead = new Set(keys);
     try {
-      const streams = [this.#options.names.control, ...keys, this.#controlAfter, ...afters];
+      const streams = [this.options.names.control, ...keys, this.#controlAfter, ...afters];
       return (await connection.call('xread', 'COUNT', String(COUNT), 'BLOCK', String(BLOCK_MS), 'STREAMS', ...streams)) as ReadReply;
     } finally {
       this.#keysBeingRead = null;
@@ -148,7 +146,7 @@ export class JobNotifier {
   #dispatch(reply: ReadReply): boolean {
     const queues = new Set<string>();
     for (const [key, entries] of reply ?? []) {
-      if (key === this.#options.names.control) {
+      if (key === this.options.names.control) {
         for (const [id, fields] of entries) this.#handleControl(id, fields);
         continue;
       }
@@ -156,20 +154,20 @@ export class JobNotifier {
       if (watched !== undefined) queues.add(watched.queue);
     }
     for (const [key, { queue }] of this.#watched) if (queues.has(queue)) this.#watched.delete(key);
-    for (const queue of queues) this.#options.onJobs(queue);
+    for (const queue of queues) this.options.onJobs(queue);
     return queues.size > 0;
   }
 
   #handleControl(id: string, [kind, subject = '', , epoch = '']: readonly string[]): void {
     this.#controlAfter = id;
-    if (kind === 'cancel') this.#options.onCancelRequested({ id: subject, epoch: Number(epoch) });
-    else if (kind === 'lane') this.#options.onJobs(subject);
-    else if (kind === 'due') this.#options.onAnyQueue();
+    if (kind === 'cancel') this.options.onCancelRequested({ id: subject, epoch: Number(epoch) });
+    else if (kind === 'lane') this.options.onJobs(subject);
+    else if (kind === 'due') this.options.onAnyQueue();
   }
 
   /** Interrupts the blocked XREAD, so that the next one includes the newly watched streams. */
   async #interrupt(readNumber: number): Promise<void> {
-    const { commands, clock } = this.#options;
+    const { commands, clock } = this.options;
     const isBlocked = (): boolean => this.#running && this.#keysBeingRead !== null && this.#readNumber === readNumber;
     for (let i = 0; i < UNBLOCK.tries && isBlocked(); i++) {
       if (!this.#mayUnblock) break;

@@ -43,13 +43,10 @@ export interface ReaperParts {
  * this process's monotonic clock. After a jump, it shifts the leases and requeues nothing until the next call.
  */
 export class Reaper {
-  readonly #parts: ReaperParts;
   #lastReading: ClockReading | null = null;
   #nextExpiryMs = 0;
 
-  constructor(parts: ReaperParts) {
-    this.#parts = parts;
-  }
+  constructor(private readonly parts: ReaperParts) {}
 
   /** The time from the last call until the earliest lease expires. It is 0 if that call failed. */
   get nextExpiryMs(): number {
@@ -65,8 +62,8 @@ export class Reaper {
     let total = 0;
     for (let rest = limit; rest > 0;) {
       const step = Math.min(rest, STEP);
-      const { reaped, expiredLeases, died } = await this.#step(step, this.#parts.held.leaseMs);
-      await this.#parts.onDied(died.map(decodeRecord));
+      const { reaped, expiredLeases, died } = await this.#step(step, this.parts.held.leaseMs);
+      await this.parts.onDied(died.map(decodeRecord));
       total += reaped;
       rest -= reaped;
       if (expiredLeases < step) break;
@@ -75,7 +72,7 @@ export class Reaper {
   }
 
   async #step(limit: number, leaseMs: number): Promise<{ reaped: number; expiredLeases: number; died: JobReply[] }> {
-    const { runner, clock, random, onClockJump } = this.#parts;
+    const { runner, clock, random, onClockJump } = this.parts;
     const sentAtMs = clock.monoMs();
     this.#nextExpiryMs = 0;
     const args = [...this.#expected(sentAtMs), leaseMs, limit, ...Array.from({ length: limit }, random)].map(String);

@@ -32,20 +32,16 @@ export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patience
 
 /** Typed wrappers for the scripts that only read. */
 export class ReadCalls {
-  readonly #runner: ScriptRunner;
-
-  constructor(runner: ScriptRunner) {
-    this.#runner = runner;
-  }
+  constructor(private readonly runner: ScriptRunner) {}
 
   /** If the jobs are large, the result covers only the first ids, but always at least one. */
   async get(ids: readonly string[], brief = false): Promise<(JobRecord | null)[]> {
-    const replies = (await this.#runner.run(get, [brief ? '1' : '0', ...ids])) as (JobReply | null)[];
+    const replies = (await this.runner.run(get, [brief ? '1' : '0', ...ids])) as (JobReply | null)[];
     return replies.map((reply) => reply && decodeRecord(reply));
   }
 
   async getWithChildren(id: string): Promise<JobRecord | null> {
-    const reply = (await this.#runner.run(getWithChildren, [id])) as [JobReply, [number, number, number, number]?] | null;
+    const reply = (await this.runner.run(getWithChildren, [id])) as [JobReply, [number, number, number, number]?] | null;
     if (reply === null) return null;
     const [job, children] = reply;
     if (children === undefined) return decodeRecord(job);
@@ -54,13 +50,13 @@ export class ReadCalls {
   }
 
   async getByKey(type: string, key: string): Promise<JobRecord | null> {
-    const reply = (await this.#runner.run(getByKey, [type, key])) as JobReply | null;
+    const reply = (await this.runner.run(getByKey, [type, key])) as JobReply | null;
     return reply && decodeRecord(reply);
   }
 
   async saved(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
     const args = [id, of, ...nameRange(prefix, cursor), String(limit)];
-    const [page, hasMore] = (await this.#runner.run(saved, args)) as [[name: string, stored: string, note: string][], number];
+    const [page, hasMore] = (await this.runner.run(saved, args)) as [[name: string, stored: string, note: string][], number];
     const values = page.map(([name, stored, note]) => decodeSaved(of, name, stored, note));
     return { values, nextCursor: hasMore === 1 ? (values.at(-1)?.name ?? null) : null };
   }
@@ -71,14 +67,14 @@ export class ReadCalls {
     for (;;) {
       const position = [found.at(-1)?.seq ?? 0, query.limit - found.length];
       const args = [id, query.name ?? '', query.seq ?? '', ...position, query.brief ? 1 : 0, ...query.except];
-      const [page, hasMore] = (await this.#runner.run(readSignals, args.map(String))) as [SignalReply[], number];
+      const [page, hasMore] = (await this.runner.run(readSignals, args.map(String))) as [SignalReply[], number];
       for (const [seq, at, name, key, text] of page) found.push({ seq: Number(seq), at: Number(at), name, key: key || null, text });
       if (hasMore === 0) return found;
     }
   }
 
   async groups(queue: string, limit: number, onlyKey = ''): Promise<GroupList> {
-    const [found, isPartial] = (await this.#runner.run(largestGroups, [queue, onlyKey, String(limit)])) as [GroupReply[], number];
+    const [found, isPartial] = (await this.runner.run(largestGroups, [queue, onlyKey, String(limit)])) as [GroupReply[], number];
     const groups = found.map(([key, waiting, slots, oldestAt, until, reason]) => {
       return { key, waiting, slots, oldestAt, hold: until === null ? null : { reason, until } };
     });
@@ -87,7 +83,7 @@ export class ReadCalls {
 
   async list({ cursor, limit, budget, state, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
     const args = [cursor ?? '', String(limit), String(budget), state ?? '', queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
-    const [jobs, nextCursor] = (await this.#runner.run(list, [...args, ...encodeFilters(filters)])) as [JobReply[], string];
+    const [jobs, nextCursor] = (await this.runner.run(list, [...args, ...encodeFilters(filters)])) as [JobReply[], string];
     return {
       jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)),
       nextCursor: nextCursor === '' ? null : nextCursor,
@@ -96,28 +92,28 @@ export class ReadCalls {
 
   /** Resolves with the id of the job that has the key, if there is one. */
   async idsWithDedupeKey(key: string): Promise<string[]> {
-    const id = (await this.#runner.run(idOfDedupeKey, [key])) as string | null;
+    const id = (await this.runner.run(idOfDedupeKey, [key])) as string | null;
     return id === null ? [] : [id];
   }
 
   /** Resolves with the unsorted ids of all jobs in a state, or with null if there are more than `limit`. */
   async idsInState(state: JobState, limit: number): Promise<string[] | null> {
-    return (await this.#runner.run(idsInState, [state, String(limit)])) as string[] | null;
+    return (await this.runner.run(idsInState, [state, String(limit)])) as string[] | null;
   }
 
   async counts(): Promise<JobCounts> {
-    const sizes = (await this.#runner.run(counts, [])) as [number, number, number, number, number, number];
+    const sizes = (await this.runner.run(counts, [])) as [number, number, number, number, number, number];
     const [delayed, ready, active, done, dead, cancelled] = sizes;
     return { delayed, ready, active, done, dead, cancelled };
   }
 
   async wallTime(): Promise<number> {
-    return Number(await this.#runner.run(wallTime, []));
+    return Number(await this.runner.run(wallTime, []));
   }
 
   /** Resolves with the queues that are paused or have ready, active or parked jobs, sorted by name. */
   async queues(): Promise<QueueCounts[]> {
-    const [used, paused, parked] = (await this.#runner.run(queues, [])) as QueuesReply;
+    const [used, paused, parked] = (await this.runner.run(queues, [])) as QueuesReply;
     const byName = new Map<string, QueueCounts>();
     const update = (queue: string, counts: Partial<QueueCounts>): void => {
       byName.set(queue, { queue, paused: false, ready: 0, active: 0, ...byName.get(queue), ...counts });
@@ -129,7 +125,7 @@ export class ReadCalls {
   }
 
   async pendingJobs(withinMs: number): Promise<PendingJobs> {
-    const reply = await this.#runner.run(pending, [String(withinMs), String(PENDING_JOBS)]);
+    const reply = await this.runner.run(pending, [String(withinMs), String(PENDING_JOBS)]);
     const [found, isPartial] = reply as [[queue: string, waiting: number, active: number][], number];
     const parts = found.map(([queue, waiting, active]) => ({ queue, active, waiting }));
     return sumPending(parts, isPartial === 1);
@@ -140,11 +136,11 @@ export class ReadCalls {
    * the rebuild and may be partial.
    */
   async queueStates(queue?: string): Promise<QueueStates> {
-    let reply = (await this.#runner.run(readCounters, [queue ?? ''])) as CountersReply;
+    let reply = (await this.runner.run(readCounters, [queue ?? ''])) as CountersReply;
     const steps = queue === undefined ? RECOUNT_STEPS : Math.ceil(reply[1] / RECOUNT_STEP);
     try {
       for (let step = 0; step < steps && reply[1] > 0; step++) {
-        reply = (await this.#runner.run(recount, [queue ?? '', step === 0 ? '1' : '0'])) as CountersReply;
+        reply = (await this.runner.run(recount, [queue ?? '', step === 0 ? '1' : '0'])) as CountersReply;
       }
     } catch (error) {
       // A Redis that rejects writes can still report what it has counted.
@@ -169,7 +165,7 @@ export class ReadCalls {
     let [priority, after] = ['', ''];
     for (let step = 0; step < BACKLOG.steps && (step === 0 || priority !== ''); step++) {
       const args = [queue, String(BACKLOG.stepSize), priority, after];
-      const [parts, ...next] = (await this.#runner.run(backlog, args)) as [BacklogPart[], string, string];
+      const [parts, ...next] = (await this.runner.run(backlog, args)) as [BacklogPart[], string, string];
       found.push(...parts);
       [priority, after] = next;
     }
@@ -193,15 +189,13 @@ const STALE_MS = 60_000;
 
 /** Reads a value from Redis, and falls back to the last known value if Redis is slow. */
 export class LastKnown<T> {
-  readonly #clock: Clock;
-  readonly #read: () => Promise<T>;
   #last: { readonly value: T; readonly atMs: number } | null = null;
 
   /** @param read rejects with `storage_slow` if Redis takes too long */
-  constructor(clock: Clock, read: () => Promise<T>) {
-    this.#clock = clock;
-    this.#read = read;
-  }
+  constructor(
+    private readonly clock: Clock,
+    private readonly read: () => Promise<T>,
+  ) {}
 
   /** Discards the last known value after a change that makes it wrong. */
   invalidate(): void {
@@ -210,12 +204,12 @@ export class LastKnown<T> {
 
   async get(): Promise<T> {
     try {
-      const value = await this.#read();
-      this.#last = { value, atMs: this.#clock.monoMs() };
+      const value = await this.read();
+      this.#last = { value, atMs: this.clock.monoMs() };
       return value;
     } catch (error) {
       const last = this.#last;
-      if (last === null || !hasCode(error, 'storage_slow') || this.#clock.monoMs() - last.atMs > STALE_MS) throw error;
+      if (last === null || !hasCode(error, 'storage_slow') || this.clock.monoMs() - last.atMs > STALE_MS) throw error;
       return last.value;
     }
   }

@@ -33,14 +33,12 @@ export interface RepairParts {
  * can run it at any time, because it does not change a job whose indexes are intact.
  */
 export class IndexRepair {
-  readonly #parts: RepairParts;
   #needed = false;
   #stopped = false;
   #working: Promise<void> | null = null;
   readonly #sleep: InterruptibleSleep;
 
-  constructor(parts: RepairParts) {
-    this.#parts = parts;
+  constructor(private readonly parts: RepairParts) {
     this.#sleep = new InterruptibleSleep(parts.clock);
   }
 
@@ -57,7 +55,7 @@ export class IndexRepair {
 
   /** Corrects the due times after the Redis clock was set back, which would otherwise prolong every delay. This scan is not paced. */
   async shortenDelays(): Promise<void> {
-    const { client, names } = this.#parts;
+    const { client, names } = this.parts;
     if (!(await this.#mayStart(MIN_INTERVAL_MS))) return;
     await this.#repair(false, async (cursor) => {
       const [next, flat] = (await client.call('zscan', names.delayed, cursor, 'COUNT', String(STEP))) as [string, string[]];
@@ -92,11 +90,11 @@ export class IndexRepair {
   }
 
   async #mayStart(afterMs: number): Promise<boolean> {
-    return (await this.#parts.client.run(mayRepair, [String(afterMs)])) === 1;
+    return (await this.parts.client.run(mayRepair, [String(afterMs)])) === 1;
   }
 
   async #scan(): Promise<void> {
-    const { client, names } = this.#parts;
+    const { client, names } = this.parts;
     // A key of another type is not a job, and would make the script fail.
     const filter = ['MATCH', names.jobPattern, 'COUNT', String(SCAN_COUNT), 'TYPE', 'hash'];
     const parents = await this.#repair(true, async (cursor) => {
@@ -121,7 +119,7 @@ export class IndexRepair {
   }
 
   async #sweepComposed(): Promise<void> {
-    const { client, names } = this.#parts;
+    const { client, names } = this.parts;
     const filter = ['MATCH', `${names.composedPrefix}*`, 'COUNT', String(SCAN_COUNT)];
     let cursor = '0';
     do {
@@ -140,7 +138,7 @@ export class IndexRepair {
   /** Repairs the scanned jobs, and resolves with the ids of parents that may have to be woken. */
   async #repair(paced: boolean, scan: (cursor: string) => Promise<[next: string, ids: readonly string[]]>): Promise<string[]> {
     const parents = new Set<string>();
-    const { client, held } = this.#parts;
+    const { client, held } = this.parts;
     const step = <T>(work: () => Promise<T>): Promise<T> => (paced ? this.#paced(work) : work());
     let cursor = '0';
     do {
@@ -155,11 +153,11 @@ export class IndexRepair {
   }
 
   async #tidy(own: 'stay' | 'leave'): Promise<void> {
-    await this.#parts.client.run(tidy, [this.#parts.processId, String(UNUSED_MS), own]);
+    await this.parts.client.run(tidy, [this.parts.processId, String(UNUSED_MS), own]);
   }
 
   async #paced<T>(work: () => Promise<T>): Promise<T> {
-    const { clock } = this.#parts;
+    const { clock } = this.parts;
     const startedMs = clock.monoMs();
     const result = await work();
     if (!this.#stopped) await this.#sleep.wait((clock.monoMs() - startedMs) * (1 / SHARE - 1));
