@@ -93,11 +93,6 @@ function remoteWorkers(settings: Settings): RemoteWorkerOptions {
 }
 
 /** The worker pool prunes, and without one the code that serves remote workers does. */
-function retention({
-  keepFinishedMs,
-  keepFinished,
-  keepDeadMs,
-  keepDead,
-}: Settings): Pick<Settings, Exclude<keyof Settings & `keep${string}`, 'keepAliveMs'>> {
+function retention({ keepFinishedMs, keepFinished, keepDeadMs, keepDead }: Settings) {
   return { keepFinishedMs, keepFinished, keepDeadMs, keepDead };
 }

@@ -1,7 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
+import { CommandError } from './cli/command-error.js';
 import { addServiceFlags, readSettings, type CommandLine } from './config/read-settings.js';
 import { VERSION } from './config/version.js';
-import { EXIT, StartFailure, type ExitCode } from './life-cycle/exit-codes.js';
+import { EXIT, type ExitCode } from './life-cycle/exit-codes.js';
 import { MIN_OPEN_FILES, openFilesLimit } from './life-cycle/open-files.js';
 import { onTerminationSignal } from './life-cycle/signals.js';
 import { createLogger } from './logging/logger.js';
@@ -69,7 +70,7 @@ async function serve({ settings, warnings }: Runnable): Promise<ExitCode | null>
     }
     return code;
   } catch (error) {
-    if (!(error instanceof StartFailure)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     process.stderr.write(`orchd: ${error.message}\n`);
     return error.exitCode;
   } finally {

@@ -1,6 +1,6 @@
 import { EXIT, type ExitCode } from '../life-cycle/exit-codes.js';
 
-/** An expected failure of a command, which is printed as one line without a stack trace. */
+/** An expected failure of a command or of the service's start, which is printed as one line without a stack trace. */
 export class CommandError extends Error {
   constructor(
     readonly exitCode: ExitCode,

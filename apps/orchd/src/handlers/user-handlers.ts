@@ -6,8 +6,9 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { CommandError } from '../cli/command-error.js';
 import { abbreviatedList } from '../cli/text.js';
-import { EXIT, StartFailure } from '../life-cycle/exit-codes.js';
+import { EXIT } from '../life-cycle/exit-codes.js';
 import { BUILT_IN_PAYLOADS } from './payload-rules.js';
 import { ThreadSchema } from './thread-schema.js';
 
@@ -82,7 +83,7 @@ async function namesIn(folder: string): Promise<string[]> {
     return (await readdir(folder)).filter((name) => !HIDDEN.test(name)).sort();
   } catch (error) {
     const reason = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'it does not exist' : (error as Error).message;
-    throw new StartFailure(EXIT.badSetting, `cannot read the directory ${folder} (--handlers): ${reason}`, { cause: error });
+    throw new CommandError(EXIT.badSetting, `cannot read the directory ${folder} (--handlers): ${reason}`, { cause: error });
   }
 }
 

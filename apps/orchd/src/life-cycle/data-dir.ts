@@ -1,6 +1,7 @@
 import { accessSync, constants, mkdirSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { EXIT, StartFailure } from './exit-codes.js';
+import { CommandError } from '../cli/command-error.js';
+import { EXIT } from './exit-codes.js';
 
 /**
  * Checks, before the port is bound, that the data directory is readable and writable, and creates it with mode 0700 if necessary. No file
@@ -17,7 +18,7 @@ export function prepareDataDir(dir: string): () => void {
     accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
     removeDirectories(created);
-    throw new StartFailure(EXIT.storageFailed, `cannot use the data directory ${path} (--data-dir): ${reason(error)}`, { cause: error });
+    throw new CommandError(EXIT.storageFailed, `cannot use the data directory ${path} (--data-dir): ${reason(error)}`, { cause: error });
   }
   return () => removeDirectories(created);
 }
@@ -26,15 +27,14 @@ export function prepareDataDir(dir: string): () => void {
 function createDirectory(path: string, created: string[]): void {
   try {
     mkdirSync(path, { mode: 0o700 });
-    created.push(path);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EEXIST') return;
     if (code !== 'ENOENT' || dirname(path) === path) throw error;
     createDirectory(dirname(path), created);
     mkdirSync(path, { mode: 0o700 });
-    created.push(path);
   }
+  created.push(path);
 }
 
 function removeDirectories(created: readonly string[]): void {

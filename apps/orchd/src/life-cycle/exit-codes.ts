@@ -27,14 +27,3 @@ const BY_ERROR_CODE = new Map<string, ExitCode>([
 export function exitCodeOf(errorCode: string): ExitCode {
   return BY_ERROR_CODE.get(errorCode) ?? EXIT.storageFailed;
 }
-
-/** Explains why the service did not start, with a one-line message and an exit code. */
-export class StartFailure extends Error {
-  constructor(
-    readonly exitCode: ExitCode,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
-}

@@ -8,13 +8,14 @@ import { lookup } from 'node:dns/promises';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as setTimeoutAsync } from 'node:timers/promises';
 import { AppModule } from '../app.module.js';
+import { CommandError } from '../cli/command-error.js';
 import type { Settings } from '../config/settings.js';
 import { VERSION } from '../config/version.js';
 import { createHttpAdapter, serveStorageStream } from '../http/http-server.js';
 import { replayLog, type Logger } from '../logging/logger.js';
 import { NestLogger } from '../logging/nest-logger.js';
 import { prepareDataDir } from './data-dir.js';
-import { EXIT, exitCodeOf, StartFailure, type ExitCode } from './exit-codes.js';
+import { EXIT, exitCodeOf, type ExitCode } from './exit-codes.js';
 import { ServicePhase } from './service-phase.js';
 import { UntilEmpty } from './until-empty.js';
 
@@ -49,7 +50,7 @@ export class Service {
     this.#exited = new Promise((resolve) => (this.#exit = resolve));
   }
 
-  /** Resolves with the exit code when the service has stopped. Rejects with a `StartFailure` if it could not start. */
+  /** Resolves with the exit code when the service has stopped. Rejects with a `CommandError` if it could not start. */
   run(): Promise<ExitCode> {
     // A handler module or a disk that hangs can block the start, but must not block the shutdown.
     return Promise.race([this.#run(), this.#exited]);
@@ -230,16 +231,16 @@ export class Service {
 }
 
 /** Converts an error from creating or opening the storage. */
-function storageFailure(error: unknown): StartFailure {
-  if (error instanceof StartFailure) return error;
+function storageFailure(error: unknown): CommandError {
+  if (error instanceof CommandError) return error;
   if (!(error instanceof OrchdError)) throw error;
-  return new StartFailure(exitCodeOf(error.code), error.message, { cause: error });
+  return new CommandError(exitCodeOf(error.code), error.message, { cause: error });
 }
 
 /** Converts an error from binding the port. */
-function listenFailure(error: NodeJS.ErrnoException, host: string, port: number): StartFailure {
+function listenFailure(error: NodeJS.ErrnoException, host: string, port: number): CommandError {
   const address = `${host}:${port}`;
   if (error.code === 'EADDRINUSE')
-    return new StartFailure(EXIT.occupied, `cannot listen on ${address}: the port is in use`, { cause: error });
-  return new StartFailure(EXIT.badSetting, `cannot listen on ${address}: ${error.message} (--host, --port)`, { cause: error });
+    return new CommandError(EXIT.occupied, `cannot listen on ${address}: the port is in use`, { cause: error });
+  return new CommandError(EXIT.badSetting, `cannot listen on ${address}: ${error.message} (--host, --port)`, { cause: error });
 }
