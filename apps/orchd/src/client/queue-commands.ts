@@ -1,4 +1,4 @@
-import type { AllQueuesDto, QueueDto, StatsDto } from '@orchd/api';
+import type { AllQueuesDto, PausableQueueDto, PausedQueueDto, QueueDto, StatsDto } from '@orchd/api';
 import type { Command } from 'commander';
 import { warn } from '../cli/output.js';
 import { age, plain, table } from '../cli/text.js';
@@ -14,12 +14,8 @@ interface Backlog {
   readonly delayed: number;
 }
 
-interface PauseDto {
-  readonly queue: string;
-  readonly paused: boolean;
-  readonly paused_until?: number;
-  readonly known?: boolean;
-}
+/** Only a pause reports more than whether the queue is paused. */
+type PauseDto = PausableQueueDto & Partial<PausedQueueDto>;
 
 export function addQueueCommands(program: Command): void {
   clientCommand(program.command('queues').description("show each queue's jobs by state, and its longest wait"), list);
@@ -34,11 +30,8 @@ export function addQueueCommands(program: Command): void {
 }
 
 /** The service counts jobs that wait for a slot as delayed. They are already due, so the tables count them as waiting. */
-export function backlogOf({
-  ready,
-  delayed,
-  waiting_for_slot: parked = 0,
-}: Pick<StatsDto, 'ready' | 'delayed' | 'waiting_for_slot'>): Backlog {
+export function backlogOf(counts: Pick<StatsDto, 'ready' | 'delayed' | 'waiting_for_slot'>): Backlog {
+  const { ready, delayed, waiting_for_slot: parked = 0 } = counts;
   return { waiting: ready + parked, parked, delayed: Math.max(0, delayed - parked) };
 }
 

@@ -35,13 +35,9 @@ function matching(pattern: RegExp): SettingParser<string> {
 }
 
 /** Parses `type,prefix*,...`. */
-export const remoteTypes: SettingParser<readonly string[]> = (text) =>
-  text === ''
-    ? []
-    : eachOf(
-        text,
-        checkedBy((pattern) => assertRemoteTypes([pattern])),
-      );
+export const remoteTypes: SettingParser<readonly string[]> = (text) => (text === '' ? [] : eachOf(text, remoteType));
+
+const remoteType = checkedBy((pattern) => assertRemoteTypes([pattern]));
 
 /** Accepts PEM, the name of a PEM file, or an empty string. */
 function pem(setting: Parameters<typeof assertRedisPem>[0]): SettingParser<string> {

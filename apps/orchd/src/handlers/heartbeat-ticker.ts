@@ -16,25 +16,16 @@ export class HeartbeatTicker {
   /** Calls `beat` every interval until the returned function is called. */
   subscribe(beat: () => void): () => void {
     this.#beats.add(beat);
-    if (!this.#ticking) {
-      this.#ticking = true;
-      this.#schedule();
-    }
-    return () => {
-      this.#beats.delete(beat);
-    };
+    if (!this.#ticking) this.#schedule();
+    return () => this.#beats.delete(beat);
   }
 
   #schedule(): void {
-    this.clock.setTimer(this.intervalMs, () => this.#tick());
-  }
-
-  #tick(): void {
-    if (this.#beats.size === 0) {
-      this.#ticking = false;
-      return;
-    }
-    for (const beat of this.#beats) beat();
-    this.#schedule();
+    this.#ticking = true;
+    this.clock.setTimer(this.intervalMs, () => {
+      this.#ticking = this.#beats.size > 0;
+      for (const beat of this.#beats) beat();
+      if (this.#ticking) this.#schedule();
+    });
   }
 }
