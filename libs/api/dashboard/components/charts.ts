@@ -1,5 +1,5 @@
 import type { ActivityDto } from '@orchd/api';
-import { html, nothing, type Content, type TemplateResult } from './elements.js';
+import { heading, html, nothing, type Content, type TemplateResult } from './elements.js';
 import { clockMinute, count, duration } from './format.js';
 
 const MINUTE_MS = 60_000;
@@ -28,10 +28,7 @@ export function lastHour(
 ): TemplateResult {
   if (activity === null)
     return html`<section class="pending">
-      <div class="head">
-        <h2>Last hour</h2>
-        ${picker}
-      </div>
+      ${heading('Last hour', picker)}
       <p><small>The figures have not been loaded yet.</small></p>
     </section>`;
   const { known } = activity;

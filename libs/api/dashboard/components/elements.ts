@@ -50,6 +50,27 @@ export function screenReaderText(text: string): TemplateResult {
   return html`<span class="sr">${text}</span>`;
 }
 
+/** The heading of a section, and a link or a note next to it. */
+export function heading(title: Content, aside: Content, id?: string): TemplateResult {
+  return html`<div class="head">
+    <h2 id=${id ?? nothing}>${title}</h2>
+    ${aside}
+  </div>`;
+}
+
+/**
+ * @param columns the CSS classes of each column, by its label
+ * @param actions the hidden label of a last column with buttons
+ */
+export function tableHead(columns: Readonly<Record<string, string>>, actions?: string): TemplateResult {
+  return html`<thead>
+    <tr>
+      ${Object.entries(columns).map(([label, classes]) => html`<th class=${classes || nothing}>${label}</th>`)}
+      ${actions === undefined ? nothing : html`<th class="act">${screenReaderText(actions)}</th>`}
+    </tr>
+  </thead>`;
+}
+
 export function button(text: Content, onClick: () => void, tone = ''): TemplateResult {
   return html`<button type="button" class="b ${tone}" @click=${onClick}>${text}</button>`;
 }

@@ -1,7 +1,7 @@
 import type { AuditEntryDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 import { linkTo } from '../data/address.js';
-import { html, mark, nothing, type TemplateResult } from '../components/elements.js';
+import { html, mark, nothing, tableHead, type TemplateResult } from '../components/elements.js';
 import { count, dateTime } from '../components/format.js';
 import type { PageData } from '../data/page-data.js';
 
@@ -39,14 +39,7 @@ export function audit({ audit: entries, address: { text = '' } }: PageData): Tem
     ? `No recent change mentions “${text}”. A bulk action is recorded with its filter, not with the IDs of its jobs.`
     : 'No operator has made a change through the API, the dashboard or the command line.';
   const table = html`<table class="cards" aria-label="Changes, newest first">
-    <thead>
-      <tr>
-        <th>Change</th>
-        <th>Who</th>
-        <th class="n">Count</th>
-        <th class="n">When</th>
-      </tr>
-    </thead>
+    ${tableHead({ Change: '', Who: '', Count: 'n', When: 'n' })}
     <tbody>
       ${changes.map(row)}
     </tbody>

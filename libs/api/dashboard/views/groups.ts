@@ -1,7 +1,7 @@
 import type { GroupListDto, GroupStatusDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 import { repeat } from 'lit-html/directives/repeat.js';
-import { actionButton, html, mark, nothing, screenReaderText, toast } from '../components/elements.js';
+import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { clock, count, dateTime, duration } from '../components/format.js';
 import { linkTo } from '../data/address.js';
@@ -51,10 +51,7 @@ export function largestGroups({ groups: lists, now }: PageData, perform: Perform
   return Array.from(lists, ([queue, list]) => {
     if (typeof list === 'string' || list.groups.length === 0) return nothing;
     return html`<section class="largest">
-      <div class="head">
-        <h2>Largest groups in ${queue}</h2>
-        <a href=${linkTo({ view: 'groups', queue })}>More${screenReaderText(` groups in ${queue}`)}</a>
-      </div>
+      ${heading(`Largest groups in ${queue}`, html`<a href=${linkTo({ view: 'groups', queue })}>More${screenReaderText(` groups in ${queue}`)}</a>`)}
       ${groupTable(queue, list, now, perform)}
     </section>`;
   });
@@ -83,15 +80,7 @@ function groupTable(queue: string, { groups: listed, partial }: GroupListDto, no
   const note = 'Only part of this queue was examined. A larger group may be missing, and the counts are lower bounds.';
   return html`${partial ? html`<p>${mark('waiting', 'Partial list.')} ${note}</p>` : nothing}
     <table class="cards groups" aria-label="Groups in ${queue}">
-      <thead>
-        <tr>
-          <th>Group</th>
-          <th class="n">Waiting</th>
-          <th class="n">Oldest</th>
-          <th>Reason</th>
-          <th class="act">${screenReaderText('Actions')}</th>
-        </tr>
-      </thead>
+      ${tableHead({ Group: '', Waiting: 'n', Oldest: 'n', Reason: '' }, 'Actions')}
       <tbody>
         ${repeat(listed, ({ key }) => key, row)}
       </tbody>

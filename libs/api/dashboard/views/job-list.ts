@@ -3,6 +3,7 @@ import { maskText } from '@orchd/api/safe-text';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,
+  heading,
   html,
   jobMark,
   nothing,
@@ -80,10 +81,7 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
     ${
       state === 'dead' && isPlain && errors !== null && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
-            <div class="head">
-              <h2 id="h-why">${errors.errors.length} different errors</h2>
-              ${errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing}
-            </div>
+            ${heading(`${errors.errors.length} different errors`, errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing, 'h-why')}
             ${errorList(errors.errors)}
           </section>`
         : nothing
@@ -173,23 +171,16 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
   const isOldestFirst = address.order === 'oldest';
   const all = shown.map(({ id }) => id);
   const isChecked = isAll || all.every((id) => ids.has(id));
+  const checkbox = (label: string, selects: readonly string[], checked: boolean) => {
+    const change = (event: Event) => actions.select(selects, (event.target as HTMLInputElement).checked);
+    return html`<input type="checkbox" aria-label=${label} .checked=${checked} @change=${change} />`;
+  };
   const row = (job: ListedJobDto) => {
     // The list of all states shows when each job was added.
     const at = state === undefined ? job.created_at : stateTimestamp(job, now);
     const name = `${job.type} ${shortId(job.id)}`;
     return html`<tr class="${job.id === address.job ? 'open' : ''} ${gone.has(job.id) ? 'gone' : ''}">
-      ${
-        mayOperate()
-          ? html`<td class="pick">
-              <input
-                type="checkbox"
-                aria-label="Select ${name}"
-                .checked=${isAll || ids.has(job.id)}
-                @change=${(event: Event) => actions.select([job.id], (event.target as HTMLInputElement).checked)}
-              />
-            </td>`
-          : nothing
-      }
+      ${mayOperate() ? html`<td class="pick">${checkbox(`Select ${name}`, [job.id], isAll || ids.has(job.id))}</td>` : nothing}
       <td class="lead">
         ${state === undefined ? jobMark(job, screenReaderText) : nothing}<a href=${linkTo(withJob(address, job.id))}>${job.type}</a>
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
@@ -213,18 +204,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
     </caption>
     <thead>
       <tr>
-        ${
-          mayOperate()
-            ? html`<th class="pick">
-                <input
-                  type="checkbox"
-                  aria-label="Select all on this page"
-                  .checked=${isChecked}
-                  @change=${(event: Event) => actions.select(all, (event.target as HTMLInputElement).checked)}
-                />
-              </th>`
-            : nothing
-        }
+        ${mayOperate() ? html`<th class="pick">${checkbox('Select all on this page', all, isChecked)}</th>` : nothing}
         <th class="lead">Job</th>
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>

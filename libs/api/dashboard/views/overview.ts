@@ -1,5 +1,16 @@
 import type { ActivityDto, ErrorGroupDto, ListedJobDto } from '@orchd/api';
-import { actionButton, html, icon, nothing, stateMark, type Content, type Perform, type TemplateResult } from '../components/elements.js';
+import {
+  actionButton,
+  heading,
+  html,
+  icon,
+  nothing,
+  stateMark,
+  tableHead,
+  type Content,
+  type Perform,
+  type TemplateResult,
+} from '../components/elements.js';
 import { escapeControls, maskText } from '@orchd/api/safe-text';
 import { linkTo } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
@@ -30,17 +41,11 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
       <div class="two">
         ${lastHour(activity, minute, actions.readMinute, queuePicker(data))} ${queueTable(data, actions.perform)}
         <section>
-          <div class="head">
-            <h2>Why jobs died</h2>
-            <a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats.dead)}</a>
-          </div>
+          ${heading('Why jobs died', html`<a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats.dead)}</a>`)}
           ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5))}
         </section>
         <section>
-          <div class="head">
-            <h2>Running longest</h2>
-            <a href=${linkTo({ view: 'workers' })}>All ${count(stats.active)}</a>
-          </div>
+          ${heading('Running longest', html`<a href=${linkTo({ view: 'workers' })}>All ${count(stats.active)}</a>`)}
           ${
             active.length === 0
               ? html`<p><small>No jobs are running.</small></p>`
@@ -170,20 +175,9 @@ function typeTable(activity: ActivityDto | null): Content {
   // A rare failure must not be rounded to 0%.
   const percent = (share: number) => (share > 0 && share < 0.001 ? '<0.1%' : `${count(Math.round(share * 1000) / 10)}%`);
   return html`<section aria-labelledby="h-types">
-    <div class="head">
-      <h2 id="h-types">Job types in the last hour</h2>
-      ${types.length > MAX_TYPES ? html`<small>The ${MAX_TYPES} busiest of ${count(types.length)}</small>` : nothing}
-    </div>
+    ${heading('Job types in the last hour', types.length > MAX_TYPES ? html`<small>The ${MAX_TYPES} busiest of ${count(types.length)}</small>` : nothing, 'h-types')}
     <table aria-labelledby="h-types">
-      <thead>
-        <tr>
-          <th>Type</th>
-          <th class="n">Runs</th>
-          <th class="n">Failed</th>
-          <th class="n">p50</th>
-          <th class="n">p95</th>
-        </tr>
-      </thead>
+      ${tableHead({ Type: '', Runs: 'n', Failed: 'n', p50: 'n', p95: 'n' })}
       <tbody>
         ${types.slice(0, MAX_TYPES).map(
           ({ type, runs, failure_rate: failed, p50_ms: median, p95_ms: slow }) =>

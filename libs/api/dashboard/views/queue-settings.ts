@@ -8,6 +8,7 @@ import {
   mark,
   nothing,
   screenReaderText,
+  tableHead,
   toast,
   type Content,
   type Perform,
@@ -31,13 +32,7 @@ export function queueSettings(data: PageData, perform: Perform): TemplateResult 
   const { queues, settings } = data;
   const names = [...new Set([...queues, ...(settings ?? [])].map(({ queue }) => queue))].sort();
   const table = html`<table class="cards" aria-label="Queues and their settings">
-    <thead>
-      <tr>
-        <th>Queue</th>
-        ${SETTINGS.map((setting) => html`<th>${LABELS[setting]}</th>`)}
-        <th class="act">${screenReaderText('Actions')}</th>
-      </tr>
-    </thead>
+    ${tableHead({ Queue: '', ...Object.fromEntries(SETTINGS.map((setting) => [LABELS[setting], ''])) }, 'Actions')}
     ${repeat(
       names,
       (name) => name,

@@ -1,10 +1,11 @@
 import type { QueueDto } from '@orchd/api';
 import {
+  heading,
   html,
   mark,
   nothing,
   pauseButton,
-  screenReaderText,
+  tableHead,
   toast,
   type Content,
   type Perform,
@@ -74,24 +75,11 @@ export function queueTable(data: PageData, perform: Perform): TemplateResult {
       ? queues
       : queues.toSorted((a, b) => Number(b.paused) - Number(a.paused) || work(b) - work(a)).slice(0, MAX_QUEUES);
   const table = html`<table class="queues" aria-labelledby="h-queues">
-    <thead>
-      <tr>
-        <th>Queue</th>
-        <th class="n">Waiting</th>
-        <th class="n">Oldest</th>
-        <th class="n x2">Running</th>
-        <th class="n x2">Delayed</th>
-        <th class="n">Dead</th>
-        <th class="act">${screenReaderText('Action')}</th>
-      </tr>
-    </thead>
+    ${tableHead({ Queue: '', Waiting: 'n', Oldest: 'n', Running: 'n x2', Delayed: 'n x2', Dead: 'n' }, 'Action')}
     ${shown.map((queue) => rows(queue, data, perform))}
   </table>`;
   return html`<section aria-labelledby="h-queues">
-    <div class="head">
-      <h2 id="h-queues">Queues</h2>
-      ${shown.length < queues.length ? html`<small>The ${shown.length} busiest of ${count(queues.length)}</small>` : nothing}
-    </div>
+    ${heading('Queues', shown.length < queues.length ? html`<small>The ${shown.length} busiest of ${count(queues.length)}</small>` : nothing, 'h-queues')}
     ${shown.length === 0 ? html`<p><small>${partial ? 'All queues are empty.' : 'Counting…'}</small></p>` : table}
   </section>`;
 }

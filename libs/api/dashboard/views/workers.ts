@@ -5,10 +5,12 @@ import { call } from '../data/api.js';
 import {
   actionButton,
   bar,
+  heading,
   html,
   mark,
   nothing,
   screenReaderText,
+  tableHead,
   toast,
   type Content,
   type Perform,
@@ -39,17 +41,7 @@ function processSection(data: PageData, perform: Perform): TemplateResult {
   return html`<section>
     <div class="head"><h1>${title} ${alive === 1 ? 'is' : 'are'} claiming jobs</h1></div>
     <table class="cards" aria-label="Processes">
-      <thead>
-        <tr>
-          <th>Process</th>
-          <th>State</th>
-          <th>Workers by queue</th>
-          <th class="n">Running</th>
-          <th class="n">Memory</th>
-          <th class="n">Last heartbeat</th>
-          <th class="act">${screenReaderText('Action')}</th>
-        </tr>
-      </thead>
+      ${tableHead({ Process: '', State: '', 'Workers by queue': '', Running: 'n', Memory: 'n', 'Last heartbeat': 'n' }, 'Action')}
       <tbody>
         ${repeat(
           processes,
@@ -118,19 +110,9 @@ function runningSection(data: PageData, perform: Perform): TemplateResult {
   const running = `${jobs(stats.active)} ${stats.active === 1 ? 'is' : 'are'} ${stranded ? `marked as running, ${stranded}` : 'running'}`;
   if (active.length === 0) return html`<h2>No jobs are running</h2>`;
   return html`<section>
-    <div class="head">
-      <h2>${running}</h2>
-      ${stats.active > active.length ? html`<small>Showing the first ${count(active.length)}</small>` : nothing}
-    </div>
+    ${heading(running, stats.active > active.length ? html`<small>Showing the first ${count(active.length)}</small>` : nothing)}
     <table class="stack work" aria-label="Running jobs by queue, longest first">
-      <thead>
-        <tr>
-          <th class="lead">Job</th>
-          <th class="n when">Started</th>
-          <th class="text far">Process and progress</th>
-          <th class="act">${screenReaderText('Action')}</th>
-        </tr>
-      </thead>
+      ${tableHead({ Job: 'lead', Started: 'n when', 'Process and progress': 'text far' }, 'Action')}
       ${[...Map.groupBy(active, ({ queue }) => queue)].map(
         ([queue, ofQueue]) =>
           html`<tbody>
