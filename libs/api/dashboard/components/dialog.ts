@@ -1,6 +1,6 @@
 import type { JobDto } from '@orchd/api';
 import { skippedText, type Skipped } from '../views/bulk.js';
-import { html, nothing, render, type TemplateResult } from './elements.js';
+import { html, nothing, render, type Content, type TemplateResult } from './elements.js';
 import { VERB_LABELS, type Verb } from './states.js';
 import { children, count, jobs, duration, shortId } from './format.js';
 
@@ -43,36 +43,17 @@ export async function ask(question: Question): Promise<Pace | null> {
 
 /** Asks whether to cancel a parent's open children too. Resolves with null if the user declines. */
 export async function askToCancelParent(open: number): Promise<{ children: boolean } | null> {
-  const answer = await show(
-    html`<form method="dialog">
-      <h1 id="ask-h">Cancel this job?</h1>
-      <p>It has ${children(open, 'open')}.</p>
-      <div class="way">
-        <p><b>With its children</b><br /><small>Their own open children are cancelled too.</small></p>
-        <button class="b risk" value="children">Cancel all</button>
-      </div>
-      <div class="way">
-        <p><b>Only this job</b><br /><small>Its children continue.</small></p>
-        <button class="b" value="alone">Cancel 1 job</button>
-      </div>
-      <button class="b" value="" autofocus>Go back</button>
-    </form>`,
-  );
+  const choices = html`<p>It has ${children(open, 'open')}.</p>
+    ${way('With its children', 'Their own open children are cancelled too.', answerButton('Cancel all', 'children', 'risk'))}
+    ${way('Only this job', 'Its children continue.', answerButton('Cancel 1 job', 'alone'))}
+    <button class="b" value="" autofocus>Go back</button>`;
+  const answer = await show(form('Cancel this job?', choices));
   return answer === '' ? null : { children: answer === 'children' };
 }
 
 export async function askToStopWaiting(open: number): Promise<boolean> {
-  const answer = await show(
-    html`<form method="dialog">
-      <h1 id="ask-h">Stop waiting for ${children(open, 'open')}?</h1>
-      <p>The job runs now, without their results. The children continue.</p>
-      <div class="row">
-        <button class="b risk" value="stop">Stop waiting</button>
-        <button class="b" value="" autofocus>Go back</button>
-      </div>
-    </form>`,
-  );
-  return answer !== '';
+  const text = html`<p>The job runs now, without their results. The children continue.</p>`;
+  return (await show(yesOrNo(`Stop waiting for ${children(open, 'open')}?`, text, answerButton('Stop waiting', 'stop', 'risk')))) !== '';
 }
 
 /**
@@ -81,28 +62,15 @@ export async function askToStopWaiting(open: number): Promise<boolean> {
  */
 export async function askToRetryParents(parents: readonly JobDto[], stillDead: number, needsPage: boolean): Promise<boolean> {
   const isOne = parents.length === 1;
-  const answer = await show(
-    html`<form method="dialog">
-      <h1 id="ask-h">Retry ${isOne ? 'the dead parent' : `${count(parents.length)} dead parents`} too?</h1>
-      <dl class="facts">
-        ${parents.map(
-          ({ id, type }) =>
-            html`<dt><bdi>${type}</bdi></dt>
-              <dd><code>${shortId(id)}</code></dd>`,
-        )}
-      </dl>
-      <p>
-        A dead parent does not continue by itself. If you retry it, it keeps its saved steps and continues when its children have finished.
-        ${needsPage ? 'Keep this page open until then.' : nothing}
-      </p>
-      ${stillDead > 0 ? html`<p><b>${children(stillDead, 'dead')} would remain, so a parent may die again.</b></p>` : nothing}
-      <div class="row">
-        <button class="b main" value="retry">Retry ${isOne ? 'the parent' : 'the parents'}</button>
-        <button class="b" value="" autofocus>Not now</button>
-      </div>
-    </form>`,
-  );
-  return answer !== '';
+  const text = html`${facts(parents.map(({ id, type }) => [html`<bdi>${type}</bdi>`, html`<code>${shortId(id)}</code>`]))}
+    <p>
+      A dead parent does not continue by itself. If you retry it, it keeps its saved steps and continues when its children have finished.
+      ${needsPage ? 'Keep this page open until then.' : nothing}
+    </p>
+    ${stillDead > 0 ? html`<p><b>${children(stillDead, 'dead')} would remain, so a parent may die again.</b></p>` : nothing}`;
+  const title = `Retry ${isOne ? 'the dead parent' : `${count(parents.length)} dead parents`} too?`;
+  const retry = answerButton(`Retry ${isOne ? 'the parent' : 'the parents'}`, 'retry', 'main');
+  return (await show(yesOrNo(title, text, retry, 'Not now'))) !== '';
 }
 
 export function dialogElement(): HTMLDialogElement {
@@ -110,7 +78,7 @@ export function dialogElement(): HTMLDialogElement {
 }
 
 /** Resolves with the value of the button that closed the dialog, which is empty if it was dismissed. */
-function show(form: TemplateResult): Promise<string> {
+function show(content: TemplateResult): Promise<string> {
   const dialog = dialogElement();
   return new Promise((resolve) => {
     dialog.onclose = () => {
@@ -118,9 +86,42 @@ function show(form: TemplateResult): Promise<string> {
       resolve(dialog.returnValue);
     };
     dialog.returnValue = '';
-    render(form, dialog);
+    render(content, dialog);
     dialog.showModal();
   });
+}
+
+function form(title: string, content: TemplateResult): TemplateResult {
+  return html`<form method="dialog">
+    <h1 id="ask-h">${title}</h1>
+    ${content}
+  </form>`;
+}
+
+function yesOrNo(title: string, text: TemplateResult, yes: TemplateResult, no = 'Go back'): TemplateResult {
+  const buttons = html`<div class="row">${yes} <button class="b" value="" autofocus>${no}</button></div>`;
+  return form(title, html`${text} ${buttons}`);
+}
+
+function answerButton(label: string, answer: string, tone = ''): TemplateResult {
+  return html`<button class="b ${tone}" value=${answer}>${label}</button>`;
+}
+
+/** One of several ways to carry out an action. */
+function way(title: Content, note: string, button: TemplateResult): TemplateResult {
+  return html`<div class="way">
+    <p><b>${title}</b><br /><small>${note}</small></p>
+    ${button}
+  </div>`;
+}
+
+function facts(pairs: readonly (readonly [term: Content, value: Content])[]): TemplateResult {
+  const items = pairs.map(
+    ([term, value]) =>
+      html`<dt>${term}</dt>
+        <dd>${value}</dd>`,
+  );
+  return html`<dl class="facts">${items}</dl>`;
 }
 
 const CONSEQUENCES: Readonly<Record<Verb, string>> = {
@@ -134,33 +135,18 @@ const pausedNote = (paused: string): string => `${paused} is paused, so the jobs
 
 function filterList({ filter, skipped }: Question): TemplateResult | typeof nothing {
   if (filter === undefined) return nothing;
-  return html`<dl class="facts">
-      ${filter.map(
-        ({ label, value }) =>
-          html`<dt>${label}</dt>
-            <dd><bdi>${value}</bdi></dd>`,
-      )}
-    </dl>
-    <p>
-      <small
-        >Jobs that are added from now on are not included.${skipped?.size ? ` The count leaves out ${skippedText(skipped)}.` : ''}</small
-      >
-    </p>`;
+  const leftOut = skipped?.size ? ` The count leaves out ${skippedText(skipped)}.` : '';
+  return html`${facts(filter.map(({ label, value }) => [label, html`<bdi>${value}</bdi>`]))}
+    <p><small>Jobs that are added from now on are not included.${leftOut}</small></p>`;
 }
 
 function areYouSure(question: Question): TemplateResult {
   const { verb, total, paused } = question;
   const targets = jobs(total);
   const what = verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`;
-  return html`<form method="dialog">
-    <h1 id="ask-h">${what}?</h1>
-    ${filterList(question)}
-    <p>${CONSEQUENCES[verb]} ${paused && verb === 'retry' ? pausedNote(paused) : nothing}</p>
-    <div class="row">
-      <button class="b ${verb === 'retry' || verb === 'run' ? 'main' : 'risk'}" value="all">${what}</button>
-      <button class="b" value="" autofocus>Go back</button>
-    </div>
-  </form>`;
+  const text = html`${filterList(question)}
+    <p>${CONSEQUENCES[verb]} ${paused && verb === 'retry' ? pausedNote(paused) : nothing}</p>`;
+  return yesOrNo(`${what}?`, text, answerButton(what, 'all', verb === 'retry' || verb === 'run' ? 'main' : 'risk'));
 }
 
 /** Offers each pace as a single click. */
@@ -175,35 +161,15 @@ function howToRetry(question: Question, rate: number, setRate: (rate: number) =>
     event.preventDefault();
     (event.target as Element).closest('dialog')!.close('slowly');
   };
-  return html`<form method="dialog">
-    <h1 id="ask-h">Retry ${jobs(total)}</h1>
-    ${filterList(question)} ${paused ? html`<p>${pausedNote(paused)}</p>` : nothing}
-    <div class="way">
-      <p><b>Try a few first</b><br /><small>The other jobs stay as they are.</small></p>
-      <button class="b main" value="few">Retry ${TRIAL_SIZE}</button>
-    </div>
-    <div class="way">
-      <p>
-        <b
-          >At most
-          <input type="number" .value=${String(rate)} min="1" max="10000" aria-label="Jobs per second" @input=${type} @keydown=${enter} />
-          per second</b
-        ><br /><small>${estimate}</small>
-      </p>
-      <button class="b" value="slowly">Retry ${all} slowly</button>
-    </div>
-    <div class="way">
-      <p><b>All at once</b><br /><small>The jobs run as fast as the workers allow.</small></p>
-      <button class="b" value="all">Retry ${all}</button>
-    </div>
-    ${
-      paused
-        ? html`<div class="way">
-            <p><b>The cause is fixed</b><br /><small>Also starts the jobs that are waiting in ${paused}.</small></p>
-            <button class="b" value="resume">Resume and retry ${all}</button>
-          </div>`
-        : nothing
-    }
-    <button class="b" value="">Go back</button>
-  </form>`;
+  const pace = html`At most
+    <input type="number" .value=${String(rate)} min="1" max="10000" aria-label="Jobs per second" @input=${type} @keydown=${enter} /> per
+    second`;
+  const resume = answerButton(`Resume and retry ${all}`, 'resume');
+  const choices = html`${filterList(question)} ${paused ? html`<p>${pausedNote(paused)}</p>` : nothing}
+  ${way('Try a few first', 'The other jobs stay as they are.', answerButton(`Retry ${TRIAL_SIZE}`, 'few', 'main'))}
+  ${way(pace, estimate, answerButton(`Retry ${all} slowly`, 'slowly'))}
+  ${way('All at once', 'The jobs run as fast as the workers allow.', answerButton(`Retry ${all}`, 'all'))}
+  ${paused ? way('The cause is fixed', `Also starts the jobs that are waiting in ${paused}.`, resume) : nothing}
+  ${answerButton('Go back', '')}`;
+  return form(`Retry ${jobs(total)}`, choices);
 }
