@@ -64,7 +64,6 @@ export class Ledger {
     }));
   }
 
-  /** The number of acknowledged submits. */
   get acked(): number {
     return this.byId.size + this.sharedIds.length;
   }

@@ -17,7 +17,6 @@ export interface ServiceResponse<T> {
   readonly body: T;
 }
 
-/** The service rejected the request. */
 export class ServiceRejection extends CommandError {
   constructor(
     readonly status: number,

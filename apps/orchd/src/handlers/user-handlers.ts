@@ -99,7 +99,6 @@ async function skipReason(folder: string, name: string): Promise<string | null> 
 export interface Declaration {
   readonly type: string;
   readonly options: HandlerOptions;
-  /** Whether the module has a payload schema. */
   readonly hasSchema: boolean;
   /** Whether the module has a group function. */
   readonly hasGroup: boolean;

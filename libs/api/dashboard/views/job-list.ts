@@ -62,7 +62,6 @@ export interface ListActions {
   readonly selectAll: () => void;
   readonly clear: () => void;
   readonly showNewer: () => void;
-  /** Applies an action to the selection. */
   readonly act: (verb: Verb) => void;
 }
 

@@ -58,7 +58,6 @@ export class Connection {
     return this.#clockOffsetMs === undefined ? undefined : Math.floor(realClock.monoMs() + this.#clockOffsetMs) - 1;
   }
 
-  /** Why the connection has closed. */
   get closeReason(): OrchdError {
     return closedError(this.channel);
   }

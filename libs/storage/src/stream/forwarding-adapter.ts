@@ -32,7 +32,6 @@ export abstract class ForwardingAdapter extends StorageAdapter {
 
   protected abstract forward(name: CallName, args: readonly unknown[]): Promise<unknown>;
 
-  /** Returns the health of an adapter that is not open. */
   protected healthWhileNotOpen(reason: string | null): StorageHealth {
     const state = this.lifecycle;
     return {

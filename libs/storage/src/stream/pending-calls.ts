@@ -58,7 +58,6 @@ export class PendingCalls {
     return this.#outage?.ageMs ?? 0;
   }
 
-  /** The number that the next call will get. */
   get nextNumber(): number {
     return this.#lastNumber + 1;
   }

@@ -2,7 +2,6 @@ import { LOCAL_CAPABILITIES, LocalStorageAdapter, type Journal, type LocalStorag
 
 const RECEIPT: WriteReceipt = { written: async () => undefined, durable: async () => undefined };
 
-/** A journal that stores nothing. */
 const NO_JOURNAL: Journal = {
   capabilities: { kind: 'memory', durability: 'memory', persistent: false, ...LOCAL_CAPABILITIES },
   health(state) {

@@ -16,7 +16,6 @@ export async function importAll(runner: ScriptRunner, jobs: readonly MovedJob[],
   return (await runner.run(importJobs, args)) as ImportOutcome[];
 }
 
-/** Implements `JobImporter.importGroupHolds`. */
 export async function importAllHolds(runner: ScriptRunner, holds: readonly MovedGroupHold[]): Promise<void> {
   for (let at = 0; at < holds.length; at += STAGING_STEP.values) {
     const step = holds.slice(at, at + STAGING_STEP.values);

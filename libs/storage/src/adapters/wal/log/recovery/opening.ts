@@ -25,7 +25,6 @@ export interface OpenedFolder {
   folder: OpenFolder;
   contents: FolderContents;
   result: RecoveryResult;
-  /** Releases the lock. */
   release(hasFailed?: boolean): Promise<void>;
 }
 

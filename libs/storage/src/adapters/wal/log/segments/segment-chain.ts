@@ -7,7 +7,6 @@ import { isGone, writeAll, type FileSystem, type OpenFile, type OpenFolder } fro
 import { encodeHeader, HEADER_BYTES, SALT_BYTES } from './segment-header.js';
 import type { Spare } from './spare-segments.js';
 
-/** The segment that is being written. */
 export interface CurrentSegment {
   segment: number;
   file: OpenFile;
