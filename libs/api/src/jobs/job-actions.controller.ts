@@ -36,7 +36,7 @@ const UPDATE = {
   409: '`not_finished`: it is running. `already_finished`: it is done, or it has finished and `run_at` was sent. `conflict`: it was emptied.',
 };
 const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job is running.' };
-const FORGET = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job has not finished.' };
+const FORGET = { ...DELETE, 409: '`not_finished`: the job has not finished.' };
 
 /** Changes, retries, runs, cancels and deletes jobs. */
 @ApiController('jobs', { tag: 'Jobs' })

@@ -16,19 +16,14 @@ const HEADERS = {
   'x-accel-buffering': 'no',
 };
 
-/** A response with server-sent events. It starts with its first event, so that an error before that is an ordinary error response. */
-export interface EventStream {
-  send(name: string, data: unknown): void;
-  end(): void;
-}
-
 /** The open event streams of a controller. They share one timer. */
 class EventStreams {
   readonly #open = new Set<ServerResponse>();
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  create(reply: HttpReply): EventStream {
+  /** The response starts with its first event, so that an error before that is an ordinary error response. */
+  create(reply: HttpReply): { send(name: string, data: unknown): void; end(): void } {
     let response: ServerResponse | undefined;
     return {
       send: (name, data) => write((response ??= this.#start(reply)), `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`),

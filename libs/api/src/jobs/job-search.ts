@@ -19,12 +19,8 @@ export async function findJobs(queue: QueueService, query: ListJobsQueryDto, mas
   const filter = toJobFilter(query);
   const { meta, group, uniqueKey, createdFrom, createdBefore, text, waitsFor, parent, error, exceptErrors } = filter;
   const storageScans = (meta ?? group ?? uniqueKey ?? createdFrom ?? createdBefore) !== undefined;
-  const patienceMs =
-    (text ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined
-      ? PATIENCE_MS.inProcess
-      : storageScans
-        ? PATIENCE_MS.inStorage
-        : undefined;
+  const processScans = (text ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined;
+  const patienceMs = processScans ? PATIENCE_MS.inProcess : storageScans ? PATIENCE_MS.inStorage : undefined;
   const { jobs, nextCursor, exact, scannedTo } = await queue.search({
     ...filter,
     state: query.state,

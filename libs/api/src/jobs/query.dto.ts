@@ -19,6 +19,12 @@ const MAX_EXCEPTIONS = 20;
 const MAX_TIME_LENGTH = 40;
 export const STATE_LIST = new RegExp(`^(${JOB_STATES.join('|')})(,(${JOB_STATES.join('|')}))*$`);
 
+/** Accepts a parameter that is given up to `maxItems` times. */
+function Repeatable(maxItems: number): PropertyDecorator {
+  const isValid = (value: unknown): boolean => Array.isArray(value) && value.length <= maxItems && value.every(isString);
+  return Satisfies(isValid, { type: 'array', items: { type: 'string' }, maxItems });
+}
+
 /** The query parameters that every selection of jobs has. */
 export class QueueAndTypeQueryDto {
   /** Selects only jobs in this queue. */
@@ -59,19 +65,11 @@ export class JobFilterQueryDto extends QueueAndTypeQueryDto {
   readonly error?: string;
 
   /** Leaves out the jobs that this value would select as `error`. It can be repeated. */
-  @Satisfies((value) => Array.isArray(value) && value.length <= MAX_EXCEPTIONS && value.every(isString), {
-    type: 'array',
-    items: { type: 'string' },
-    maxItems: MAX_EXCEPTIONS,
-  })
+  @Repeatable(MAX_EXCEPTIONS)
   readonly except_error?: readonly string[];
 
   /** Selects only jobs whose `meta` has this entry, such as `order:4711`. It can be repeated. Escape a colon in the name with a backslash. */
-  @Satisfies((value) => Array.isArray(value) && value.length <= LIMITS.metaEntries && value.every(isString), {
-    type: 'array',
-    items: { type: 'string' },
-    maxItems: LIMITS.metaEntries,
-  })
+  @Repeatable(LIMITS.metaEntries)
   readonly meta?: readonly string[];
 
   /** Selects only delayed jobs that wait for their run `time`, a slot in their `group`, their `children` or a `signal`. Separate several with commas. */

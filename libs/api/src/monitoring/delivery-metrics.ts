@@ -10,38 +10,19 @@ const BUCKETS_S = [0.001, 0.005, 0.025, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 36
 @Injectable()
 export class DeliveryMetrics {
   readonly registry = new Registry();
-  readonly #waited = new Histogram({
-    name: 'orchd_job_wait_seconds',
-    help: 'Time from when a job became due until it first started.',
-    labelNames: ['queue'],
-    buckets: BUCKETS_S,
-    registers: [this.registry],
-  });
-  readonly #ran = new Histogram({
-    name: 'orchd_job_duration_seconds',
-    help: 'Handler run time, by job type and outcome.',
-    labelNames: ['type', 'outcome'],
-    buckets: BUCKETS_S,
-    registers: [this.registry],
-  });
-  readonly #died = new Counter({
-    name: 'orchd_jobs_died_total',
-    help: 'Jobs that died in this process.',
-    labelNames: ['queue', 'type'],
-    registers: [this.registry],
-  });
-  readonly #expired = new Counter({
-    name: 'orchd_jobs_expired_total',
-    help: 'Jobs that this process cancelled because they had waited longer than expireAfterMs.',
-    labelNames: ['queue', 'type'],
-    registers: [this.registry],
-  });
-  readonly #rateLimited = new Counter({
-    name: 'orchd_rate_limited_seconds_total',
-    help: 'Sum of the waits that handlers of this process requested with RateLimited, by scope: queue or group.',
-    labelNames: ['queue', 'scope'],
-    registers: [this.registry],
-  });
+  readonly #waited = this.#histogram('orchd_job_wait_seconds', ['queue'], 'Time from when a job became due until it first started.');
+  readonly #ran = this.#histogram('orchd_job_duration_seconds', ['type', 'outcome'], 'Handler run time, by job type and outcome.');
+  readonly #died = this.#counter('orchd_jobs_died_total', ['queue', 'type'], 'Jobs that died in this process.');
+  readonly #expired = this.#counter(
+    'orchd_jobs_expired_total',
+    ['queue', 'type'],
+    'Jobs that this process cancelled because they had waited longer than expireAfterMs.',
+  );
+  readonly #rateLimited = this.#counter(
+    'orchd_rate_limited_seconds_total',
+    ['queue', 'scope'],
+    'Sum of the waits that handlers of this process requested with RateLimited, by scope: queue or group.',
+  );
 
   constructor(@Optional() @Inject(WorkerPool) pool: WorkerPool | null, remote: RemoteWorkers) {
     for (const source of [pool, remote]) {
@@ -56,5 +37,13 @@ export class DeliveryMetrics {
         this.#ran.observe({ type, outcome }, ranMs / MS_PER_S);
       });
     }
+  }
+
+  #histogram<Label extends string>(name: string, labelNames: Label[], help: string): Histogram<Label> {
+    return new Histogram({ name, help, labelNames, buckets: BUCKETS_S, registers: [this.registry] });
+  }
+
+  #counter<Label extends string>(name: string, labelNames: Label[], help: string): Counter<Label> {
+    return new Counter({ name, help, labelNames, registers: [this.registry] });
   }
 }
