@@ -1,7 +1,6 @@
 import { constants } from 'node:buffer';
 import type { Socket } from 'node:net';
-import { OrchdError, type StorageHealth } from '../contract/index.js';
-import { realClock } from '../contract/real-time.js';
+import { OrchdError, realClock, type StorageHealth } from '../contract/index.js';
 import { Channel, type Message } from './channel.js';
 import { STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 

@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
-import { InvalidArgumentError, OrchdError } from '../contract/index.js';
-import type { ClaimRequest } from '../contract/index.js';
+import { InvalidArgumentError, OrchdError, type ClaimRequest } from '../contract/index.js';
 import { clearTimeout, setTimeout } from '../contract/real-time.js';
 import { Channel, type Message } from './channel.js';
 import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
