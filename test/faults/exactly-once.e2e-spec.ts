@@ -43,14 +43,13 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
     const args = [join(import.meta.dirname, '../harness/transaction-worker.mjs'), server.url(), END];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     workers.add(child);
-    await once(child.stdout, 'data');
+    await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
+    if (child.exitCode !== null) throw new Error(`a worker failed to start, with exit code ${child.exitCode}`);
   }
 
   async function kill(child: ChildProcess): Promise<void> {
     workers.delete(child);
-    const gone = once(child, 'close');
-    child.kill('SIGKILL');
-    await gone;
+    if (child.kill('SIGKILL')) await once(child, 'close');
   }
 
   /** Enqueues jobs and records each one in the same transaction, until `isOver` returns true. Some transactions are rolled back. */
