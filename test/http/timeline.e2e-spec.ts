@@ -15,6 +15,19 @@ export async function handle(job, ctx) {
   return ctx.waitForSignal('approval');
 }`;
 
+const ORDER = `
+export const type = 'order';
+export async function handle(job, ctx) {
+  await ctx.step('charge', () => 'x'.repeat(500) + 'the end');
+  await ctx.waitForSignal({ name: 'approval', schema: { '~standard': { validate: (value) => (value.ok ? { value } : { issues: [{ message: 'lacks ok' }] }) } } });
+  try {
+    await ctx.step('ship', () => Promise.reject(new Error('503')), { maxAttempts: 2, backoff: { delayMs: () => 3_600_000 } });
+  } catch (error) {
+    await ctx.step('refund', () => null);
+    throw error;
+  }
+}`;
+
 describeWith([CHROMIUM], "a job's timeline", () => {
   const orchd = new ServiceFixture('file');
   const { open } = new BrowserFixture();
@@ -24,6 +37,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
   beforeAll(async () => {
     const handlers = orchd.folder();
     writeFileSync(join(handlers, 'document.mjs'), HANDLER);
+    writeFileSync(join(handlers, 'order.mjs'), ORDER);
     service = await orchd.start({ flags: ['--handlers', handlers] });
     jobs = new JobClient(service);
   });
@@ -63,6 +77,37 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     expect(await jobs.reached(id, 'done')).toMatchObject({ result: { timedOut: false, value: false } });
     await page.locator('#timeline >> text=received, taken by approval').waitFor();
     expect(complaints).toEqual([]);
+  });
+
+  it('shows the attempts of a step and a skipped signal, folds a long value, and offers to start over after a locked failure', async () => {
+    const id = await jobs.accepted({ type: 'order' });
+    const show = async () => {
+      const command = orchd.launchBare({ flags: ['jobs', 'show', id], env: { ORCHD_URL: service.url } });
+      await command.exited;
+      return command.stdout;
+    };
+    for (const value of [{}, { ok: true }]) await service.post(`/jobs/${id}/signals/approval`, value);
+    await waitsIn(id, 'step');
+    const waiting = await show();
+    expect(waiting).toMatch(/ship \(step, attempt 1 of 2 failed\): 503\n.*next attempt in (1 h|59 min)/);
+    expect(waiting).toMatch(/skipped as invalid by approval\): .*lacks ok/);
+    expect(waiting).not.toContain('the end');
+
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`, { bypassCSP: true });
+    await page.locator('#timeline [aria-current]', { hasText: /attempt 1 of 2 failed.*503.*next attempt in/s }).waitFor();
+    expect(await page.innerText('#timeline')).toContain('lacks ok');
+    expect(await page.innerText('#timeline')).not.toContain('the end');
+    await page.click('#timeline summary');
+    expect(await page.innerText('#timeline')).toContain('the end');
+    await page.click('#timeline [aria-current] >> text=Run now');
+    await page.locator('text=A retry does not run the step "ship" again').waitFor();
+    await page.addScriptTag({ path: AXE });
+    expect(await accessibilityMistakes(page)).toEqual([]);
+    expect(await show()).toContain(`orchd jobs start-over ${id}`);
+    await page.click('text=Start over…');
+    await page.click('dialog >> text="Start over"');
+    await page.locator('#timeline [aria-current] >> text=Send signal…').waitFor();
+    expect([page.url().includes(id), complaints]).toEqual([false, []]);
   });
 
   it('prints the command that stops the wait, and no control character or credential', async () => {

@@ -97,7 +97,6 @@ export function stepSummary(
   return summary.length > maxLength ? `${summary.slice(0, maxLength - 1).toWellFormed()}…` : summary;
 }
 
-const PREVIEW_LENGTH = 200;
 const REASONS = {
   scheduled: 'Scheduled',
   retry: 'Waiting to retry',
@@ -115,12 +114,27 @@ const OUTCOMES: Partial<Record<TimelineEntryDto['status'], string>> = {
   timed_out: 'timed out',
 };
 
-/** Describes an entry of a timeline: its name, what it is and how it went, and the start of its value. */
+/** Describes an entry of a timeline: its name, what it is and how it went, and its value with the credentials masked. */
 export function entryText(entry: TimelineEntryDto): { title: string; what: string; detail: string } {
   const [title, what] = entryName(entry);
-  const { value, omitted, status } = entry;
-  const detail = omitted ? '(a large value)' : value == null ? '' : stepSummary({ kind: 'step', value }, PREVIEW_LENGTH);
-  return { title, what: [what, OUTCOMES[status]].filter(Boolean).join(', '), detail };
+  const { value, omitted, status, attempt, max_attempts: maxAttempts } = entry;
+  const detail = omitted ? '(a large value)' : value == null ? '' : stepSummary({ kind: 'step', value }, Infinity);
+  const outcome = maxAttempts
+    ? `attempt ${attempt} of ${Math.max(attempt!, maxAttempts)} ${OUTCOMES[status] ?? (status === 'done' ? 'succeeded' : 'failed')}`
+    : OUTCOMES[status];
+  return { title, what: [what, outcome].filter(Boolean).join(', '), detail };
+}
+
+/** Explains why a retry cannot repair a dead job. Returns undefined unless the job has a locked failure. */
+export function lockedFailureText(job: {
+  state: string;
+  parent?: string | null;
+  timeline: readonly TimelineEntryDto[];
+}): string | undefined {
+  const step = job.timeline.find(({ locked }) => locked);
+  if (job.state !== 'dead' || step === undefined) return undefined;
+  const advice = job.parent ? 'Start its parent over' : 'Start the job over';
+  return `A retry does not run the step "${step.name}" again, because the job has already acted on its failure. ${advice} to repeat all steps.`;
 }
 
 function entryName({ kind, status, name, reason, attempt, signal, children, error }: TimelineEntryDto): [title: string, what?: string] {
@@ -134,6 +148,7 @@ function entryName({ kind, status, name, reason, attempt, signal, children, erro
       if (error?.startsWith('expired: ')) return ['Expired'];
       return [attempt === undefined ? 'An earlier attempt' : `Attempt ${attempt}`];
     case 'received':
+      if (error !== undefined) return [`Signal ${signal}`, `received, skipped as invalid by ${name}`];
       return [`Signal ${signal}`, status === 'not_taken' ? 'received, not taken' : `received, taken by ${name}`];
     case 'signal':
       return [name ?? signal!, name === signal ? 'wait for signal' : `wait for signal ${signal}`];

@@ -1,5 +1,5 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { lockedFailureText, maskJob } from '@orchd/api/safe-text';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
@@ -62,6 +62,7 @@ export function jobTable(jobs: readonly ListedJobDto[]): string {
 export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDto[] = []): string {
   const job = maskJob({ ...unmasked, timeline });
   const { earlier_errors: earlierErrors = [], meta = {}, log = [] } = job as Partial<JobDto>;
+  const locked = lockedFailureText(job);
   const facts: readonly Fact[] = [
     ['id', job.id],
     ['state', job.state],
@@ -76,6 +77,7 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
     ['finished', timestamp(job.finished_at)],
     ['progress', job.progress && `${job.progress.percent}% ${job.progress.note ?? ''}`],
     ['error', job.error && failure(job.error)],
+    ['note', locked ? `${locked} Run: orchd jobs start-over ${job.parent ?? job.id}` : null],
     ...earlierErrors.toReversed().map((error) => ['before', failure(error)] as const),
     ...Object.entries(meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
     ['payload', job.emptied ? 'removed when the job finished' : JSON.stringify(job.payload)],

@@ -3,7 +3,8 @@ import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/
 import { age, count, firstLine, plain, table } from '../cli/text.js';
 
 const BAR_WIDTH = 20;
-const ERROR_WIDTH = 100;
+/** Errors and values are cut to this length. */
+const TEXT_WIDTH = 100;
 
 /** The timeline of `jobs show`. The entries must already be masked. */
 export function timelineText(id: string, entries: readonly TimelineEntryDto[], now = Date.now()): string {
@@ -12,7 +13,7 @@ export function timelineText(id: string, entries: readonly TimelineEntryDto[], n
     const { title, what, detail } = entryText(entry);
     const span = spanOf(entry);
     const at = entry.started_at ?? entry.finished_at;
-    const outcome = entry.error === undefined ? detail : firstLine(entry.error, ERROR_WIDTH);
+    const outcome = firstLine(entry.error ?? detail, TEXT_WIDTH);
     const text = `${title}${what && ` (${what})`}${outcome && `: ${outcome}`}`;
     return [
       [at === null ? '-' : new Date(at).toISOString().slice(5, 19).replace('T', ' '), took(span), bar(span), plain(text)],
@@ -38,7 +39,7 @@ function childLines(entry: TimelineEntryDto): string[] {
   if (entry.children === undefined) return [];
   const { sample, dead, cancelled } = entry.children;
   const lines = sample.map((child) => {
-    const error = child.error === null ? '' : `: ${firstLine(child.error, ERROR_WIDTH)}`;
+    const error = child.error === null ? '' : `: ${firstLine(child.error, TEXT_WIDTH)}`;
     return `${childLabel(entry, child, (id) => id)}, ${child.state}${error}`;
   });
   return dead + cancelled > 0 ? [`${count(dead)} dead, ${count(cancelled)} cancelled`, ...lines] : lines;
@@ -46,8 +47,10 @@ function childLines(entry: TimelineEntryDto): string[] {
 
 /** Ids and the names of signals contain no character that a shell would interpret. */
 function waitLines(id: string, { kind, status, until, signal }: TimelineEntryDto, now: number): string[] {
-  if (status !== 'waiting') return [];
-  const waiting = `<- waiting now${until === undefined ? '' : `, for at most ${age(until - now)} more`}`;
+  const left = until === undefined ? '' : age(until - now);
+  if (status === 'running' && kind === 'step') return ['<- running now'];
+  if (status !== 'waiting') return left ? [`next attempt in ${left}`] : [];
+  const waiting = `<- waiting now${left && (kind === 'step' ? `, next attempt in ${left}` : `, for at most ${left} more`)}`;
   if (kind === 'queued') return [waiting];
   if (kind === 'signal') return [waiting, `to send it: orchd jobs signal ${id} ${signal} [value]`];
   return [waiting, `to run it now: orchd jobs run ${id}${kind === 'children' ? ' --stop-waiting' : ''}`];

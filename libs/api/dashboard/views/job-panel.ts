@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls } from '@orchd/api/safe-text';
+import { escapeControls, lockedFailureText } from '@orchd/api/safe-text';
 import {
   actionButton,
   bar,
@@ -18,7 +18,7 @@ import { linkTo, withJob, type Address } from '../data/address.js';
 import { addressOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
-import { editAndRetry } from './job-repair.js';
+import { askToStartOver, editAndRetry } from './job-repair.js';
 import { isStranded } from './problems.js';
 import { timelineSection, waitAction } from './timeline.js';
 
@@ -48,6 +48,7 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
   const verbs = verbsOf(job);
   // The timeline's own button can be far down the panel.
   const wait = job.timeline.find(({ status }) => status === 'waiting');
+  const locked = lockedFailureText(job);
   const emptied = html`<p><small>It was removed when the job finished.</small></p>`;
   return html`<article class="job" aria-labelledby="job-h">
     <div>
@@ -56,11 +57,13 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       <p class="m"><bdi>${id}</bdi></p>
       <p>${isStranded(job, processes) ? strandedSentence(job) : statusSentence(job, now)}</p>
       ${job.emptied ? html`<p>Only this record is kept, to prevent a duplicate. The job cannot be retried.</p>` : nothing}
+      ${locked ? html`<p><b>${locked}</b></p>` : nothing}
       ${isCancelled && state === 'active' ? html`<p><b>Cancellation has been requested.</b></p>` : nothing}
     </div>
     <div class="row">
       ${wait && !verbs.includes('run') ? waitAction(job, wait, data, perform) : nothing}
-      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' ? 'main' : ''))}
+      ${locked && !job.parent ? actionButton('Start over…', () => perform(() => askToStartOver(job)), 'main') : nothing}
+      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !locked ? 'main' : ''))}
       ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(id))) : nothing}
       ${button('Copy as curl', () => copy(asCurl(id)))}
     </div>

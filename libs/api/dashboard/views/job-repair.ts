@@ -25,11 +25,6 @@ export async function editAndRetry(id: string): Promise<void> {
   const original = JSON.stringify(job.payload, null, 2);
   const masked = JSON.stringify(maskJob(job).payload, null, 2);
   const changeOf = (payload: string) => (payload === original ? null : { payload: parsePayload(payload, original) });
-  const startOver = async ({ payload }: { payload: string }) => {
-    const copy = await call<AcceptedJobDto>('POST', `${pathOf(id)}/start-over`, {}, changeOf(payload) ?? {});
-    location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
-    toast('Started over. This is the new job.');
-  };
   const retried: string[] = [];
   await openForm({
     title: `Edit and retry ${job.type}`,
@@ -45,9 +40,22 @@ export async function editAndRetry(id: string): Promise<void> {
       retried.push(id);
       toast(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged');
     },
-    alternative: hasSavedWork && !job.parent ? { label: 'Start over', submit: startOver } : undefined,
+    alternative:
+      hasSavedWork && !job.parent ? { label: 'Start over', submit: ({ payload }) => startOver(id, changeOf(payload) ?? {}) } : undefined,
   });
   await offerToRetryParents(retried);
+}
+
+export function askToStartOver({ id, type }: JobDto): Promise<void> {
+  const text =
+    'This enqueues a fresh copy of the job, which runs all steps again, including those that have succeeded. This job stays unchanged.';
+  return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
+}
+
+async function startOver(id: string, change: object): Promise<void> {
+  const copy = await call<AcceptedJobDto>('POST', `${pathOf(id)}/start-over`, {}, change);
+  location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
+  toast('Started over. This is the new job.');
 }
 
 function savedWorkNote({ parent, child_counts: counts }: JobDto): string {

@@ -21,6 +21,9 @@ const TONES: Readonly<Record<TimelineEntryDto['status'], string>> = {
 };
 /** The job does no work in these entries, so their bars are drawn lighter. */
 const IDLE_KINDS: readonly string[] = ['delayed', 'queued', 'sleep', 'signal'];
+/** Longer values and errors are folded. */
+const VALUE_LENGTH = 80;
+const ERROR_LENGTH = 300;
 
 /** Shows what happened to a job as rows with bars, and what it is waiting for now. */
 export function timelineSection(job: OpenJob, data: PageData, perform: Perform): TemplateResult {
@@ -35,7 +38,8 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
     const span = scale.spanOf(entry);
     const at = start ?? end;
     const tone = toneOf(entry);
-    return html`<li class="${tone} ${isNested ? 'nested' : ''}" aria-current=${status === 'waiting' ? 'step' : nothing}>
+    const isCurrent = status === 'waiting' || (status === 'running' && kind === 'step');
+    return html`<li class="${tone} ${isNested ? 'nested' : ''}" aria-current=${isCurrent ? 'step' : nothing}>
       <div class="what">
         ${icon(tone)}<b><bdi>${title}</bdi></b> <small><bdi>${what}</bdi></small>
       </div>
@@ -45,7 +49,9 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
       </span>
       <span class="took">${span?.ms ? duration(span.ms) : ''}</span>
       <div class="more">
-        ${detail ? html`<code><bdi>${detail}</bdi></code>` : nothing} ${error === undefined ? nothing : errorBox(error, place)}
+        ${detail ? folded(detail, VALUE_LENGTH, html`<code><bdi>${detail}</bdi></code>`) : nothing}
+        ${error === undefined ? nothing : folded(error, ERROR_LENGTH, errorBox(error, place))}
+        ${status === 'failed' && until !== undefined ? html`<p>Next attempt ${fromNow(until, now)}</p>` : nothing}
         ${entry.children ? childList(job, entry, entry.children, data) : nothing}
         ${
           status === 'waiting'
@@ -70,20 +76,33 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
   </section>`;
 }
 
-function toneOf({ kind, status, children }: TimelineEntryDto): string {
+/** Shows only the start of a long text until the user opens it. */
+function folded(text: string, maxLength: number, whole: TemplateResult): TemplateResult {
+  if (text.length <= maxLength) return whole;
+  return html`<details>
+    <summary>
+      <code><bdi>${text.slice(0, VALUE_LENGTH).toWellFormed()}…</bdi></code>
+    </summary>
+    ${whole}
+  </details>`;
+}
+
+function toneOf({ kind, status, children, error }: TimelineEntryDto): string {
+  if (status === 'not_taken' && error !== undefined) return 'dead';
   if (status !== 'done') return TONES[status];
   if (children?.dead) return 'dead';
   return kind === 'enqueued' || kind === 'delayed' || kind === 'queued' ? 'scheduled' : 'done';
 }
 
 function deadlineVerb({ kind }: TimelineEntryDto): string {
+  if (kind === 'step') return 'next attempt';
   return kind === 'signal' || kind === 'children' ? 'times out' : 'continues';
 }
 
 /** The button that stops a wait. Nothing can stop the wait for a worker or a group. */
 export function waitAction(job: JobDto, { kind, signal }: TimelineEntryDto, { access }: PageData, perform: Perform): Content {
   const run = () => perform(() => actOnOne('run', job));
-  if (kind === 'sleep' || kind === 'delayed') return actionButton('Run now', run);
+  if (kind === 'sleep' || kind === 'delayed' || kind === 'step') return actionButton('Run now', run);
   if (kind === 'children') return actionButton('Stop waiting…', run);
   if (signal === undefined) return nothing;
   if (!access.scopes.includes('enqueue')) return html`<small>Sending the signal requires the scope <code>enqueue</code>.</small>`;

@@ -43,7 +43,9 @@ export class Redaction {
   /** Masks the value of a signal like a payload, inside the step that a wait has saved for it. */
   maskSignalStep(request: HttpRequest, step: unknown): unknown {
     if (!this.appliesTo(request) || !isJsonObject(step)) return step;
-    return { ...step, value: masked(step.value, this.#paths) };
+    // The reason why a signal was skipped can quote its value.
+    const skipped = Array.isArray(step.skipped) ? masked(step.skipped, [['reason']]) : undefined;
+    return { ...step, value: masked(step.value, this.#paths), skipped };
   }
 }
 

@@ -145,7 +145,7 @@ export class JobsController {
   async timeline(@Req() http: HttpRequest<'id'>): Promise<TimelineDto> {
     const timeline = await this.queue.timeline(http.params.id);
     if (timeline === null) throw new OrchdError('not_found', 'there is no such job');
-    return toTimelineDto(timeline, (payload) => this.redaction.mask(http, { payload }).payload);
+    return toTimelineDto(timeline, (payload) => this.redaction.mask(http, { payload }).payload, this.redaction.appliesTo(http));
   }
 
   /** List jobs. Payloads and results are omitted. */

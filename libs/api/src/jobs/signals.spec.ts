@@ -50,15 +50,22 @@ describe.each([
   it('lists a waiting job, masks the values that it took, and can leave it waiting', async () => {
     await enqueue('c');
     const [lease] = await storage.claim({ queue: 'c', limit: 1, owner: 'test', leaseMs: 600_000 });
-    await storage.save(lease!, 'signal:first', JSON.stringify({ signal: 'go', seq: 1, value: { by: 'ada', pin: 1234 } }));
+    await send('c/signals/other', { pin: 'x9876' });
+    const skipped = [{ seq: (await storage.signals('c'))[0]!.seq, reason: 'x9876 is not a number' }];
+    await storage.save(lease!, 'signal:first', JSON.stringify({ signal: 'go', seq: 7, value: { by: 'ada', pin: 1234 }, skipped }));
     await storage.release(lease!, { forSignal: { name: 'go', seen: 0 } });
     expect((await api.call('GET', '/jobs?waits_for=signal', as('read'))).body.jobs).toMatchObject([{ id: 'c' }]);
     expect((await api.call('GET', '/jobs/c/saved?of=steps', as('read'))).body.values).toMatchObject([
-      { name: 'first', kind: 'signal', value: { seq: 1, value: { by: 'ada', pin: '[redacted]' } } },
+      { name: 'first', kind: 'signal', value: { seq: 7, value: { by: 'ada', pin: '[redacted]' } } },
     ]);
     expect((await api.call('GET', '/jobs/c/timeline', as('read'))).body.entries).toContainEqual(
       expect.objectContaining({ name: 'first', value: { by: 'ada', pin: '[redacted]' } }),
     );
+    for (const path of ['/jobs/c/timeline', '/jobs/c/saved?of=steps']) {
+      const { text } = await api.call('GET', path, as('read'));
+      expect(text).toMatch(/"(error|reason)":"\[redacted\]"/);
+      expect(text).not.toContain('x9876');
+    }
     expect((await api.call('GET', '/jobs/missing/timeline', as('read'))).status).toBe(404);
     expect((await api.call('POST', '/jobs/c/run?keep_waiting=true', as('operate'))).body.waits_for).toBe('signal');
     expect((await api.call('POST', '/bulk/run?queue=c', as('operate'))).text).toContain('waiting for a signal');

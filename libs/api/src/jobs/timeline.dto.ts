@@ -14,25 +14,29 @@ export interface TimelineEntryDto {
   readonly kind: TimelineKind;
   /** `timed_out` includes a wait that an operator has stopped. `not_taken` is a signal that no wait has taken so far. */
   readonly status: TimelineStatus;
-  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took the signal. */
+  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took or skipped the signal. */
   readonly name?: string;
   /** It is null if the time was not recorded. */
   readonly started_at: number | null;
   /** It is null while the entry is running or waiting, and if the time was not recorded. */
   readonly finished_at: number | null;
-  /** When a current wait is over at the latest. */
+  /** When a current wait is over at the latest, or when the next attempt of a step is due. */
   readonly until?: number;
   /** Why the job was delayed or queued. `released` means that it was snoozed or rate limited. */
   readonly reason?: TimelineReason;
-  /** The number of an attempt. It is absent for an attempt from before the job was retried. */
+  /** The number of an attempt, unless it is from before the job was retried. A step that has failed has the number of its latest attempt. */
   readonly attempt?: number;
+  /** How many attempts that step has. */
+  readonly max_attempts?: number;
+  /** True if a step's failure is final and later work has started, so that a retry of the job replays the failure. */
+  readonly locked?: boolean;
   /** The name of the signal that was awaited or received. */
   readonly signal?: string;
   /** The value of a step, of a cursor or of the signal that a wait took. */
   readonly value?: unknown;
   /** Present if the value is left out because it is large. */
   readonly omitted?: boolean;
-  /** The error message of a failed attempt or step. */
+  /** The error message of a failed attempt, the last one of a step, or the reason why a wait has skipped a signal. */
   readonly error?: string;
   /** The location of an attempt's error. */
   readonly place?: string;
@@ -60,11 +64,14 @@ export interface TimelineChildDto {
 }
 
 /** @param mask redacts the value of a signal, which comes from outside like a payload */
-export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown): TimelineDto {
+export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown, isRedacted: boolean): TimelineDto {
   return {
-    entries: entries.map(({ startedAt, finishedAt, ...entry }) => ({
+    entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
       ...entry,
       ...(entry.kind === 'signal' && { value: mask(entry.value) }),
+      // The reason of a schema can quote the value.
+      ...(entry.kind === 'received' && entry.error && isRedacted && { error: '[redacted]' }),
+      max_attempts: maxAttempts,
       started_at: startedAt,
       finished_at: finishedAt,
     })),

@@ -135,7 +135,7 @@ export interface RateLimitedTimeDto {
   readonly total_ms: number;
 }
 
-/** The runs of one job type in the last hour. Snoozed and cancelled runs are not counted. */
+/** The runs of one job type in the last hour, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
 export interface TypeFiguresDto {
   readonly type: string;
   readonly runs: number;

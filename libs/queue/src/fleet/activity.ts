@@ -2,7 +2,7 @@ import type { Clock, StorageAdapter } from '@orchd/storage';
 import { MINUTE_MS, MINUTES, namePrefix, percentileMs, type FigurePart, type FigureRecorder, type FigureRow } from './figure-recorder.js';
 import { KINDS, readRecords } from './records.js';
 
-/** The runs of one job type in the last hour. Snoozed and cancelled runs are not counted. */
+/** The runs of one job type in the last hour, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
 export interface TypeFigures {
   readonly type: string;
   readonly runs: number;
@@ -89,7 +89,7 @@ function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string 
       longestWaitMs[i] = Math.max(longestWaitMs[i]!, row.longestWaitMs);
       if (i >= MINUTES - 2) finished.set(row.queue, (finished.get(row.queue) ?? 0) + row.done + row.died);
       if (row.rateLimitedMs) rateLimitedMs.set(row.queue, (rateLimitedMs.get(row.queue) ?? 0) + row.rateLimitedMs);
-      if (row.done + row.failed > 0)
+      if (Object.keys(row.runs).length > 0)
         byType
           .set(row.type, byType.get(row.type) ?? [])
           .get(row.type)!
@@ -104,11 +104,11 @@ function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string 
 
 function typeFigures(type: string, rows: readonly FigureRow[]): TypeFigures {
   const buckets: Record<number, number> = {};
-  let [runs, failed] = [0, 0];
+  let failed = 0;
   for (const row of rows) {
-    runs += row.done + row.failed;
     failed += row.failed;
     for (const [bucket, count] of Object.entries(row.runs)) buckets[Number(bucket)] = (buckets[Number(bucket)] ?? 0) + count;
   }
+  const runs = Object.values(buckets).reduce((sum, count) => sum + count, 0);
   return { type, runs, failed, p50Ms: percentileMs(buckets, 50) ?? 0, p95Ms: percentileMs(buckets, 95) ?? 0 };
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Clock, StorageAdapter } from '@orchd/storage';
-import type { DeliveryOutcome } from '../worker-pool/delivery-events.js';
+import type { RunOutcome } from '../worker-pool/delivery-events.js';
 import { KINDS } from './records.js';
 
 export const MINUTE_MS = 60_000;
@@ -18,7 +18,7 @@ export interface FigureRow {
   /** It is empty for a wait that was sampled from a queue. */
   readonly type: string;
   done: number;
-  /** Attempts that failed, hung or timed out. */
+  /** Attempts of jobs or steps that failed, hung or timed out. */
   failed: number;
   died: number;
   longestWaitMs: number;
@@ -62,12 +62,12 @@ export class FigureRecorder {
     private readonly clock: Clock,
   ) {}
 
-  /** Records a finished delivery. A snooze or a cancellation counts neither as a success nor as a failure. */
-  ran(job: Kind, outcome: DeliveryOutcome, ranMs: number, waitedMs: number | null = null): void {
+  /** Records a finished delivery. A snooze or a cancellation does not count as a run. */
+  ran(job: Kind, outcome: RunOutcome, ranMs: number, waitedMs: number | null = null): void {
     if (outcome === 'snoozed' || outcome === 'cancelled') return;
     const row = this.#rowOf(job);
     if (outcome === 'done') row.done++;
-    else row.failed++;
+    else if (outcome !== 'waited') row.failed++;
     const bucket = bucketOf(ranMs);
     row.runs[bucket] = (row.runs[bucket] ?? 0) + 1;
     if (waitedMs !== null && waitedMs > row.longestWaitMs) row.longestWaitMs = waitedMs;

@@ -7,7 +7,7 @@ import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { FigureRecorder } from './figure-recorder.js';
 import { OrderWatch, type Orders } from './orders.js';
-import { deleteHeartbeat, REPORTED, writeHeartbeat, type HeartbeatTerms, type ProcessStatus } from './process.js';
+import { deleteHeartbeat, REPORTED, writeHeartbeat, type HeartbeatTerms, type ProcessStatus, type ReportedStep } from './process.js';
 
 const HEARTBEAT_MS = 5000;
 /** Three heartbeats can be lost before a process counts as missing. It then stays listed long enough for an alert and a person to react. */
@@ -125,7 +125,10 @@ class Heartbeat extends PeriodicService {
   protected async tick(): Promise<void> {
     this.#startedAt ??= this.clock.wallMs();
     this.figures.markPresent();
-    await writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS);
+    const running = this.source
+      .active()
+      .flatMap(({ job, steps }) => steps?.running().map(({ name, startedAt }): ReportedStep => [job.id, job.epoch, name, startedAt]) ?? []);
+    await writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running);
   }
 
   #status(startedAt: number): ProcessStatus {

@@ -1,5 +1,6 @@
-import type { StorageAdapter } from '@orchd/storage';
+import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { QueueWorkers } from '../worker-pool/claim/served-queues.js';
+import type { StepRun } from '../worker-pool/durable/step-times.js';
 import { KINDS, readRecords, recordName } from './records.js';
 
 /**
@@ -60,12 +61,30 @@ export interface HeartbeatTerms {
 /** These limits keep a heartbeat within the size of a shared record. */
 export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20 } as const;
 
+/** A step that was running at a heartbeat. It is a tuple, so that more of them fit. */
+export type ReportedStep = readonly [jobId: string, epoch: number, name: string, startedAt: number];
+
+/** The steps take the room that the status leaves in the record, oldest first. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
   status: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
+  running: readonly ReportedStep[] = [],
 ): Promise<void> {
-  await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text: JSON.stringify({ status, missingAfterMs }), ttlMs });
+  const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
+  let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, steps: [] });
+  const steps = running.toSorted((a, b) => a[3] - b[3]).filter((step) => (room -= bytesOf(step) + 1) >= 0);
+  const text = JSON.stringify({ status, missingAfterMs, ...(steps.length > 0 && { steps }) });
+  await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text, ttlMs });
+}
+
+/** Resolves with the steps that the job's current delivery was running at the last heartbeat of its process. */
+export async function readRunningSteps(storage: StorageAdapter, job: JobRecord): Promise<StepRun[]> {
+  if (job.state !== 'active') return [];
+  const prefix = job.owner === undefined ? undefined : recordName(job.owner);
+  const records = await readRecords<{ steps?: ReportedStep[] }>(storage, KINDS.process, undefined, undefined, prefix);
+  const steps = records.flatMap(({ value }) => value.steps ?? []).filter(([id, epoch]) => id === job.id && epoch === job.epoch);
+  return steps.map(([, , name, startedAt]) => ({ name, startedAt }));
 }
 
 export async function deleteHeartbeat(storage: StorageAdapter, id: string): Promise<void> {

@@ -18,10 +18,11 @@ export async function readRecords<T>(
   kind: string,
   after?: string,
   onInvalid?: (name: string) => void,
+  prefix?: string,
 ): Promise<ParsedRecord<T>[]> {
   const records: ParsedRecord<T>[] = [];
   for (let cursor = after; ;) {
-    const page = await storage.listRecords(kind, { after: cursor });
+    const page = await storage.listRecords(kind, { after: cursor, prefix });
     for (const { name, text, ageMs } of page) {
       const value = parseObject(text);
       if (value !== null) records.push({ name, value: value as T, ageMs });

@@ -90,6 +90,14 @@ export function stepText(name: string, json: string): string {
   return PLAIN_NAME.test(name) ? json : `${stringify(name)}\n${json}`;
 }
 
+/** Starts the key of a value whose note records when a step last failed an attempt of its job. */
+export const CULPRIT_PREFIX = 'failure#culprit:';
+
+/** The value has the form of a forgotten failure, which every version ignores. */
+export function culpritValue(name: string): { key: string; text: string } {
+  return { key: CULPRIT_PREFIX + hash('sha256', stringify(name), 'base64url'), text: `${stringify(name)}\n` };
+}
+
 /** The inverse of `stepKey` and `stepText`. A value that other software has saved is read as a step with its stored name. */
 export function readStep(key: string, text: string): Step {
   const [, kind = 'step', separator, name = key] = KEY.exec(key) ?? [];

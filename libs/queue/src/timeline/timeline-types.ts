@@ -22,24 +22,28 @@ export type TimelineReason = 'scheduled' | 'retry' | 'released' | 'worker' | 'gr
 export interface TimelineEntry {
   readonly kind: TimelineKind;
   readonly status: TimelineStatus;
-  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took the signal. */
+  /** The name that the handler gave to the call. For `received`, it is the name of the wait that took or skipped the signal. */
   readonly name?: string;
   /** It is null if the time was not recorded. */
   readonly startedAt: number | null;
   /** It is null while the entry is running or waiting, and if the time was not recorded. */
   readonly finishedAt: number | null;
-  /** When a current wait is over at the latest. */
+  /** When a current wait is over at the latest, or when the next attempt of a step is due. */
   readonly until?: number;
   readonly reason?: TimelineReason;
-  /** The number of an attempt. It is absent for an attempt from before the job was retried. */
+  /** The number of an attempt, unless it is from before the job was retried. A step that has failed has the number of its latest attempt. */
   readonly attempt?: number;
+  /** How many attempts that step has. */
+  readonly maxAttempts?: number;
+  /** True if a step's failure is final and later work has started, so that a retry of the job replays the failure. */
+  readonly locked?: boolean;
   /** The name of the signal that was awaited or received. */
   readonly signal?: string;
   /** The value of a step, of a cursor or of the signal that a wait took. */
   readonly value?: unknown;
   /** True if the value is left out because it is large. */
   readonly omitted?: boolean;
-  /** The error message of a failed attempt or step. */
+  /** The error message of a failed attempt, the last one of a step, or the reason why a wait has skipped a signal. */
   readonly error?: string;
   /** The location of an attempt's error. */
   readonly place?: string;

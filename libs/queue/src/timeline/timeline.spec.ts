@@ -1,6 +1,7 @@
 import { jest } from '@jest/globals';
-import type { HandlerContext } from '../handler/durable-context.js';
+import type { WorkflowContext } from '../handler/durable-context.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
+import { latch } from '../worker-pool/durable/workflow.fixture.js';
 import { PoolFixture, until } from '../worker-pool/pool.fixture.js';
 import type { JobRequest } from '../job/job-request.js';
 
@@ -15,7 +16,7 @@ describe('the timeline of a job', () => {
   });
   afterEach(() => f.close());
 
-  async function start(handler: (ctx: HandlerContext) => unknown, request: Partial<JobRequest> = {}): Promise<void> {
+  async function start(handler: (ctx: WorkflowContext) => unknown, request: Partial<JobRequest> = {}): Promise<void> {
     f.registry.register('main', (_, ctx) => handler(ctx));
     await f.queue.enqueue({ id: 'job', type: 'main', ...request });
   }
@@ -72,7 +73,7 @@ describe('the timeline of a job', () => {
   });
 
   it('shows each attempt and the backoff, and does not number attempts from before a retry', async () => {
-    const fail = async (ctx: HandlerContext) => {
+    const fail = async (ctx: WorkflowContext) => {
       await ctx.step(`try ${f.clock.wallMs()}`, () => f.clock.advance(10));
       throw new Error('no luck');
     };
@@ -142,7 +143,7 @@ describe('the timeline of a job', () => {
   it('counts children per call without reading all of them', async () => {
     f.registry.register('good', () => 1);
     f.registry.register('bad', () => Promise.reject(new Error('torn page')));
-    const handler = async (ctx: HandlerContext) => {
+    const handler = async (ctx: WorkflowContext) => {
       await ctx.children('pages', [...many(2, 'good'), ...many(1, 'bad')]);
       await ctx.children('vectors', many(450, 'good', 60_000));
     };
@@ -161,6 +162,142 @@ describe('the timeline of a job', () => {
     expect(calls[1]!.children!.sample[0]).toMatchObject({ index: 2, type: 'bad', error: 'torn page' });
     const pages = await Promise.all(saved.mock.results.map(({ value }) => value as ReturnType<typeof f.storage.saved>));
     expect(pages.flatMap(({ values }) => values).length).toBeLessThan(250);
+  });
+
+  const steps = async () => (await entries()).filter(({ kind }) => kind === 'step');
+  const fail = (ms: number) => () => {
+    f.clock.advance(ms);
+    throw new Error('503');
+  };
+
+  it('names the running steps from the heartbeat, and drops them once they are saved or have failed', async () => {
+    const [first, second] = [latch(), latch()];
+    const started: string[] = [];
+    const run = (ctx: WorkflowContext, name: string, work: Promise<void>) =>
+      ctx.step(name, () => Promise.resolve(started.push(name)).then(() => work));
+    await start(async (ctx) => {
+      await run(ctx, 'größe', first.promise);
+      await run(ctx, 'broken', second.promise.then(fail(0))).catch(() => started.push('caught'));
+      await new Promise(() => undefined);
+    });
+    await until(() => started.length === 1, 'the first step');
+    const writes = [jest.spyOn(f.storage, 'save'), jest.spyOn(f.storage, 'changeRecord')] as const;
+    f.clock.advance(5000);
+    await until(async () => (await rows()).includes('step größe running 0..?'), 'the heartbeat');
+    expect([writes[0].mock.calls, writes[1].mock.calls.filter(([{ kind }]) => kind !== 'figures').length]).toEqual([[], 1]);
+    first.open();
+    await until(() => started.length === 2, 'the second step');
+    expect((await rows()).slice(2)).toEqual(['step größe done 0..5000']);
+    f.clock.advance(5000);
+    await until(async () => (await rows()).includes('step broken running 5000..?'), 'the next heartbeat');
+    second.open();
+    await until(() => started.length === 3, 'the failure');
+    f.clock.advance(5000);
+    await until(async () => (await steps()).length === 1, 'the last heartbeat');
+  });
+
+  it('keeps a heartbeat with many running steps within the size of a record', async () => {
+    let started = 0;
+    const hang = () => new Promise(() => started++);
+    await start((ctx) => Promise.all(Array.from({ length: 400 }, (_, i) => ctx.step(`${i}`.padEnd(200, 'é'), hang))));
+    await until(() => started === 400, 'the steps');
+    f.clock.advance(5000);
+    await until(async () => (await steps()).length > 100, 'the heartbeat');
+  });
+
+  it('shows the attempts of a step in one row, and counts their runs as failed', async () => {
+    const last = latch();
+    const options = { maxAttempts: 4, backoff: { delayMs: () => 2000 } };
+    await start((ctx) => ctx.step('ship', ({ attempt }) => (attempt < 3 ? fail(10)() : last.promise), options));
+    await reached('delayed', 1);
+    expect((await entries()).slice(2)).toMatchObject([{ status: 'waiting', attempt: 1, maxAttempts: 4, error: '503', until: zero + 2010 }]);
+    f.clock.advance(2000);
+    await reached('delayed', 2);
+    f.clock.advance(2000);
+    await reached('active', 3);
+    expect((await entries()).slice(2)).toMatchObject([{ status: 'running', attempt: 3, error: '503' }]);
+    last.open();
+    await reached('done', 3);
+    expect((await rows()).slice(1)).toEqual(['attempt 1 done 0..4020', 'step ship done 0..4020']);
+    expect((await f.queue.fleet.activity()).types).toMatchObject([{ runs: 3, failed: 2 }]);
+  });
+
+  it('restarts the row of a step that a retry revives, and marks a failure that is locked', async () => {
+    let refunds = false;
+    await start((ctx) =>
+      ctx.step('ship', fail(10), { maxAttempts: 1 }).catch(async (error: unknown) => {
+        if (refunds) await ctx.step('refund', () => f.clock.advance(5));
+        throw error;
+      }),
+    );
+    await reached('dead', 1);
+    expect((await steps()).map(({ status, locked }) => [status, locked])).toEqual([['failed', undefined]]);
+    refunds = true;
+    f.clock.advance(90);
+    await f.storage.redrive('job');
+    await reached('dead', 1);
+    expect(await steps()).toMatchObject([
+      { name: 'ship', attempt: 1, locked: true, startedAt: zero + 100, finishedAt: zero + 110 },
+      { name: 'refund', status: 'done' },
+    ]);
+  });
+
+  it('names the step that has failed an attempt of the job or was running at its timeout', async () => {
+    let runs = 0;
+    await start((ctx) => (runs++ ? ctx.step('hang', () => new Promise(() => runs++)) : ctx.step('draft', fail(10))), {
+      maxAttempts: 2,
+      timeoutMs: 500,
+    });
+    await reached('delayed', 1);
+    const due = (await f.record('job')).runAt - zero;
+    f.clock.advance(due - 10);
+    await until(() => runs === 3, 'the second step');
+    f.clock.advance(500);
+    await reached('dead', 2);
+    expect((await rows()).slice(1)).toEqual([
+      'attempt 1 failed 0..10',
+      'step draft failed 0..10',
+      `attempt 2 failed ${due}..${due + 500}`,
+      `step hang failed ${due}..${due + 500}`,
+    ]);
+    expect((await f.queue.saved('job', { of: 'steps' })).values).toEqual([]);
+  });
+
+  it('does not blame children for the time of a later delivery that saved nothing', async () => {
+    f.registry.register('good', () => 1);
+    let runs = 0;
+    await start(
+      async (ctx) => {
+        if (runs++ === 0) fail(3000)();
+        await ctx.children('pages', many(1, 'good', 100));
+        if (runs === 3) fail(3000)();
+      },
+      { children: [{ type: 'good' }] },
+    );
+    for (const starts of [1, 2, 3]) {
+      await reached('delayed', starts);
+      f.clock.advance(100);
+    }
+    await reached('done', 4);
+    expect((await rows()).filter((row) => row.startsWith('children'))).toEqual(['children done 0..?', 'children pages done 3100..3200']);
+  });
+
+  it('shows a skipped signal with the reason, and a version, and counts the run that waits', async () => {
+    const validate = (value: unknown) => (value === true ? { value } : { issues: [{ message: 'must be true' }] });
+    await f.storage.pause('default');
+    await start(async (ctx) => {
+      await ctx.version(2);
+      await ctx.waitForSignal({ name: 'approval', schema: { '~standard': { validate } } });
+    });
+    await f.queue.signal('job', 'approval', 'yes');
+    await f.storage.resume('default');
+    await reached('delayed', 1);
+    expect((await entries()).slice(2)).toMatchObject([
+      { kind: 'received', status: 'not_taken', name: 'approval', error: expect.stringContaining('must be true') as string },
+      { name: 'ctx.version(2)', value: 2 },
+      { kind: 'signal', status: 'waiting' },
+    ]);
+    expect((await f.queue.fleet.activity()).types).toMatchObject([{ runs: 1, failed: 0 }]);
   });
 
   it('lists steps without times, and still marks the current wait', async () => {

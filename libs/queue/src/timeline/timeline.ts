@@ -1,31 +1,23 @@
-// Reconstructs what happened to a job from its record, its saved values and its signals. Nothing is stored for the timeline alone.
+// Reconstructs what happened to a job from its record, its saved values, its signals and the heartbeat of its process.
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage';
 import { childProgress } from './child-progress.js';
-import { parseStored } from '../job/job.js';
-import { savedValues } from '../saved/saved-values.js';
-import { readStep, withoutReserved, type SavedFailure, type StoredKind } from '../saved/step-format.js';
-import { readNote, type StepNote } from '../saved/step-note.js';
+import { readRunningSteps } from '../fleet/process.js';
+import type { SignalState } from '../saved/step-format.js';
+import type { StepNote } from '../saved/step-note.js';
+import { readSaved, StepEntries, type Saved } from './step-entries.js';
 import type { Timeline, TimelineChildren, TimelineEntry, TimelineKind, TimelineStatus } from './timeline-types.js';
 import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 
 /** Shorter delays and waits for a worker are left out. */
 const MIN_GAP_MS = 1000;
-const MAX_VALUE_LENGTH = 8192;
 /** A wait without a timeout is stored with one of 100 years. */
 const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
 const WAITS: readonly string[] = ['sleep', 'children', 'signal'];
 
-interface Saved {
-  readonly kind: Exclude<StoredKind, 'attempts' | 'version'>;
-  readonly name: string;
-  readonly value: unknown;
-  readonly isLarge: boolean;
-  readonly note: StepNote | undefined;
-}
-
 /** The fields of the three kinds of waits. `starts` is present if the job was released for the wait. */
 type WaitValue = Partial<Record<'count' | 'until' | 'epoch' | 'starts' | 'seq' | 'at', number>> &
-  Pick<TimelineEntry, 'signal' | 'value' | 'omitted'> & { readonly timedOut?: boolean };
+  Pick<TimelineEntry, 'signal' | 'value' | 'omitted'> &
+  Pick<SignalState, 'timedOut' | 'skipped'>;
 
 /** A delivery of which a trace is left. */
 type Claim = Pick<StepNote, 'claimedAt' | 'queuedMs' | 'attempt'>;
@@ -43,13 +35,18 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   if (job === null) return null;
   const saved = await readSaved(storage, id);
   const calls = saved.filter(({ kind }) => kind === 'children').map((call) => [call.name, waitValue(call).count ?? 0] as const);
-  const [children, signals] = await Promise.all([
+  const [children, signals, running] = await Promise.all([
     childProgress(storage, job, new Map(calls)),
     storage.capabilities.signals ? storage.signals(id, { brief: true, limit: LIMITS.signals }) : [],
+    readRunningSteps(storage, job),
   ]);
   const history = { job, claims: claimsOf(job, saved), errors: [...(job.earlierErrors ?? []), ...(job.error ? [job.error] : [])] };
   const attempts = attemptEntries(history);
-  const steps = saved.map((step) => (WAITS.includes(step.kind) ? waitEntry(history, step, children.get(step.name)) : stepEntry(step)));
+  const rows = new StepEntries(job, saved, running);
+  const steps = [
+    ...saved.flatMap((step) => (WAITS.includes(step.kind) ? waitEntry(history, step, children.get(step.name)) : rows.of(step))),
+    ...rows.unsaved(),
+  ];
   const before = children.has(null) ? [requestChildrenEntry(history, children.get(null)!, steps)] : [];
   const known = [...before, ...steps];
   const entries: TimelineEntry[] = [
@@ -66,21 +63,6 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
   const position = ({ startedAt, finishedAt }: TimelineEntry): number => startedAt ?? finishedAt ?? untimed;
   return { entries: entries.sort((a, b) => position(a) - position(b)) };
-}
-
-/** Resolves with the saved values in the order in which they started. A forgotten failure is left out. */
-async function readSaved(storage: StorageAdapter, id: string): Promise<Saved[]> {
-  if (!storage.capabilities.steps) return [];
-  const saved: Saved[] = [];
-  for await (const page of savedValues(storage, id, { of: 'steps' })) {
-    for (const { name: key, text, note } of withoutReserved(page)) {
-      const { kind, name, json } = readStep(key, text ?? '');
-      if ((kind === 'failure' && json === '') || kind === 'attempts' || kind === 'version') continue;
-      const isLarge = json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor');
-      saved.push({ kind, name, value: json === '' || isLarge ? undefined : parseStored(json), isLarge, note: readNote(note) });
-    }
-  }
-  return saved.sort((a, b) => (a.note?.startedAt ?? 0) - (b.note?.startedAt ?? 0) || (a.note?.order ?? 0) - (b.note?.order ?? 0));
 }
 
 function waitValue({ value }: Saved): WaitValue {
@@ -123,12 +105,6 @@ function attemptEntries({ job, claims, errors }: History): TimelineEntry[] {
   return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, job.error?.at), finishedAt: job.finishedAt, attempt }];
 }
 
-function stepEntry({ kind, name, value, isLarge, note }: Saved): TimelineEntry {
-  const common = { name, startedAt: note?.startedAt ?? null, finishedAt: note?.savedAt ?? null };
-  if (kind === 'failure') return { kind: 'step', status: 'failed', ...common, error: (value as SavedFailure).error.message };
-  return { kind, status: 'done', ...common, ...(isLarge ? { omitted: true } : { value }) };
-}
-
 function waitEntry(history: History, saved: Saved, children: TimelineChildren | undefined): TimelineEntry {
   const { job } = history;
   const { name, note } = saved;
@@ -146,9 +122,10 @@ function waitEntry(history: History, saved: Saved, children: TimelineChildren | 
   let status: TimelineStatus = timedOut || (children?.open ?? 0) > 0 ? 'timed_out' : 'done';
   if (isLatest && job.state === 'cancelled') status = 'cancelled';
   if (startedAt === null) return { ...common, status, startedAt, finishedAt: null };
-  // The delivery after a wait usually saves nothing for it, so the wait finished when the job was next due.
-  const wokenAt = starts === undefined && note ? note.savedAt : nextActivity(history, note?.claimedAt ?? startedAt);
-  return { ...common, status, startedAt, finishedAt: Math.max(startedAt, Math.min(at ?? Infinity, until, wokenAt)) };
+  const savedAt = starts === undefined ? note?.savedAt : undefined;
+  const recordedAt = Math.min(at ?? Infinity, until, savedAt ?? Infinity);
+  const finishedAt = savedAt === undefined ? wokenAt(history, note?.claimedAt ?? startedAt, recordedAt) : recordedAt;
+  return { ...common, status, startedAt, finishedAt: finishedAt === null ? null : Math.max(startedAt, finishedAt) };
 }
 
 /** The children that the job was enqueued with, which it awaits before its first start. */
@@ -158,13 +135,18 @@ function requestChildrenEntry(history: History, children: TimelineChildren, step
   if (isWaiting) return { kind: 'children', ...waitingSince(job.createdAt, job), children };
   let status: TimelineStatus = children.open > 0 ? 'timed_out' : 'done';
   if (job.state === 'cancelled' && job.starts === 0) status = 'cancelled';
-  return { kind: 'children', status, startedAt: job.createdAt, finishedAt: nextActivity(history, job.createdAt - 1), children };
+  return { kind: 'children', status, startedAt: job.createdAt, finishedAt: wokenAt(history, job.createdAt - 1), children };
 }
 
-/** The first known time after `time` at which the job was due, failed or finished. */
-function nextActivity({ job, claims, errors }: History, time: number): number {
+/**
+ * When the job was first due or finished after `time`, or `recordedAt` if that is earlier. It is null if the first trace is an error,
+ * because the delivery that failed may have run for any length of time.
+ */
+function wokenAt({ job, claims, errors }: History, time: number, recordedAt = Infinity): number | null {
   const dueTimes = claims.filter(({ claimedAt }) => claimedAt > time).map(({ claimedAt, queuedMs }) => claimedAt - queuedMs);
-  return Math.min(...dueTimes, ...errors.map(({ at }) => at).filter((at) => at > time), job.finishedAt ?? job.runAt);
+  const knownAt = Math.min(...dueTimes, job.finishedAt ?? job.runAt);
+  if (recordedAt <= knownAt) return recordedAt;
+  return errors.some(({ at }) => at > time && at < knownAt) ? null : knownAt;
 }
 
 function waitingSince(startedAt: number | null, { runAt, createdAt }: JobRecord): Omit<TimelineEntry, 'kind'> {
@@ -172,13 +154,19 @@ function waitingSince(startedAt: number | null, { runAt, createdAt }: JobRecord)
 }
 
 function receivedEntry({ name: signal, seq, at }: StoredSignal, saved: readonly Saved[]): TimelineEntry {
-  const wait = saved.find((step) => step.kind === 'signal' && waitValue(step).seq === seq);
-  return { kind: 'received', status: wait ? 'done' : 'not_taken', name: wait?.name, signal, startedAt: at, finishedAt: at };
+  const entry = { kind: 'received', status: 'not_taken', signal, startedAt: at, finishedAt: at } as const;
+  for (const wait of saved.filter(({ kind }) => kind === 'signal')) {
+    if (waitValue(wait).seq === seq) return { ...entry, status: 'done', name: wait.name };
+    const skip = waitValue(wait).skipped?.find((skipped) => skipped.seq === seq);
+    if (skip) return { ...entry, name: wait.name, error: skip.reason ?? 'value is invalid' };
+  }
+  return entry;
 }
 
 /** Explains the time before each known claim that no step or wait accounts for. */
 function gapEntries({ job, claims, errors }: History, steps: readonly TimelineEntry[]): TimelineEntry[] {
-  const waits = steps.filter(({ kind, name }) => WAITS.includes(kind) && name !== undefined).length;
+  const backoffs = steps.reduce((sum, { attempt = 1 }) => sum + attempt - 1, 0) + Number(steps.some(isInBackoff));
+  const waits = backoffs + steps.filter(({ kind, name }) => WAITS.includes(kind) && name !== undefined).length;
   const activity = [job.createdAt, ...errors.map(({ at }) => at), ...steps.map(({ finishedAt }) => finishedAt ?? Infinity)];
   const isFullyTimed = steps.every(({ startedAt }) => startedAt !== null);
   return claims.flatMap(({ claimedAt, queuedMs }, i) => {
@@ -188,12 +176,18 @@ function gapEntries({ job, claims, errors }: History, steps: readonly TimelineEn
     const add = (kind: TimelineKind, reason: TimelineEntry['reason'], startedAt: number, finishedAt: number): void => {
       if (reason && finishedAt - startedAt >= MIN_GAP_MS) gaps.push({ kind, status: 'done', reason, startedAt, finishedAt });
     };
+    // The backoff of a step, and a wait whose end is unknown, already have a row.
+    const isCovered = steps.some(({ startedAt, finishedAt }) => (startedAt ?? Infinity) < dueAt && (finishedAt ?? Infinity) >= dueAt);
     if (errors.some(({ at }) => at === idleAt)) add('delayed', 'retry', idleAt, dueAt);
-    else if (isFullyTimed && job.releases > waits) add('delayed', 'released', idleAt, dueAt);
-    else if (isFullyTimed && i === 0) add('delayed', 'scheduled', idleAt, dueAt);
+    else if (isFullyTimed && !isCovered && job.releases > waits) add('delayed', 'released', idleAt, dueAt);
+    else if (isFullyTimed && !isCovered && i === 0) add('delayed', 'scheduled', idleAt, dueAt);
     add('queued', job.group ? 'group' : 'worker', Math.max(idleAt, dueAt), claimedAt);
     return gaps;
   });
+}
+
+function isInBackoff({ kind, status }: TimelineEntry): boolean {
+  return kind === 'step' && status === 'waiting';
 }
 
 /** What a job is waiting for, unless it is in a sleep or waits for children or a signal. */

@@ -5,6 +5,9 @@ import { jobLabel } from '../logging/log.js';
 /** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
 export type DeliveryOutcome = 'done' | JobErrorCode | 'snoozed' | 'cancelled';
 
+/** How the figures count a delivery. `waited` is a run that stopped at a sleep or at a wait for children or a signal. */
+export type RunOutcome = DeliveryOutcome | 'waited';
+
 /**
  * Describes a finished delivery whose handler was started. Deliveries that lost their lease, or that failed or were abandoned during a
  * shutdown, are not reported.
@@ -45,7 +48,7 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     /** The handler has thrown `RateLimited`. */
     | { readonly kind: 'rateLimited'; readonly scope: RateLimitScope; readonly forMs: number }
     /** The delivery has finished. The storage may not have recorded its outcome yet. */
-    | { readonly kind: 'delivered'; readonly report: DeliveryReport }
+    | { readonly kind: 'delivered'; readonly report: DeliveryReport; readonly countsAs?: RunOutcome }
     /** The storage has recorded the result. */
     | { readonly kind: 'done'; readonly state: 'done' }
     /** The storage has recorded a failed or discarded attempt. */
@@ -82,7 +85,7 @@ export class DeliveryEvents {
   }
 
   /** Call this after the settle has been sent, so that an `onDelivered` listener that throws cannot prevent it. */
-  emitDelivered(job: JobRecord, outcome: DeliveryOutcome, ranMs: number, thrown?: unknown): void {
+  emitDelivered(job: JobRecord, outcome: DeliveryOutcome, ranMs: number, thrown?: unknown, countsAs?: RunOutcome): void {
     const report: DeliveryReport = {
       id: job.id,
       type: job.type,
@@ -95,7 +98,7 @@ export class DeliveryEvents {
       thrown,
     };
     const state = outcome === 'snoozed' ? 'delayed' : outcome === 'cancelled' ? outcome : undefined;
-    this.emit({ kind: 'delivered', job, state, report });
+    this.emit({ kind: 'delivered', job, state, report, countsAs });
   }
 
   /** Reports that a message, note, log line or option was truncated or dropped. The text before a colon is the kind of loss. */

@@ -54,7 +54,8 @@ function logOutput({ log, clock }: PoolSettings): Listener {
 
 function counts(counters: PoolCounters, figures: FigureRecorder): Listener {
   return (event) => {
-    if (event.kind === 'delivered') figures.ran(event.job, event.report.outcome, event.report.ranMs, event.report.waitedMs);
+    if (event.kind === 'delivered')
+      figures.ran(event.job, event.countsAs ?? event.report.outcome, event.report.ranMs, event.report.waitedMs);
     else if (event.kind === 'expired') figures.waiting(event.job.queue, event.waitedMs);
     else if (event.kind === 'rateLimited') figures.rateLimited(event.job, event.forMs);
     else if (event.kind === 'hung') counters.requeued++;

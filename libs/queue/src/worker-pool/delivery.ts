@@ -2,6 +2,7 @@ import { inCleanContext, LIMITS, type Clock, type JobRecord } from '@orchd/stora
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { DeliveryEvents } from './delivery-events.js';
+import { StepTimes } from './durable/step-times.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort, type DeliverySignal } from './run/context-port.js';
@@ -64,7 +65,11 @@ export class Delivery implements ContextPort {
    * frozen while the reply to its claim was on the way.
    */
   confirmedAtMs = -Infinity;
+  /** When the reply to the claim arrived. */
+  claimedAtMs = 0;
   progressSentAtMs = -Infinity;
+  /** It is null until the handler uses steps or waits. */
+  steps: StepTimes | null = null;
   #state: DeliveryState = 'waiting';
   #startedAtMs: number | null = null;
   #heartbeatAtMs = Infinity;
@@ -186,6 +191,10 @@ export class Delivery implements ContextPort {
         if (this.isActive) this.host.events.emit({ kind: 'progress', job: this.job, progress });
       },
     ));
+  }
+
+  get times(): StepTimes {
+    return (this.steps ??= new StepTimes(this.job, () => this.clock.monoMs() - this.claimedAtMs));
   }
 
   get hasProgress(): boolean {

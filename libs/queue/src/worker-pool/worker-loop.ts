@@ -307,6 +307,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     if (warning) jobLog(settings.log, job).warn(warning);
     const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
     const delivery = new Delivery(job, handler, limits, leaseUntilMs, settings.clock, this);
+    delivery.claimedAtMs = leaseUntilMs - settings.leaseMs;
     lane.busy++;
     delivery.slot = this.#active.push(delivery) - 1;
     return delivery;

@@ -20,7 +20,6 @@ import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
 import { savedError, waitCall } from './errors.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
-import { StepTimes } from './step-times.js';
 
 const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal', 'attempts'];
 
@@ -32,23 +31,28 @@ interface Loop extends Pick<DeliveryHost, 'abandon'> {
 
 /** Answers the `DurableCalls` in the main thread. */
 export class DurableCallHandler {
-  readonly #times: StepTimes;
-
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
     confirmLease: (delivery, { starting }) => {
-      if (starting !== undefined) this.#times.start(delivery, starting);
+      if (starting !== undefined) delivery.times.stepStarted(starting);
       return this.#confirmLease(delivery);
+    },
+    leaveStep: async (delivery, { name }) => delivery.times.stepFailed(name),
+    blameStep: async (delivery, { name }) => {
+      delivery.times.culprit = name;
     },
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
       return { text: first?.name === key ? first.text : null };
     },
     saveStep: async (delivery, { key, text, transaction, place }) => {
+      delivery.times.saved(key);
+      // A retry of the job has given the step new attempts, which have their own start.
+      if (key.startsWith('attempts') && readStep(key, text).json === '') delivery.times.forget(key);
       if (transaction === undefined) return this.#save(delivery, key, text, place);
       // An error may have aborted the transaction, so this call is not repeated.
       assertActive(delivery);
-      return this.storage.save(delivery.job, key, text, { transaction, note: this.#times.note(delivery, key, place) });
+      return this.storage.save(delivery.job, key, text, { transaction, note: delivery.times.note(key, place) });
     },
     failStep: async (delivery, attempt) => this.#failStep(delivery, attempt),
     stop: async (delivery, { message, outcome }) => {
@@ -70,9 +74,7 @@ export class DurableCallHandler {
     private readonly settings: PoolSettings,
     private readonly children: ChildStore,
     private readonly loop: Loop,
-  ) {
-    this.#times = new StepTimes(settings.clock);
-  }
+  ) {}
 
   async #listSteps(delivery: Delivery, cursor: string): Promise<DurableCalls['listSteps']['result']> {
     requireCapability(this.storage.capabilities, 'steps', 'step');
@@ -81,9 +83,9 @@ export class DurableCallHandler {
     // The page is empty if another worker has finished and removed the job in the meantime.
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
-    this.#times.load(delivery, page.values);
+    delivery.times.load(page.values);
     const { steps } = delivery.handler.options;
-    return { page, facts: { now: this.#times.now(delivery), starts: delivery.job.starts, steps: steps && { timeoutMs: steps.timeoutMs } } };
+    return { page, facts: { now: delivery.times.now(), starts: delivery.job.starts, steps: steps && { timeoutMs: steps.timeoutMs } } };
   }
 
   #failStep(delivery: Delivery, attempt: FailedAttempt): SavedAttempts {
@@ -92,7 +94,7 @@ export class DurableCallHandler {
     const problem = `step '${name}' failed, attempt ${failed} of ${maxAttempts}: ${text}`;
     delivery.progress.log(problem);
     this.settings.deliveryEvents.emit({ kind: 'warning', job, topic: 'step failed', message: `${jobLabel(job)}: ${problem}` });
-    const state = { failed, maxAttempts, error, failedAt: this.#times.now(delivery) };
+    const state = { failed, maxAttempts, error, failedAt: delivery.times.now() };
     if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts };
     return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
   }
@@ -129,7 +131,7 @@ export class DurableCallHandler {
   }
 
   async #save(delivery: Delivery, key: string, text: string, place?: StepPlace): Promise<void> {
-    const note = this.#times.note(delivery, key, place);
+    const note = delivery.times.note(key, place);
     try {
       await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
     } catch (error) {
@@ -141,7 +143,7 @@ export class DurableCallHandler {
 
   async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<void> {
     requireCapability(this.storage.capabilities, 'children', 'children');
-    this.#times.startOnce(delivery, stepKey('children', batch.name));
+    delivery.times.startOnce(stepKey('children', batch.name));
     await this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
       await this.#renewLease(delivery);
@@ -154,11 +156,15 @@ export class DurableCallHandler {
     const { job } = delivery;
     const forChildren = kind === 'children';
     const isSatisfied = forChildren && !(await this.#retrying(delivery, () => this.children.hasOpen(job, name)));
-    const now = this.#times.now(delivery);
+    const now = delivery.times.now();
     const key = stepKey(kind, name);
     const { until: savedUntil = now + ms } = state;
-    const kept = { ...state, epoch: undefined, starts: undefined, releases: undefined };
+    const kept = { ...state, epoch: undefined, starts: undefined, releases: undefined, at: undefined };
     const isResumed = state.until !== undefined;
+    // This delivery may save nothing else, and no other record shows when the children had finished.
+    if (isSatisfied && state.starts !== undefined && state.at === undefined) {
+      await this.#save(delivery, key, stepText(name, stringify({ ...state, at: Math.min(job.runAt, now) })));
+    }
     if (isResumed && (isSatisfied || savedUntil <= now)) return false;
     const until = (isResumed ? await this.#changedDeadline(delivery, waitId(key, state)) : undefined) ?? savedUntil;
     if (isSatisfied || until <= now) {
@@ -178,7 +184,7 @@ export class DurableCallHandler {
     is.matching(SIGNAL_NAME_PATTERN)(signal === name ? 'name' : 'signal', signal as never);
     const { job } = delivery;
     // The time is taken before the read, so that a wait cannot time out although a signal was stored in time.
-    const now = this.#times.now(delivery);
+    const now = delivery.times.now();
     const [oldest] = await this.#retrying(delivery, () => this.storage.signals(job.id, { name: signal, except: taken, limit: 1 }));
     const savedUntil = timeoutMs === undefined ? undefined : state?.until;
     const key = stepKey('signal', name);
@@ -211,7 +217,7 @@ export class DurableCallHandler {
     const { epoch, starts, releases } = delivery.job;
     const key = stepKey(kind, name);
     const text = stepText(name, stringify({ ...state, epoch, starts, releases }));
-    this.loop.suspend(delivery, { key, text, note: this.#times.note(delivery, key), release });
+    this.loop.suspend(delivery, { key, text, note: delivery.times.note(key), release });
   }
 
   /** Repeats a call after transient errors for as long as the delivery lasts, because failing would repeat a step that has already run. */

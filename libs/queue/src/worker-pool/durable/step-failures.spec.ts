@@ -1,6 +1,7 @@
 import { jest } from '@jest/globals';
 import type { DurableContext } from '../../handler/durable-context.js';
 import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { culpritValue } from '../../saved/step-format.js';
 import { PoolFixture, until } from '../pool.fixture.js';
 
 class Declined extends Error {
@@ -145,9 +146,10 @@ describe('a step that fails', () => {
     expect(f.logged[0]).toMatch(/step 'card' was not caught.*catch the error inside the step/);
   });
 
-  it('costs no write if the handler fails at once', async () => {
+  it('saves only its name and times if the handler fails at once', async () => {
     const save = jest.spyOn(f.storage, 'save');
     await finish((ctx) => step(ctx, 'card', 1));
-    expect(save.mock.calls.map(([, key]) => key)).toEqual(['step:card']);
+    expect(save.mock.calls.map(([, key]) => key)).toEqual([culpritValue('card').key, 'step:card']);
+    expect(save.mock.calls[0]![2]).toBe('"card"\n');
   });
 });

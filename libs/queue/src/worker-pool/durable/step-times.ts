@@ -1,56 +1,87 @@
-import type { Clock, SavedValue } from '@orchd/storage';
+import type { JobRecord, SavedValue } from '@orchd/storage';
+import { culpritValue, stepKey } from '../../saved/step-format.js';
 import { noteText, readNote, type StepNote, type StepPlace } from '../../saved/step-note.js';
-import type { Delivery } from '../delivery.js';
 
 type Start = Omit<StepNote, 'savedAt' | 'place'>;
 
-/** Remembers when the steps and waits of each delivery started, and writes the notes that the timeline reads. */
-export class StepTimes {
-  readonly #starts = new WeakMap<Delivery, Map<string, Start>>();
+/** A call of a step's function. */
+export interface StepRun {
+  readonly name: string;
+  readonly startedAt: number;
+}
 
-  constructor(private readonly clock: Clock) {}
+/** Remembers when the steps and waits of one delivery started and which steps are running, and writes the notes that the timeline reads. */
+export class StepTimes {
+  /** The step whose error has left the handler. */
+  culprit: string | undefined;
+  /** Both maps are indexed by storage key. A step leaves `#unsaved` when its value is saved. */
+  readonly #starts = new Map<string, Start>();
+  readonly #unsaved = new Map<string, StepRun & { failedAt?: number }>();
+  #started = 0;
+
+  /** @param elapsedMs returns the time since the job was claimed */
+  constructor(
+    private readonly job: JobRecord,
+    private readonly elapsedMs: () => number,
+  ) {}
 
   /** This is the storage's time, so the clock of this process does not matter. */
-  now(delivery: Delivery): number {
-    return delivery.job.startedAt! + Math.floor(delivery.ranMs(this.clock.monoMs()) ?? 0);
+  now(): number {
+    return this.job.startedAt! + Math.floor(this.elapsedMs());
   }
 
   /** A wait is saved again by later deliveries, and must keep its start. */
-  load(delivery: Delivery, values: readonly SavedValue[]): void {
+  load(values: readonly SavedValue[]): void {
     for (const { name, note } of values) {
       const start = readNote(note);
-      if (start) this.#startsOf(delivery).set(name, start);
+      if (start) this.#starts.set(name, start);
+      this.#started = Math.max(this.#started, (start?.order ?? -1) + 1);
     }
   }
 
-  start(delivery: Delivery, key: string): Start {
-    const { startedAt, runAt, attempts } = delivery.job;
-    const starts = this.#startsOf(delivery);
-    const start = {
-      claimedAt: startedAt!,
-      queuedMs: startedAt! - runAt,
-      attempt: attempts + 1,
-      order: starts.size,
-      startedAt: this.now(delivery),
-    };
-    starts.set(key, start);
-    return start;
+  /** Records that a call starts now, unless it has started earlier. */
+  startOnce(key: string): Start {
+    const { startedAt, runAt, attempts } = this.job;
+    const claim = { claimedAt: startedAt!, queuedMs: startedAt! - runAt, attempt: attempts + 1 };
+    if (!this.#starts.has(key)) this.#starts.set(key, { ...claim, order: this.#started++, startedAt: this.now() });
+    return this.#starts.get(key)!;
   }
 
-  /** Like `start`, but keeps an earlier start. */
-  startOnce(delivery: Delivery, key: string): Start {
-    return this.#startsOf(delivery).get(key) ?? this.start(delivery, key);
+  forget(key: string): void {
+    this.#starts.delete(key);
   }
 
-  /** The note for a value that is saved now. A failure started when its step did, and the attempts started with the first of them. */
-  note(delivery: Delivery, key: string, place?: StepPlace): string {
-    const starts = this.#startsOf(delivery);
-    if (key.startsWith('attempts') && !starts.has(key)) starts.set(key, this.startOnce(delivery, key.replace('attempts', 'step')));
-    return noteText({ ...this.startOnce(delivery, key.replace(/^failure/, 'step')), savedAt: this.now(delivery), place });
+  stepStarted(name: string): void {
+    const key = stepKey('step', name);
+    this.forget(key);
+    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt });
   }
 
-  #startsOf(delivery: Delivery): Map<string, Start> {
-    if (!this.#starts.has(delivery)) this.#starts.set(delivery, new Map());
-    return this.#starts.get(delivery)!;
+  stepFailed(name: string): void {
+    const key = stepKey('step', name);
+    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt, failedAt: this.now() });
+  }
+
+  saved(key: string): void {
+    this.#unsaved.delete(key);
+  }
+
+  running(): StepRun[] {
+    return [...this.#unsaved.values()].filter(({ failedAt }) => failedAt === undefined);
+  }
+
+  /** The values that record which steps have failed the attempt. If the handler was interrupted, these are the steps that were running. */
+  culprits(wasInterrupted: boolean): { key: string; text: string; note: string }[] {
+    return [...this.#unsaved]
+      .filter(([, { name, failedAt }]) => (wasInterrupted ? failedAt === undefined : name === this.culprit))
+      .map(([, { name }]) => ({ ...culpritValue(name), note: this.note(stepKey('failure', name)) }));
+  }
+
+  /** The note for a value that is saved now. A failure has the times of its step, and the attempts started with the first of them. */
+  note(key: string, place?: StepPlace): string {
+    const step = key.replace(/^(failure|attempts)/, 'step');
+    if (key.startsWith('attempts') && !this.#starts.has(key)) this.#starts.set(key, this.startOnce(step));
+    if (!key.startsWith('failure')) return noteText({ ...this.startOnce(key), savedAt: this.now(), place });
+    return noteText({ ...this.startOnce(step), savedAt: this.#unsaved.get(step)?.failedAt ?? this.now(), place });
   }
 }

@@ -4,12 +4,12 @@ import type { StepAttempt } from '../../handler/durable-context.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { checkStepOptions, type StepOptions } from '../../handler/step-options.js';
 import { parseStored, type Job } from '../../job/job.js';
-import { stepKey, type SavedAttempts, type SavedFailure } from '../../saved/step-format.js';
+import type { SavedAttempts, SavedFailure } from '../../saved/step-format.js';
 import { reportLoss, warnOnce, type ContextPort, type FailedAttempt } from '../run/context-port.js';
 import { causesOf, errorFields, failureText } from '../settle/failure-text.js';
 import { fatal, invalidArgument, savedError } from './errors.js';
 import { OutcomeOrder, type Turn } from './outcome-order.js';
-import { runningStep, type Scheduler } from './scheduler.js';
+import { handled, runningStep, type Scheduler } from './scheduler.js';
 import { StepFailures } from './step-failures.js';
 import type { StepLog } from './step-log.js';
 
@@ -43,6 +43,8 @@ export class Steps {
   readonly #failures: StepFailures;
   /** The final errors that the handler has received. */
   readonly #finals = new Map<unknown, { name: string; state: SavedAttempts; locking?: Promise<unknown> }>();
+  /** For each error, the name of the innermost step that has thrown it. */
+  readonly #throwers = new Map<unknown, string>();
   #calls = 0;
 
   /** @param isAlone whether no other step or wait is pending */
@@ -82,6 +84,8 @@ export class Steps {
 
   /** Resolves with the error to settle the job with, now that the handler has thrown. */
   async unwind(thrown: unknown): Promise<unknown> {
+    const name = causesOf(thrown).flatMap((cause) => this.#throwers.get(cause) ?? [])[0];
+    if (name !== undefined) void handled(this.port.call('blameStep', { name }));
     const final = causesOf(thrown).flatMap((cause) => this.#finals.get(cause) ?? [])[0];
     if (!final || (outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return this.#failures.unwind(thrown).catch(() => thrown);
     const { failed } = final.state;
@@ -117,6 +121,7 @@ export class Steps {
       const outcome = await this.#execute(call, this.job.attempts + 1);
       if (typeof outcome === 'string') return outcome;
       this.#reserveTurn(call);
+      if (!this.#throwers.has(outcome.thrown)) this.#throwers.set(outcome.thrown, name);
       throw outcome.thrown;
     };
     // The enclosing step repeats this one in its next attempt.
@@ -125,7 +130,7 @@ export class Steps {
 
   async #prepare(name: string): Promise<void> {
     await this.commitFailures(name);
-    await this.port.call('confirmLease', { starting: stepKey('step', name) });
+    await this.port.call('confirmLease', { starting: name });
     this.port.signals.signal.throwIfAborted();
   }
 
@@ -226,10 +231,16 @@ export class Steps {
     } catch (thrown) {
       outcome = { thrown };
     }
-    if (!isInTransaction) return 'value' in outcome ? save(outcome.value) : outcome;
-    // A commit can succeed although its reply is lost, and a function can return after a rollback.
-    const committed = await this.log.reread('step', call.name);
-    return committed ?? ('thrown' in outcome ? outcome : { thrown: new Error(`the transaction of step '${call.name}' was not committed`) });
+    try {
+      if (!isInTransaction) return 'value' in outcome ? await save(outcome.value) : outcome;
+      // A commit can succeed although its reply is lost, and a function can return after a rollback.
+      const committed = await this.log.reread('step', call.name);
+      return (
+        committed ?? ('thrown' in outcome ? outcome : { thrown: new Error(`the transaction of step '${call.name}' was not committed`) })
+      );
+    } finally {
+      if (this.log.get('step', call.name) === undefined) void handled(this.port.call('leaveStep', { name: call.name }));
+    }
   }
 
   #reserveTurn(call: Call): void {

@@ -10,6 +10,8 @@ import type { StepPlace } from '../../saved/step-note.js';
 export interface WaitState extends SuspendedState {
   /** How many children have been enqueued. */
   readonly count?: number;
+  /** When the children had finished, if the job was released for them. */
+  readonly at?: number;
 }
 
 /** The name of the wait of `ctx.outcomes` for children that were retried. */
@@ -65,8 +67,12 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
 /** The requests behind the methods of `DurableContext`. */
 export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: { page: SavedPage; facts: DeliveryFacts } };
-  /** Rejects if another worker may have run the job since this delivery read its steps. `starting` is the key of the step that runs next. */
+  /** Rejects if another worker may have run the job since this delivery read its steps. `starting` is the name of the step that runs next. */
   confirmLease: { argument: { starting?: string }; result: void };
+  /** Reports that a step has stopped without a value. */
+  leaveStep: { argument: { name: string }; result: void };
+  /** Reports that the error of this step has left the handler. */
+  blameStep: { argument: { name: string }; result: void };
   readStep: { argument: { key: string }; result: { text: string | null } };
   saveStep: { argument: { key: string; text: string; transaction?: Transaction; place?: StepPlace }; result: void };
   /** Reports the failure, and decides whether and when the step runs again. The caller saves the result. */

@@ -67,6 +67,24 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect(f.logged.join()).toContain("did not await ctx.step('forgotten')");
   });
 
+  it('reports the running step in the heartbeat, and the steps that threw or crashed', async () => {
+    f.handler(
+      'main',
+      `export async function handle(job, ctx) {
+         if (ctx.attempt === 1) await ctx.step('throws', () => Promise.reject(new Error('503')));
+         if (ctx.attempt === 2) await ctx.step('crashes', () => process.exit(1));
+         await ctx.step('hangs', () => new Promise(() => undefined));
+       }`,
+    );
+    const id = await f.enqueue('main');
+    const steps = async () => (await f.queue.timeline(id))!.entries.filter(({ kind }) => kind === 'step');
+    await f.until(
+      async () => (await steps()).at(-1)?.name === 'hangs',
+      () => 'the heartbeat',
+    );
+    expect((await steps()).map(({ name, status }) => `${name} ${status}`)).toEqual(['throws failed', 'crashes failed', 'hangs running']);
+  });
+
   it('waits for signals', async () => {
     f.handler(
       'main',

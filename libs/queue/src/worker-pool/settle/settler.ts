@@ -10,7 +10,7 @@ import { ResultText, resultText } from '../../job/result-text.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { Delivered, OutcomePublisher } from '../../waiting/outcome-publisher.js';
 import type { QueueHolds } from '../claim/queue-holds.js';
-import type { DeliveryEvents, DeliveryOutcome } from '../delivery-events.js';
+import type { DeliveryEvents, DeliveryOutcome, RunOutcome } from '../delivery-events.js';
 import { explainAbandonment, HandlerCrashed, HandlerUnavailable, type Delivery, type Outcome } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
@@ -98,7 +98,7 @@ export class Settler {
       await this.storage.release(job, release);
     };
     this.#send({ job, cancelled, send });
-    this.#delivered(delivery, 'snoozed');
+    this.#delivered(delivery, 'snoozed', undefined, key.startsWith('attempts') ? 'failed' : 'waited');
   }
 
   /** Cancels a claimed job as expired. Resolves after the first try, because failures are retried like those of any settle. */
@@ -204,7 +204,7 @@ export class Settler {
       if (!cancelled) this.#events.emit({ kind: 'hung', job, state, error: { code: 'hung', message } });
     };
     this.#saveProgress(delivery);
-    this.#send({ job, cancelled, onStored, send: () => this.outcomes.requeue(job, message) });
+    this.#send(this.#withFailedSteps(delivery, 'hung', { job, cancelled, onStored, send: () => this.outcomes.requeue(job, message) }));
     this.#delivered(delivery, 'hung');
   }
 
@@ -282,8 +282,17 @@ export class Settler {
     const { retryInMs, message } = isLast ? { retryInMs: 0, ...error } : this.#planRetry(delivery, error.message, thrown);
     const located = { code: error.code, message, place: this.#locationOf(thrown) };
     this.#saveProgress(delivery);
-    this.#send(this.#nack(delivery, located, isFinal ? { dead: true } : { retryInMs }, cancelRequested, thrown));
+    const nack = this.#nack(delivery, located, isFinal ? { dead: true } : { retryInMs }, cancelRequested, thrown);
+    this.#send(this.#withFailedSteps(delivery, error.code, nack));
     this.#delivered(delivery, error.code, thrown);
+  }
+
+  /** Saves which steps have failed the attempt, while the lease lasts. Only the timeline reads that, so the settle is sent in any case. */
+  #withFailedSteps({ job, steps }: Delivery, code: JobError['code'], settle: Settle): Settle {
+    const failed = steps?.culprits(code !== 'failed' && code !== 'discarded') ?? [];
+    if (failed.length === 0) return settle;
+    const saving = Promise.allSettled(failed.map(({ key, text, note }) => this.storage.save(job, key, text, { note })));
+    return { ...settle, send: () => saving.then(settle.send) };
   }
 
   /** If the handler's backoff function fails, the job's own backoff applies, and the error message reports both failures. */
@@ -333,11 +342,12 @@ export class Settler {
     if (update.progress) this.#events.emit({ kind: 'progressSent', job, progress: update.progress });
   }
 
-  #delivered(delivery: Delivery, outcome: DeliveryOutcome, thrown?: unknown): void {
+  #delivered(delivery: Delivery, outcome: DeliveryOutcome, thrown?: unknown, countsAs?: RunOutcome): void {
     const ranMs = delivery.ranMs(this.settings.clock.monoMs());
     // A late delivery was already dealt with when it was abandoned.
     if (ranMs === null || delivery.state === 'late') return;
-    this.#events.emitDelivered(delivery.job, delivery.cancelRequested ? 'cancelled' : outcome, ranMs, thrown);
+    if (delivery.cancelRequested) this.#events.emitDelivered(delivery.job, 'cancelled', ranMs, thrown);
+    else this.#events.emitDelivered(delivery.job, outcome, ranMs, thrown, countsAs);
   }
 
   /** Logs the parts of a result that could not be stored, both to the log output and to the job's log. */

@@ -1,0 +1,103 @@
+// Reads the saved values of a job, and combines those of each step with the heartbeat's report into the step's row.
+import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import { parseStored } from '../job/job.js';
+import { savedValues } from '../saved/saved-values.js';
+import { CULPRIT_PREFIX, readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StoredKind } from '../saved/step-format.js';
+import { readNote, type StepNote } from '../saved/step-note.js';
+import type { StepRun } from '../worker-pool/durable/step-times.js';
+import type { TimelineEntry } from './timeline-types.js';
+
+const MAX_VALUE_LENGTH = 8192;
+
+export interface Saved {
+  /** A `culprit` is a step that has failed an attempt of the job. */
+  readonly kind: StoredKind | 'culprit';
+  readonly name: string;
+  readonly value: unknown;
+  readonly isLarge: boolean;
+  readonly note: StepNote | undefined;
+}
+
+/** Resolves with the saved values in the order in which they started. Failures and attempts that were forgotten are left out. */
+export async function readSaved(storage: StorageAdapter, id: string): Promise<Saved[]> {
+  if (!storage.capabilities.steps) return [];
+  const saved: Saved[] = [];
+  for await (const page of savedValues(storage, id, { of: 'steps' })) {
+    for (const { name: key, text, note } of withoutReserved(page)) {
+      const { kind, name, json } = readStep(key, text ?? '');
+      const isCulprit = key.startsWith(CULPRIT_PREFIX);
+      if ((kind === 'failure' || kind === 'attempts') && json === '' && !isCulprit) continue;
+      const isLarge = json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor');
+      const value = json === '' || isLarge ? undefined : parseStored(json);
+      saved.push({ kind: isCulprit ? 'culprit' : kind, name, value, isLarge, note: readNote(note) });
+    }
+  }
+  return saved.sort((a, b) => (a.note?.startedAt ?? 0) - (b.note?.startedAt ?? 0) || (a.note?.order ?? 0) - (b.note?.order ?? 0));
+}
+
+/** Describes the steps of one job. */
+export class StepEntries {
+  readonly #saved: ReadonlyMap<string, Saved>;
+
+  /** @param running what the last heartbeat has reported, which the saved values may have overtaken */
+  constructor(
+    private readonly job: JobRecord,
+    saved: readonly Saved[],
+    private readonly running: readonly StepRun[],
+  ) {
+    this.#saved = new Map(saved.map((each) => [`${each.kind}:${each.name}`, each]));
+  }
+
+  /** Returns no row for a value that another row covers. */
+  of(saved: Saved): TimelineEntry[] {
+    const { kind, name, value, note } = saved;
+    const row = { kind: 'step', name, startedAt: note?.startedAt ?? null, finishedAt: note?.savedAt ?? null } as const;
+    switch (kind) {
+      case 'attempts':
+        return [{ ...row, ...this.#progress(name, value as SavedAttempts) }];
+      case 'failure':
+        return [{ ...row, status: 'failed', error: (value as SavedFailure).error.message }];
+      case 'culprit':
+        return this.#find('failure', name)?.note?.startedAt === note?.startedAt && note ? [] : [{ ...row, status: 'failed' }];
+      case 'version':
+        return [{ ...row, name: `ctx.version(${name})`, status: 'done', value }];
+      case 'cursor':
+        return [{ ...row, kind, ...done(saved) }];
+      default:
+        return this.#find('attempts', name) ? [] : [{ ...row, ...done(saved) }];
+    }
+  }
+
+  /** The steps that are running and have no other row. */
+  unsaved(): TimelineEntry[] {
+    return this.running
+      .filter(({ name }) => !this.#find('step', name) && !this.#find('attempts', name))
+      .filter(({ name, startedAt }) => startedAt > (this.#find('failure', name)?.note?.startedAt ?? 0))
+      .map(({ name, startedAt }) => ({ kind: 'step', name, status: 'running', startedAt, finishedAt: null }));
+  }
+
+  /** One row covers all attempts of a step, and the backoffs between them. */
+  #progress(name: string, state: SavedAttempts): Pick<TimelineEntry, 'status'> & Partial<TimelineEntry> {
+    const { job } = this;
+    const { failed, maxAttempts, failedAt, until = Infinity, epoch, locked } = state;
+    const step = this.#find('step', name);
+    if (step) return { ...done(step), finishedAt: step.note?.savedAt ?? null, attempt: failed + 1, maxAttempts };
+    const last = { status: 'failed', attempt: failed, maxAttempts, error: state.error.message, finishedAt: failedAt } as const;
+    if (state.final || job.finishedAt !== null) return { ...last, ...(locked && { locked }) };
+    const wasDue = until <= job.startedAt!;
+    const isReported = this.running.some((run) => run.name === name && run.startedAt >= failedAt);
+    if (isReported || (job.state === 'active' && wasDue)) return { ...last, status: 'running', attempt: failed + 1, finishedAt: null };
+    if (job.state === 'active') return { ...last, until };
+    if (job.state !== 'delayed' || job.waitsFor !== undefined || (wasDue && epoch !== job.epoch)) return last;
+    // An operator can change when the job wakes up. That applies to the step for which it was released.
+    return { ...last, status: 'waiting', finishedAt: null, until: epoch === job.epoch ? job.runAt : Math.max(until, job.runAt) };
+  }
+
+  #find(kind: StoredKind, name: string): Saved | undefined {
+    return this.#saved.get(`${kind}:${name}`);
+  }
+}
+
+function done({ value, isLarge }: Saved): Pick<TimelineEntry, 'status' | 'value' | 'omitted'> {
+  return { status: 'done', ...(isLarge ? { omitted: true } : { value }) };
+}
