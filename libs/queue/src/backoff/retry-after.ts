@@ -13,35 +13,77 @@ const ZONED_DATE = /^([A-Z][a-z]{2,8}, [\w: -]{18,22} (GMT|UTC|[+-]\d{4})|\d{4}-
 const ASCTIME_DATE = /^[A-Z][a-z]{2} [A-Z][a-z]{2} {1,2}\d\d? [\d:]{8} \d{4}$/;
 /** Clients join repeated headers with commas. The comma after the name of a day is part of a date. */
 const SEPARATOR = /(?<!^[A-Z][a-z]{2,8}|[ ,][A-Z][a-z]{2,8}),/;
-/** The prefixes of the headers `reset` and `remaining`, which describe a quota. */
-const QUOTA_PREFIXES = ['x-ratelimit-', 'x-rate-limit-', 'ratelimit-'];
+/** The headers that describe quotas. The `*` stands for `limit`, `remaining` or `reset`. */
+const QUOTA_HEADERS = [
+  ...['x-ratelimit-*', 'x-rate-limit-*', 'ratelimit-*', 'x-ratelimit-*-requests', 'x-ratelimit-*-tokens'],
+  ...['requests', 'tokens', 'input-tokens', 'output-tokens'].map((unit) => `anthropic-ratelimit-${unit}-*`),
+];
+/** A duration as Go prints it, such as `6m0s` or `20ms`. */
+const DURATION = /^(\d{1,15}(\.\d+)?(ms|[hms])){1,4}$/;
+const UNIT_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 /** APIs send a reset as seconds from now, as Unix seconds or as Unix milliseconds. Only its magnitude shows which one it is. */
 const UNIX_SECONDS_FROM = 1e8;
 const UNIX_MS_FROM = 1e11;
 
+interface Quota {
+  readonly reset: string;
+  /** Null if the response does not report it. */
+  readonly remaining: number | null;
+}
+
 /**
- * Reads how long a response asks its client to wait: from `Retry-After`, or else from `X-RateLimit-Reset` unless that quota has requests
- * left. Returns a delay in milliseconds between one second and one day, or null if the headers are missing or invalid. If a header is
- * repeated, the longest delay applies.
+ * Reads how long a response asks its client to wait: from `Retry-After-Ms` or `Retry-After`, or else from the reset of an exhausted quota,
+ * as in `X-RateLimit-Reset` or `RateLimit`. Returns a delay in milliseconds between one second and one day, or null if the headers are
+ * missing or invalid. If a header is repeated or several quotas are exhausted, the longest delay applies.
  */
 export function retryAfterMs({ headers }: ResponseWithHeaders): number | null {
   // The server's own clock is used if possible, because it may differ from this machine's.
   const now = dateOf(valuesOf(headers, 'date')[0] ?? '') ?? Date.now();
-  const longest = (values: readonly string[], numberToMs: (value: number) => number): number | null => {
-    const delays = values.flatMap((value) => (NUMBER.test(value) ? numberToMs(Number(value)) : (untilDate(value, now) ?? [])));
-    return delays.length === 0 ? null : Math.min(Math.round(Math.max(...delays, SHORTEST_MS)), LONGEST_MS);
+  const delaysOf = (values: readonly string[], numberToMs: (value: number) => number): number[] =>
+    values.flatMap((value) => (NUMBER.test(value) ? numberToMs(Number(value)) : (durationOf(value) ?? untilDate(value, now) ?? [])));
+  const quotas = [...QUOTA_HEADERS.flatMap((pattern) => listedQuotas(headers, pattern)), ...ietfQuotas(headers)];
+  const resetsWith = (remaining: number | null): number[] => {
+    const resets = quotas.filter((quota) => quota.remaining === remaining).map(({ reset }) => reset);
+    return delaysOf(resets, (reset) => untilReset(reset, now));
   };
-  return (
-    longest(valuesOf(headers, 'retry-after'), (seconds) => seconds * 1000) ?? longest(resetsOf(headers), (reset) => untilReset(reset, now))
-  );
+  const delays = [
+    delaysOf(valuesOf(headers, 'retry-after-ms'), (ms) => ms),
+    delaysOf(valuesOf(headers, 'retry-after'), (seconds) => seconds * 1000),
+    resetsWith(0),
+    // If it is unknown which quota is exhausted, the shortest reset applies. A wrong guess then costs one request instead of a day.
+    resetsWith(null)
+      .sort((a, b) => a - b)
+      .slice(0, 1),
+  ].find(({ length }) => length > 0);
+  return delays === undefined ? null : Math.min(Math.round(Math.max(...delays, SHORTEST_MS)), LONGEST_MS);
 }
 
-/** A quota with requests left is not the limit that was exceeded, and its reset may be an hour away. */
-function resetsOf(headers: object): string[] {
-  return QUOTA_PREFIXES.flatMap((prefix) => {
-    const remaining = valuesOf(headers, `${prefix}remaining`);
-    return remaining.length > 0 && remaining.every((value) => Number(value) >= 1) ? [] : valuesOf(headers, `${prefix}reset`);
-  });
+/** Each header lists one value per quota, in the same order. */
+function listedQuotas(headers: object, pattern: string): Quota[] {
+  const list = (field: string): string[] => valuesOf(headers, pattern.replace('*', field));
+  const [limits, counts, resets] = [list('limit'), list('remaining').map(countOf), list('reset')];
+  if (counts.length > 0 && counts.every((count) => count !== null && count > 0)) return [];
+  const quotas = resets.map((reset, i) => ({ reset, remaining: counts.length === resets.length ? (counts[i] ?? null) : null }));
+  // In a list, a limit of 0 marks a quota that does not apply. Its remaining count is always 0.
+  return quotas.filter((_, i) => quotas.length === 1 || limits[i] !== '0');
+}
+
+/** Reads `"burst";r=0;t=5, "day";r=90;t=3600`, and `limit=10, remaining=0, reset=5` of earlier drafts. */
+function ietfQuotas(headers: object): Quota[] {
+  const withoutNames = textOf(headers, 'ratelimit').replace(/"(\\.|[^"\\])*"/g, '');
+  return withoutNames.split(/,(?! *(?:limit|remaining|reset)=)/).map((item) => ({
+    reset: /\b(?:t|reset)=([^;, ]*)/.exec(item)?.[1] ?? '',
+    remaining: countOf(/\b(?:r|remaining)=([^;, ]*)/.exec(item)?.[1] ?? ''),
+  }));
+}
+
+function countOf(value: string): number | null {
+  return NUMBER.test(value) ? Math.floor(Number(value)) : null;
+}
+
+function durationOf(value: string): number | null {
+  if (!DURATION.test(value)) return null;
+  return [...value.matchAll(/([\d.]+)([a-z]+)/g)].reduce((ms, [, amount, unit]) => ms + Number(amount) * UNIT_MS[unit!]!, 0);
 }
 
 function untilReset(reset: number, now: number): number {
@@ -62,10 +104,15 @@ function dateOf(value: string): number | null {
 }
 
 function valuesOf(headers: object, name: string): string[] {
+  const text = textOf(headers, name);
+  return text === '' ? [] : text.split(SEPARATOR).map((value) => value.trim());
+}
+
+function textOf(headers: object, name: string): string {
   const found: unknown =
     'get' in headers && typeof headers.get === 'function'
       ? (headers as Headers).get(name)
       : Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1];
   const lines = [found].flat().filter((line) => typeof line === 'string' || typeof line === 'number');
-  return lines.flatMap((line) => String(line).split(SEPARATOR)).map((value) => value.trim());
+  return lines.join(',');
 }

@@ -58,7 +58,8 @@ export class HttpHandler implements Handler<unknown> {
 /** Some APIs, such as GitHub's, report a rate limit as 403. Only the headers distinguish that from a missing permission. */
 function isBusy({ status, headers }: OutboundResponse): boolean {
   if (status !== 403) return BUSY.has(status);
-  return headers['retry-after'] !== undefined || headers['x-ratelimit-remaining']?.includes('0') === true;
+  const remaining = headers['x-ratelimit-remaining']?.flatMap((line) => line.split(/ *, */)) ?? [];
+  return (headers['retry-after'] ?? headers['retry-after-ms']) !== undefined || remaining.includes('0');
 }
 
 function timeoutError({ timeoutMs }: HttpPayload): Error {
