@@ -3,16 +3,12 @@ import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { BroadcastListeners, type Broadcast, type BroadcastListener } from '../../../contract/index.js';
 import type { JobNotifier } from '../delivery/job-notifier.js';
 import type { Run } from './postgres-connections.js';
-import type { Statement } from './statement.sql.js';
+import { prepare } from './statement.sql.js';
 
 /** Sends the messages in $2 to the channels in $1. Notifications are not stored, so the commit need not wait for the disk. */
-const BROADCAST: Statement = {
-  name: 'orchd_broadcast',
-  lane: 'write',
-  text: `
+const BROADCAST = prepare('orchd_broadcast', 'write').as(`
 SELECT count(pg_notify(channel, payload)), set_config('synchronous_commit', 'off', true)
-FROM unnest($1::text[], $2::text[]) AS message (channel, payload)`,
-};
+FROM unnest($1::text[], $2::text[]) AS message (channel, payload)`);
 
 /** The arguments of `pg_notify`. */
 export type Notification = readonly [channel: string, payload: string];

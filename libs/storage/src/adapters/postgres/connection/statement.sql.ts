@@ -19,6 +19,11 @@ export interface Statement {
   readonly isSelfContained?: true;
 }
 
+/** Declares a named statement, like SQL's `PREPARE name AS text`. The text is fixed, and each call passes its values as `$1`, `$2` and so on. */
+export function prepare(name: string, lane: Lane): { as(text: string): Statement } {
+  return { as: (text) => ({ name, lane, text }) };
+}
+
 /** The server's clock in epoch ms. To compare it with an indexed column, write `(SELECT ${NOW})`, so that the clock is only read once. */
 export const NOW = `(date_part('epoch', clock_timestamp()) * 1000)::bigint`;
 

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
-import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
 import { ackPlain, IS_COMPOSED } from './settle.sql.js';
@@ -118,16 +118,16 @@ FROM due LEFT JOIN job ON true ORDER BY job.priority DESC, job.turn`;
  * is delivered until {@link promote} has run. Likewise, `has_hints` asks for a reconciliation that no other process is about to do (R18).
  * `contended` means that ready jobs were visible, even if other claims took them first. `until_resumed` is the rest of a timed pause.
  */
-export const CLAIM: Statement = { name: 'orchd_claim', lane: 'worker', text: claim(FROM_START) };
+export const CLAIM = prepare('orchd_claim', 'worker').as(claim(FROM_START));
 
 /** Like {@link CLAIM}, for a single type. */
-export const CLAIM_ONE_TYPE: Statement = { name: 'orchd_claim_one_type', lane: 'worker', text: claim(OF_ONE_TYPE) };
+export const CLAIM_ONE_TYPE = prepare('orchd_claim_one_type', 'worker').as(claim(OF_ONE_TYPE));
 
 const claimAndAck = (pick: string): string => claim(`${pick},${ackPlain(9)}`, ACKED);
 
 /* These also apply the acks of {@link ackPlain}, even if they deliver nothing. `acked` lists the jobs that are now done. */
-export const CLAIM_AND_ACK: Statement = { name: 'orchd_claim_and_ack', lane: 'worker', text: claimAndAck(FROM_START) };
-export const CLAIM_ONE_TYPE_AND_ACK: Statement = { name: 'orchd_claim_one_type_and_ack', lane: 'worker', text: claimAndAck(OF_ONE_TYPE) };
+export const CLAIM_AND_ACK = prepare('orchd_claim_and_ack', 'worker').as(claimAndAck(FROM_START));
+export const CLAIM_ONE_TYPE_AND_ACK = prepare('orchd_claim_one_type_and_ack', 'worker').as(claimAndAck(OF_ONE_TYPE));
 
 /** The limit of a flat claim. It is 0 if the queue is paused, or if due jobs or hints must be processed first. */
 const GUARDED_LIMIT = `
@@ -159,17 +159,13 @@ ${flat('SELECT id FROM picked')}${ACKED}`;
  * The flat claims deliver the same jobs as {@link CLAIM}, but return them unsorted. They take its first five parameters, and $5 must list
  * distinct types. If they return no row, they have changed nothing and applied no ack, and only {@link CLAIM} can report the reason.
  */
-export const FLAT_CLAIM: Statement = { name: 'orchd_flat_claim', lane: 'worker', text: flat(NEXT_OF_LISTED_TYPES) };
-export const FLAT_CLAIM_AND_ACK: Statement = { name: 'orchd_flat_claim_and_ack', lane: 'worker', text: flatAndAck(NEXT_OF_LISTED_TYPES) };
-export const FLAT_ONE_TYPE: Statement = { name: 'orchd_flat_one_type', lane: 'worker', text: flat(NEXT_OF_ONE_TYPE) };
-export const FLAT_ONE_TYPE_AND_ACK: Statement = { name: 'orchd_flat_one_type_and_ack', lane: 'worker', text: flatAndAck(NEXT_OF_ONE_TYPE) };
+export const FLAT_CLAIM = prepare('orchd_flat_claim', 'worker').as(flat(NEXT_OF_LISTED_TYPES));
+export const FLAT_CLAIM_AND_ACK = prepare('orchd_flat_claim_and_ack', 'worker').as(flatAndAck(NEXT_OF_LISTED_TYPES));
+export const FLAT_ONE_TYPE = prepare('orchd_flat_one_type', 'worker').as(flat(NEXT_OF_ONE_TYPE));
+export const FLAT_ONE_TYPE_AND_ACK = prepare('orchd_flat_one_type_and_ack', 'worker').as(flatAndAck(NEXT_OF_ONE_TYPE));
 
 /** Like {@link CLAIM}, while an old snapshot exists. */
-export const CLAIM_FROM_BOOKMARKS: Statement = {
-  name: 'orchd_claim_from_bookmarks',
-  lane: 'worker',
-  text: claim(FROM_BOOKMARKS, FOUND_HEADS),
-};
+export const CLAIM_FROM_BOOKMARKS = prepare('orchd_claim_from_bookmarks', 'worker').as(claim(FROM_BOOKMARKS, FOUND_HEADS));
 
 /**
  * Makes due jobs ready, in the order of their due times (R10). The advisory lock serializes this step. Without it, a claim that waited for the
@@ -192,36 +188,22 @@ SELECT bool_or(is_composed) AS is_composed FROM made_ready${sinceVersion3(` UNIO
 });
 
 /** Registers process $2 to be notified of new jobs in queue $1 for the next $3 ms. */
-export const WAIT: Statement = {
-  name: 'orchd_wait',
-  lane: 'worker',
-  text: `
+export const WAIT = prepare('orchd_wait', 'worker').as(`
 INSERT INTO orchd.idle (queue, process, until) VALUES ($1, $2, ${NOW} + $3::bigint)
-ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`,
-};
+ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`);
 
 /** Serializes the claims of one queue that have a rate or `maxActive`. The lock is held until the transaction ends. */
-export const LOCK_RATE: Statement = {
-  name: 'orchd_lock_rate',
-  lane: 'worker',
-  text: `SELECT pg_advisory_xact_lock(hashtextextended('orchd.rate ' || $1, 0))`,
-};
+export const LOCK_RATE = prepare('orchd_lock_rate', 'worker').as(`SELECT pg_advisory_xact_lock(hashtextextended('orchd.rate ' || $1, 0))`);
 
 /**
  * Counts the active jobs of queue $1 from the bookmarks $2. It must be a later statement than {@link LOCK_RATE}, so that it sees the
  * previous claim.
  */
-export const COUNT_ACTIVE: Statement = {
-  name: 'orchd_count_active',
-  lane: 'worker',
-  text: `SELECT count(*) AS jobs FROM ${activeJobs('', '$2', 'AND queue = $1 OFFSET 0')}`,
-};
+export const COUNT_ACTIVE = prepare('orchd_count_active', 'worker').as(`
+SELECT count(*) AS jobs FROM ${activeJobs('', '$2', 'AND queue = $1 OFFSET 0')}`);
 
 /** For queue $1 with a limit of $2 jobs per $3 ms, returns how many jobs may start now and the time until the next one may. */
-export const RATE_ROOM: Statement = {
-  name: 'orchd_rate_room',
-  lane: 'worker',
-  text: `
+export const RATE_ROOM = prepare('orchd_rate_room', 'worker').as(`
 WITH clock AS MATERIALIZED (SELECT ${NOW} AS now),
 old AS (
   DELETE FROM orchd.handed_out WHERE queue = $1 AND at <= (SELECT now FROM clock) - (SELECT max(per_ms) FROM orchd.handed_out WHERE queue = $1)
@@ -232,11 +214,7 @@ recent AS (
 )
 SELECT ($2::int - coalesce(max(total), 0))::int AS room,
   (min(at) FILTER (WHERE total - up_to_here < $2::int) + $3::bigint - (SELECT now FROM clock))::int AS until_room
-FROM recent`,
-};
+FROM recent`);
 
-export const RATE_USED: Statement = {
-  name: 'orchd_rate_used',
-  lane: 'worker',
-  text: `INSERT INTO orchd.handed_out (queue, at, jobs, per_ms) VALUES ($1, $2, $3, $4)`,
-};
+export const RATE_USED = prepare('orchd_rate_used', 'worker').as(`
+INSERT INTO orchd.handed_out (queue, at, jobs, per_ms) VALUES ($1, $2, $3, $4)`);

@@ -3,7 +3,7 @@ import type { JobState, Lease, SavedKind, SavedPage, SavedQuery, SavedValue } fr
 import { BRIEF_WAIT, type LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { isLocked } from '../connection/server-errors.js';
-import { asOpaqueResult, holdingLease, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, holdingLease, prepare, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 
 /** Notes are dropped until the schema has been upgraded. */
@@ -22,11 +22,8 @@ stored AS (
 }
 
 /** Saves the steps in $1 (JSON), and returns the leases that were held. $2 is how long to wait for a transaction that saved the same step. */
-export const SAVE: Statement = {
-  name: 'orchd_save',
-  lane: 'worker',
-  text: `${saveSteps(`(SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, `)} SELECT id, epoch FROM held`,
-};
+export const SAVE = prepare('orchd_save', 'worker').as(`
+${saveSteps(`(SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, `)} SELECT id, epoch FROM held`);
 
 /** Like {@link SAVE}, in the application's transaction. */
 export const SAVE_WITHIN = `${saveSteps('')} ${asOpaqueResult('SELECT id, epoch FROM held')}`;
@@ -36,22 +33,16 @@ const page = (name: string): string =>
   `${name} >= greatest($2::text COLLATE "C", $3::text) AND ${name} <> $3 AND ${name} < $2 || chr(127) ORDER BY ${name} LIMIT $4`;
 const CREATED_AT = '(SELECT created_at FROM orchd.job WHERE id = $1)';
 
-const savedValues = (kind: SavedKind): Statement => ({
-  name: `orchd_saved_${kind}`,
-  lane: 'read',
-  text: `SELECT name, state, text, omitted${NOTE} FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}`,
-});
+const savedValues = (kind: SavedKind): Statement =>
+  prepare(`orchd_saved_${kind}`, 'read').as(`
+SELECT name, state, text, omitted${NOTE} FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}`);
 
 /* For job $1, each of these lists up to $4 values whose names start with $2 and follow $3. */
 export const SAVED_STEPS = savedValues('steps');
 export const SAVED_OUTCOMES = savedValues('outcomes');
-export const OPEN_CHILDREN: Statement = {
-  name: 'orchd_open_children',
-  lane: 'read',
-  text: `
+export const OPEN_CHILDREN = prepare('orchd_open_children', 'read').as(`
 SELECT id AS name, state, NULL AS text, false AS omitted FROM orchd.job
-WHERE parent = $1 AND parent_created_at = ${CREATED_AT} AND finished_at IS NULL AND ${page('id')}`,
-};
+WHERE parent = $1 AND parent_created_at = ${CREATED_AT} AND finished_at IS NULL AND ${page('id')}`);
 
 /** A step as the statements take it. */
 export interface StepRow extends Lease {

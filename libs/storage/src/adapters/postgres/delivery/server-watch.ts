@@ -3,7 +3,7 @@ import { hasCode, OrchdError, type Clock, type StorageHealth, type StorageState 
 import type { Sweep } from '../../../long-poll/pending-claims.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
-import { NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
 import { hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { SnapshotAge, type SnapshotRow } from '../old-snapshots/snapshot-age.js';
@@ -39,11 +39,7 @@ FROM (
 ) AS holders WHERE xid IS NOT NULL`;
 
 /** Polls for all waiting claims of a process that receives no notifications. */
-export const SWEEP: Statement = {
-  name: 'orchd_sweep',
-  lane: 'worker',
-  text: `SELECT ${QUEUES_TO_POLL}`,
-};
+export const SWEEP = prepare('orchd_sweep', 'worker').as(`SELECT ${QUEUES_TO_POLL}`);
 
 /** The processes of an older version would treat an expired pause as unlimited. */
 const DELETE_EXPIRED_PAUSES = `,
@@ -63,10 +59,7 @@ expired AS (
  * whether other commits have been waiting for one for several seconds. The probe also returns the schema's version and the ages of the oldest
  * hint and snapshot, and deletes expired pauses, expired times of groups and the rows of processes that are gone.
  */
-export const PROBE: Statement = {
-  name: 'orchd_probe',
-  lane: 'worker',
-  text: `
+export const PROBE = prepare('orchd_probe', 'worker').as(`
 WITH written AS (
   INSERT INTO orchd.idle (queue, process, until) SELECT queue, $6::text, ${NOW} + $7::bigint FROM unnest(''::text || $1::text[]) AS queue
   ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until
@@ -81,8 +74,7 @@ SELECT ${QUEUES_TO_POLL}, EXISTS (
   WHERE wait_event = 'SyncRep' AND application_name = current_setting('application_name') AND query_start < clock_timestamp() - interval '3s'
 ) AS stalled, format.*, snapshots.*,
   ${sinceVersion2(`${NOW} - (SELECT at FROM orchd.hint WHERE id >= $4 ORDER BY id LIMIT 1)`, 'NULL')} AS hint_age
-FROM (${READ_FORMAT}) AS format, (${SNAPSHOTS}) AS snapshots`,
-};
+FROM (${READ_FORMAT}) AS format, (${SNAPSHOTS}) AS snapshots`);
 
 const PROBE_MS = 1000;
 /** The poll interval of a process that receives no notifications. */

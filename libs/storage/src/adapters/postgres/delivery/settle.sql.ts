@@ -1,7 +1,6 @@
 import { LIMITS } from '../../../contract/index.js';
-import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, NOW } from '../connection/statement.sql.js';
+import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
 import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
-import type { Statement } from '../connection/statement.sql.js';
 import { activeJobs } from '../old-snapshots/bookmarks.sql.js';
 import { isComposed } from '../schema/composition-schema.sql.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
@@ -19,10 +18,7 @@ function notifyAcked(parameter: string, condition = 'true'): string {
 }
 
 /** Takes one array per argument. A job is missing from the result if it is not held with this epoch. Its state is `done` or `cancelled`. */
-export const ACK: Statement = {
-  name: 'orchd_ack',
-  lane: 'worker',
-  text: `
+export const ACK = prepare('orchd_ack', 'worker').as(`
 UPDATE orchd.job SET
   state = CASE WHEN cancel_requested THEN 'cancelled' ELSE 'done' END,
   result = CASE WHEN cancel_requested THEN NULL ELSE call.result END,
@@ -31,8 +27,7 @@ UPDATE orchd.job SET
 FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[]) AS call (id, epoch, result, remove)
 -- Testing the state instead of lease_until would use the index of active jobs, which is full of jobs that have just finished.
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-RETURNING job.id, job.state, ${IS_COMPOSED}, ${notifyAcked('$5', `job.state = 'done'`)}`,
-};
+RETURNING job.id, job.state, ${IS_COMPOSED}, ${notifyAcked('$5', `job.state = 'done'`)}`);
 
 /**
  * The part of a claim that acks jobs, if `condition` holds. Their ids, epochs, results and notifications are the four parameters from
@@ -53,15 +48,11 @@ acked AS (
 )`;
 
 /** The cheap path of an ack with removal. It skips the jobs that need the trigger or a record, and {@link ACK} settles those. */
-export const ACK_AND_DELETE: Statement = {
-  name: 'orchd_ack_and_delete',
-  lane: 'worker',
-  text: `
+export const ACK_AND_DELETE = prepare('orchd_ack_and_delete', 'worker').as(`
 DELETE FROM orchd.job USING unnest($1::text[], $2::bigint[]) AS call (id, epoch)
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
   AND NOT job.cancel_requested AND job.dedupe_key IS NULL${sinceVersion2(` AND NOT ${isComposed('job')}`)}
-RETURNING job.id, ${notifyAcked('$3')}`,
-};
+RETURNING job.id, ${notifyAcked('$3')}`);
 
 /**
  * Completes the job in $1 (JSON) in the application's transaction. It returns no row if the lease was lost or the job is being cancelled. The
@@ -80,14 +71,10 @@ ${notifyWaiting('done WHERE is_composed')}
 ${asOpaqueResult(`SELECT id, ${NOTIFIED} FROM done`)}`;
 
 /** Returns the acks that were already applied (R4). */
-export const REPEATED_ACKS: Statement = {
-  name: 'orchd_repeated_acks',
-  lane: 'worker',
-  text: `
+export const REPEATED_ACKS = prepare('orchd_repeated_acks', 'worker').as(`
 SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
 JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND ${hasState('done')}
-  AND (job.result IS NOT DISTINCT FROM call.result${sinceVersion2(' OR job.emptied')})`,
-};
+  AND (job.result IS NOT DISTINCT FROM call.result${sinceVersion2(' OR job.emptied')})`);
 
 /**
  * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, waits, remove,
@@ -155,34 +142,21 @@ const SETTLES = `
     WITH ORDINALITY AS call (id, epoch, verb, dead, delay, code, message, failed_in, settle, waits, remove, signal, seen, place)`;
 
 /** Applies nacks, releases and requeues, with one array per argument. It skips jobs that are locked or are not held with this epoch. */
-export const SETTLE: Statement = {
-  name: 'orchd_settle',
-  lane: 'worker',
-  text: endDeliveries(SETTLES, 'SKIP LOCKED'),
-};
+export const SETTLE = prepare('orchd_settle', 'worker').as(endDeliveries(SETTLES, 'SKIP LOCKED'));
 
 /** Like {@link SETTLE}, but waits up to $14 for the transaction that has locked the job and may have completed it. */
-export const SETTLE_LOCKED: Statement = {
-  name: 'orchd_settle_locked',
-  lane: 'worker',
-  text: endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $14, true) OFFSET 0) AS timeout`),
-};
+export const SETTLE_LOCKED = prepare('orchd_settle_locked', 'worker').as(
+  endDeliveries(`${SETTLES}, (SELECT set_config('lock_timeout', $14, true) OFFSET 0) AS timeout`),
+);
 
 /** Returns the leases that are still held according to committed data. `lasts` is false for those that have expired. */
-export const HELD: Statement = {
-  name: 'orchd_held',
-  lane: 'worker',
-  text: `
+export const HELD = prepare('orchd_held', 'worker').as(`
 SELECT job.id, job.epoch, job.cancel_requested, job.lease_until > ${NOW} AS lasts FROM unnest($1::text[], $2::bigint[]) AS call (id, epoch)
-JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL`,
-};
+JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL`);
 
 /** Returns the settlements that were already applied and are still the latest change to their job (R4). */
-export const REPEATED_SETTLES: Statement = {
-  name: 'orchd_repeated_settles',
-  lane: 'worker',
-  text: `SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::text[]) AS call (id, settle) JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.settle = call.settle`,
-};
+export const REPEATED_SETTLES = prepare('orchd_repeated_settles', 'worker').as(`
+SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::text[]) AS call (id, settle) JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.settle = call.settle`);
 
 const NEXT_EXPIRY = `(SELECT min(lease_until) - ${NOW} AS until_expiry FROM ${activeJobs('lease_until', '$3')}) AS leases`;
 
@@ -190,10 +164,8 @@ const NEXT_EXPIRY = `(SELECT min(lease_until) - ${NOW} AS until_expiry FROM ${ac
  * Requeues up to $1 jobs whose lease has expired, from the bookmarks $3. Several processes can run it at once. It always returns a row with the
  * time until the earliest lease expires. The jobs are returned as they were before the trigger removed any of them.
  */
-export const REAP: Statement = {
-  name: 'orchd_reap',
-  lane: 'worker',
-  text: endDeliveries(
+export const REAP = prepare('orchd_reap', 'worker').as(
+  endDeliveries(
     `
   SELECT id, epoch, 'requeue' AS verb, false AS dead, 0 AS delay, 'lease_expired' AS code, $2::text AS message,
     nullif(left(regexp_replace(holder, '[[:cntrl:]]', ' ', 'g'), ${LIMITS.placeBytes}), '') AS failed_in,
@@ -203,16 +175,13 @@ export const REAP: Statement = {
     `${NEXT_EXPIRY} LEFT JOIN ended ON true`,
     JOB_COLUMNS,
   ),
-};
+);
 
 /**
  * Renews leases, and stores progress and log lines (as JSON). It changes no indexed column, which allows HOT updates. A job is missing from the
  * result if it is locked or is not held with this epoch.
  */
-export const EXTEND: Statement = {
-  name: 'orchd_extend',
-  lane: 'worker',
-  text: `
+export const EXTEND = prepare('orchd_extend', 'worker').as(`
 UPDATE orchd.job SET
   lease_until = ${NOW} + call.lease,
   progress = coalesce(call.progress, job.progress),
@@ -225,5 +194,4 @@ FROM (
   JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL FOR NO KEY UPDATE OF held SKIP LOCKED
 ) AS call
 WHERE ${matches('job.id', 'call.id')}
-RETURNING job.id, job.epoch, job.cancel_requested`,
-};
+RETURNING job.id, job.epoch, job.cancel_requested`);

@@ -2,7 +2,7 @@ import { jobTakesNoSignals, OrchdError, tooManySignals } from '../../../contract
 import type { CheckedSignalQuery, JobState, NewSignal, StoredSignal } from '../../../contract/index.js';
 import type { LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, prepare } from '../connection/statement.sql.js';
 import { hasSignalName } from '../schema/signal-functions.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 import type { Reconcile } from './reconciler.js';
@@ -18,13 +18,9 @@ export interface SignalCall extends NewSignal {
 const CALL = 'json_to_record($1::text::json) AS call (id text, name text, key text, text text)';
 
 /** Sends the signal in $1 (JSON). $2 is how long to wait for a transaction that has used the same key. */
-export const SEND_SIGNAL: Statement = {
-  name: 'orchd_send_signal',
-  lane: 'write',
-  text: `
+export const SEND_SIGNAL = prepare('orchd_send_signal', 'write').as(`
 SELECT orchd.send_signal(id, name, key, text, true, false) AS outcome, ${AWAIT_STANDBY}
-FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, ${CALL}`,
-};
+FROM (SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, ${CALL}`);
 
 /** Like {@link SEND_SIGNAL}, in the application's transaction. After the commit, a waiting worker is notified, and its claim reconciles. */
 export const SEND_SIGNAL_WITHIN = `
@@ -33,15 +29,11 @@ ${notifyWaiting(`orchd.job WHERE id = (SELECT id FROM sent WHERE outcome = 'stor
 ${asOpaqueResult(`SELECT outcome, ${NOTIFIED} FROM sent`)}`;
 
 /** Lists up to $5 signals of job $1, except those in $4. $2 is the name and $3 the seq, and both may be null. $6 omits the values. */
-export const LIST_SIGNALS: Statement = {
-  name: 'orchd_list_signals',
-  lane: 'read',
-  text: `
+export const LIST_SIGNALS = prepare('orchd_list_signals', 'read').as(`
 SELECT name, seq, at, CASE WHEN $6 THEN '' ELSE text END AS text FROM orchd.saved
 WHERE job_id = $1 AND job_created_at = (SELECT created_at FROM orchd.job WHERE id = $1 AND emptied IS NULL) AND kind = 'signals'
   AND ($2::text IS NULL OR ${hasSignalName('$2')}) AND ($3::bigint IS NULL OR seq = $3) AND seq <> ALL ($4::bigint[])
-ORDER BY seq LIMIT $5`,
-};
+ORDER BY seq LIMIT $5`);
 
 /** The reverse of `signalRowName`. */
 const ROW_NAME = /^(\S+) (?:key (.*))?/s;

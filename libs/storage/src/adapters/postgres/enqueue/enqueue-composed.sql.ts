@@ -1,4 +1,4 @@
-import { asOpaqueResult, AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, AWAIT_STANDBY, holdingLease, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
 import { HOLDS_KEY, NEVER, NEVER_WITH_TIMESTAMP, replacedRunAt } from '../schema/composition-schema.sql.js';
 import { columnList, COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALUES } from '../schema/row-codec.js';
 import { asStatement, type InsertParts } from './enqueue.sql.js';
@@ -85,10 +85,7 @@ const IS_REPLACED = `job.started_at IS NULL AND ${replacementsOf('excluded.id')}
  * Like `ENQUEUE`, and $2 and $3 are its $1 and $2. No two jobs may have the same unique key. If a key is held, the holder is returned instead
  * of a new job. A holder that stays unchanged is not locked, because its handler may have locked it in an open transaction.
  */
-export const ENQUEUE_COMPOSED: Statement = {
-  name: 'orchd_enqueue_composed',
-  lane: 'write',
-  text: `
+export const ENQUEUE_COMPOSED = prepare('orchd_enqueue_composed', 'write').as(`
 WITH ${wantedRows({ defersKeys: false })},
 allowed AS MATERIALIZED (
   SELECT * FROM wanted WHERE $2 OR (
@@ -114,8 +111,7 @@ inserted AS (
 ),
 ${hintWaits('inserted')},
 ${notifyWaiting("inserted WHERE waits_for IS DISTINCT FROM 'group'")}
-${result(`(SELECT ${RETURNED} FROM inserted AS job UNION ALL SELECT ${RETURNED} FROM unchanged AS job)`)}`,
-};
+${result(`(SELECT ${RETURNED} FROM inserted AS job UNION ALL SELECT ${RETURNED} FROM unchanged AS job)`)}`);
 
 /** Like `insertWithin`. The notification makes a waiting worker claim, and therefore reconcile, right after the commit. */
 export function insertComposedWithin(onConflict: string): InsertParts {
@@ -143,8 +139,5 @@ ${notifyWaiting('inserted')}
 ${asOpaqueResult(`SELECT outcome, jobs.* FROM tried, (${result('inserted')}) AS jobs`)}`;
 
 /** Returns the ids in $1 whose jobs have stopped waiting. */
-export const NO_LONGER_DELAYED: Statement = {
-  name: 'orchd_no_longer_delayed',
-  lane: 'read',
-  text: `SELECT id FROM orchd.job WHERE id = ANY ($1::text[]) AND state <> 'delayed'`,
-};
+export const NO_LONGER_DELAYED = prepare('orchd_no_longer_delayed', 'read').as(`
+SELECT id FROM orchd.job WHERE id = ANY ($1::text[]) AND state <> 'delayed'`);

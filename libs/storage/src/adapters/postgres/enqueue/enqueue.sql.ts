@@ -1,4 +1,4 @@
-import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
 import { INITIAL_VALUES, NEW_JOB_COLUMNS, OPTION_LIST } from '../schema/row-codec.js';
 
 const INPUTS = NEW_JOB_COLUMNS.map(({ name }) => name);
@@ -31,33 +31,25 @@ const arrayOf = (column: string): string => `$${INPUTS.indexOf(column) + 3}`;
  * Inserts all of the jobs, or none if one of their ids or keys is in use (R12). $1 is true if no job has its own id or key, which skips that
  * check. $2 is how long to wait for another transaction that is inserting the same id or key. One array for each column follows.
  */
-export const ENQUEUE: Statement = {
-  name: 'orchd_enqueue',
-  lane: 'write',
-  text: `
+export const ENQUEUE = prepare('orchd_enqueue', 'write').as(`
 WITH ${insertJobs(
-    `SELECT ${NOW} AS now, set_config('lock_timeout', $2, true)`,
-    `unnest(${NEW_JOB_COLUMNS.map(({ name, type }) => `${arrayOf(name)}::${type}[]`).join(', ')})`,
-    `WHERE $1 OR (
+  `SELECT ${NOW} AS now, set_config('lock_timeout', $2, true)`,
+  `unnest(${NEW_JOB_COLUMNS.map(({ name, type }) => `${arrayOf(name)}::${type}[]`).join(', ')})`,
+  `WHERE $1 OR (
     NOT EXISTS (SELECT FROM orchd.job WHERE id = ANY (${arrayOf('id')})) AND
     NOT EXISTS (SELECT FROM orchd.job WHERE dedupe_key = ANY (${arrayOf('dedupe_key')})))`,
-  )}
-SELECT id, state, ${NOTIFIED} FROM inserted`,
-};
+)}
+SELECT id, state, ${NOTIFIED} FROM inserted`);
 
 /** Stores the same row as {@link ENQUEUE} for one job that has no id or key of its own. It takes one value for each column. */
-export const ENQUEUE_ONE: Statement = {
-  name: 'orchd_enqueue_one',
-  lane: 'write',
-  text: `
+export const ENQUEUE_ONE = prepare('orchd_enqueue_one', 'write').as(`
 INSERT INTO orchd.job (${OPTION_LIST}, created_at, run_at, state, turn) ${newRows(
-    `SELECT ${NOW} AS now`,
-    `(SELECT ${NEW_JOB_COLUMNS.map(({ name, type }, i) => `$${i + 1}::${type} AS ${name}`).join(', ')}) AS new`,
-  )}
+  `SELECT ${NOW} AS now`,
+  `(SELECT ${NEW_JOB_COLUMNS.map(({ name, type }, i) => `$${i + 1}::${type} AS ${name}`).join(', ')}) AS new`,
+)}
 RETURNING id, state, (
   SELECT pg_notify('orchd.jobs', 'queue ' || job.queue) FROM orchd.idle WHERE idle.queue = job.queue AND until > job.created_at LIMIT 1
-) AS notified`,
-};
+) AS notified`);
 
 /** A job may be returned twice. To remove duplicates, PostgreSQL 18 would read the whole primary key of a table that was planned as empty. */
 function knownJobs(ids: string, keys: string): string {
@@ -65,11 +57,8 @@ function knownJobs(ids: string, keys: string): string {
 }
 
 /** Finds the jobs that have one of the ids in $1 or one of the keys in $2. */
-export const FIND_KNOWN: Statement = {
-  name: 'orchd_find_known',
-  lane: 'write',
-  text: `SELECT known.*, ${AWAIT_STANDBY} FROM (${knownJobs('$1::text[]', '$2::text[]')}) AS known`,
-};
+export const FIND_KNOWN = prepare('orchd_find_known', 'write').as(`
+SELECT known.*, ${AWAIT_STANDBY} FROM (${knownJobs('$1::text[]', '$2::text[]')}) AS known`);
 
 /*
  * The remaining statements run in the application's transaction. Drivers and ORMs convert values in different ways but leave strings alone,

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, OrchdError, type ImportOutcome, type MovedJob } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import { needOf } from '../schema/composed-rows.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 import { movedJobRow } from '../schema/row-codec.js';
@@ -11,11 +11,8 @@ import { encodeJson } from '../schema/text-codec.js';
 import { hintWaits } from './enqueue-composed.sql.js';
 
 /** Moves epochs, turns and the `seq` of signals above $1, with a margin for values that other statements draw meanwhile. */
-export const RAISE_FLOOR: Statement = {
-  name: 'orchd_raise_floor',
-  lane: 'write',
-  text: `SELECT setval('orchd.tick', $1::bigint + 1000000) FROM orchd.tick WHERE last_value <= $1::bigint`,
-};
+export const RAISE_FLOOR = prepare('orchd_raise_floor', 'write').as(`
+SELECT setval('orchd.tick', $1::bigint + 1000000) FROM orchd.tick WHERE last_value <= $1::bigint`);
 
 const IMPORT_SIGNALS = `
 signalled AS (
@@ -43,10 +40,7 @@ ${hintWaits('inserted')},`;
  * its delay (R9), `age`, the time since it finished (R16), its `saved` values and its `signals`. A job is missing from the result if its
  * id or one of its keys is in use.
  */
-export const IMPORT: Statement = {
-  name: 'orchd_import',
-  lane: 'write',
-  text: `
+export const IMPORT = prepare('orchd_import', 'write').as(`
 WITH input AS MATERIALIZED (
   SELECT row, place, now, now - (row->>'age')::bigint AS finished_since
   FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY AS moved (row, place), (SELECT ${NOW} AS now OFFSET 0) AS clock
@@ -66,14 +60,10 @@ inserted AS (
   ON CONFLICT DO NOTHING RETURNING id, queue, state${sinceVersion2(', type, unique_key, waits_for, grp, created_at, turn')}
 ),${sinceVersion2(IMPORT_COMPOSITION)}
 ${notifyWaiting(`inserted WHERE state IN ('ready', 'delayed')`)}
-SELECT id, ${NOTIFIED} FROM inserted`,
-};
+SELECT id, ${NOTIFIED} FROM inserted`);
 
-export const CREATED_AT: Statement = {
-  name: 'orchd_created_at',
-  lane: 'write',
-  text: `SELECT id, created_at, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`,
-};
+export const CREATED_AT = prepare('orchd_created_at', 'write').as(`
+SELECT id, created_at, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`);
 
 /** Like `needOf`, for jobs that also have a history. */
 export function needOfMoved(jobs: readonly MovedJob[]): Need | undefined {

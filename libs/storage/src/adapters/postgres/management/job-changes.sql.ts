@@ -1,4 +1,5 @@
-import { AWAIT_STANDBY, matches, NOTIFIED, notifyWaiting, NOW, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, matches, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
+import type { Statement } from '../connection/statement.sql.js';
 import { IS_COMPOSED } from '../delivery/settle.sql.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
@@ -131,8 +132,5 @@ ${notifyWaiting('job WHERE $6 IS NOT NULL')}`,
 }).single;
 
 /** Reads the jobs in $1, in order to report that a change was already made or cannot be made. */
-export const GET_REPLICATED: Statement = {
-  name: 'orchd_get_replicated',
-  lane: 'write',
-  text: `SELECT ${JOB_COLUMNS}, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`,
-};
+export const GET_REPLICATED = prepare('orchd_get_replicated', 'write').as(`
+SELECT ${JOB_COLUMNS}, ${AWAIT_STANDBY} FROM orchd.job WHERE id = ANY ($1::text[])`);

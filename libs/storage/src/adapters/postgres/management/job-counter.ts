@@ -10,7 +10,7 @@ import type {
   StateCount,
 } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { matches, NOW, PAUSE_LASTS, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
 
 const IS_PARKED = sinceVersion2(`state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`, 'false');
@@ -20,23 +20,15 @@ SELECT queue, type, state, count(*) AS jobs, count(*) FILTER (WHERE ${IS_PARKED}
 FROM orchd.job WHERE ${where} GROUP BY queue, type, state`;
 
 /** Reads the whole table. */
-export const COUNT_ALL: Statement = {
-  lane: 'scan',
-  text: groups('true'),
-};
+export const COUNT_ALL: Statement = { lane: 'scan', text: groups('true') };
 /** Also reads the whole table, but computes less for each row. */
-const COUNT_STATES: Statement = {
-  lane: 'scan',
-  text: 'SELECT queue, state, count(*) AS jobs FROM orchd.job GROUP BY queue, state',
-};
+const COUNT_STATES: Statement = { lane: 'scan', text: 'SELECT queue, state, count(*) AS jobs FROM orchd.job GROUP BY queue, state' };
 /**
  * Counts the ready and active jobs of the queue $1 in their indexes. The indexes of the other states do not contain the queue, so those jobs
  * are counted for all queues, which also shows when they become many.
  */
-export const COUNT_QUEUE: Statement = {
-  name: 'orchd_count_queue',
-  lane: 'scan',
-  text: [
+export const COUNT_QUEUE = prepare('orchd_count_queue', 'scan').as(
+  [
     ...['ready', 'active'].map(
       (state) => `SELECT $1::text AS queue, '${state}' AS state, count(*) AS jobs FROM orchd.job WHERE state = '${state}' AND queue = $1`,
     ),
@@ -44,13 +36,11 @@ export const COUNT_QUEUE: Statement = {
       (test) => `SELECT queue, state, count(*) FROM orchd.job WHERE state ${test} GROUP BY queue, state`,
     ),
   ].join(' UNION ALL '),
-};
+);
 /** Reads only the partial indexes of these states, so its plan can be fixed. */
-export const COUNT_BUSY: Statement = {
-  name: 'orchd_count_busy',
-  lane: 'scan',
-  text: [`state = 'ready'`, `state = 'active'`, IS_PARKED].map(groups).join(' UNION ALL '),
-};
+export const COUNT_BUSY = prepare('orchd_count_busy', 'scan').as(
+  [`state = 'ready'`, `state = 'active'`, IS_PARKED].map(groups).join(' UNION ALL '),
+);
 
 /** A hint can make a parent or a job of a group ready, so it counts as a waiting job until it has been reconciled. */
 const HINTED = `
@@ -65,17 +55,13 @@ UNION ALL SELECT queue, 0, count(*) FROM orchd.group_hold WHERE wake_at BETWEEN 
  * Implements R35 with the partial indexes of the states. $1 is the time within which a job in progress must continue. The lower bound of
  * `run_at` makes the planner expect few delayed jobs, so that it uses their index.
  */
-const COUNT_PENDING: Statement = {
-  name: 'orchd_count_pending',
-  lane: 'scan',
-  text: `
+const COUNT_PENDING = prepare('orchd_count_pending', 'scan').as(`
 SELECT queue, count(*) AS active, 0 AS waiting FROM orchd.job WHERE state = 'active' GROUP BY queue
 UNION ALL SELECT queue, 0, count(*) FROM orchd.job WHERE state = 'ready' GROUP BY queue
 UNION ALL SELECT queue, 0, count(*) FROM orchd.job
 WHERE state = 'delayed' AND run_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::bigint)
   AND (run_at <= (SELECT ${NOW}) OR started_at IS NOT NULL ${sinceVersion2(`OR parent IS NOT NULL OR waits_for = 'children'`)})
-GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`,
-};
+GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`);
 
 /** Every worker process reads the backlog periodically, so its cost must not grow with the length of a queue. */
 const BACKLOG_FRONT = 10_000;
@@ -84,10 +70,7 @@ const nextReadyType = (condition: string): string =>
   `SELECT queue, type FROM orchd.job WHERE state = 'ready' ${condition} ORDER BY queue, type LIMIT 1`;
 
 /** Finds each queue and type with one index lookup, and counts the jobs that would be delivered first. */
-const COUNT_BACKLOG: Statement = {
-  name: 'orchd_count_backlog',
-  lane: 'scan',
-  text: `
+const COUNT_BACKLOG = prepare('orchd_count_backlog', 'scan').as(`
 WITH RECURSIVE types AS (
   (${nextReadyType('')})
   UNION ALL SELECT next.* FROM types, LATERAL (${nextReadyType('AND (queue, type) > (types.queue, types.type)')}) AS next
@@ -97,16 +80,12 @@ SELECT queue, type, least(jobs, ${BACKLOG_FRONT}) AS ready, "oldestAt", jobs > $
     SELECT run_at FROM orchd.job WHERE state = 'ready' AND job.queue = types.queue AND job.type = types.type
     ORDER BY priority DESC, turn LIMIT ${BACKLOG_FRONT + 1}
   ) AS front
-) AS counted`,
-};
+) AS counted`);
 
-export const WALL_TIME: Statement = { name: 'orchd_wall_time', lane: 'read', text: `SELECT ${NOW} AS now` };
+export const WALL_TIME = prepare('orchd_wall_time', 'read').as(`SELECT ${NOW} AS now`);
 
-export const PAUSED: Statement = {
-  name: 'orchd_paused',
-  lane: 'read',
-  text: `SELECT queue, ${sinceVersion2('until', 'NULL')} AS until FROM orchd.paused WHERE ${PAUSE_LASTS}`,
-};
+export const PAUSED = prepare('orchd_paused', 'read').as(`
+SELECT queue, ${sinceVersion2('until', 'NULL')} AS until FROM orchd.paused WHERE ${PAUSE_LASTS}`);
 
 type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'> & { readonly parked: number };
 

@@ -58,10 +58,7 @@ const listEnded = (state: JobState): Listing =>
 const LIST_ENDED = { done: listEnded('done'), dead: listEnded('dead'), cancelled: listEnded('cancelled') };
 
 /** Right after an incident, the planner still expects few dead jobs and would sort them all for each page. */
-const BY_INDEX: Statement = {
-  lane: 'scan',
-  text: `SELECT set_config('enable_sort', 'off', true)`,
-};
+const BY_INDEX: Statement = { lane: 'scan', text: `SELECT set_config('enable_sort', 'off', true)` };
 
 type ListedRow = JobRow & { readonly id: string; readonly turn: number; readonly place?: number };
 

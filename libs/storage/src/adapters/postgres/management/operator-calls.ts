@@ -1,6 +1,6 @@
 import { InvalidArgumentError, LIMITS, type ChildCounts, type JobRecord } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, NOTIFIED, notifyWaiting, NOW, PAUSE_LASTS, prepare, sinceVersion2 } from '../connection/statement.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { HOLDS_KEY } from '../schema/composition-schema.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
@@ -20,24 +20,15 @@ const CHILD_COUNTS = `(
   ) AS counted
 )`;
 
-export const GET: Statement = {
-  name: 'orchd_get',
-  lane: 'read',
-  text: `SELECT ${JOB_COLUMNS}, ${sinceVersion2(CHILD_COUNTS, 'NULL')} AS children FROM orchd.job WHERE id = $1`,
-};
+export const GET = prepare('orchd_get', 'read').as(`
+SELECT ${JOB_COLUMNS}, ${sinceVersion2(CHILD_COUNTS, 'NULL')} AS children FROM orchd.job WHERE id = $1`);
 
 /** Finds the holder of the unique key $2 among the jobs of type $1. */
-export const GET_BY_KEY: Statement = {
-  name: 'orchd_get_by_key',
-  lane: 'read',
-  text: `SELECT ${JOB_COLUMNS} FROM orchd.job WHERE type = $1 AND unique_key = $2 AND ${HOLDS_KEY}`,
-};
+export const GET_BY_KEY = prepare('orchd_get_by_key', 'read').as(`
+SELECT ${JOB_COLUMNS} FROM orchd.job WHERE type = $1 AND unique_key = $2 AND ${HOLDS_KEY}`);
 
 /** Pauses queue $1 for $2 ms, or until it is resumed if $2 is null. `paused` is false if the limit on paused queues has been reached. */
-export const PAUSE: Statement = {
-  name: 'orchd_pause',
-  lane: 'write',
-  text: `
+export const PAUSE = prepare('orchd_pause', 'write').as(`
 WITH call AS MATERIALIZED (
   SELECT $1::text AS queue, ${NOW} + $2::bigint AS until
   WHERE (SELECT count(*) FROM orchd.paused WHERE queue <> $1 AND ${PAUSE_LASTS}) < ${LIMITS.pausedQueues}
@@ -47,17 +38,12 @@ written AS (
   INSERT INTO orchd.paused SELECT queue${sinceVersion2(', until')} FROM call ON CONFLICT (queue) DO
   ${sinceVersion2('UPDATE SET until = excluded.until WHERE paused.until < coalesce(excluded.until, paused.until + 1)', 'NOTHING')}
 )
-SELECT EXISTS (SELECT FROM call) AS paused, ${AWAIT_STANDBY}`,
-};
+SELECT EXISTS (SELECT FROM call) AS paused, ${AWAIT_STANDBY}`);
 
-export const RESUME: Statement = {
-  name: 'orchd_resume',
-  lane: 'write',
-  text: `
+export const RESUME = prepare('orchd_resume', 'write').as(`
 WITH resumed AS (DELETE FROM orchd.paused WHERE queue = $1 RETURNING queue),
 ${notifyWaiting('resumed')}
-SELECT ${NOTIFIED}, ${AWAIT_STANDBY}`,
-};
+SELECT ${NOTIFIED}, ${AWAIT_STANDBY}`);
 
 /** Looks up single jobs, and pauses queues. */
 export class OperatorCalls {

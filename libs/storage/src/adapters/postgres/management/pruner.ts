@@ -1,7 +1,7 @@
 import { LIMITS, type Clock, type PrunePolicy } from '../../../contract/index.js';
 import { OTHER_QUEUES, retentionRules, type RetentionRule } from '../../../contract/retention-rules.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { NOW, type Statement } from '../connection/statement.sql.js';
+import { NOW, prepare } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
 import { DEAD, FINISHED } from '../old-snapshots/bookmarks.sql.js';
 
@@ -35,7 +35,7 @@ SELECT (SELECT count(*) FROM old) AS expired, (SELECT count(*) FROM deleted) AS 
  * $1 is keepFinishedMs, $2 keepFinished, $3 keepDeadMs and $4 keepDead. For each, 0 means no limit (R16). $5 and $6 are bookmarks. $7 and $8 are
  * the cutoffs that an earlier call has returned, or null. Locked jobs are skipped.
  */
-export const PRUNE: Statement = { name: 'orchd_prune', lane: 'scan', text: pruneText(finished('$5'), dead('$6'), String(LIMITS.prune)) };
+export const PRUNE = prepare('orchd_prune', 'scan').as(pruneText(finished('$5'), dead('$6'), String(LIMITS.prune)));
 
 const ends = (jobs: string, name: string): string => `
   (SELECT turn FROM orchd.job WHERE ${jobs} ORDER BY turn DESC LIMIT 1) AS newest_${name},
@@ -43,11 +43,7 @@ const ends = (jobs: string, name: string): string => `
   (SELECT ${AGE} FROM orchd.job WHERE ${jobs} ORDER BY turn LIMIT 1) AS ${name}_age`;
 
 /** Reads both ends of the finished and of the dead jobs, which shows whether {@link PRUNE} could find anything new. $1 and $2 are bookmarks. */
-export const PRUNE_ENDS: Statement = {
-  name: 'orchd_prune_ends',
-  lane: 'read',
-  text: `SELECT ${ends(finished('$1'), 'finished')}, ${ends(dead('$2'), 'dead')}`,
-};
+export const PRUNE_ENDS = prepare('orchd_prune_ends', 'read').as(`SELECT ${ends(finished('$1'), 'finished')}, ${ends(dead('$2'), 'dead')}`);
 
 /** The rule of a job, given the queues that have their own. */
 const ruleOf = (queues: string): string => `CASE WHEN queue = ANY (${queues}::text[]) THEN queue ELSE '${OTHER_QUEUES}' END`;
@@ -55,18 +51,13 @@ const ofRule = (jobs: string, lastTurn: string, queues: string, rule: string): s
   `${jobs} AND turn <= ${lastTurn}::bigint AND ${ruleOf(queues)} = ${rule}::text`;
 
 /** {@link PRUNE} for the rule $12, whose jobs have turns up to $9 and $10. $11 lists the queues with a rule. It deletes at most $13 jobs. */
-export const PRUNE_RULE: Statement = {
-  name: 'orchd_prune_rule',
-  lane: 'scan',
-  text: pruneText(ofRule(finished('$5'), '$9', '$11', '$12'), ofRule(dead('$6'), '$10', '$11', '$12'), '$13::int'),
-};
+export const PRUNE_RULE = prepare('orchd_prune_rule', 'scan').as(
+  pruneText(ofRule(finished('$5'), '$9', '$11', '$12'), ofRule(dead('$6'), '$10', '$11', '$12'), '$13::int'),
+);
 
 /** {@link PRUNE_ENDS} for one rule. $3 to $6 are $9 to $12 of {@link PRUNE_RULE}. */
-export const RULE_ENDS: Statement = {
-  name: 'orchd_rule_ends',
-  lane: 'scan',
-  text: `SELECT ${ends(ofRule(finished('$1'), '$3', '$5', '$6'), 'finished')}, ${ends(ofRule(dead('$2'), '$4', '$5', '$6'), 'dead')}`,
-};
+export const RULE_ENDS = prepare('orchd_rule_ends', 'scan').as(`
+SELECT ${ends(ofRule(finished('$1'), '$3', '$5', '$6'), 'finished')}, ${ends(ofRule(dead('$2'), '$4', '$5', '$6'), 'dead')}`);
 
 /** The order keeps the planner from reading all dead jobs through their other index. */
 const spans = (jobs: string, kind: Kind): string => `
@@ -74,11 +65,8 @@ const spans = (jobs: string, kind: Kind): string => `
   FROM (SELECT queue, turn FROM orchd.job WHERE ${jobs} ORDER BY turn) AS jobs GROUP BY 2`;
 
 /** Finds the turns between which each rule has jobs, from the turns $1 and $2 on. $3 lists the queues with a rule. */
-export const RULE_SPANS: Statement = {
-  name: 'orchd_rule_spans',
-  lane: 'scan',
-  text: `${spans(finished('$1'), 'finished')} UNION ALL ${spans(dead('$2'), 'dead')}`,
-};
+export const RULE_SPANS = prepare('orchd_rule_spans', 'scan').as(`
+${spans(finished('$1'), 'finished')} UNION ALL ${spans(dead('$2'), 'dead')}`);
 
 const KINDS = ['finished', 'dead'] as const;
 type Kind = (typeof KINDS)[number];

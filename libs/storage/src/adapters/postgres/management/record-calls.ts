@@ -1,19 +1,15 @@
 import type { Clock, RecordChange, RecordQuery, SharedRecord } from '../../../contract/index.js';
 import { RecordSweeper } from '../../../contract/record-sweeper.js';
 import type { Run } from '../connection/postgres-connections.js';
-import { AWAIT_STANDBY, NOW, type Statement } from '../connection/statement.sql.js';
+import { AWAIT_STANDBY, NOW, prepare, type Statement } from '../connection/statement.sql.js';
 
 const IS_LIVE = `(record.expires_at IS NULL OR record.expires_at > ${NOW})`;
 
 /** Lists up to $4 records of kind $1 whose names start with $2 and follow $3. Names are printable ASCII, so DEL sorts after them. */
-const LIST_RECORDS: Statement = {
-  name: 'orchd_list_records',
-  lane: 'read',
-  text: `
+const LIST_RECORDS = prepare('orchd_list_records', 'read').as(`
 SELECT name, text, greatest(${NOW} - written_at, 0) AS "ageMs" FROM orchd.record
 WHERE kind = $1 AND name >= greatest($2::text COLLATE "C", $3::text) AND name <> $3 AND name < $2 || chr(127) AND ${IS_LIVE}
-ORDER BY name LIMIT $4`,
-};
+ORDER BY name LIMIT $4`);
 
 const IS_EXPECTED = `(NOT $4::boolean OR CASE WHEN ${IS_LIVE} THEN record.text END IS NOT DISTINCT FROM $5::text)`;
 
@@ -21,10 +17,7 @@ const IS_EXPECTED = `(NOT $4::boolean OR CASE WHEN ${IS_LIVE} THEN record.text E
  * Sets the record $2 of kind $1 to $3, or deletes it if $3 is null. If $4 is true, the stored text must be $5. $6 is the time to live, and $7
  * is whether the commit waits for the disk. At most one of the three writes applies.
  */
-const CHANGE_RECORD: Statement = {
-  name: 'orchd_change_record',
-  lane: 'write',
-  text: `
+const CHANGE_RECORD = prepare('orchd_change_record', 'write').as(`
 WITH written AS (
   INSERT INTO orchd.record SELECT $1::text, $2::text, $3::text, ${NOW}, ${NOW} + $6::bigint WHERE $3 IS NOT NULL AND $5::text IS NULL
   ON CONFLICT (kind, name) DO UPDATE SET text = excluded.text, written_at = excluded.written_at, expires_at = excluded.expires_at
@@ -38,8 +31,7 @@ deleted AS (DELETE FROM orchd.record WHERE kind = $1 AND name = $2 AND $3 IS NUL
 SELECT EXISTS (TABLE written UNION ALL TABLE replaced UNION ALL TABLE deleted) OR (
     $3 IS NULL AND $5 IS NULL AND NOT ($4 AND EXISTS (SELECT FROM orchd.record WHERE kind = $1 AND name = $2 AND ${IS_LIVE}))
   ) AS changed,
-  CASE WHEN NOT $7::boolean THEN set_config('synchronous_commit', 'off', true) END, ${AWAIT_STANDBY}`,
-};
+  CASE WHEN NOT $7::boolean THEN set_config('synchronous_commit', 'off', true) END, ${AWAIT_STANDBY}`);
 
 /** The limit keeps a sweep below the statement timeout, even if the records are large. */
 const RECORDS_PER_SWEEP = 2000;

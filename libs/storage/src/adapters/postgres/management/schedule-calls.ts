@@ -1,47 +1,31 @@
 import { LIMITS, tooManySchedules, type ScheduleChange, type ScheduleQuery, type ScheduleRecord } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
-import type { Statement } from '../connection/statement.sql.js';
+import { prepare, type Statement } from '../connection/statement.sql.js';
 import { decodeText, encodeText } from '../schema/text-codec.js';
 
 const COLUMNS = 'name, text, due_at AS "dueAt"';
 
 /* Each of these lists up to $2 schedules whose names follow $1. A null limit means all of them. */
 
-export const SCHEDULE_PAGE: Statement = {
-  name: 'orchd_schedule_page',
-  lane: 'read',
-  text: `SELECT ${COLUMNS} FROM orchd.schedule WHERE name > $1 ORDER BY name LIMIT $2`,
-};
+export const SCHEDULE_PAGE = prepare('orchd_schedule_page', 'read').as(`
+SELECT ${COLUMNS} FROM orchd.schedule WHERE name > $1 ORDER BY name LIMIT $2`);
 
 /** Lists the schedules that are due by $3. The subquery keeps the planner from reading all schedules in the order of their names. */
-export const DUE_SCHEDULES: Statement = {
-  name: 'orchd_due_schedules',
-  lane: 'read',
-  text: `SELECT * FROM (SELECT ${COLUMNS} FROM orchd.schedule WHERE due_at <= $3 OFFSET 0) AS due WHERE name > $1 ORDER BY name LIMIT $2`,
-};
+export const DUE_SCHEDULES = prepare('orchd_due_schedules', 'read').as(`
+SELECT * FROM (SELECT ${COLUMNS} FROM orchd.schedule WHERE due_at <= $3 OFFSET 0) AS due WHERE name > $1 ORDER BY name LIMIT $2`);
 
 /** Finds the schedule $4 if it is due by $3, which may be null. */
-export const NAMED_SCHEDULE: Statement = {
-  name: 'orchd_named_schedule',
-  lane: 'read',
-  text: `SELECT ${COLUMNS} FROM orchd.schedule WHERE name = $4 AND name > $1 AND ($3::bigint IS NULL OR due_at <= $3) LIMIT $2`,
-};
+export const NAMED_SCHEDULE = prepare('orchd_named_schedule', 'read').as(`
+SELECT ${COLUMNS} FROM orchd.schedule WHERE name = $4 AND name > $1 AND ($3::bigint IS NULL OR due_at <= $3) LIMIT $2`);
 
-export const COUNT_SCHEDULES: Statement = {
-  lane: 'scan',
-  text: 'SELECT count(*) AS schedules FROM orchd.schedule',
-};
+export const COUNT_SCHEDULES: Statement = { lane: 'scan', text: 'SELECT count(*) AS schedules FROM orchd.schedule' };
 
 /** $1 is the name, $2 the expected text or null, $3 the new text or null, and $4 the due time. At most one of the three writes applies. */
-export const CHANGE_SCHEDULE: Statement = {
-  name: 'orchd_change_schedule',
-  lane: 'write',
-  text: `
+export const CHANGE_SCHEDULE = prepare('orchd_change_schedule', 'write').as(`
 WITH inserted AS (INSERT INTO orchd.schedule SELECT $1::text, $3::text, $4::bigint WHERE $2::text IS NULL ON CONFLICT DO NOTHING RETURNING name),
 replaced AS (UPDATE orchd.schedule SET text = $3, due_at = $4 WHERE name = $1 AND text = $2 AND $3 IS NOT NULL RETURNING name),
 deleted AS (DELETE FROM orchd.schedule WHERE name = $1 AND text = $2 AND $3 IS NULL RETURNING name)
-SELECT EXISTS (TABLE inserted UNION ALL TABLE replaced UNION ALL TABLE deleted) AS changed`,
-};
+SELECT EXISTS (TABLE inserted UNION ALL TABLE replaced UNION ALL TABLE deleted) AS changed`);
 
 /** A process uses this share of the remaining room before it counts again, so even 100 processes stay within the limit. */
 const SHARE_OF_ROOM = 0.01;

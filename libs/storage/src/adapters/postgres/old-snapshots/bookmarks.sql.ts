@@ -1,4 +1,4 @@
-import { NOW, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { NOW, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 
 export const FINISHED = `state IN ('done', 'cancelled')`;
 export const DEAD = `state = 'dead'`;
@@ -12,10 +12,7 @@ const writersOf = (relations: string): string => `ARRAY(SELECT DISTINCT writer F
  * job table before it runs, and `nextval` locks the sequence. Both locks are released only after the commit has become visible. A prepared
  * transaction is labelled, because it gets a new id.
  */
-export const WRITERS: Statement = {
-  name: 'orchd_writers',
-  lane: 'worker',
-  text: `
+export const WRITERS = prepare('orchd_writers', 'worker').as(`
 WITH point AS MATERIALIZED (SELECT last_value AS tick, ${NOW} AS at FROM orchd.tick),
 locks AS MATERIALIZED (
   SELECT relation, CASE WHEN pid IS NULL THEN 'prepared ' ELSE '' END || virtualtransaction AS writer FROM pg_locks
@@ -23,8 +20,7 @@ locks AS MATERIALIZED (
 )
 SELECT point.*, pg_postmaster_start_time()::text AS server, ${writersOf(`'orchd.job'::regclass, 'orchd.tick'::regclass`)} AS writers,
   ${writersOf(`to_regclass('orchd.hint')`)} AS hint_writers
-FROM point`,
-};
+FROM point`);
 
 /** Selects `columns` of the active jobs. Each has one of the epochs in the array `bookmarks`, or an epoch that is greater than the last one. */
 export function activeJobs(columns: string, bookmarks: string, rest = 'OFFSET 0'): string {
@@ -35,10 +31,7 @@ export function activeJobs(columns: string, bookmarks: string, rest = 'OFFSET 0'
 }
 
 /** Starting from the bookmarks $1 to $5, finds the first live entry of each index and all active epochs. Version 1 has no index on epochs. */
-export const HEADS: Statement = {
-  name: 'orchd_heads',
-  lane: 'worker',
-  text: `
+export const HEADS = prepare('orchd_heads', 'worker').as(`
 SELECT ${nextRunAt('$1')} AS delayed,
   ${sinceVersion2('(SELECT id FROM orchd.hint WHERE id >= $2::bigint ORDER BY id LIMIT 1)', '$2::bigint')} AS hint,
   (SELECT turn FROM orchd.job WHERE ${FINISHED} AND turn >= $3::bigint ORDER BY turn LIMIT 1) AS finished,
@@ -46,8 +39,7 @@ SELECT ${nextRunAt('$1')} AS delayed,
   ${sinceVersion2(
     `(SELECT coalesce(json_agg(epoch ORDER BY epoch), '[]') FROM ${activeJobs('epoch', '$5')})::text`,
     'nullif($5::bigint[], $5)::text',
-  )} AS epochs`,
-};
+  )} AS epochs`);
 
 /**
  * The due time of the next delayed job or held group, if that is within a minute. `bookmark` is the time from which to scan. Jobs that waited for a group or
