@@ -52,24 +52,7 @@ export {
   type RequestOptions,
 } from './handler/define-job.js';
 export { defineSignal, type SignalArguments, type SignalOptions } from './handler/define-signal.js';
-export {
-  JobSuspended,
-  type ChildOutcome,
-  type ChildOutcomes,
-  type DefinedSignalWait,
-  type DefinedWorkflowContext,
-  type DefinitionContext,
-  type DurableContext,
-  type HandlerContext,
-  type HandlerFunction,
-  type PendingOutcomes,
-  type SignalDefinition,
-  type SignalOutcome,
-  type StepAttempt,
-  type StepContext,
-  type WorkflowContext,
-  type WorkflowOutcomes,
-} from './handler/durable-context.js';
+export * from './handler/durable-context.js';
 export type { StepOptions } from './handler/step-options.js';
 export {
   DeliveryEnded,
@@ -93,34 +76,16 @@ export type { Debounce, JobRequest, RequestDefaults } from './job/job-request.js
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './saved/saved-values.js';
-export type { Timeline, TimelineChild, TimelineChildren, TimelineEntry } from './timeline/timeline-types.js';
-export type { TimelineKind, TimelineReason, TimelineStatus } from './timeline/timeline-types.js';
+export * from './timeline/timeline-types.js';
 export type { Schema, SchemaResult } from './job/schema.js';
 export type { StepKind } from './saved/step-format.js';
-export {
-  BulkActionError,
-  type BulkAction,
-  type BulkFilter,
-  type BulkOptions,
-  type BulkReport,
-  type SkipReason,
-} from './management/bulk-types.js';
+export * from './management/bulk-types.js';
 export type { UntilEmptyOptions } from './waiting/until-empty.js';
 export type { JobFilter } from './management/job-filter.js';
 export type { JobSearch, JobSearchResult } from './management/job-search.js';
 export type { LiveEvent, LiveListener, WatchTarget } from './live/live-event.js';
 export type { Log } from './logging/log.js';
-export type {
-  EnqueueContext,
-  EnqueueMiddleware,
-  EnqueueMiddlewareFunction,
-  EnqueueRequest,
-  JobMiddleware,
-  JobMiddlewareFunction,
-  MiddlewareList,
-  NextEnqueue,
-  NextHandler,
-} from './middleware/middleware.js';
+export * from './middleware/middleware.js';
 export type { QueueDefaults, QueueRetention, QueueRules } from './queue-rules.js';
 export type { HandlerClass, QueueOptions, RemoteHandler } from './queue-options.js';
 export { QueueService, type JobChange, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
