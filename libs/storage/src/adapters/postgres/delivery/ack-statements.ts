@@ -11,12 +11,12 @@ export interface Ack {
   readonly notification?: Notification | undefined;
 }
 
+export function leaseColumns(calls: readonly { readonly lease: Lease }[]): [ids: string[], epochs: number[]] {
+  return [calls.map(({ lease }) => lease.id), calls.map(({ lease }) => lease.epoch)];
+}
+
 export function ackColumns(acks: readonly Ack[]): unknown[][] {
-  return [
-    acks.map(({ lease }) => lease.id),
-    acks.map(({ lease }) => lease.epoch),
-    acks.map(({ result }) => (result === null ? null : encodeText(result))),
-  ];
+  return [...leaseColumns(acks), acks.map(({ result }) => result && encodeText(result))];
 }
 
 /** Runs a statement that applies acks. Their notifications become its last parameter, which `notifyAcked` in settle.sql.ts reads. */

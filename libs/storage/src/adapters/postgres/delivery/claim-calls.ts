@@ -64,11 +64,7 @@ export class ClaimCalls {
     const key = [queue, leaseMs, maxActive, owner, ...(types ?? ['*'])].join(' ');
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
-      batcher = new CommandBatcher({
-        send: (requests) => this.#claimTogether(requests),
-        weigh: ({ limit }) => limit,
-        limit: LIMITS.claim,
-      });
+      batcher = new CommandBatcher({ send: (requests) => this.#claimTogether(requests), weigh: ({ limit }) => limit, limit: LIMITS.claim });
       this.#batchers.set(key, batcher);
     }
     try {
@@ -126,12 +122,8 @@ export class ClaimCalls {
     const { queue, limit } = request;
     if (jobs.length < limit) this.#fullClaims.delete(queue);
     else this.#fullClaims.set(queue, (this.#fullClaims.get(queue) ?? 0) + 1);
-    return {
-      jobs,
-      lookAgainInMs: contended ? CONTENDED_MS : (until_resumed ?? until_due),
-      isDue: (until_due ?? 1) <= 0,
-      hasHints: has_hints,
-    };
+    const lookAgainInMs = contended ? CONTENDED_MS : (until_resumed ?? until_due);
+    return { jobs, lookAgainInMs, isDue: (until_due ?? 1) <= 0, hasHints: has_hints };
   }
 
   async #send(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<ClaimRow[]> {

@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
-import { CommandBatcher } from '../../../batching/command-batcher.js';
+import { hash } from 'node:crypto';
+import { CommandBatcher, type BatcherOptions } from '../../../batching/command-batcher.js';
 import { LIMITS, OrchdError } from '../../../contract/index.js';
 import type { ExtendOutcome, ExtendRequest, JobError, JobRecord, Lease, NackDisposition, SignalWait } from '../../../contract/index.js';
 import { REQUEUE_MESSAGES } from '../../../contract/retries.js';
@@ -11,7 +11,7 @@ import type { IndexBookmarks } from '../old-snapshots/bookmarks.js';
 import { encodeProgress, type JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
-import { ackColumns, runAcks, type Ack } from './ack-statements.js';
+import { ackColumns, leaseColumns, runAcks, type Ack } from './ack-statements.js';
 import type { Reconcile } from './reconciler.js';
 import { ACK, ACK_AND_DELETE, EXTEND, HELD, REAP, REPEATED_ACKS, REPEATED_SETTLES, SETTLE, SETTLE_LOCKED } from './settle.sql.js';
 import { SharedAcks } from './shared-acks.js';
@@ -64,37 +64,23 @@ const JOBS_PER_STATEMENT = 1000;
 
 /** The calls that need a lease. `ack` and `settle` resolve with false if the lease was lost. */
 export class DeliveryCalls {
-  readonly #run: Run;
-  readonly #locks: LockWaits;
-  readonly #reconcile: Reconcile;
   /** The jobs whose delivery has just ended and left a hint. Their calls reconcile outside the batch, so that the next batch is not delayed. */
   readonly #hinted = new Set<string>();
-  readonly #acks = new CommandBatcher<BatchedAck, boolean>({ send: (acks) => this.#ackAll(acks), limit: JOBS_PER_STATEMENT, keyOf: idOf });
-  readonly #deletions = new CommandBatcher<Ack, boolean>({
-    send: (acks) => this.#deleteAll(acks),
-    limit: JOBS_PER_STATEMENT,
-    keyOf: idOf,
-  });
-  readonly #settles = new CommandBatcher<Settle, boolean>({
-    send: (settles) => this.#settleAll(settles),
-    limit: JOBS_PER_STATEMENT,
-    keyOf: idOf,
-  });
-  readonly #extends = new CommandBatcher<Extend, ExtendOutcome>({
-    send: (extensions) => this.#extendAll(extensions),
-    limit: JOBS_PER_STATEMENT,
-  });
+  readonly #acks = batcherOf((acks: readonly BatchedAck[]) => this.#ackAll(acks), idOf);
+  readonly #deletions = batcherOf((acks: readonly Ack[]) => this.#deleteAll(acks), idOf);
+  readonly #settles = batcherOf((settles: readonly Settle[]) => this.#settleAll(settles), idOf);
+  readonly #extends = batcherOf((extensions: readonly Extend[]) => this.#extendAll(extensions));
   /** Pending writes of progress and log lines, by job id. A delivery does not end until they are stored. */
   readonly #pendingNotes = new Map<string, Promise<unknown>>();
   readonly sharedAcks = new SharedAcks();
   /** The time from the last reap until the earliest lease expires. */
   nextLeaseExpiryMs = 0;
 
-  constructor(run: Run, locks: LockWaits, reconcile: Reconcile) {
-    this.#run = run;
-    this.#locks = locks;
-    this.#reconcile = reconcile;
-  }
+  constructor(
+    private readonly run: Run,
+    private readonly locks: LockWaits,
+    private readonly reconcile: Reconcile,
+  ) {}
 
   /** If the job is known to be plain, a claim that is about to be sent may apply the ack. */
   async ack(lease: Lease, result: string | null, { remove = false, isPlain, notification }: AckDetails = {}): Promise<boolean> {
@@ -103,14 +89,14 @@ export class DeliveryCalls {
     if (remove && (await this.#deletions.push(ack))) return true;
     if (isPlain && !remove && (await this.sharedAcks.offer(ack))) return true;
     const isDone = await this.#acks.push(ack);
-    if (this.#hinted.delete(lease.id)) await this.#reconcile();
+    if (this.#hinted.delete(lease.id)) await this.reconcile();
     return isDone;
   }
 
   async settle(settle: Settle): Promise<boolean> {
     await this.#pendingNotes.get(settle.lease.id);
     const isDone = (await this.#settles.push(settle)) || (await this.#settleLater(settle));
-    if (this.#hinted.delete(settle.lease.id)) await this.#reconcile();
+    if (this.#hinted.delete(settle.lease.id)) await this.reconcile();
     return isDone;
   }
 
@@ -127,9 +113,9 @@ export class DeliveryCalls {
   /** Resolves with the jobs whose leases had expired. */
   async reap(limit: number, bookmarks: IndexBookmarks): Promise<JobRecord[]> {
     this.nextLeaseExpiryMs = 0;
-    const rows = await this.#run<ReapedRow>(REAP, [limit, REQUEUE_MESSAGES.lease_expired, bookmarks.active]);
+    const rows = await this.run<ReapedRow>(REAP, [limit, REQUEUE_MESSAGES.lease_expired, bookmarks.active]);
     this.nextLeaseExpiryMs = Math.max(0, rows[0]!.until_expiry ?? Infinity);
-    if (rows.some(({ is_composed }) => is_composed)) await this.#reconcile();
+    if (rows.some(({ is_composed }) => is_composed)) await this.reconcile();
     return rows.filter(({ id }) => id !== null).map(decodeJob);
   }
 
@@ -159,14 +145,14 @@ export class DeliveryCalls {
   }
 
   async #deleteAll(acks: readonly Ack[]): Promise<boolean[]> {
-    const rows = await runAcks<{ id: string }>(this.#run, ACK_AND_DELETE, [acks.map(idOf), acks.map(({ lease }) => lease.epoch)], acks);
+    const rows = await runAcks<{ id: string }>(this.run, ACK_AND_DELETE, leaseColumns(acks), acks);
     const deleted = new Set(rows.map(({ id }) => id));
     return acks.map(({ lease }) => deleted.has(lease.id));
   }
 
   async #ackAll(acks: readonly BatchedAck[]): Promise<(boolean | Error)[]> {
     const values = [...ackColumns(acks), acks.map(({ remove }) => remove)];
-    const rows = await this.#end(runAcks<EndedRow & { state: string }>(this.#run, ACK, values, acks));
+    const rows = await this.#end(runAcks<EndedRow & { state: string }>(this.run, ACK, values, acks));
     const states = new Map(rows.map(({ id, state }) => [id, state]));
     const others = acks.filter(({ lease }) => !states.has(lease.id));
     const { rows: repeated, error } = await this.#followUp<{ id: string }>(REPEATED_ACKS, ackColumns(others));
@@ -177,14 +163,14 @@ export class DeliveryCalls {
   /** Looks up the jobs that a batch skipped. An error is returned instead of thrown, because the rest of the batch is already committed (R15). */
   async #followUp<R>(statement: Statement, columns: readonly unknown[][]): Promise<{ rows: R[]; error?: Error }> {
     try {
-      return { rows: columns[0]!.length === 0 ? [] : await this.#run<R>(statement, columns) };
+      return { rows: columns[0]!.length === 0 ? [] : await this.run<R>(statement, columns) };
     } catch (error) {
       return { rows: [], error: error as Error };
     }
   }
 
   async #settleAll(settles: readonly Settle[]): Promise<boolean[]> {
-    const rows = await this.#end(this.#run<EndedRow>(SETTLE, settleColumns(settles)));
+    const rows = await this.#end(this.run<EndedRow>(SETTLE, settleColumns(settles)));
     const done = new Set(rows.map(({ id }) => id));
     return settles.map(({ lease }) => done.has(lease.id));
   }
@@ -192,13 +178,13 @@ export class DeliveryCalls {
   /** Handles a skipped call outside its batch. Either it is a repeat, or the handler completed the job in a transaction that is still open. */
   async #settleLater(settle: Settle): Promise<boolean> {
     const { id, epoch } = settle.lease;
-    if ((await this.#run(HELD, [[id], [epoch]])).length > 0) {
-      const ended = await this.#locks.run((lockTimeout) =>
-        this.#end(this.#run<EndedRow>(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout])),
+    if ((await this.run(HELD, [[id], [epoch]])).length > 0) {
+      const ended = await this.locks.run((lockTimeout) =>
+        this.#end(this.run<EndedRow>(SETTLE_LOCKED, [...settleColumns([settle]), lockTimeout])),
       );
       if (ended.length > 0) return true;
     }
-    return (await this.#run(REPEATED_SETTLES, [[id], [digestOf(settle)]])).length > 0;
+    return (await this.run(REPEATED_SETTLES, [[id], [digestOf(settle)]])).length > 0;
   }
 
   /** Requests for the same lease are merged, because an UPDATE changes each row only once. */
@@ -211,9 +197,8 @@ export class DeliveryCalls {
       merged.set(key, { ...extension, progress: extension.progress ?? before?.progress, log });
     }
     const all = [...merged.values()];
-    const rows = await this.#run<LeaseRow>(EXTEND, [
-      all.map(idOf),
-      all.map(({ lease }) => lease.epoch),
+    const rows = await this.run<LeaseRow>(EXTEND, [
+      ...leaseColumns(all),
       all.map(({ leaseMs }) => leaseMs),
       all.map(({ progress }) => (progress === undefined ? null : encodeProgress(progress))),
       all.map(({ log }) => (log!.length === 0 ? null : JSON.stringify(lastLines(log!)))),
@@ -222,10 +207,7 @@ export class DeliveryCalls {
     const held = new Map(rows.map((row) => [keyOf(row), row.cancel_requested]));
     const others = all.filter(({ lease }) => !held.has(keyOf(lease)));
     // A skipped job may be locked by its handler, which has completed it in a transaction that is still open.
-    const { rows: locked, error } = await this.#followUp<LeaseRow & { lasts: boolean }>(HELD, [
-      others.map(idOf),
-      others.map(({ lease }) => lease.epoch),
-    ]);
+    const { rows: locked, error } = await this.#followUp<LeaseRow & { lasts: boolean }>(HELD, leaseColumns(others));
     for (const row of locked) if (row.lasts) held.set(keyOf(row), row.cancel_requested);
     return extensions.map(({ lease }) => {
       const cancelRequested = held.get(keyOf(lease));
@@ -241,6 +223,10 @@ export function failure(lease: Lease, error: JobError, disposition: NackDisposit
   return { lease, verb: 'nack', error, ...how, sameCall: [error.code, error.message, how] };
 }
 
+function batcherOf<Call, Reply>(send: BatcherOptions<Call, Reply>['send'], keyOf?: (call: Call) => string): CommandBatcher<Call, Reply> {
+  return new CommandBatcher({ send, keyOf, limit: JOBS_PER_STATEMENT });
+}
+
 function idOf({ lease }: { readonly lease: Lease }): string {
   return lease.id;
 }
@@ -251,8 +237,7 @@ function keyOf({ id, epoch }: Lease): string {
 
 function settleColumns(settles: readonly Settle[]): unknown[][] {
   return [
-    settles.map(idOf),
-    settles.map(({ lease }) => lease.epoch),
+    ...leaseColumns(settles),
     settles.map(({ verb }) => verb),
     settles.map(({ dead = false }) => dead),
     settles.map(({ delayMs = 0 }) => delayMs),
@@ -268,10 +253,7 @@ function settleColumns(settles: readonly Settle[]): unknown[][] {
 }
 
 function digestOf({ verb, lease, sameCall }: Settle): string {
-  return createHash('sha256')
-    .update(JSON.stringify([verb, lease.epoch, ...sameCall]))
-    .digest('base64')
-    .slice(0, 22);
+  return hash('sha256', JSON.stringify([verb, lease.epoch, ...sameCall]), 'base64').slice(0, 22);
 }
 
 function lastLines(lines: readonly string[]): string[] {

@@ -32,7 +32,7 @@ export class SharedAcks {
   async offer(ack: Ack): Promise<boolean> {
     const { id } = ack.lease;
     const earlier = this.#pending.get(id);
-    if (earlier !== undefined) return earlier.then(isNotApplied, isNotApplied);
+    if (earlier !== undefined) return Promise.allSettled([earlier]).then(() => false);
     const { acks, applied } = (this.#offer ??= this.#newOffer());
     acks.push(ack);
     this.#pending.set(id, applied);
@@ -67,8 +67,4 @@ export class SharedAcks {
     setImmediate(() => setImmediate(withdraw));
     return { ...offer, applied };
   }
-}
-
-function isNotApplied(): false {
-  return false;
 }

@@ -214,10 +214,8 @@ function rowsOn(run: Run, reconcile: Reconcile, lockTimeout: string): JobRows {
     // The jobs are committed, so this lookup must not fail the call.
     const released = await run<{ id: string }>(NO_LONGER_DELAYED, [waiting]).catch(() => []);
     const ready = new Set<string | null>(released.map(({ id }) => id));
-    return insertedJobs(
-      jobs,
-      rows.map((row) => (ready.has(row.id) ? { ...row, state: 'ready' } : row)),
-    );
+    const current = rows.map((row): ComposedRow => (ready.has(row.id) ? { ...row, state: 'ready' } : row));
+    return insertedJobs(jobs, current);
   };
   return {
     whyNotFound: 'other processes keep creating and deleting jobs with the same ids or keys',

@@ -88,13 +88,8 @@ export class JobChanges {
   }
 
   #change(change: JobChange, call: Call): Promise<Outcome> {
-    const batcher =
-      this.#batchers.get(change) ??
-      new CommandBatcher<Call, Outcome>({
-        send: (calls) => this.#apply(change.batch, calls),
-        limit: JOBS_PER_STATEMENT,
-        keyOf: ({ id }) => id,
-      });
+    const send = (calls: readonly Call[]): Promise<(Outcome | Error)[]> => this.#apply(change.batch, calls);
+    const batcher = this.#batchers.get(change) ?? new CommandBatcher({ send, limit: JOBS_PER_STATEMENT, keyOf: ({ id }) => id });
     this.#batchers.set(change, batcher);
     const batched = batcher.push(call);
     // A locked job continues on its own, so that the next batch is not delayed.
