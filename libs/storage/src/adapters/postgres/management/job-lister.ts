@@ -98,11 +98,6 @@ function readStep(connections: PostgresConnections, query: ListQuery): Promise<L
 function filterValues({ meta = {}, group, uniqueKey, createdFrom, createdBefore }: JobFilters): unknown[] {
   const entries = Object.entries(meta).map(([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`);
   const patterns = entries.map((entry) => `%${entry.replaceAll(/[\\%_]/g, '\\$&')}%`);
-  return [
-    patterns.length === 0 ? null : patterns,
-    group && encodeText(group),
-    uniqueKey && encodeText(uniqueKey),
-    createdFrom,
-    createdBefore,
-  ];
+  const keys = [group, uniqueKey].map((key) => key && encodeText(key));
+  return [patterns.length === 0 ? null : patterns, ...keys, createdFrom, createdBefore];
 }

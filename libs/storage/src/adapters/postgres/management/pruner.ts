@@ -79,14 +79,7 @@ interface Span {
 
 const NO_JOBS: Span = { first: 0, last: -1 };
 
-interface Ends {
-  readonly newest_finished: number | null;
-  readonly oldest_finished: number | null;
-  readonly finished_age: number | null;
-  readonly newest_dead: number | null;
-  readonly oldest_dead: number | null;
-  readonly dead_age: number | null;
-}
+type Ends = Readonly<Record<`newest_${Kind}` | `oldest_${Kind}` | `${Kind}_age`, number | null>>;
 
 interface Pruned {
   readonly expired: number;

@@ -127,12 +127,7 @@ export const STATE_FIELDS: Fields<JobRecord, StateName> = {
   runAt: plain('run_at', 'bigint'),
   startedAt: plain('started_at', 'bigint'),
   finishedAt: plain('finished_at', 'bigint'),
-  progress: converted(
-    'progress',
-    'text',
-    (progress) => progress && encodeProgress(progress),
-    (text) => (text === null ? null : (JSON.parse(decodeText(text)) as JobProgress)),
-  ),
+  progress: converted('progress', 'text', orNull(encodeProgress), orNull(decodeProgress)),
   log: converted<readonly string[], string[]>(
     'log',
     'text[]',
@@ -191,12 +186,7 @@ function flag(name: string): Field<true | undefined> {
 }
 
 function nullableText(name: string): Field<string | null> {
-  return converted<string | null, string | null>(
-    name,
-    'text',
-    (text) => text && encodeText(text),
-    (text) => text && decodeText(text),
-  );
+  return converted(name, 'text', orNull(encodeText), orNull(decodeText));
 }
 
 function optionalJson<T>(name: string): Field<T | undefined> {
@@ -205,12 +195,11 @@ function optionalJson<T>(name: string): Field<T | undefined> {
 }
 
 function wholeMs(name: string): Field<number | null> {
-  return converted<number | null, number | null>(
-    name,
-    'bigint',
-    (ms) => ms && Math.round(ms),
-    (ms) => ms,
-  );
+  return converted(name, 'bigint', orNull(Math.round), (ms) => ms);
+}
+
+function orNull<From, To>(convert: (value: From) => To): (value: From | null) => To | null {
+  return (value) => (value == null ? null : convert(value));
 }
 
 type StoredRate = readonly [jobs: number, perMs: number] | null | undefined;
@@ -223,7 +212,11 @@ export function encodeProgress({ percent, note }: JobProgress): string {
   return JSON.stringify({ percent, note: note ?? null });
 }
 
-/** `endDeliveries` in sql/settle.ts writes the same format. */
+function decodeProgress(text: string): JobProgress {
+  return JSON.parse(decodeText(text)) as JobProgress;
+}
+
+/** `endDeliveries` in settle.sql.ts writes the same format. */
 function encodeEarlierError({ at, code, place = '', message }: RecordedError): string {
   return encodeText([at, code, place, message].join('\t'));
 }

@@ -12,16 +12,9 @@ function columnsOf<Job>(fields: { readonly [K in keyof Job]?: Field<Job[K]> }): 
   );
 }
 
-const VERSION_1_FIELDS = Object.entries({ ...OPTION_FIELDS, ...STATE_FIELDS }).filter(([key]) => !(key in HIDDEN_OPTIONS));
-const VERSION_2_FIELDS = Object.entries({ ...COMPOSED_FIELDS, ...REMOVAL_FIELDS, ...VERSION_2_STATE });
-const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({
-  ...OPTION_FIELDS,
-  ...COMPOSED_FIELDS,
-  ...STATE_FIELDS,
-  ...REMOVAL_FIELDS,
-  ...VERSION_2_STATE,
-  ...MOVED_FIELDS,
-});
+const VERSION_1_FIELDS = { ...OPTION_FIELDS, ...STATE_FIELDS };
+const VERSION_2_FIELDS = { ...COMPOSED_FIELDS, ...REMOVAL_FIELDS, ...VERSION_2_STATE };
+const MOVED_JOB_COLUMNS = columnsOf<MovedJob>({ ...VERSION_1_FIELDS, ...VERSION_2_FIELDS, ...MOVED_FIELDS });
 
 /** Joins the names of columns, and tags those that need version 3 of the schema. */
 export function columnList(names: readonly string[], prefix = ''): string {
@@ -31,30 +24,20 @@ export function columnList(names: readonly string[], prefix = ''): string {
 }
 
 function selectList(omitted: readonly string[]): string {
-  const [version1, version2] = [VERSION_1_FIELDS, VERSION_2_FIELDS].map((fields) =>
-    fields.flatMap(([, { columns }]) => columns.map(({ name }) => name)),
-  );
-  const list = (names: string[]): string =>
-    columnList(
-      names.filter((name) => !omitted.includes(name)),
-      'job.',
-    );
-  return list(version1!) + sinceVersion2(`, ${list([...version2!, 'real_run_at'])}`);
+  const list = (fields: Record<string, { readonly columns: readonly { readonly name: string }[] }>, ...others: string[]): string => {
+    const names = Object.entries(fields).flatMap(([key, { columns }]) => (key in HIDDEN_OPTIONS ? [] : columns.map(({ name }) => name)));
+    const selected = [...names, ...others].filter((name) => !omitted.includes(name));
+    return columnList(selected, 'job.');
+  };
+  return list(VERSION_1_FIELDS) + sinceVersion2(`, ${list(VERSION_2_FIELDS, 'real_run_at')}`);
 }
 
 /** The select list that {@link decodeJob} reads. */
 export const JOB_COLUMNS = selectList([]);
 
+const NULL_AFTER_CLAIM = ['finished_at', 'progress', 'result', 'waits_for', 'awaited_signal', 'real_run_at', 'emptied'];
 /** Omits the columns that are always null in a job that has just been claimed. Each column costs time on the server and in the driver. */
-export const CLAIMED_JOB_COLUMNS = selectList([
-  'finished_at',
-  'progress',
-  'result',
-  'waits_for',
-  'awaited_signal',
-  'real_run_at',
-  'emptied',
-]);
+export const CLAIMED_JOB_COLUMNS = selectList(NULL_AFTER_CLAIM);
 
 const OPTION_COLUMNS = columnsOf<CheckedJob>({ ...OPTION_FIELDS, ...REMOVAL_FIELDS });
 const namesOf = (columns: readonly { readonly name: string }[]): string => columns.map(({ name }) => name).join(', ');
@@ -86,9 +69,7 @@ const OPTIONAL_FIELDS = Object.entries({
   meta: OPTION_FIELDS.meta,
   owner: STATE_FIELDS.owner,
   earlierErrors: STATE_FIELDS.earlierErrors,
-  ...COMPOSED_FIELDS,
-  ...REMOVAL_FIELDS,
-  ...VERSION_2_STATE,
+  ...VERSION_2_FIELDS,
 } satisfies Record<Exclude<OptionalName, 'children'>, unknown>);
 
 /** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */
