@@ -37,7 +37,6 @@ interface Waiting<Op, Reply> {
  * arrival. Many callers share one round trip and one disk flush, and a busy server receives fewer commands.
  */
 export class CommandBatcher<Op, Reply> {
-  readonly #options: BatcherOptions<Op, Reply>;
   readonly #limiter: ConcurrencyLimiter;
   readonly #weigh: (op: Op) => number;
   #waiting: Waiting<Op, Reply>[] = [];
@@ -51,14 +50,13 @@ export class CommandBatcher<Op, Reply> {
   #entering = false;
   readonly #onIdle: (() => void)[] = [];
 
-  constructor(options: BatcherOptions<Op, Reply>) {
-    this.#options = options;
+  constructor(private readonly options: BatcherOptions<Op, Reply>) {
     this.#limiter = options.limiter ?? new ConcurrencyLimiter(() => 1);
     this.#weigh = options.weigh ?? (() => 1);
   }
 
   push(op: Op): Promise<Reply> {
-    const { busy, isEager = false } = this.#options;
+    const { busy, isEager = false } = this.options;
     const sinceMs = realClock.monoMs();
     const oldestMs = this.#waiting[this.#first]?.sinceMs ?? sinceMs;
     if (busy !== undefined && sinceMs - oldestMs > busy.afterMs) return Promise.reject(new OrchdError('storage_busy', busy.message));
@@ -99,7 +97,7 @@ export class CommandBatcher<Op, Reply> {
     this.#inFlight++;
     const batch = this.#take();
     // The next batch is sent before the callers receive these replies, so that the server is busy while they decode them.
-    const answered = this.#options.send(batch.map(({ op }) => op)).finally(() => this.#limiter.leave());
+    const answered = this.options.send(batch.map(({ op }) => op)).finally(() => this.#limiter.leave());
     this.#enter();
     try {
       const replies = await answered;
@@ -117,7 +115,7 @@ export class CommandBatcher<Op, Reply> {
 
   /** Takes the waiting ops up to the limit, or half of them if that puts two commands in flight. */
   #take(): Waiting<Op, Reply>[] {
-    const { limit, keyOf } = this.#options;
+    const { limit, keyOf } = this.options;
     const count = this.#waiting.length - this.#first;
     const end = this.#first + (this.#limiter.shouldSplit && this.#isWorthHalving() ? this.#firstHalf(count) : count);
     const batch: Waiting<Op, Reply>[] = [];
@@ -141,11 +139,11 @@ export class CommandBatcher<Op, Reply> {
   }
 
   #firstHalf(count: number): number {
-    return this.#options.firstHalf?.(this.#waiting.slice(this.#first).map(({ op }) => op)) ?? Math.ceil(count / 2);
+    return this.options.firstHalf?.(this.#waiting.slice(this.#first).map(({ op }) => op)) ?? Math.ceil(count / 2);
   }
 
   #isWorthHalving(): boolean {
-    const { halveFrom = 8 } = this.#options;
+    const { halveFrom = 8 } = this.options;
     let weight = 0;
     for (let at = this.#first; at < this.#waiting.length; at++) {
       weight += this.#weigh(this.#waiting[at]!.op);

@@ -25,20 +25,17 @@ type Writes = Pick<EnqueuePlan, 'fresh' | 'replacements'>;
 
 /** Writes new jobs to the journal and inserts them into the table once they are durable (R14), within the memory limit. */
 export class Enqueuer {
-  readonly #options: EnqueuerOptions;
   /** The jobs with keys that are being written. The jobs of one call share their list of followers. */
   readonly #writing = new Map<JobEntry, Follower[]>();
 
-  constructor(options: EnqueuerOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: EnqueuerOptions) {}
 
   /**
    * If the call repeats a job that is still being written, it waits for that write and fails if the write fails (R11). Otherwise it runs again
    * before any claim can take the job, so a burst of requests for one unique key creates one job.
    */
   enqueue(jobs: readonly CheckedJob[], now: Now): Promise<EnqueueOutcome[]> {
-    const { table } = this.#options;
+    const { table } = this.options;
     const plan = table.prepare(jobs, now);
     const pending = plan.fresh.length === plan.entries.length ? undefined : plan.entries.find((entry) => this.#writing.has(entry));
     if (pending === undefined) {
@@ -53,7 +50,7 @@ export class Enqueuer {
   }
 
   import(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]> {
-    const { table, journal, now } = this.#options;
+    const { table, journal, now } = this.options;
     const plan = table.planner.prepareImport(jobs, now());
     if (epochFloor > table.jobs.epochFloor) {
       table.jobs.raiseEpochFloor(epochFloor);
@@ -67,8 +64,8 @@ export class Enqueuer {
   }
 
   /** Deletes the oldest done and cancelled jobs until the table uses no more than `memoryBytes`. */
-  shrinkTo(memoryBytes = this.#options.maxMemoryBytes): void {
-    const { table, journal } = this.#options;
+  shrinkTo(memoryBytes = this.options.maxMemoryBytes): void {
+    const { table, journal } = this.options;
     while (table.jobs.memoryBytes > memoryBytes) {
       const event = table.shrinkTo(memoryBytes);
       if (event === null) return;
@@ -78,7 +75,7 @@ export class Enqueuer {
 
   /** Deletes finished jobs if that makes room for this many more bytes. Otherwise throws `storage_full`. */
   makeRoom(bytes: number): void {
-    const { table, maxMemoryBytes } = this.#options;
+    const { table, maxMemoryBytes } = this.options;
     const { memoryBytes, finishedBytes } = table.jobs;
     const room = maxMemoryBytes - bytes;
     if (memoryBytes - finishedBytes <= room) return this.shrinkTo(room);
@@ -86,7 +83,7 @@ export class Enqueuer {
   }
 
   #store<T>(plan: Writes, result: () => T, afterCommit?: () => void): Promise<T> {
-    const { table, reconcile, onInserted, whenDurable } = this.#options;
+    const { table, reconcile, onInserted, whenDurable } = this.options;
     const { fresh, replacements } = plan;
     if (fresh.length === 0 && !replacements?.size) return whenDurable(result());
     const receipt = this.#write(plan);
@@ -117,7 +114,7 @@ export class Enqueuer {
 
   /** A replacement takes effect immediately, because its holder could otherwise start with the old payload while the new one is written. */
   #write(plan: Writes): WriteReceipt {
-    const { table, journal } = this.#options;
+    const { table, journal } = this.options;
     const { fresh, replacements } = plan;
     try {
       if (replacements === undefined) return journal.appendJobs(fresh);
@@ -142,9 +139,9 @@ export class Enqueuer {
   }
 
   #fail(plan: Writes, error: unknown): never {
-    this.#options.table.planner.abandon(plan);
+    this.options.table.planner.abandon(plan);
     // A parent may have been waiting for the children that were rejected.
-    this.#options.reconcile();
+    this.options.reconcile();
     throw error;
   }
 }

@@ -27,7 +27,6 @@ const WALL_CLOCK_POLL_MS = 1000;
 
 /** Serves claims immediately, or when jobs become available. The claims of a queue are served in order of arrival. */
 export class PendingClaims {
-  readonly #options: PendingClaimsOptions;
   readonly #queues = new Map<string, Set<PendingClaim>>();
   readonly #rates = new ClaimRates();
   #isWoken = false;
@@ -36,9 +35,7 @@ export class PendingClaims {
   #wakesAtMs = Infinity;
   #stopTimer = (): void => undefined;
 
-  constructor(options: PendingClaimsOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: PendingClaimsOptions) {}
 
   claim(request: ClaimRequest): Promise<JobRecord[]> {
     if (request.signal?.aborted) return Promise.resolve([]);
@@ -75,7 +72,7 @@ export class PendingClaims {
 
   /** Call this when a job was delayed. */
   wakeWhenDue(): void {
-    const { table, journal, now } = this.#options;
+    const { table, journal, now } = this.options;
     if (this.#queues.size === 0 || !journal.accepts('enqueue')) return;
     const { duration, instant } = table.untilDue(now());
     this.#wakeIn(Math.min(duration, instant === Infinity ? Infinity : Math.min(instant, WALL_CLOCK_POLL_MS)));
@@ -90,7 +87,7 @@ export class PendingClaims {
   /** Returns the jobs that an earlier claim with the same key still holds, or null if there are none. */
   #repeat({ holder }: ClaimRequest): Promise<JobRecord[]> | null {
     if (holder === undefined) return null;
-    const { table, leases, journal } = this.#options;
+    const { table, leases, journal } = this.options;
     const entries = leases.claimedWith(holder[0]);
     if (entries.length === 0) return null;
     for (const entry of entries) leases.start(entry);
@@ -101,17 +98,17 @@ export class PendingClaims {
 
   /** Returns null if there is currently nothing for this claim. */
   #take(request: ClaimRequest): Promise<JobRecord[]> | null {
-    const { table, journal } = this.#options;
+    const { table, journal } = this.options;
     // No job is started on a full disk.
     if (!journal.accepts('enqueue')) return null;
-    const now = this.#options.now();
+    const now = this.options.now();
     const promoted = table.promote(now);
     if (promoted !== null) {
       journal.append(promoted);
       // The promoted jobs may belong to other queues, and more jobs may be due.
       this.wake();
     }
-    this.#options.reconcile();
+    this.options.reconcile();
     const pausedMs = table.jobs.pauses.restMs(request.queue, now);
     if (pausedMs > 0) {
       this.#wakeIn(pausedMs);
@@ -129,7 +126,7 @@ export class PendingClaims {
     }
     const claimed = table.claim(request.queue, most, now, request.types && new Set(request.types), request);
     if (claimed === null) return null;
-    if (request.holder !== undefined) for (const entry of claimed.leases) this.#options.leases.start(entry);
+    if (request.holder !== undefined) for (const entry of claimed.leases) this.options.leases.start(entry);
     this.#rates.record(request, claimed.leases, now.mono);
     const jobs = claimed.leases.map((entry) => entry.toRecord());
     return this.#deliver(jobs, journal.append(claimed), request.signal);
@@ -139,13 +136,13 @@ export class PendingClaims {
   async #deliver(jobs: JobRecord[], receipt: WriteReceipt, signal: AbortSignal | undefined): Promise<JobRecord[]> {
     await receipt.written();
     if (!signal?.aborted) return jobs;
-    for (const job of jobs) this.#options.release(job);
+    for (const job of jobs) this.options.release(job);
     return [];
   }
 
   /** Resolves when jobs are available, the time runs out, or the signal is aborted. */
   #wait(request: ClaimRequest, waitMs: number): Promise<JobRecord[]> {
-    const { clock } = this.#options;
+    const { clock } = this.options;
     const { queue, signal } = request;
     const claims = this.#queues.get(queue) ?? new Set();
     this.#queues.set(queue, claims);
@@ -191,11 +188,11 @@ export class PendingClaims {
 
   /** One timer covers the next due job, the next opening in a rate limit and the end of a pause. It may fire early, and `wake` then sets it again. */
   #wakeIn(ms: number): void {
-    const atMs = this.#options.clock.monoMs() + Math.max(0, ms);
+    const atMs = this.options.clock.monoMs() + Math.max(0, ms);
     if (atMs >= this.#wakesAtMs) return;
     this.#stopTimer();
     this.#wakesAtMs = atMs;
-    this.#stopTimer = this.#options.clock.setTimer(ms, () => {
+    this.#stopTimer = this.options.clock.setTimer(ms, () => {
       this.#wakesAtMs = Infinity;
       this.wake();
     });

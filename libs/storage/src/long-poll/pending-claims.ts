@@ -53,7 +53,6 @@ interface Handover {
 
 /** Implements waiting claims for a storage that is shared with other processes. */
 export class PendingClaims {
-  readonly #options: PendingClaimsOptions;
   readonly #lines: ClaimLines;
   readonly #waiters = new Set<Waiter>();
   /** For each queue, the time until which other processes notify this one. */
@@ -64,8 +63,7 @@ export class PendingClaims {
   #cancelSweep: (() => void) | null = null;
   #open = false;
 
-  constructor(options: PendingClaimsOptions) {
-    this.#options = options;
+  constructor(private readonly options: PendingClaimsOptions) {
     this.#lines = new ClaimLines(options.clock);
   }
 
@@ -95,13 +93,13 @@ export class PendingClaims {
   }
 
   claim(request: ClaimRequest): Promise<JobRecord[]> {
-    const deadlineMs = this.#options.clock.monoMs() + (request.waitMs ?? 0);
+    const deadlineMs = this.options.clock.monoMs() + (request.waitMs ?? 0);
     return this.#lines.run(request, (hasWaited) => this.#pollUntil(request, deadlineMs, hasWaited));
   }
 
   async #pollUntil(request: ClaimRequest, deadlineMs: number, hasWaited: boolean): Promise<JobRecord[]> {
     const { queue, signal } = request;
-    const { clock, sweep } = this.#options;
+    const { clock, sweep } = this.options;
     const handover = this.#handoverFor(request);
     if (handover !== undefined && !(await this.#waitToPoll(request, handover.pollAtMs, deadlineMs))) return [];
     for (let isWaiting = hasWaited || handover !== undefined; !signal?.aborted && this.#open; isWaiting = true) {
@@ -126,19 +124,19 @@ export class PendingClaims {
   }
 
   get #intervalMs(): number {
-    const { sweep, announce } = this.#options;
+    const { sweep, announce } = this.options;
     return sweep?.everyMs ?? (announce === null ? UNNOTIFIED_POLL_MS : POLL_MS);
   }
 
   #handoverFor(request: ClaimRequest): Handover | undefined {
     const handover = this.#handovers.get(request.queue);
     if (handover === undefined || !isLong(request)) return undefined;
-    return handover.expiresMs > this.#options.clock.monoMs() && handover.selection === selectionOf(request) ? handover : undefined;
+    return handover.expiresMs > this.options.clock.monoMs() && handover.selection === selectionOf(request) ? handover : undefined;
   }
 
   /** Resolves with false if the claim has timed out and left its wait to the next claim. */
   async #waitToPoll(request: ClaimRequest, pollAtMs: number, deadlineMs: number): Promise<boolean> {
-    const { clock, sweep } = this.#options;
+    const { clock, sweep } = this.options;
     const handOver = (): void => {
       this.#handovers.set(request.queue, { selection: selectionOf(request), pollAtMs, expiresMs: clock.monoMs() + HANDOVER_MS });
     };
@@ -149,7 +147,7 @@ export class PendingClaims {
   }
 
   #scheduleSweep(): void {
-    const { clock, sweep } = this.#options;
+    const { clock, sweep } = this.options;
     if (sweep === undefined || this.#cancelSweep !== null || this.#waiters.size === 0) return;
     this.#cancelSweep = clock.setTimer(sweep.everyMs, () => {
       void this.#sweep(sweep).then(() => {
@@ -163,7 +161,7 @@ export class PendingClaims {
     const queues = [...new Set(Array.from(this.#waiters, ({ queue }) => queue))];
     if (queues.length === 0) return;
     const forMs = ANNOUNCED_INTERVALS * everyMs;
-    const untilMs = this.#options.clock.monoMs() + forMs;
+    const untilMs = this.options.clock.monoMs() + forMs;
     try {
       const toPoll = await run(queues, forMs);
       if (this.#open) for (const queue of queues) this.#announced.set(queue, untilMs);
@@ -175,7 +173,7 @@ export class PendingClaims {
 
   /** Resolves with no jobs if the claim is aborted, and releases any jobs that arrive afterwards. */
   #poll(request: ClaimRequest): Promise<ClaimReply> {
-    const { clock, ask, giveBack } = this.#options;
+    const { clock, ask, giveBack } = this.options;
     const { signal } = request;
     const polling = ask(request);
     if (signal === undefined) return polling;
@@ -207,7 +205,7 @@ export class PendingClaims {
 
   /** Resolves with true if there was a gap between announcements, during which a job may have arrived without a notification. */
   async #announce(queue: string, isAnnounced: boolean): Promise<boolean> {
-    const { announce, clock } = this.#options;
+    const { announce, clock } = this.options;
     if (announce === null) return false;
     const nowMs = clock.monoMs();
     if ((this.#announced.get(queue) ?? 0) > nowMs + this.#intervalMs) return !isAnnounced;
@@ -233,7 +231,7 @@ export class PendingClaims {
         resolve(hasTimedOut);
       };
       const waiter: Waiter = { queue, wake: () => finish(false) };
-      const cancelTimer = this.#options.clock.setTimer(ms, () => finish(true));
+      const cancelTimer = this.options.clock.setTimer(ms, () => finish(true));
       this.#waiters.add(waiter);
       const listeners = signal && abortListeners(signal).add(waiter.wake);
       this.#scheduleSweep();

@@ -48,7 +48,6 @@ const SUSPENDED_MS = 2000;
  * Once the outage is older than `waitMs`, the waiting calls are rejected, and new calls succeed or fail without the gate.
  */
 export class OutageGate {
-  readonly #options: OutageGateOptions;
   #isOpen = false;
   #phase: Phase = 'up';
   #reason = new OrchdError('storage_unavailable', 'the server is unreachable');
@@ -69,9 +68,7 @@ export class OutageGate {
   #keepAlive: NodeJS.Timeout | undefined;
   #onReplayed = (): void => undefined;
 
-  constructor(options: OutageGateOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: OutageGateOptions) {}
 
   /** While this is not null, the adapter should fail its unsent writes with it, so that none of them overtakes a waiting call. */
   get blockedBy(): OrchdError | null {
@@ -116,14 +113,14 @@ export class OutageGate {
 
   /** Call this for every sign that the server is unreachable, before the failed call rejects. */
   lost(reason: Error): void {
-    if (this.#options.waitMs === 0) return;
+    if (this.options.waitMs === 0) return;
     this.#noticeSuspension();
     this.#losses++;
     this.#reason = hasCode(reason, 'storage_unavailable')
       ? reason
       : new OrchdError('storage_unavailable', reason.message, { cause: reason.cause });
     if (this.#phase === 'up') {
-      this.#expiresMs = this.#runMs + this.#options.waitMs;
+      this.#expiresMs = this.#runMs + this.options.waitMs;
       // Often only one connection has failed, so the first probe is not delayed.
       this.#tickIn(0);
     }
@@ -136,7 +133,7 @@ export class OutageGate {
     if (this.#phase !== 'down' || this.#isProbing || !this.#isOpen) return;
     const losses = this.#losses;
     this.#isProbing = true;
-    await this.#options.probe();
+    await this.options.probe();
     this.#isProbing = false;
     if (losses !== this.#losses) return;
     this.#phase = this.#waiting.length > 0 ? 'back' : 'up';
@@ -217,23 +214,23 @@ export class OutageGate {
 
   /** A resumed process may handle a request before it runs its timers. */
   #noticeSuspension(): void {
-    if (this.#isOpen && this.#options.clock.wallMs() - this.#tickedAt > SUSPENDED_MS) this.#tick();
+    if (this.#isOpen && this.options.clock.wallMs() - this.#tickedAt > SUSPENDED_MS) this.#tick();
   }
 
   #tick(): void {
     // The monotonic clock may stop while a virtual machine is suspended.
-    const elapsedMs = this.#options.clock.wallMs() - this.#tickedAt;
+    const elapsedMs = this.options.clock.wallMs() - this.#tickedAt;
     const wasSuspended = elapsedMs > SUSPENDED_MS;
     this.#runMs += wasSuspended ? FAST_TICK_MS : Math.max(0, elapsedMs);
     this.#tickIn(this.#isWaitingForServer ? Math.min(FAST_TICK_MS, this.#expiresMs - this.#runMs) : TICK_MS);
-    if (wasSuspended) this.#options.onResume();
+    if (wasSuspended) this.options.onResume();
     if (this.#phase === 'up') return;
     this.#advance();
     void this.probe();
   }
 
   #tickIn(ms: number): void {
-    const { clock } = this.#options;
+    const { clock } = this.options;
     this.#cancelTick();
     this.#tickedAt = clock.wallMs();
     if (this.#isOpen) this.#cancelTick = clock.setTimer(ms, () => this.#tick());

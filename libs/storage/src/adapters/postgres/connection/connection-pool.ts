@@ -35,7 +35,6 @@ const MAX_SCANS = 2;
  * The lanes take turns, and a quarter of the connections is reserved for the worker lane, so a burst of other calls cannot cost a lease.
  */
 export class ConnectionPool<C extends Closable> {
-  readonly #options: ConnectionPoolOptions<C>;
   /** The connections that are idle or in use, and that may be used again. */
   readonly #open = new Set<C>();
   #idle: { readonly connection: C; readonly sinceTick: number }[] = [];
@@ -52,8 +51,7 @@ export class ConnectionPool<C extends Closable> {
   #onDrained: (() => void) | null = null;
   #isClosed = false;
 
-  constructor(options: ConnectionPoolOptions<C>) {
-    this.#options = options;
+  constructor(private readonly options: ConnectionPoolOptions<C>) {
     this.#timer = (options.timers?.setInterval ?? setInterval)(() => this.#onTick(), TICK_MS).unref();
   }
 
@@ -95,14 +93,14 @@ export class ConnectionPool<C extends Closable> {
       this.#onDrained = resolve;
       this.#dispatch();
     });
-    (this.#options.timers?.clearInterval ?? clearInterval)(this.#timer);
+    (this.options.timers?.clearInterval ?? clearInterval)(this.#timer);
     this.renew();
     await Promise.all(this.#closing);
   }
 
   #dispatch(): void {
     while (this.#idle.length > 0) {
-      const capacity = this.#failure === null ? this.#options.size : this.#open.size;
+      const capacity = this.#failure === null ? this.options.size : this.#open.size;
       const lane = this.#turns.find((next) => this.#runnable(next, capacity) > 0);
       if (lane === undefined) break;
       this.#turns.push(...this.#turns.splice(this.#turns.indexOf(lane), 1));
@@ -131,7 +129,7 @@ export class ConnectionPool<C extends Closable> {
   }
 
   #needsConnection(): boolean {
-    const { size } = this.#options;
+    const { size } = this.options;
     const { worker, write, read, scan } = this.#inUse;
     if (worker + write + read + scan + this.#idle.length + this.#connecting >= size) return false;
     if (this.#failure !== null && (!this.#failure.mayRetry || this.#connecting > 0)) return false;
@@ -141,7 +139,7 @@ export class ConnectionPool<C extends Closable> {
   async #connect(): Promise<void> {
     this.#connecting++;
     try {
-      const connection = await this.#options.connect((lost) => this.#onLost(lost));
+      const connection = await this.options.connect((lost) => this.#onLost(lost));
       this.#open.add(connection);
       this.#idle.push({ connection, sinceTick: this.#tick });
       this.#failure = null;

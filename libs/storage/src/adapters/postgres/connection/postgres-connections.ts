@@ -50,14 +50,12 @@ const OWN_TRANSACTION = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${TRANS
 
 /** Runs statements and transactions on pooled connections. Every error is an {@link OrchdError} whose code says what happened (R15). */
 export class PostgresConnections {
-  readonly #options: ConnectionOptions;
   readonly #pool: ConnectionPool<Connection>;
   readonly #queries = new WeakMap<Statement, Queries>();
   /** Behind a pooler, the server on which the epochs were last raised. */
   #server: string | null = null;
 
-  constructor(options: ConnectionOptions) {
-    this.#options = options;
+  constructor(private readonly options: ConnectionOptions) {
     this.#pool = new ConnectionPool({ size: options.connections, connect: (onLost) => this.#connect(onLost) });
   }
 
@@ -115,12 +113,12 @@ export class PostgresConnections {
     const results: unknown = await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${TRANSACTION_SETTINGS}; ${plans}`);
     const { server } = (results as pg.QueryResult<{ server: string }>[])[1]!.rows[0]!;
     if (server === this.#server || !usesTick(lane)) return;
-    await client.query(inSchema(RAISE_TICK, this.#options.schema));
+    await client.query(inSchema(RAISE_TICK, this.options.schema));
     this.#server = server;
   }
 
   async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
-    const { outage, onCall } = this.#options;
+    const { outage, onCall } = this.options;
     const blockedBy = lane === 'write' ? outage.blockedBy : null;
     if (blockedBy !== null) throw blockedBy;
     onCall();
@@ -157,7 +155,7 @@ export class PostgresConnections {
   }
 
   async #connect(onLost: (connection: Connection) => void): Promise<Connection> {
-    const client = await connectClient(this.#options);
+    const client = await connectClient(this.options);
     const connection: Connection = {
       client,
       ownsSession: false,
@@ -171,7 +169,7 @@ export class PostgresConnections {
     // The message may be translated, but the name of the C function is not.
     client.on('notice', ({ routine }) => (connection.skippedStandby ||= routine === 'SyncRepWaitForLSN'));
     try {
-      connection.ownsSession = await setUpOwnSession(client, this.#options, SESSION_SETTINGS);
+      connection.ownsSession = await setUpOwnSession(client, this.options, SESSION_SETTINGS);
     } catch (error) {
       await connection.close();
       throw connectionError(error);
@@ -182,7 +180,7 @@ export class PostgresConnections {
 
   /** This waits for the connection's first write, so that reads keep working on a read-only server. */
   async #raiseTick(connection: Connection): Promise<void> {
-    await connection.client.query(inSchema(RAISE_TICK_ALONE, this.#options.schema));
+    await connection.client.query(inSchema(RAISE_TICK_ALONE, this.options.schema));
     connection.hasRaisedTick = true;
   }
 
@@ -200,10 +198,10 @@ export class PostgresConnections {
   }
 
   #queriesFor(statement: Statement): Queries {
-    const version = this.#options.schemaVersion();
+    const version = this.options.schemaVersion();
     let queries = this.#queries.get(statement);
     if (queries?.version !== version) {
-      const text = inSchema(forVersion(version, statement.text), this.#options.schema);
+      const text = inSchema(forVersion(version, statement.text), this.options.schema);
       // A connection outlives an upgrade, so the versions of a statement need different names.
       const ownSession = { name: statement.name?.concat(`_v${version}`), text };
       queries = { version, ownSession, sharedSession: { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text } };

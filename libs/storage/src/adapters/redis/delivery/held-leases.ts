@@ -19,14 +19,11 @@ const FORGET_AFTER_LEASES = 2;
 /** The leases that this process holds, and how far it has received the replies to its claims. */
 export class HeldLeases {
   readonly #leases = new Map<string, HeldLease>();
-  readonly #clock: Clock;
   #longestMs = 0;
   /** The latest start time, on the Redis clock, of any job that a claim has returned, and the jobs with that start time. */
   #latest = { startedAt: -Infinity, ids: [] as string[] };
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
+  constructor(private readonly clock: Clock) {}
 
   /** The longest lease duration that this process has requested. */
   get leaseMs(): number {
@@ -67,7 +64,7 @@ export class HeldLeases {
 
   /** Drops leases that were neither settled nor extended, so that those of lost workers do not pile up. */
   sweep(): void {
-    const longAgoMs = this.#clock.monoMs() - (FORGET_AFTER_LEASES - 1) * this.leaseMs;
+    const longAgoMs = this.clock.monoMs() - (FORGET_AFTER_LEASES - 1) * this.leaseMs;
     for (const [id, { untilMs }] of this.#leases) if (untilMs < longAgoMs) this.#leases.delete(id);
   }
 
