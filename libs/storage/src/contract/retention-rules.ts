@@ -12,11 +12,12 @@ export interface RetentionRule extends Required<Omit<PrunePolicy, 'queues'>> {
 export function retentionRules(policy: PrunePolicy): RetentionRule[] {
   return Object.entries({ ...policy.queues, [OTHER_QUEUES]: policy })
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([queue, { keepFinishedMs, keepFinished, keepDeadMs, keepDead = 0 }]) => ({
-      queue,
-      keepFinishedMs,
-      keepFinished,
-      keepDeadMs,
-      keepDead,
-    }));
+    .map(([queue, { keepFinishedMs, keepFinished, keepDeadMs, keepDead = 0 }]) => {
+      return { queue, keepFinishedMs, keepFinished, keepDeadMs, keepDead };
+    });
+}
+
+/** Returns the limits in the order in which the Lua script and the SQL statements take them. */
+export function limitsOf({ keepFinishedMs, keepFinished, keepDeadMs, keepDead }: RetentionRule): number[] {
+  return [keepFinishedMs, keepFinished, keepDeadMs, keepDead];
 }

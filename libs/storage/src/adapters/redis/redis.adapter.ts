@@ -52,6 +52,8 @@ import { DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
 import { IndexRepair } from './repair/index-repair.js';
 import { KeyNames } from './schema/key-names.js';
 
+const CAPABILITIES = { kind: 'redis', shared: true, persistent: true, pipelinesClaims: true, ...BUILT_IN_CAPABILITIES };
+
 /** New jobs are rejected while earlier ones have waited this long to be sent. A dozen concurrent large batches stay below it. */
 const ENQUEUES_BUSY = { afterMs: 5000, message: 'too many jobs are waiting to be sent to Redis' };
 /**
@@ -96,14 +98,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #sweptKinds = new Set<string>();
   #sweeper!: RecordSweeper;
   /** It is kept, because the worker pool reads it for each job. */
-  #capabilities: StorageCapabilities = {
-    kind: 'redis',
-    durability: 'unknown',
-    shared: true,
-    persistent: true,
-    pipelinesClaims: true,
-    ...BUILT_IN_CAPABILITIES,
-  };
+  #capabilities: StorageCapabilities = { ...CAPABILITIES, durability: 'unknown' };
 
   constructor(options: RedisStorageOptions = {}) {
     super();
@@ -114,13 +109,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const processId = randomBytes(6).toString('hex');
     const held = (this.#held = new HeldLeases(clock));
     const repair = (): void => this.#repair.request();
+    const parts = { names, processId, held, clock, random };
     this.#connections = new RedisConnections({
+      ...parts,
       options,
-      names,
-      processId,
-      clock,
-      random,
-      held,
       warn,
       repair,
       onReady: () => this.#pending.wakeAll(),
@@ -129,7 +121,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const connections = this.#connections;
     const { commands, blocking, probe } = connections;
     this.#outage = connections.outage;
-    this.#repair = new IndexRepair({ client: commands, names, processId, held, clock });
+    this.#repair = new IndexRepair({ ...parts, client: commands });
 
     const run: typeof commands.run = (script, args) => {
       // An idle worker claims, reaps and prunes, which must not keep the probe running.
@@ -173,10 +165,9 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     });
     this.#actions = new JobActions(runner, limiter, (id) => this.emit({ type: 'ended', id }));
     this.#notifier = new JobNotifier({
+      ...parts,
       blocking,
       commands,
-      names,
-      clock,
       onJobs: (queue) => this.#pending.wake(queue),
       onAnyQueue: () => this.#pending.wakeAll(),
       onCancelRequested: (lease) => held.has(lease) && this.emit({ type: 'cancel_requested', lease }),
@@ -185,10 +176,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const send = (step: ClaimStep): Promise<ClaimStepReply> => this.#workerCalls.push(step) as Promise<ClaimStepReply>;
     this.#pending = createClaims({ send, notifier: this.#notifier, probe, held, clock, release });
     this.#reaper = new Reaper({
+      ...parts,
       runner,
-      held,
-      clock,
-      random,
       onDied: (jobs) => this.postDeathNotices(jobs),
       onClockJump: (byMs) => {
         warn('the Redis clock jumped', { by_ms: byMs });

@@ -1,5 +1,5 @@
 import { LIMITS, type Clock, type PrunePolicy } from '../../../contract/index.js';
-import { OTHER_QUEUES, retentionRules, type RetentionRule } from '../../../contract/retention-rules.js';
+import { limitsOf, OTHER_QUEUES, retentionRules, type RetentionRule } from '../../../contract/retention-rules.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { NOW, prepare } from '../connection/statement.sql.js';
 import type { Bookmarks } from '../old-snapshots/bookmarks.js';
@@ -163,7 +163,7 @@ export class Pruner {
 
   async #pruneRule(rule: RetentionRule, { queues, rules }: Survey, bookmarks: Turns, limit: number): Promise<number> {
     const { keepFinishedMs, keepFinished, keepDeadMs, keepDead } = rule;
-    const policy = [keepFinishedMs, keepFinished, keepDeadMs, keepDead];
+    const policy = limitsOf(rule);
     const state = rules.get(rule.queue)!;
     const spans = { ...state.spans };
     const isAlone = rules.size === 1;

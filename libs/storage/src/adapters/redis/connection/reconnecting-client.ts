@@ -59,13 +59,11 @@ export class ReconnectingClient {
 
   /** Rejects immediately with `storage_unavailable` if there is no connection. */
   run(script: Script, args: readonly string[]): Promise<unknown> {
-    if (this.isReady) return this.#connection!.run(script, args);
-    return Promise.reject(new OrchdError('storage_unavailable', this.#reason(), { cause: this.#failure }));
+    return this.isReady ? this.#connection!.run(script, args) : this.#rejectCall();
   }
 
   call(command: string, ...args: readonly string[]): Promise<unknown> {
-    if (this.isReady) return this.#connection!.call(command, ...args);
-    return Promise.reject(new OrchdError('storage_unavailable', this.#reason(), { cause: this.#failure }));
+    return this.isReady ? this.#connection!.call(command, ...args) : this.#rejectCall();
   }
 
   /** Closes the connection because its server has become unusable. The server is checked again when the next connection is prepared. */
@@ -132,7 +130,8 @@ export class ReconnectingClient {
     for (const resolve of this.#waiters.splice(0)) resolve();
   }
 
-  #reason(): string {
-    return this.#failure?.message ?? 'there is no connection to Redis';
+  #rejectCall(): Promise<never> {
+    const cause = this.#failure;
+    return Promise.reject(new OrchdError('storage_unavailable', cause?.message ?? 'there is no connection to Redis', { cause }));
   }
 }

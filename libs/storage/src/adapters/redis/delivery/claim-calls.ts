@@ -95,17 +95,9 @@ export function encodeClaims(processId: string, steps: readonly ClaimStep[]): st
   const args = [processId];
   for (const { request, limit, promote } of steps) {
     const { queue, leaseMs, owner, rate, maxActive, types } = request;
-    args.push(
-      queue,
-      String(limit),
-      String(leaseMs),
-      encodeOwner(owner),
-      promote ? '1' : '0',
-      String(rate?.jobs ?? 0),
-      String(rate?.perMs ?? 0),
-      String(maxActive ?? 0),
-      types === undefined ? '' : ` ${types.toSorted().join(' ')} `,
-    );
+    const limits = [String(rate?.jobs ?? 0), String(rate?.perMs ?? 0), String(maxActive ?? 0)];
+    const typeList = types === undefined ? '' : ` ${types.toSorted().join(' ')} `;
+    args.push(queue, String(limit), String(leaseMs), encodeOwner(owner), promote ? '1' : '0', ...limits, typeList);
   }
   return args;
 }

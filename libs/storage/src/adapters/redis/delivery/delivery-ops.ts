@@ -65,16 +65,8 @@ export function andPublishOp([operation, id, epoch, ...args]: DeliveryOp, channe
 
 export function nackOp(lease: Lease, { code, message, place = '' }: JobError, disposition: NackDisposition, remove = false): DeliveryOp {
   const retry = 'retryInMs' in disposition ? String(disposition.retryInMs) : 'dead';
-  return [
-    remove ? 'nack_remove' : 'nack',
-    lease.id,
-    String(lease.epoch),
-    digest(`${code} ${retry} ${message}`),
-    retry,
-    code,
-    place,
-    message,
-  ];
+  const mark = digest(`${code} ${retry} ${message}`);
+  return [remove ? 'nack_remove' : 'nack', lease.id, String(lease.epoch), mark, retry, code, place, message];
 }
 
 export function releaseOp(lease: Lease, inMs: number): DeliveryOp {

@@ -9,7 +9,7 @@ import {
   tooManySignals,
 } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, NewSignal, PrunePolicy } from '../../../contract/index.js';
-import { retentionRules } from '../../../contract/retention-rules.js';
+import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
 import { retire, revise } from './operate.lua.js';
@@ -101,13 +101,7 @@ export class JobActions {
 
 /** Deletes up to `LIMITS.prune` jobs in short steps. */
 export async function pruneJobs(runner: ScriptRunner, policy: PrunePolicy): Promise<number> {
-  const rules = retentionRules(policy).flatMap((rule) => [
-    rule.queue,
-    rule.keepFinishedMs,
-    rule.keepFinished,
-    rule.keepDeadMs,
-    rule.keepDead,
-  ]);
+  const rules = retentionRules(policy).flatMap((rule) => [rule.queue, ...limitsOf(rule)]);
   let total = 0;
   let restarts = 0;
   while (total < LIMITS.prune && restarts <= MAX_RESTARTS) {

@@ -84,10 +84,7 @@ export class ReadCalls {
   async list({ cursor, limit, budget, state, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
     const args = [cursor ?? '', String(limit), String(budget), state ?? '', queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
     const [jobs, nextCursor] = (await this.runner.run(list, [...args, ...encodeFilters(filters)])) as [JobReply[], string];
-    return {
-      jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)),
-      nextCursor: nextCursor === '' ? null : nextCursor,
-    };
+    return { jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)), nextCursor: nextCursor || null };
   }
 
   /** Resolves with the id of the job that has the key, if there is one. */
@@ -147,10 +144,8 @@ export class ReadCalls {
       if (!hasCode(error, 'storage_unavailable')) throw error;
     }
     const [counts, , partial] = reply;
-    return sumQueueStates(
-      counts.map(([name, state, jobs]) => ({ queue: name, state, jobs })),
-      partial,
-    );
+    const parts = counts.map(([name, state, jobs]) => ({ queue: name, state, jobs }));
+    return sumQueueStates(parts, partial);
   }
 
   /** Covers the busiest queues, and in each of them the jobs that will be delivered next. */
