@@ -44,13 +44,8 @@ export async function createStorageFor(owner: string, settings: StorageSettings)
     }
     case 'redis': {
       const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(explainMissing('ioredis', storage));
-      return new RedisStorageAdapter({
-        url: redisUrl,
-        prefix: redisPrefix,
-        ioredis: accessOptions(redisUrl, resolved),
-        outageWaitMs,
-        warn,
-      });
+      const ioredis = accessOptions(redisUrl, resolved);
+      return new RedisStorageAdapter({ url: redisUrl, prefix: redisPrefix, ioredis, outageWaitMs, warn });
     }
     case 'postgres': {
       const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));

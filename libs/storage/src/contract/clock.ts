@@ -14,11 +14,7 @@ export interface Clock {
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** The time of this process, which follows a test's fake timers. Its timers do not inherit the async context of the code that sets them. */
-export const systemClock: Clock = {
-  wallMs: () => Date.now(),
-  monoMs: () => performance.now(),
-  setTimer: timerOf(globalThis),
-};
+export const systemClock: Clock = { wallMs: () => Date.now(), monoMs: () => performance.now(), setTimer: timerOf(globalThis) };
 
 /** Implements `setTimer` with the given functions. They are looked up for each call, because fake timers can replace them at any time. */
 export function timerOf(timers: Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'>): Clock['setTimer'] {

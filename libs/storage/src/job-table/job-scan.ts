@@ -67,10 +67,6 @@ function passesFilters({ keys, createdAt }: JobEntry, query: ListQuery): boolean
   return matchesFilters(job, query);
 }
 
-function matchesQuery(entry: JobEntry, query: ListQuery): boolean {
-  return (
-    (query.state === undefined || entry.state === query.state) &&
-    (query.queue === undefined || entry.queue === query.queue) &&
-    (query.type === undefined || entry.type === query.type)
-  );
+function matchesQuery(entry: JobEntry, { state, queue, type }: ListQuery): boolean {
+  return (state ?? entry.state) === entry.state && (queue ?? entry.queue) === entry.queue && (type ?? entry.type) === entry.type;
 }

@@ -188,13 +188,8 @@ export class JobTable {
   report(id: string, progress: JobProgress | undefined, log: readonly string[]): Events.ProgressEvent {
     const entry = this.jobs.get(id)!;
     const detail = entry.ensureDetail();
-    return this.jobs.decided(entry, {
-      kind: 'note',
-      id,
-      epoch: entry.epoch,
-      progress: progress ?? detail.progress,
-      log: mergeLog(detail.log, log),
-    });
+    const update = { progress: progress ?? detail.progress, log: mergeLog(detail.log, log) };
+    return this.jobs.decided(entry, { kind: 'note', id, epoch: entry.epoch, ...update });
   }
 
   /** Saves the result of a durable step under `name`. Throws `lease_lost`. */

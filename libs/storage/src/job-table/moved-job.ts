@@ -39,25 +39,10 @@ export function fromMovedJob(job: MovedJob, options: JobOptions, now: Now): JobE
   }
   if (job.startedAt === null && job.finishedAt === null) return entry;
   const { cancelRequested, startedAt, finishedAt, progress, log, result, error, earlierErrors = null } = job;
-  const finishedMono = finishedForMs === null ? 0 : now.mono - finishedForMs;
-  Object.assign(entry.ensureDetail(), {
-    starts,
-    attempts,
-    requeues,
-    releases,
-    cancelRequested,
-    startedAt,
-    finishedAt,
-    finishedMono,
-    progress,
-    log,
-    result,
-    error,
-    earlierErrors,
-    mark: null,
-    holder: null,
-    owner: null,
-  } satisfies JobDetail);
+  const counters = { starts, attempts, requeues, releases };
+  const times = { startedAt, finishedAt, finishedMono: finishedForMs === null ? 0 : now.mono - finishedForMs };
+  const reports = { cancelRequested, progress, log, result, error, earlierErrors };
+  Object.assign(entry.ensureDetail(), { ...counters, ...times, ...reports, mark: null, holder: null, owner: null } satisfies JobDetail);
   return entry;
 }
 

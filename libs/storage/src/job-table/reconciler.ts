@@ -22,11 +22,8 @@ export class Reconciler {
 
   get hasWork(): boolean {
     const { families, states, toRemove } = this.jobs;
-    return (
-      this.#events.length > 0 ||
-      states.groups.hasChanged ||
-      families.finishedChildren.size + families.parentsToCheck.size + toRemove.size > 0
-    );
+    const jobsToCheck = families.finishedChildren.size + families.parentsToCheck.size + toRemove.size;
+    return this.#events.length > 0 || states.groups.hasChanged || jobsToCheck > 0;
   }
 
   /** Moves a job to the end of its group's wait queue, or makes it ready if it has no group or has kept its slot while waiting. */

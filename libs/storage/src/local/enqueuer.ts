@@ -56,11 +56,8 @@ export class Enqueuer {
       table.jobs.raiseEpochFloor(epochFloor);
       journal.append(table.jobs.clock(now().mono));
     }
-    return this.#store(
-      plan,
-      () => [...plan.outcomes],
-      () => table.reconciler.enforceLimits(plan.fresh, now()),
-    );
+    const enforceLimits = (): void => table.reconciler.enforceLimits(plan.fresh, now());
+    return this.#store(plan, () => [...plan.outcomes], enforceLimits);
   }
 
   /** Deletes the oldest done and cancelled jobs until the table uses no more than `memoryBytes`. */

@@ -34,12 +34,7 @@ export abstract class ForwardingAdapter extends StorageAdapter {
 
   protected healthWhileNotOpen(reason: string | null): StorageHealth {
     const state = this.lifecycle;
-    return {
-      state,
-      writable: false,
-      reason: (state === 'opening' ? reason : null) ?? `the storage is ${state}`,
-      replay: null,
-      figures: {},
-    };
+    const known = state === 'opening' ? reason : null;
+    return { state, writable: false, reason: known ?? `the storage is ${state}`, replay: null, figures: {} };
   }
 }

@@ -55,10 +55,8 @@ export class RepeatableClaims {
   }
 
   async #stillHeld(leases: readonly Lease[], leaseMs: number): Promise<JobRecord[]> {
-    await this.storage.extend(
-      leases.map((lease) => ({ lease })),
-      leaseMs,
-    );
+    const requests = leases.map((lease) => ({ lease }));
+    await this.storage.extend(requests, leaseMs);
     const jobs = await Promise.all(leases.map(({ id }) => this.storage.get(id)));
     return jobs.filter((job, i): job is JobRecord => job?.state === 'active' && job.epoch === leases[i]!.epoch);
   }

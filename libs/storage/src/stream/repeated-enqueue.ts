@@ -78,13 +78,8 @@ async function findStored(storage: ServableStorage, jobs: readonly NewJob[]): Pr
       const { id = '', queue, type } = job;
       const stored = await storage.get(id);
       if (stored === null ? !storage.deletions?.has(id) : stored.type !== type) return null;
-      return {
-        id,
-        queue,
-        type,
-        state: stored?.state ?? (job.delayMs || job.runAt || job.forChildren ? 'delayed' : 'ready'),
-        created: true,
-      };
+      const state = stored?.state ?? (job.delayMs || job.runAt || job.forChildren ? 'delayed' : 'ready');
+      return { id, queue, type, state, created: true };
     }),
   );
 }
