@@ -65,6 +65,11 @@ export function checkExtend(requests: readonly ExtendRequest[], leaseMs: number)
   }
 }
 
+/** Returns the latest log lines, each truncated to the limit. */
+export function keptLogLines(lines: readonly string[]): string[] {
+  return lines.slice(-LIMITS.logLines).map((line) => line.slice(0, LIMITS.logLine).toWellFormed());
+}
+
 export function checkNack(disposition: NackDisposition): void {
   if ('retryInMs' in disposition) checkDuration('retryInMs', disposition.retryInMs);
   else if (disposition.dead !== true) throw new InvalidArgumentError('disposition', 'must be {retryInMs} or {dead: true}');

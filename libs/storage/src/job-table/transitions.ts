@@ -1,3 +1,4 @@
+import { keptLogLines } from '../contract/arguments.js';
 import { EMPTIED_PAYLOAD, fitsSavedValue, LIMITS, type JobState, type RecordedError } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import type { CancelEvent, ClaimEvent, Now, ProgressEvent, SettleEvent } from './job-event.js';
@@ -109,11 +110,7 @@ function applyFinish(entry: JobEntry, moment: { at: number; mono: number }): voi
 
 /** Returns the latest log lines, each truncated to the limit. */
 export function mergeLog(kept: readonly string[], added: readonly string[]): readonly string[] {
-  return added.length === 0 ? kept : [...kept, ...added.map(cutLine)].slice(-LIMITS.logLines);
-}
-
-function cutLine(line: string): string {
-  return line.length <= LIMITS.logLine ? line : line.slice(0, LIMITS.logLine).toWellFormed();
+  return added.length === 0 ? kept : [...kept, ...keptLogLines(added)].slice(-LIMITS.logLines);
 }
 
 /** Earlier errors keep only the start of their message. */

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { CommandBatcher, type BatcherOptions } from '../../../batching/command-batcher.js';
+import { keptLogLines } from '../../../contract/arguments.js';
 import { LIMITS, OrchdError } from '../../../contract/index.js';
 import type { ExtendOutcome, ExtendRequest, JobError, JobRecord, Lease, NackDisposition, SignalWait } from '../../../contract/index.js';
 import { REQUEUE_MESSAGES } from '../../../contract/retries.js';
@@ -201,7 +202,7 @@ export class DeliveryCalls {
       ...leaseColumns(all),
       all.map(({ leaseMs }) => leaseMs),
       all.map(({ progress }) => (progress === undefined ? null : encodeProgress(progress))),
-      all.map(({ log }) => (log!.length === 0 ? null : JSON.stringify(lastLines(log!)))),
+      all.map(({ log }) => (log!.length === 0 ? null : JSON.stringify(keptLogLines(log!).map(encodeText)))),
       LIMITS.logLines,
     ]);
     const held = new Map(rows.map((row) => [keyOf(row), row.cancel_requested]));
@@ -254,8 +255,4 @@ function settleColumns(settles: readonly Settle[]): unknown[][] {
 
 function digestOf({ verb, lease, sameCall }: Settle): string {
   return hash('sha256', JSON.stringify([verb, lease.epoch, ...sameCall]), 'base64').slice(0, 22);
-}
-
-function lastLines(lines: readonly string[]): string[] {
-  return lines.slice(-LIMITS.logLines).map((line) => encodeText(line.slice(0, LIMITS.logLine).toWellFormed()));
 }

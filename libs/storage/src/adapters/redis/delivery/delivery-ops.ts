@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { LIMITS, OrchdError } from '../../../contract/index.js';
+import { keptLogLines } from '../../../contract/arguments.js';
+import { OrchdError } from '../../../contract/index.js';
 import type { ExtendRequest, JobError, Lease, NackDisposition, RequeueReason, SignalWait } from '../../../contract/index.js';
 import { weightOf } from '../lua/script.js';
 
@@ -43,9 +44,7 @@ export function progressOp({ lease, progress, log = [] }: ExtendRequest): Delive
   if (progress === undefined && log.length === 0) return null;
   const { percent, note } = progress ?? { percent: '', note: null };
   const notes = note === null ? [] : [note];
-  const lines = log
-    .slice(-LIMITS.logLines)
-    .map((line) => (line.length <= LIMITS.logLine ? line : line.slice(0, LIMITS.logLine).toWellFormed()));
+  const lines = keptLogLines(log);
   return ['progress', lease.id, String(lease.epoch), String(percent), String(notes.length), ...notes, String(lines.length), ...lines];
 }
 
