@@ -13,11 +13,8 @@ import { WorkerPool } from './worker-pool/worker-pool.js';
 
 const QUEUES = 'orchd:feature-queues';
 
-const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<QueueOptions>({
-  moduleName: 'OrchdQueue',
-})
-  .setClassMethodName('forRoot')
-  .build();
+const builder = new ConfigurableModuleBuilder<QueueOptions>({ moduleName: 'OrchdQueue' }).setClassMethodName('forRoot');
+const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = builder.build();
 
 /** A queue that a feature module owns. See `QueueModule.forFeature`. */
 export interface QueueFeature extends QueueDeclaration {

@@ -286,10 +286,8 @@ export class QueueService {
    * Rejects with `not_finished` after `timeoutMs` or if no process runs the remaining jobs, with the reason of `signal`, and with `draining`.
    */
   async untilEmpty(options: UntilEmptyOptions = {}): Promise<void> {
-    await new EmptyWait(
-      { storage: this.storage, pool: this.pool, poller: this.#waits.poller, isDraining: () => this.#draining },
-      options,
-    ).run();
+    const host = { storage: this.storage, pool: this.pool, poller: this.#waits.poller, isDraining: () => this.#draining };
+    await new EmptyWait(host, options).run();
   }
 
   /**
@@ -550,11 +548,8 @@ export class QueueService {
 
   /** @deprecated Use {@link bulk} with the action `retry`, which processes all pages. */
   redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
-    this.#ignored.check(
-      'retryMany',
-      query,
-      LIST_FIELDS.filter((field) => field !== 'state'),
-    );
+    const known = LIST_FIELDS.filter((field) => field !== 'state');
+    this.#ignored.check('retryMany', query, known);
     return retryPage(this.#bulk, query);
   }
 

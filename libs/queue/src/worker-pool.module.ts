@@ -17,11 +17,8 @@ import { InjectedMiddleware } from './middleware/injected-middleware.js';
 import type { WorkerPoolOptions } from './worker-pool/pool-options.js';
 import { WorkerPool } from './worker-pool/worker-pool.js';
 
-const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<WorkerPoolOptions>({
-  moduleName: 'OrchdWorkerPool',
-})
-  .setClassMethodName('forRoot')
-  .build();
+const builder = new ConfigurableModuleBuilder<WorkerPoolOptions>({ moduleName: 'OrchdWorkerPool' }).setClassMethodName('forRoot');
+const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = builder.build();
 
 /**
  * Notifies the worker pool of a shutdown before any of the application's hooks run. Nest destroys global modules last, so

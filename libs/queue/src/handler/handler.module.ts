@@ -31,11 +31,8 @@ class HandlerExplorer implements OnModuleInit {
   async onModuleInit(): Promise<void> {
     for (const controller of this.discovery.getControllers()) {
       this.#listen(controller, controller.metatype as Type | null);
-      await this.#register(
-        controller,
-        handlerMetadataOf(controller.metatype).filter(({ method }) => method !== undefined),
-        true,
-      );
+      const methods = handlerMetadataOf(controller.metatype).filter(({ method }) => method !== undefined);
+      await this.#register(controller, methods, true);
     }
     for (const provider of this.discovery.getProviders()) {
       // An alias (`useExisting`) is the same object under another token.

@@ -36,13 +36,3 @@ export const FINAL_STATES: readonly string[] = ['done', 'dead', 'cancelled'];
 
 /** Workers broadcast arrays of events on this channel. */
 export const EVENT_CHANNEL = 'job-events';
-
-/** Returns null unless the text is a JSON object or array. Anyone who can reach the storage can send a message. */
-export function parseMessage<T extends object>(text: string): T | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' ? (value as T | null) : null;
-  } catch {
-    return null;
-  }
-}

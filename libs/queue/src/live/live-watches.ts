@@ -1,11 +1,12 @@
 import { ID_PATTERN, inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage';
+import { parseStored } from '../job/job.js';
 import { inWords, type Log } from '../logging/log.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';
 import { watchTopic } from '../waiting/interest.js';
 import { keepAlive } from '../waiting/job-poller.js';
 import type { JobWaits } from '../waiting/job-waits.js';
 import { checkQueueName } from '../worker-pool/claim/served-queues.js';
-import { EVENT_CHANNEL, parseMessage, type LiveListener, type ParentEvent, type WatchTarget, type WorkerEvent } from './live-event.js';
+import { EVENT_CHANNEL, type LiveListener, type ParentEvent, type WatchTarget, type WorkerEvent } from './live-event.js';
 import { WatchedJob } from './watched-job.js';
 
 /** Watched jobs are also polled, for lost events and for changes that no worker makes. */
@@ -125,8 +126,9 @@ export class LiveWatches {
   }
 
   #receive(text: string): void {
-    const events = parseMessage<(WorkerEvent | ParentEvent | null)[]>(text);
-    for (const event of Array.isArray(events) ? events : []) {
+    // Anyone who can reach the storage can send a message.
+    const events = parseStored(text);
+    for (const event of Array.isArray(events) ? (events as (WorkerEvent | ParentEvent | null)[]) : []) {
       if (!event) continue;
       const job = this.#jobs.get(event.id)?.job;
       if (event.kind === 'children') {

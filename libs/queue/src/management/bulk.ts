@@ -24,6 +24,8 @@ const PAGE_SIZE = 500;
 /** How long the storage may scan for one page. It bounds the time between progress reports. */
 const PAGE_PATIENCE_MS = 250;
 
+type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
+
 /** Implements `QueueService.bulk`. */
 export async function runBulk(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<BulkReport> {
   checkAction(action, options);
@@ -95,12 +97,7 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
 async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
   const { context, query } = plan;
   const { dryRun, limit = Infinity, cursor = '', signal, onPage } = options;
-  const report: { -readonly [Field in keyof BulkReport]: BulkReport[Field] } = {
-    count: 0,
-    skipped: 0,
-    asOf: context.asOf,
-    nextCursor: cursor,
-  };
+  const report: Mutable<BulkReport> = { count: 0, skipped: 0, asOf: context.asOf, nextCursor: cursor };
   // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
   const failed = (error: unknown, isUncertain = false): unknown =>
     isUncertain || (report.count > 0 && !dryRun) ? new BulkActionError(report, error) : error;

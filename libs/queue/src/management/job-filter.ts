@@ -47,22 +47,9 @@ const WAIT_REASONS = ['time', 'group', 'children', 'signal'];
 
 /** Throws `invalid_argument` for an unknown or invalid field. The storage validates its own part. */
 export function splitFilter(filter: JobFilter): SplitFilter {
-  const {
-    queue,
-    type,
-    meta,
-    group,
-    uniqueKey,
-    dedupeKey,
-    parent,
-    createdFrom,
-    createdBefore,
-    waitsFor,
-    text,
-    error,
-    exceptErrors,
-    ...unknown
-  } = filter;
+  // The storage applies the first group of fields, and the others become tests.
+  const { queue, type, meta, group, uniqueKey, dedupeKey, createdFrom, createdBefore, ...others } = filter;
+  const { parent, waitsFor, text, error, exceptErrors, ...unknown } = others;
   refuseUnknownOptions('a job filter', unknown);
   const tests: JobTest[] = [];
   if (text !== undefined) tests.push(textTest(nonEmpty('text', text)));

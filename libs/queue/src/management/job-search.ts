@@ -22,15 +22,8 @@ export interface JobSearchResult extends JobList {
 
 /** Implements `QueueService.search`. */
 export async function searchJobs(storage: StorageAdapter, search: JobSearch): Promise<JobSearchResult> {
-  const {
-    state,
-    order = storage.capabilities.newestFirst ? 'newest' : 'oldest',
-    limit = 100,
-    cursor,
-    brief,
-    patienceMs,
-    ...filter
-  } = search;
+  const defaultOrder = storage.capabilities.newestFirst ? 'newest' : 'oldest';
+  const { state, order = defaultOrder, limit = 100, cursor, brief, patienceMs, ...filter } = search;
   checkInteger('limit', limit, 1, LIMITS.list);
   if (filter.waitsFor !== undefined && (state ?? 'delayed') !== 'delayed') {
     throw new InvalidArgumentError('waitsFor', `cannot be combined with the state ${state}`);

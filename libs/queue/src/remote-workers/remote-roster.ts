@@ -112,10 +112,8 @@ export class RemoteRoster extends PeriodicService {
     entry.isChanged = false;
     try {
       await this.#dropLostJobs(entry, nowMs);
-      const dueMs = [...entry.jobs.values()].reduce(
-        (latest, { untilMs }) => Math.max(latest, untilMs),
-        Math.max(nowMs, entry.claimUntilMs),
-      );
+      let dueMs = Math.max(nowMs, entry.claimUntilMs);
+      for (const { untilMs } of entry.jobs.values()) dueMs = Math.max(dueMs, untilMs);
       const missingAfterMs = Math.ceil(dueMs - nowMs) + GRACE_MS;
       const ttlMs = missingAfterMs + (entry.jobs.size > 0 ? KEEP_MISSING_MS : 0);
       this.fleet.figures.markPresent();

@@ -77,22 +77,11 @@ export function resultOfRequest(end: WaitEnd, signal: AbortSignal | undefined, i
 function unreadJob({ id, state, queue, type }: EnqueueOutcome, sent: NewJob): Job {
   const { payload, priority, dedupeKey, maxAttempts, maxRequeues, timeoutMs, backoff, meta, delayMs, runAt } = checkNewJob(sent);
   const createdAt = Date.now();
-  return toJob({
-    ...{ id, state, queue, type, payload, priority, dedupeKey, maxAttempts, maxRequeues, timeoutMs, backoff, meta },
-    ...{
-      epoch: 0,
-      starts: 0,
-      attempts: 0,
-      requeues: 0,
-      releases: 0,
-      cancelRequested: false,
-      progress: null,
-      log: [],
-      result: null,
-      error: null,
-    },
-    ...{ createdAt, runAt: runAt ?? createdAt + delayMs, startedAt: null, finishedAt: null },
-  });
+  const options = { payload, priority, dedupeKey, maxAttempts, maxRequeues, timeoutMs, backoff, meta };
+  const counters = { epoch: 0, starts: 0, attempts: 0, requeues: 0, releases: 0 };
+  const reports = { cancelRequested: false, progress: null, log: [], result: null, error: null };
+  const times = { createdAt, runAt: runAt ?? createdAt + delayMs, startedAt: null, finishedAt: null };
+  return toJob({ id, state, queue, type, ...options, ...counters, ...reports, ...times });
 }
 
 /** A caller that specifies a type relies on its payload and result, so a job of another type is an error. */

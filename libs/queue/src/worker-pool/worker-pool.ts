@@ -75,23 +75,12 @@ export class WorkerPool {
     const onChange = (): void => this.#onChange();
     const claimsFilterTypes = (): boolean => Boolean(storage.capabilities.types) && Array.from(registry.all()).length <= LIMITS.claimTypes;
     this.#settles = new PendingSettles(storage, settings, this.#counters, onChange);
-    const holds = new QueueHolds(
-      storage,
-      settings,
-      () => this.#loop,
-      () => this.#member.announce(),
-    );
-    const settler = new Settler(
-      storage,
-      settings,
-      this.#counters,
-      this.#settles,
-      this.deliveryPublisher.outcomes,
-      holds,
-      claimsFilterTypes,
-    );
+    const loop = (): WorkerLoop => this.#loop;
+    const holds = new QueueHolds(storage, settings, loop, () => this.#member.announce());
+    const { outcomes } = this.deliveryPublisher;
+    const settler = new Settler(storage, settings, this.#counters, this.#settles, outcomes, holds, claimsFilterTypes);
     this.#failures = new LoadFailures(settings.clock, () => this.#claim());
-    this.#runners = new Runners(storage, settings, registry, this.#failures, () => this.#loop);
+    this.#runners = new Runners(storage, settings, registry, this.#failures, loop);
     this.#children = new ChildStore(storage);
     this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
     this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {

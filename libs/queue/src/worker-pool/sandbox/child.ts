@@ -28,14 +28,8 @@ export class Child extends Sandbox {
     const flags = [...process.execArgv.filter((flag) => !flag.startsWith(NOT_INHERITED)), ...heapFlags(handler)];
     const outputs = [1, 2].map(reopen);
     try {
-      this.#child = spawn(
-        process.execPath,
-        [...flags, fileURLToPath(existingEntry(PROCESS_ENTRY)), JSON.stringify({ ...settings, parent: process.pid })],
-        {
-          detached: true,
-          stdio: ['ignore', ...outputs, 'pipe'],
-        },
-      );
+      const args = [...flags, fileURLToPath(existingEntry(PROCESS_ENTRY)), JSON.stringify({ ...settings, parent: process.pid })];
+      this.#child = spawn(process.execPath, args, { detached: true, stdio: ['ignore', ...outputs, 'pipe'] });
     } finally {
       for (const output of outputs) if (typeof output === 'number') closeSync(output);
     }
@@ -61,12 +55,8 @@ export class Child extends Sandbox {
     sendLine(this.#pipe, message);
   }
 
-  kill(): void {
-    this.#killGroup();
-  }
-
   #exited(code: number | null, signal: NodeJS.Signals | null): void {
-    this.#killGroup();
+    this.kill();
     const how = signal ? `the process was killed by ${signal}` : `the process stopped with exit code ${code}`;
     if (this.#pipe.closed) return this.ended(how);
     // A grandchild may have inherited the pipe and left the group. It must not keep this sandbox or the descriptor open.
@@ -77,7 +67,8 @@ export class Child extends Sandbox {
     });
   }
 
-  #killGroup(): void {
+  /** Kills the whole process group. */
+  kill(): void {
     try {
       process.kill(-this.#child.pid!, 'SIGKILL');
     } catch {

@@ -319,14 +319,8 @@ export class Settler {
   #send(settle: Settle): void {
     const onInvalid = (problem: string): void => {
       const error: JobError = { code: 'failed', message: `its outcome could not be stored: ${problem}` };
-      this.pending.add(
-        this.#nack(
-          settle,
-          error,
-          { retryInMs: backoffDelayMs(settle.job.backoff, settle.job.attempts + 1, this.settings.random) },
-          settle.cancelled,
-        ),
-      );
+      const retryInMs = backoffDelayMs(settle.job.backoff, settle.job.attempts + 1, this.settings.random);
+      this.pending.add(this.#nack(settle, error, { retryInMs }, settle.cancelled));
     };
     this.pending.add({ ...settle, onInvalid });
   }

@@ -56,10 +56,5 @@ export function snapshotOf(
   const longestRunMs = Math.max(0, ...busy.map((delivery) => delivery.ranMs(nowMs) ?? 0));
   const silent = busy.filter((delivery) => delivery.isSilent(nowMs)).length;
   const healthy = isRunning ? Math.max(0, size - silent) : 0;
-  return {
-    workers: { configured: size, healthy, busy: busy.length, replaced, zombies, longestRunMs },
-    retried,
-    requeued,
-    staleRejected,
-  };
+  return { workers: { configured: size, healthy, busy: busy.length, replaced, zombies, longestRunMs }, retried, requeued, staleRejected };
 }
