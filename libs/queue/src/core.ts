@@ -1,72 +1,27 @@
 // The exports that work without Nest. Both `orchd` and `orchd/queue` provide them.
 
 // These storage types appear in this package's API. They are re-exported so that applications need only one import.
-export {
-  StorageAdapter,
-  type BackoffBounds,
-  type ChildCounts,
-  type ClaimRate,
-  type Clock,
-  type Durability,
-  type EnqueueOutcome,
-  type ExtendOutcome,
-  type ExtendRequest,
-  type GroupHold,
-  type GroupHoldReason,
-  type GroupList,
-  type GroupQuery,
-  type GroupRate,
-  type GroupStatus,
-  type JobCounts,
-  type JobErrorCode,
-  type JobGroup,
-  type JobMeta,
-  type JobProgress,
-  type JobRecord,
-  type JobState,
-  type Lease,
-  type ListQuery,
-  type QueueCounts,
-  type RecordedError,
-  type SavedKind,
-  type StorageCapabilities,
-  type Transaction,
-  type TransactionOption,
-  type UniqueKey,
-  type UniqueRequest,
-  type UniqueUntil,
-  type WaitReason,
-} from '@orchd/storage';
+export { StorageAdapter } from '@orchd/storage';
+export type { Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage';
+export type { BackoffBounds, JobErrorCode, JobMeta, JobProgress, JobRecord, JobState, RecordedError, WaitReason } from '@orchd/storage';
+export type { ClaimRate, EnqueueOutcome, ExtendOutcome, ExtendRequest, Lease } from '@orchd/storage';
+export type { ChildCounts, JobCounts, ListQuery, QueueCounts, SavedKind } from '@orchd/storage';
+export type { GroupHold, GroupHoldReason, GroupList, GroupQuery, GroupRate, GroupStatus, JobGroup } from '@orchd/storage';
+export type { UniqueKey, UniqueRequest, UniqueUntil } from '@orchd/storage';
 export { retryAfterMs, type ResponseWithHeaders } from './backoff/retry-after.js';
 export type { BackoffFunction, BackoffOptions } from './backoff/retry-delay.js';
 export type { FleetActivity, TypeFigures } from './fleet/activity.js';
 export type { Fleet, OwnSettings, QueueSettings } from './fleet/fleet.js';
 export type { FleetProcess, ProcessState, ProcessStatus, RunningJob } from './fleet/process.js';
 export type { BatchContext, BatchHandler, BatchResults } from './handler/batch-handler.js';
-export {
-  defineJob,
-  type DefinedHandler,
-  type DefinedRequest,
-  type JobDefinition,
-  type JobDefinitionOptions,
-  type RequestOptions,
-} from './handler/define-job.js';
+export { defineJob } from './handler/define-job.js';
+export type { DefinedHandler, DefinedRequest, JobDefinition, JobDefinitionOptions, RequestOptions } from './handler/define-job.js';
 export { defineSignal, type SignalArguments, type SignalOptions } from './handler/define-signal.js';
 export * from './handler/durable-context.js';
 export type { StepOptions } from './handler/step-options.js';
-export {
-  DeliveryEnded,
-  type BatchOptions,
-  type Completion,
-  type DeliveryEndReason,
-  type Handler,
-  type HandlerModuleExports,
-  type HandlerOptions,
-  type HandlerResourceLimits,
-  type JobContext,
-  type TransactionalContext,
-  type RunIn,
-} from './handler/handler.js';
+export { DeliveryEnded } from './handler/handler.js';
+export type { BatchOptions, Handler, HandlerModuleExports, HandlerOptions, HandlerResourceLimits, RunIn } from './handler/handler.js';
+export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } from './handler/handler.js';
 export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
 export type { JobEventFilter, JobEventName, JobEvents, JobListener } from './handler/job-events.js';

@@ -1,21 +1,17 @@
-import {
-  checkNewJob,
-  InvalidArgumentError,
-  JOB_STATES,
-  OrchdError,
-  systemClock,
-  type EnqueueOutcome,
-  type GroupList,
-  type GroupQuery,
-  type JobCounts,
-  type JobRecord,
-  type JobState,
-  type JobUpdate,
-  type ListQuery,
-  type QueueCounts,
-  type StorageAdapter,
-  type Transaction,
-  type TransactionOption,
+import { checkNewJob, InvalidArgumentError, JOB_STATES, OrchdError, systemClock } from '@orchd/storage';
+import type {
+  EnqueueOutcome,
+  GroupList,
+  GroupQuery,
+  JobCounts,
+  JobRecord,
+  JobState,
+  JobUpdate,
+  ListQuery,
+  QueueCounts,
+  StorageAdapter,
+  Transaction,
+  TransactionOption,
 } from '@orchd/storage';
 import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';

@@ -1,17 +1,8 @@
 // What the other packages of orchd share with this one. The published package does not export this entry point, so it can change freely.
 export { checkUpdate } from './contract/arguments.js';
 export { problemOf, rephrased } from './contract/errors.js';
-export {
-  checkChoice,
-  checkDuration,
-  checkFlag,
-  checkInteger,
-  checkObject,
-  checkOptions,
-  is,
-  shownValue,
-  type OptionChecks,
-} from './contract/value-checks.js';
+export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
+export type { OptionChecks } from './contract/value-checks.js';
 export { createStorageFor } from './storage.factory.js';
 export {
   BadSetting,
@@ -24,7 +15,6 @@ export {
   plainText,
   readVariable,
   withFlags,
-  type SettingDefinition,
-  type SettingParser,
 } from './settings/setting-text.js';
+export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';

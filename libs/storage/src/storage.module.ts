@@ -1,13 +1,5 @@
-import {
-  ConfigurableModuleBuilder,
-  Inject,
-  Logger,
-  Module,
-  type ConfigurableModuleAsyncOptions,
-  type DynamicModule,
-  type OnApplicationShutdown,
-  type OnModuleInit,
-} from '@nestjs/common';
+import { ConfigurableModuleBuilder, Inject, Logger, Module } from '@nestjs/common';
+import type { ConfigurableModuleAsyncOptions, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
 import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
 import { sleep } from './contract/real-time.js';
 import { createStorage } from './storage.factory.js';

@@ -3,15 +3,5 @@
  * readable even if nothing else works.
  */
 export { OrchdError } from './contract/errors.js';
-export {
-  backup,
-  dump,
-  fieldsOf,
-  salvage,
-  verify,
-  type BackupReport,
-  type BadPlace,
-  type LogVerdict,
-  type Loss,
-  type WholeBatch,
-} from './adapters/wal/wal-tools.js';
+export { backup, dump, fieldsOf, salvage, verify } from './adapters/wal/wal-tools.js';
+export type { BackupReport, BadPlace, LogVerdict, Loss, WholeBatch } from './adapters/wal/wal-tools.js';

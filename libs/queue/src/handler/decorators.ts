@@ -6,13 +6,8 @@ import type { Job } from '../job/job.js';
 import type { BatchContext, BatchResults } from './batch-handler.js';
 import type { JobDefinition } from './define-job.js';
 import type { DefinedWorkflowContext, WorkflowContext } from './durable-context.js';
-import {
-  JOB_EVENT_METADATA,
-  JOB_HANDLER_METADATA,
-  JOB_METHOD_METADATA,
-  type JobEventMetadata,
-  type JobHandlerMetadata,
-} from './handler-metadata.js';
+import { JOB_EVENT_METADATA, JOB_HANDLER_METADATA, JOB_METHOD_METADATA } from './handler-metadata.js';
+import type { JobEventMetadata, JobHandlerMetadata } from './handler-metadata.js';
 import type { BatchOptions, JobHandlerOptions } from './handler.js';
 import type { JobEventFilter, JobEventName } from './job-events.js';
 

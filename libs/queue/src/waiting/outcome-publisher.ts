@@ -1,12 +1,5 @@
-import {
-  OrchdError,
-  type Clock,
-  type JobError,
-  type JobRecord,
-  type NackDisposition,
-  type StorageAdapter,
-  type Transaction,
-} from '@orchd/storage';
+import { OrchdError } from '@orchd/storage';
+import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, Transaction } from '@orchd/storage';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';

@@ -1,12 +1,5 @@
-import {
-  backoffDelayMs,
-  jobTakesNoSignals,
-  LIMITS,
-  OrchdError,
-  tooManySignals,
-  type NewSignal,
-  type SignalWait,
-} from '../contract/index.js';
+import { backoffDelayMs, jobTakesNoSignals, LIMITS, OrchdError, tooManySignals } from '../contract/index.js';
+import type { NewSignal, SignalWait } from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
 import type { JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../contract/index.js';
 import { REQUEUE_MESSAGES } from '../contract/retries.js';

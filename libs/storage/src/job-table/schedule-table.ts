@@ -1,11 +1,5 @@
-import {
-  isExtendedSchedule,
-  LIMITS,
-  tooManySchedules,
-  type ScheduleChange,
-  type ScheduleQuery,
-  type ScheduleRecord,
-} from '../contract/index.js';
+import { isExtendedSchedule, LIMITS, tooManySchedules } from '../contract/index.js';
+import type { ScheduleChange, ScheduleQuery, ScheduleRecord } from '../contract/index.js';
 import { IdIndex } from './id-index.js';
 import type { ScheduleEvent, StandaloneEntry } from './job-event.js';
 import { TimerHeap } from './timer-heap.js';

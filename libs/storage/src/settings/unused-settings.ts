@@ -1,12 +1,6 @@
 import { environmentName, environmentText } from './setting-text.js';
-import {
-  resolveLockWait,
-  resolveSetting,
-  STORAGE_SETTINGS,
-  type StorageFlags,
-  type StorageKind,
-  type StorageSettings,
-} from './storage.settings.js';
+import { resolveLockWait, resolveSetting, STORAGE_SETTINGS } from './storage.settings.js';
+import type { StorageFlags, StorageKind, StorageSettings } from './storage.settings.js';
 
 type Option = keyof StorageFlags | 'postgresPassword';
 

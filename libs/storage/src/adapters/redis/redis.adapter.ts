@@ -28,14 +28,8 @@ import { createClaims, type ClaimStep, type ClaimStepReply } from './delivery/cl
 import { ackAndRemoveOp, ackOp, DeliveryReply, extendOp, leaseLost, nackOp, progressOp, releaseOp } from './delivery/delivery-ops.js';
 import { andPublishOp, holdGroupOp, requeueOp, saveOp, waitForChildrenOp, waitForSignalOp } from './delivery/delivery-ops.js';
 import type { DeliveryOp } from './delivery/delivery-ops.js';
-import {
-  exchangeAll,
-  isOperation,
-  splitBetweenClaims,
-  weighWorkerCall,
-  type WorkerCall,
-  type WorkerReply,
-} from './delivery/exchange-calls.js';
+import { exchangeAll, isOperation, splitBetweenClaims, weighWorkerCall } from './delivery/exchange-calls.js';
+import type { WorkerCall, WorkerReply } from './delivery/exchange-calls.js';
 import { HeldLeases } from './delivery/held-leases.js';
 import { JobNotifier } from './delivery/job-notifier.js';
 import { Reaper } from './delivery/reaper.js';

@@ -1,20 +1,8 @@
-import {
-  OrchdError,
-  realClock,
-  systemClock,
-  type StorageCapabilities,
-  type StorageHealth,
-  type StorageState,
-} from '../../contract/index.js';
+import { OrchdError, realClock, systemClock } from '../../contract/index.js';
+import type { StorageCapabilities, StorageHealth, StorageState } from '../../contract/index.js';
 import { JobEntry, type JobEvent, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
-import {
-  LOCAL_CAPABILITIES,
-  type Journal,
-  type JournalOwner,
-  type LocalStorageOptions,
-  type Purpose,
-  type WriteReceipt,
-} from '../../local/index.js';
+import { LOCAL_CAPABILITIES } from '../../local/index.js';
+import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';
 import { Compactor } from './compactor.js';
 import type { FileSystem } from './log/disk/file-system.js';
 import { nodeFileSystem } from './log/disk/node-file-system.js';
