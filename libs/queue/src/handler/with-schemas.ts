@@ -13,10 +13,7 @@ const UNSTABLE =
 /** The options of the handlers whose payload schema has been run twice in this thread. */
 const compared = new WeakSet<HandlerOptions>();
 
-/**
- * Wraps a handler so that it receives the output of the `payload` schema, and its result passes through the `result` schema. A handler
- * without schemas is returned as it is.
- */
+/** Wraps a handler so that its payload and its result pass through their schemas. A handler without schemas is returned as it is. */
 export function withSchemas(handler: Handler, options: HandlerOptions): Handler {
   const { payload, result } = options;
   if (!payload && !result) return handler;

@@ -3,9 +3,7 @@ import { leasesExpire, LIMITS, type StorageCapabilities } from '@orchd/storage';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { DEFAULT_LEASE_MS, type PoolSettings, type WorkerPoolOptions } from './pool-options.js';
 
-/*
- * Warnings about options that are valid but have no effect. They are not errors, because such an application still works.
- */
+// Warnings about options that are valid but have no effect. They are not errors, because such an application still works.
 
 export function* poolWarnings(
   options: WorkerPoolOptions,

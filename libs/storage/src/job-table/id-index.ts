@@ -63,10 +63,7 @@ export class IdIndex<T extends Identified> {
     return entries;
   }
 
-  /**
-   * Visits the entries after the id `after` (or all, if it is null) in ascending order, until `visit` returns false. `visit` must not add
-   * or remove entries.
-   */
+  /** Visits the entries after the id `after` (or all) in ascending order, until `visit` returns false. It must not change the index. */
   walk(after: string | null, visit: (entry: T) => boolean): void {
     const start = after === null ? 0 : this.#chunkOf(after);
     for (let at = Math.max(0, start); at < this.#chunks.length; at++) {

@@ -2,10 +2,7 @@ import type { GroupHoldReason, JobError, JobProgress, JobState, Lease, LeaseHold
 import type { SavedValue, ScheduleChange, StoredSignal } from '../contract/index.js';
 import type { JobEntry, SettleVerb } from './job-entry.js';
 
-/**
- * The current time on two clocks. Timestamps use the wall clock. Durations use the monotonic clock, which stops while the storage is
- * closed.
- */
+/** Timestamps use the wall clock. Durations use the monotonic clock, which stops while the storage is closed. */
 export interface Now {
   readonly wall: number;
   readonly mono: number;

@@ -53,10 +53,7 @@ export abstract class Sandbox {
   /** The number of heartbeats so far. Each job sends one as its handler starts. */
   abstract get beats(): number;
 
-  /**
-   * The time since the last heartbeat was noticed, or since the job was sent if there has been none. This is real time, whichever clock the
-   * pool uses.
-   */
+  /** The time since the last heartbeat was noticed, or else since the job was sent. It is real time, whichever clock the pool uses. */
   silentMs(): number {
     const nowMs = performance.now();
     if (this.beats !== this.#beatsSeen) this.#seenAtMs = nowMs;

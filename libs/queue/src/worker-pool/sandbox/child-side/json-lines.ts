@@ -1,9 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { parse, stringify } from './primordials.js';
 
-/*
- * The pipe between the pool and a handler process carries one JSON value per line.
- */
+// The pipe between the pool and a handler process carries one JSON value per line.
 
 /** The pipe's file descriptor in a handler process. */
 export const PIPE_FD = 3;

@@ -42,10 +42,7 @@ share AS (SELECT id FROM picked UNION ALL (${nextOfOnlyType}))`;
 
 const nextTypeInGap = `(SELECT type FROM ${readyJobs('> above')} AND type < below AND turn >= $9::bigint ORDER BY type LIMIT 1)`;
 
-/**
- * Picks the same jobs as {@link FROM_START}. $9 is the floor of the queue's bookmarks, $10 their heads (JSON), and $11 the sorted types in
- * $10.
- */
+/** Like {@link FROM_START}. $9 is the floor of the queue's bookmarks, $10 their heads (JSON), and $11 the sorted types in $10. */
 const FROM_BOOKMARKS = `
 -- Finds the other types that have ready jobs. It searches between the known types, so that it does not cross their dead entries.
 gaps (above, below) AS (
@@ -195,10 +192,7 @@ ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until`);
 /** Serializes the claims of one queue that have a rate or `maxActive`. The lock is held until the transaction ends. */
 export const LOCK_RATE = prepare('orchd_lock_rate', 'worker').as(`SELECT pg_advisory_xact_lock(hashtextextended('orchd.rate ' || $1, 0))`);
 
-/**
- * Counts the active jobs of queue $1 from the bookmarks $2. It must be a later statement than {@link LOCK_RATE}, so that it sees the
- * previous claim.
- */
+/** Counts the active jobs of queue $1 from the bookmarks $2. It must run after {@link LOCK_RATE}, so that it sees the previous claim. */
 export const COUNT_ACTIVE = prepare('orchd_count_active', 'worker').as(`
 SELECT count(*) AS jobs FROM ${activeJobs('', '$2', 'AND queue = $1 OFFSET 0')}`);
 

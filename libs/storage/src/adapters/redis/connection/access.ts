@@ -47,10 +47,7 @@ function identity(redisCert: string, redisKey: string): { cert: string; key: str
   throw new InvalidArgumentError('ORCHD_REDIS_KEY', 'does not match ORCHD_REDIS_CERT');
 }
 
-/**
- * Returns the PEM that a setting contains or refers to. Throws `invalid_argument` if it is not valid PEM. The message omits the setting's
- * value, which may be a secret.
- */
+/** Returns the PEM that a setting contains or refers to. The error for invalid PEM omits the setting's value, which may be a secret. */
 export function pemOf(setting: PemSetting, textOrFile: string): string {
   // A value in an env file must fit on one line.
   const text = textOrFile.includes('-----BEGIN') ? textOrFile.replaceAll('\\n', '\n') : fileText(setting, textOrFile);

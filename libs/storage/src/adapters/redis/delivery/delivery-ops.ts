@@ -101,10 +101,7 @@ export function leaseLost({ id, epoch }: Lease): OrchdError {
   return new OrchdError('lease_lost', `job ${id} is not leased with epoch ${epoch}`);
 }
 
-/**
- * Identifies the arguments of an operation, so that a repeated call is recognized (R4). Both calls come from the holder of the lease, so a
- * 96-bit hash is enough.
- */
+/** Identifies the arguments, so that a repeated call is recognized (R4). A 96-bit hash is enough, because both calls hold the lease. */
 function digest(text: string): string {
   if (text.length <= PLAIN_DIGEST_BYTES && Buffer.byteLength(text) <= PLAIN_DIGEST_BYTES) return `=${text}`;
   return `#${createHash('sha1').update(text).digest('base64url').slice(0, 16)}`;
