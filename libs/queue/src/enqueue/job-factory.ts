@@ -121,10 +121,8 @@ export class JobFactory {
     if (this.pool.serves(job.queue) && this.pool.handles(job.type)) return job;
     const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
     if (this.pool.serves(job.queue)) throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
-    throw new InvalidArgumentError(
-      'queue',
-      `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`,
-    );
+    const problem = `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`;
+    throw new InvalidArgumentError('queue', problem);
   }
 
   /** The queue that the request's job will be in. */

@@ -81,10 +81,8 @@ class HandlerExplorer implements OnModuleInit {
     const [first] = listenersOf(own);
     if (first === undefined) return;
     if (!isSingleton(provider)) {
-      throw new InvalidArgumentError(
-        'OnJobEvent',
-        `${own!.name}.${first.method} must belong to a singleton, because it is called outside of any request`,
-      );
+      const problem = `${own!.name}.${first.method} must belong to a singleton, because it is called outside of any request`;
+      throw new InvalidArgumentError('OnJobEvent', problem);
     }
     const listener = provider.instance as Record<string, JobListener>;
     if (this.#listening.has(listener)) return;

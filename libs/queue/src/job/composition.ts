@@ -51,10 +51,8 @@ function keyAndLimitOf(group: JobGroup | string, type: string, groupLimit: numbe
     return { key: groupKey('group.key', group.key), limit: checkInteger('group.limit', group.limit, 1, LIMITS.groupLimit) };
   }
   if (groupLimit === undefined) {
-    throw new InvalidArgumentError(
-      'group',
-      `must be { key, limit }, because this process knows no groupLimit for the handler of '${type}'`,
-    );
+    const problem = `must be { key, limit }, because this process knows no groupLimit for the handler of '${type}'`;
+    throw new InvalidArgumentError('group', problem);
   }
   return { key: groupKey('group', group), limit: groupLimit };
 }

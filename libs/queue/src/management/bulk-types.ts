@@ -90,10 +90,7 @@ export class BulkActionError extends OrchdError {
     cause: unknown,
   ) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    super(
-      'outcome_unknown',
-      `at least ${report.count} jobs were changed before the action failed (${reason}); repeat the call for the rest`,
-      { cause },
-    );
+    const message = `at least ${report.count} jobs were changed before the action failed (${reason}); repeat the call for the rest`;
+    super('outcome_unknown', message, { cause });
   }
 }

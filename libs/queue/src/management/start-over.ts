@@ -29,10 +29,8 @@ async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<
   if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
   if (job.emptied) throw jobIsEmptied(id);
   if (parent !== undefined && (await storage.get(parent)) !== null) {
-    throw new OrchdError(
-      'conflict',
-      `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`,
-    );
+    const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;
+    throw new OrchdError('conflict', message);
   }
   if (job.children !== undefined && (await wasEnqueuedWithChildren(storage, job))) {
     throw new OrchdError('conflict', `job ${id} was enqueued with its children, which a copy would lack. Retry it, or enqueue it again`);

@@ -227,10 +227,8 @@ export class RemoteWorkers {
     const { capabilities } = this.storage;
     if (this.#isStopped) throw new OrchdError('draining', 'the service is shutting down');
     if (!capabilities.storedLeases && !leasesExpire(capabilities)) {
-      throw new OrchdError(
-        'invalid_argument',
-        `the storage ${capabilities.kind} cannot serve remote workers, because its leases never expire`,
-      );
+      const message = `the storage ${capabilities.kind} cannot serve remote workers, because its leases never expire`;
+      throw new OrchdError('invalid_argument', message);
     }
     if (types !== undefined && !capabilities.types) {
       throw new InvalidArgumentError('types', `cannot be used, because the storage ${capabilities.kind} does not filter claims by type`);

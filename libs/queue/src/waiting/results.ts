@@ -9,10 +9,8 @@ import type { WaitEnd } from './job-waits.js';
 export class JobFailedError extends OrchdError {
   /** @param job has the `state`, and the last `error` if an attempt failed */
   constructor(readonly job: Job) {
-    super(
-      'already_finished',
-      `job ${job.id} ${job.state === 'dead' ? `is dead: ${job.error?.message ?? 'no error was recorded'}` : (expiryOf(job) ?? 'was cancelled')}`,
-    );
+    const what = job.state === 'dead' ? `is dead: ${job.error?.message ?? 'no error was recorded'}` : (expiryOf(job) ?? 'was cancelled');
+    super('already_finished', `job ${job.id} ${what}`);
   }
 }
 

@@ -144,10 +144,8 @@ export class Session {
   /** It is async, so that a call that is rejected immediately is not answered while `#startWaiting` is still running. */
   async #call(name: unknown, sent: unknown, stop: AbortController | null): Promise<unknown> {
     if (typeof name !== 'string' || !Object.hasOwn(CALLS, name)) {
-      throw new InvalidArgumentError(
-        'call',
-        `${JSON.stringify(name)?.slice(0, 64)} is unknown to the server, which may be an older version`,
-      );
+      const problem = `${JSON.stringify(name)?.slice(0, 64)} is unknown to the server, which may be an older version`;
+      throw new InvalidArgumentError('call', problem);
     }
     if (!Array.isArray(sent) || sent.length > 8) throw new InvalidArgumentError('arguments', 'must be an array of at most 8 values');
     const args = restoreOmitted(sent);

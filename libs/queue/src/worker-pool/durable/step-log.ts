@@ -123,10 +123,8 @@ export class StepLog {
 
   #reserve(key: string, name: string): void {
     if (this.#keys.size >= MAX_NAMES && !this.#keys.has(key)) {
-      throw invalidArgument(
-        'name',
-        `'${name}' exceeds the limit of ${MAX_NAMES} names per job. Use ctx.save or ctx.children for long loops`,
-      );
+      const problem = `'${name}' exceeds the limit of ${MAX_NAMES} names per job. Use ctx.save or ctx.children for long loops`;
+      throw invalidArgument('name', problem);
     }
     this.#keys.add(key);
   }

@@ -74,10 +74,8 @@ export class RecordsFile implements RecordStore {
 
   assertHasRoom(ttlMs = Infinity): void {
     if (ttlMs >= LASTING_MS || this.#bytes < this.maxBytes) return;
-    throw new OrchdError(
-      'storage_full',
-      `${RECORDS_NAME} has reached ${this.maxBytes} bytes, and takes no short-lived records until some expire`,
-    );
+    const message = `${RECORDS_NAME} has reached ${this.maxBytes} bytes, and takes no short-lived records until some expire`;
+    throw new OrchdError('storage_full', message);
   }
 
   put(record: StoredRecord): Promise<void> {

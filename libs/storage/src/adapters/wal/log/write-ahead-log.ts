@@ -199,10 +199,8 @@ export class WriteAheadLog {
   async removeOldest(segment: number): Promise<void> {
     this.#assertNotFailed();
     if (segment !== this.#chain.oldest || segment === this.#chain.current.segment || segment === this.#removing) {
-      throw new OrchdError(
-        'invalid_argument',
-        `Segment ${segment} is not the oldest, is still being written, or is already being removed.`,
-      );
+      const message = `Segment ${segment} is not the oldest, is still being written, or is already being removed.`;
+      throw new OrchdError('invalid_argument', message);
     }
     this.#removing = segment;
     const removal = this.#remove(segment);
