@@ -87,7 +87,9 @@ describe('A group function', () => {
       const bill = defineJob('bill', { group: ({ customer }) => customer, groupLimit: 1 });
       export const handle = (job, ctx) => ctx.children('all', [bill.request({ customer: 'acme' })]);`;
     f.handler('parent', source);
-    await f.inState(await f.enqueue('parent'), 'delayed');
+    const id = await f.enqueue('parent');
+    // The job is also delayed while its module is slow to load.
+    await until(async () => (await f.storage.get(id))!.waitsFor === 'children', 'the parent to wait');
     expect(await keys(f.queue)).toEqual(['acme']);
   });
 
