@@ -8,6 +8,8 @@ const TIMEOUT_MS = 90_000;
 const MAX_TRIES = 6;
 const MAX_RETRY_DELAY_S = 5;
 const REDIRECTS_THAT_KEEP_THE_METHOD = [307, 308];
+/** A login, a rate limiter or a proxy in front of orchd responds with these statuses, so they do not suggest a wrong URL. */
+const GATEWAY_STATUSES = [401, 403, 429, 502, 503, 504];
 
 export type Query = Readonly<Record<string, string | number | readonly string[] | undefined>>;
 
@@ -77,8 +79,10 @@ export class ServiceClient {
       const response = await this.#send(url, request);
       const { status } = response;
       const text = await response.text().catch((error: unknown) => this.#unreachable(error));
-      if (response.ok) return { status, headers: response.headers, body: this.#parse(text) as T };
-      if ((status !== 503 && status !== 429) || tries === MAX_TRIES) throw this.#rejection(status, text);
+      const answer = parseJson(text);
+      if (response.ok && answer === undefined) throw this.#notOrchd('its response is not JSON');
+      if (response.ok) return { status, headers: response.headers, body: answer as T };
+      if ((status !== 503 && status !== 429) || tries === MAX_TRIES) throw this.#rejection(status, answer);
       await setTimeout(1000 * Math.min(Number(response.headers.get('retry-after')) || 1, MAX_RETRY_DELAY_S));
     }
   }
@@ -105,24 +109,29 @@ export class ServiceClient {
     throw new ServiceUnreachable(`no response from ${this.base}: ${reason}. Set --url or ORCHD_URL to use another address`);
   }
 
-  #parse(text: string): unknown {
-    try {
-      return JSON.parse(text);
-    } catch {
-      throw this.#notOrchd('its response is not JSON');
-    }
-  }
-
   #notOrchd(reason: string): Error {
     const advice = 'If an application serves the API under a path, add that path to --url or ORCHD_URL';
     return new ServiceUnreachable(`${this.base} does not look like orchd: ${reason}. ${advice}`);
   }
 
-  #rejection(status: number, text: string): Error {
-    const body = this.#parse(text) as { code?: string; message?: string } | null;
-    if (typeof body?.code !== 'string') return this.#notOrchd(`it responded with ${status}`);
-    const advice = status === 401 ? '. Pass the token with --token or ORCHD_API_TOKEN' : '';
-    return new ServiceRejection(status, body.code, `${body.message ?? body.code}${advice}`);
+  #rejection(status: number, answer: unknown): Error {
+    const { code, message } = (answer ?? {}) as { code?: unknown; message?: string };
+    if (typeof code === 'string') {
+      const advice = status === 401 ? '. Pass the token with --token or ORCHD_API_TOKEN' : '';
+      return new ServiceRejection(status, code, `${message ?? code}${advice}`);
+    }
+    const source = `a proxy or an application at ${this.base} responded with ${status}`;
+    if (status === 413) return new ServiceRejection(status, 'payload_too_large', `the body is too large: ${source}`);
+    return GATEWAY_STATUSES.includes(status) ? new ServiceUnreachable(source) : this.#notOrchd(`it responded with ${status}`);
+  }
+}
+
+/** Returns undefined if the text is not JSON. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
   }
 }
 
