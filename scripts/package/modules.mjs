@@ -20,6 +20,11 @@ const ON_DEMAND = /\brequire\("(pg|ioredis|fs-native-extensions)"\)/g;
 const FILE_URL = "const fileUrl = require('node:url').pathToFileURL(typeof __filename === 'string' ? __filename : 'bundle').href;";
 const EXPORTS_ANNOTATION = /^(?=\/\/ Annotate the CommonJS export names)/m;
 const PLAIN_EXPORTS = "module.exports = Object.defineProperty({ ...module.exports }, '__esModule', { value: true });";
+/** The files and directories that a module loads by a computed path. */
+const LOADED_BY_PATH = {
+  'dist/api/standalone/create-handler.js': ['dist/service/app', 'dist/dashboard', 'docs/openapi.json'],
+  'dist/queue/worker-pool/sandbox/entry-files.js': ['dist/queue/worker-pool/sandbox/child-side'],
+};
 
 export async function convertModules() {
   await Promise.all(MODULES.map(convert));
@@ -41,7 +46,7 @@ async function convert(name) {
         .replaceAll(/(['"])@orchd\/queue\/standalone\1/g, "'orchd'")
         .replaceAll(/(['"])@orchd\//g, '$1orchd/')
         .replace(/^\/\/# sourceMappingURL=.*\n?/m, '');
-      const output = file.endsWith('.js') ? requirementsCheck(target, name, needed) + (await commonJs(text)) : text;
+      const output = file.endsWith('.js') ? requirementsCheck(target, name, needed) + (await commonJs(text)) + tracingHint(target) : text;
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, output);
     }),
@@ -66,6 +71,16 @@ function requirementsCheck(file, name, peers) {
   const packages = OWN_PEERS[entry] ?? (entry === '.' || entry.startsWith('./storage/') ? [] : peers);
   const loaders = packages.map((peer) => `'${peer}': ${loaderOf(peer)}`);
   return `require('${pathFrom(file, 'dist/needs.js')}')('orchd${entry.slice(1)}', {${loaders.join(', ')}});\n`;
+}
+
+/**
+ * Next.js deploys only the files that it finds by reading the code. Returns a function that is never called, and that lists the remaining
+ * files in a form that Next.js recognizes.
+ */
+function tracingHint(file) {
+  const targets = LOADED_BY_PATH[relative(root, file).replaceAll(sep, '/')] ?? [];
+  const paths = targets.map((target) => `path.join(__dirname, '${pathFrom(file, target)}')`);
+  return paths.length === 0 ? '' : `function filesToDeploy() { const path = require('path'); return [${paths.join(', ')}]; }\n`;
 }
 
 /**

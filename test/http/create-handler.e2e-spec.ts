@@ -50,7 +50,7 @@ describe.each([
   ['Hono', recipe('Hono')],
   ['node:http', NODE_HTTP],
   ['a route handler of Next.js', NEXT_ROUTE],
-])('createHandler in %s', (name, program) => {
+])('createHandler in %s', (_name, program) => {
   const host = started(program);
 
   it('runs a posted job, and reports it in the metrics', async () => {
@@ -70,10 +70,13 @@ describe.each([
 
   it('passes on the value of a signal, or its absence', async () => {
     await host.call('POST', '/jobs', 'enqueue', { ...LATER, id: 'signalled' });
-    // The parser of Express rejects a body that is not an object or an array.
-    const bodies = ['{"a":1}', '[]', undefined, ...(name === 'Express' ? [] : ['"12"', 'null'])];
+    const bodies = ['{"a":1}', '[]', undefined, '', '"12"', 'null'];
     for (const body of bodies) {
-      const response = await host.fetch('/jobs/signalled/signals/go', 'enqueue', { method: 'POST', headers: body ? JSON_TYPE : {}, body });
+      const response = await host.fetch('/jobs/signalled/signals/go', 'enqueue', {
+        method: 'POST',
+        headers: body === undefined ? {} : JSON_TYPE,
+        body,
+      });
       expect([response.status, await response.text()]).toEqual([201, '{"created":true}']);
     }
     const stored = await host.evaluate(`queue.internals.storage.signals('signalled')`);
@@ -100,9 +103,23 @@ describe.each([
     expect((await host.call('GET', '/openapi.json', 'read')).body.servers).toEqual([{ url: '/admin/jobs' }]);
   });
 
-  it('redirects the dashboard to its address without a trailing slash', async () => {
-    const response = await host.fetch('/dashboard/', '');
-    expect([response.url, await response.text()]).toEqual([`${host.url}/dashboard`, expect.stringContaining('<script')]);
+  it("applies the service's rules to a body, instead of the framework's", async () => {
+    const malformed = await host.fetch('/jobs', 'enqueue', { method: 'POST', headers: JSON_TYPE, body: '{' });
+    expect(await malformed.json()).toMatchObject({ code: 'malformed_request' });
+    const jobs = new Array(30).fill({ ...LATER, payload: 'x'.repeat(50_000) });
+    expect(await host.call('POST', '/jobs/batch', 'enqueue', { jobs })).toMatchObject({ status: 201 });
+  });
+
+  it.each([
+    ['', '/dashboard'],
+    ['/', '/dashboard'],
+    ['?from=/menu', '/dashboard'],
+    ['/dashboard/', '/dashboard/'],
+  ])('leads from "%s" to the dashboard at %s', async (path, page) => {
+    const response = await host.fetch(path, '');
+    const links = [...(await response.text()).matchAll(/(?:href|src)="([^#].*?)"/g)].map(([, link]) => new URL(link!, response.url).href);
+    expect(response.url).toBe(host.url + page);
+    expect(links).toEqual(['dashboard/icon.svg', 'dashboard/style.css', 'dashboard/main.js', 'stats'].map((to) => `${host.url}/${to}`));
   });
 
   it('rejects a change from another origin', async () => {
@@ -207,6 +224,7 @@ describe('createHandler, called directly', () => {
     const handler = await createHandler(queue, { identify, tokens: ['${TOKEN}'], redact: ['name'] });
     const app = express();
     app.use('/admin/jobs/raw', express.raw({ type: '*/*' }), handler.node);
+    app.use('/admin/jobs/parsed', express.json({ strict: false }), handler.node);
     app.use('/admin/jobs/form', express.urlencoded(), handler.node);
     app.use('/admin/jobs/lost', (request, response) => request.resume().on('end', () => handler.node(request, response)));
     app.use('/admin/jobs', handler.node);
@@ -249,6 +267,9 @@ describe('createHandler, called directly', () => {
     const job = JSON.stringify(LATER);
     expect(await post('/jobs', new Blob([job]).stream())).toMatchObject({ status: 201 });
     expect(await post('/raw/jobs', job)).toMatchObject({ status: 201 });
+    expect(await post('/parsed/jobs', JSON.stringify({ ...LATER, id: 'parsed' }))).toMatchObject({ status: 201 });
+    expect(await post('/parsed/jobs/parsed/signals/go', '"12"')).toMatchObject({ status: 201 });
+    expect(await host.evaluate(`queue.internals.storage.signals('parsed')`)).toMatchObject([{ text: '"12"' }]);
     expect(await post('/form/jobs', 'type=hello', 'application/x-www-form-urlencoded')).toMatchObject({ status: 415 });
     expect(await post('/jobs', '{')).toMatchObject({ status: 400, code: 'malformed_request' });
     const large = JSON.stringify({ jobs: new Array(30).fill({ ...LATER, payload: 'x'.repeat(50_000) }) });
@@ -290,6 +311,29 @@ describe('createHandler, called directly', () => {
       `${mounted}.then((other) => ${fetching('/stats', '', 'other')}).then((response) => response.json())`,
     );
     expect(outside).toMatchObject({ statusCode: 404, message: 'the API is mounted at /st' });
+  });
+
+  it('restores the basePath that Next.js has removed, and only for Next.js', async () => {
+    const answers = await host.evaluate(`(async () => {
+      const other = await createHandler(queue, { path: '/shop/admin/jobs', token: '${TOKEN}' });
+      const request = () => new Request('http://localhost/admin/jobs/openapi.json', { headers: { authorization: 'Bearer ${TOKEN}' } });
+      const inNext = await other.fetch(Object.assign(request(), { nextUrl: {} }));
+      return [(await inNext.json()).servers, (await other.fetch(request())).status];
+    })()`);
+    expect(answers).toEqual([[{ url: '/shop/admin/jobs' }], 404]);
+  });
+
+  it('rejects in a runtime that ignores createConnection, without sending a request', async () => {
+    const outcome = await host.evaluate(`(async () => {
+      const { default: http } = await import('node:http');
+      const { request } = http;
+      let probe;
+      http.request = ({ createConnection, ...options }) => (probe = request(options));
+      const message = await createHandler(queue, { identify }).catch(({ message }) => message);
+      http.request = request;
+      return [message, probe.headersSent, probe.destroyed];
+    })()`);
+    expect(outcome).toEqual([expect.stringContaining('ignores the option createConnection'), false, true]);
   });
 
   it('stops watching a job when the body of the response is cancelled', async () => {

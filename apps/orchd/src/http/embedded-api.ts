@@ -7,6 +7,7 @@ import type { QueueParts, ServeApi } from '@orchd/api/handler-types';
 import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool, type Log } from '@orchd/queue';
 import { OrchdError, StorageAdapter } from '@orchd/storage';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { posix } from 'node:path';
 import { HostBridge } from './host-bridge.js';
 import { allowLargeBatches, rejectUnknownRoutes, SERVER_OPTIONS } from './http-server.js';
 import { acceptOnlyJson } from './json-body.js';
@@ -47,6 +48,10 @@ export const serveApi: ServeApi = async (parts, { path = '', identify, ...option
     request.raw.url = bridge.originOf(request.raw).url;
     done();
   });
+  if (options.takesJobs !== false) {
+    // The target is relative, so that it is also correct behind a proxy that changes the path.
+    server.get('/', ({ url }, reply) => reply.redirect(`./${posix.join(url.split('?', 1)[0]!.split('/').at(-1)!, 'dashboard')}`));
+  }
 
   const app = await NestFactory.create(module, adapter, { logger: nestLogger(parts.log), abortOnError: false, bodyParser: false });
   await app.init();

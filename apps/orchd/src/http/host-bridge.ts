@@ -72,7 +72,7 @@ export class HostBridge {
   readonly fetch: HttpHandler['fetch'] = async (request) => {
     const { method, signal } = request;
     const { host, pathname, search } = new URL(request.url);
-    const url = pathname + search;
+    const url = ('nextUrl' in request ? nextBasePath(this.#path, pathname) : '') + pathname + search;
     const headers = { host, ...Object.fromEntries(request.headers) };
     const problem = request.bodyUsed
       ? new Error('the application has read the request body; let it read request.clone() instead')
@@ -123,6 +123,12 @@ export class HostBridge {
 function below(path: string, url: string): string | null {
   const rest = url.slice(path.length);
   return url.startsWith(path) && /^([/?]|$)/.test(rest) ? rest.replace(/^\/?/, '/') : null;
+}
+
+/** Next.js removes its `basePath` from the URL of a request. Returns the start of the mount path that is missing for that reason. */
+function nextBasePath(path: string, pathname: string): string {
+  const start = [...path.matchAll(/[/]/g)].find(({ index }) => below(path.slice(index), pathname) !== null);
+  return path.slice(0, start?.index ?? 0);
 }
 
 /** Returns the Node response of a Fastify reply, with the headers that the application has set. Fastify then leaves it alone. */

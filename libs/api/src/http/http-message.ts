@@ -18,7 +18,6 @@ export interface HttpReply {
   header(name: string, value: string): HttpReply;
   removeHeader(name: string): unknown;
   send(body: unknown): unknown;
-  redirect(url: string): unknown;
   readonly raw?: ServerResponse;
   /** Only Fastify has these two methods. */
   hijack?(): unknown;

@@ -23,26 +23,26 @@ const HEADERS = {
 export class DashboardController {
   @Get()
   async page(@Req() { url }: HttpRequest, @Res() reply: HttpReply): Promise<void> {
-    // The page uses relative URLs so that it works under any proxy path. They resolve correctly only without a trailing slash.
-    if (/^[^?]*[/]([?]|$)/.test(url)) {
-      // Fastify would otherwise keep the status 200 that Nest has already set.
-      reply.status(302).redirect('../dashboard');
-      return;
-    }
-    await send(reply, 'index.html');
+    // The page uses relative URLs so that it works under any proxy path. With a trailing slash, they start one level deeper. A redirect
+    // would loop in a host that adds the slash.
+    const up = /^[^?]*[/]([?]|$)/.test(url) ? '../' : '';
+    send(reply, 'index.html', (await read('index.html')).replaceAll(/ (href|src)="(?=\w)/g, `$&${up}`));
   }
 
   @Get(':file')
-  file(@Param('file') name: string, @Res() reply: HttpReply): Promise<void> {
+  async file(@Param('file') name: string, @Res() reply: HttpReply): Promise<void> {
     if (!FILE.test(name)) throw nothingThere();
-    return send(reply, name);
+    send(reply, name, await read(name));
   }
 }
 
-async function send(reply: HttpReply, name: string): Promise<void> {
-  const content = await readFile(join(PAGE_FOLDER, name)).catch(() => {
+function read(name: string): Promise<string> {
+  return readFile(join(PAGE_FOLDER, name), 'utf8').catch(() => {
     throw nothingThere();
   });
+}
+
+function send(reply: HttpReply, name: string, content: string): void {
   const type = CONTENT_TYPES[name.slice(name.lastIndexOf('.') + 1) as keyof typeof CONTENT_TYPES];
   for (const [header, value] of Object.entries({ ...HEADERS, 'content-type': `${type}; charset=utf-8` })) reply.header(header, value);
   reply.send(content);

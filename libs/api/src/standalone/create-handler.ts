@@ -2,7 +2,8 @@ import { InvalidArgumentError, RemoteWorkers, type Queue } from '@orchd/queue/st
 import { inCleanContext } from '@orchd/storage';
 import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { existsSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
+import { request, type IncomingMessage } from 'node:http';
+import { PassThrough } from 'node:stream';
 import type { CreateHandlerOptions, HttpHandler, ServeApi } from './handler-types.js';
 
 /** The location in the published package, relative to this file. */
@@ -10,6 +11,8 @@ const BUNDLE = '../../service/app/embedded-api.js';
 const IS_BUNDLED =
   'orchd/http loads files from the installed package, so exclude orchd from the bundle and deploy it in node_modules ' +
   "(esbuild: --external:orchd; Next.js: serverExternalPackages: ['orchd'])";
+const IGNORES_CREATE_CONNECTION =
+  'orchd/http cannot run in this runtime, because its http.request ignores the option createConnection. Use Node.js, or Bun 1.4 or newer';
 
 /** `OrchdApiModule` checks the values that this table lets through. */
 const OPTIONS: OptionChecks<CreateHandlerOptions<object>> = {
@@ -28,7 +31,7 @@ const OPTIONS: OptionChecks<CreateHandlerOptions<object>> = {
  * Serves the HTTP API, the dashboard and the metrics of a queue inside your own server, without Nest.
  *
  * Rejects with `invalid_argument` if an option is invalid or unknown, or if none of `identify`, `token` and `tokens` controls access. It
- * also rejects if a bundler has included orchd in the application's bundle.
+ * also rejects if a bundler has included orchd in the application's bundle, and on Bun 1.3 or older.
  *
  * @param queue a queue from `createQueue`
  */
@@ -44,6 +47,7 @@ export async function createHandler<HostRequest extends object = IncomingMessage
   if (!('token' in options) && options.tokens === undefined && options.identify === undefined) {
     throw new InvalidArgumentError('identify', 'must be set, unless `token` or `tokens` controls access');
   }
+  if (!usesCreateConnection()) throw new Error(IGNORES_CREATE_CONNECTION);
   // An application may create the handler during its first request, whose context must not leak into timers.
   return inCleanContext(async () => {
     const serveApi = await loadBundle();
@@ -52,6 +56,21 @@ export async function createHandler<HostRequest extends object = IncomingMessage
     const remoteWorkers = new RemoteWorkers(storage, queue.registry, queue, queue.workerPool, { log, ...options.remoteWorkers });
     return serveApi({ queue, storage, remoteWorkers, log }, options);
   });
+}
+
+/**
+ * Requests reach the controllers over connections in memory. A runtime that ignores `createConnection` would send them to localhost:80
+ * instead, with their cookies. The probe is never sent, and its address is a regular file, so it cannot reach any server.
+ */
+function usesCreateConnection(): boolean {
+  let isUsed = false;
+  const createConnection = (): PassThrough => {
+    isUsed = true;
+    return new PassThrough();
+  };
+  const probe = request({ socketPath: process.execPath, createConnection });
+  probe.on('error', () => undefined).destroy();
+  return isUsed;
 }
 
 /** The service's bundle contains the controllers together with Nest and Fastify, so the application needs neither. */
