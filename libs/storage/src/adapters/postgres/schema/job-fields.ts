@@ -25,17 +25,10 @@ export interface Field<T> {
 
 type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]> };
 
-/** The fields that need version 2 or 3 of the schema. `children` is counted on request, and an import stores `saved` and `signals` separately. */
-type Version2 =
-  | keyof typeof COMPOSED_FIELDS
-  | keyof typeof REMOVAL_FIELDS
-  | keyof typeof VERSION_2_STATE
-  | 'forChildren'
-  | 'parentEpoch'
-  | 'parentCreatedAt'
-  | 'children'
-  | 'saved'
-  | 'signals';
+/** These fields are in no table below. `children` is counted on request, and an import stores `saved` and `signals` separately. */
+type Unlisted = 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'children' | 'saved' | 'signals';
+/** The fields that need version 2 or 3 of the schema. */
+type Version2 = keyof typeof COMPOSED_FIELDS | keyof typeof REMOVAL_FIELDS | keyof typeof VERSION_2_STATE | Unlisted;
 
 /** `hasNewId` only selects the statement, and the two timing fields are in {@link TIMING_FIELDS}. */
 type OptionName = Exclude<keyof CheckedJob, 'hasNewId' | 'delayMs' | 'runAt' | Version2>;

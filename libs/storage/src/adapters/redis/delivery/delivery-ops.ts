@@ -4,22 +4,10 @@ import { OrchdError } from '../../../contract/index.js';
 import type { ExtendRequest, JobError, Lease, NackDisposition, RequeueReason, SignalWait } from '../../../contract/index.js';
 import { weightOf } from '../lua/script.js';
 
+type Ack = 'ack' | 'ack_result' | 'ack_remove';
+type Release = 'release' | 'wait_for_children' | 'wait_for_signal' | 'hold_group';
 /** The functions of the table `operations` in deliver.lua.ts. */
-type Operation =
-  | 'ack'
-  | 'ack_result'
-  | 'ack_remove'
-  | 'and_publish'
-  | 'nack'
-  | 'nack_remove'
-  | 'release'
-  | 'wait_for_children'
-  | 'wait_for_signal'
-  | 'hold_group'
-  | 'requeue'
-  | 'extend'
-  | 'progress'
-  | 'save';
+type Operation = Ack | Release | 'nack' | 'nack_remove' | 'requeue' | 'extend' | 'progress' | 'save' | 'and_publish';
 
 /** One operation of `apply_operations` in deliver.lua.ts. */
 export type DeliveryOp = readonly [operation: Operation, id: string, epoch: string, ...args: string[]];
