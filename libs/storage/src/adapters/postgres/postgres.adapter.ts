@@ -1,28 +1,12 @@
 import { BUILT_IN_CAPABILITIES } from '../../contract/capabilities.js';
 import { hasCode, isExtendedSchedule, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
-import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome, ExtendOutcome } from '../../contract/index.js';
-import type { ExtendRequest, ImportOutcome, JobCounts, JobError, JobImporter, JobPage, JobRecord, JobState } from '../../contract/index.js';
-import type {
-  JobUpdate,
-  Lease,
-  ListQuery,
-  MovedJob,
-  NackDisposition,
-  PendingJobs,
-  PrunePolicy,
-  QueueCounts,
-} from '../../contract/index.js';
+import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSignalQuery, ClaimRequest } from '../../contract/index.js';
+import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
+import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery } from '../../contract/index.js';
+import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs, PrunePolicy, QueueCounts } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
-import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth, Transaction } from '../../contract/index.js';
-import type {
-  AckBroadcast,
-  CheckedSignalQuery,
-  GroupList,
-  MovedGroupHold,
-  NewSignal,
-  SignalWait,
-  StoredSignal,
-} from '../../contract/index.js';
+import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
+import type { StoredSignal, Transaction } from '../../contract/index.js';
 import { sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';

@@ -2,22 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { CommandBatcher, ConcurrencyLimiter } from '../../batching/command-batcher.js';
 import { BUILT_IN_CAPABILITIES } from '../../contract/capabilities.js';
 import { hasCode, InvalidArgumentError, LIMITS, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
-import type { Backlog, BroadcastListener, CheckedJob, ClaimRequest, Clock, EnqueueOutcome, ExtendOutcome } from '../../contract/index.js';
-import type { ExtendRequest, ImportOutcome, JobCounts, JobError, JobImporter, JobPage, JobRecord, JobState } from '../../contract/index.js';
-import type {
-  JobUpdate,
-  Lease,
-  ListQuery,
-  MovedJob,
-  NackDisposition,
-  PendingJobs,
-  PrunePolicy,
-  QueueCounts,
-} from '../../contract/index.js';
+import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSignalQuery, ClaimRequest } from '../../contract/index.js';
+import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
+import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery } from '../../contract/index.js';
+import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs, PrunePolicy, QueueCounts } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
-import type { ScheduleQuery, ScheduleRecord, SharedRecord, StorageCapabilities, StorageHealth } from '../../contract/index.js';
-import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, SignalWait, StoredSignal } from '../../contract/index.js';
-import type { AckBroadcast, Transaction } from '../../contract/index.js';
+import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
+import type { StoredSignal, Transaction } from '../../contract/index.js';
 import { setImmediate } from '../../contract/real-time.js';
 import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
