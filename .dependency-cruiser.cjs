@@ -4,7 +4,7 @@ const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|durable-context|step-options|with-schemas)|job/(job|payload-rules|progress|schema|(json|result)-text)|saved/step-(format|note)|worker-pool/(settle/failure-text|run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|errors|outcome-order|scheduler|signal-waits|steps|step-(failures|log))))[.]ts$`;
+const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|durable-context|step-options|with-schemas)|job/(job|payload-rules|progress|schema(-issues)?|(json|result)-text)|saved/step-(format|note)|worker-pool/(settle/failure-text|run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|errors|outcome-order|scheduler|signal-waits|steps|step-(failures|log))))[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';

@@ -1,5 +1,6 @@
 // What the other packages of orchd share with this one. The published package does not export this entry point, so it can change freely.
 export { checkUpdate } from './contract/arguments.js';
+export { leaveLoadingContext } from './contract/clean-context.js';
 export { problemOf, rephrased } from './contract/errors.js';
 export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
 export type { OptionChecks } from './contract/value-checks.js';

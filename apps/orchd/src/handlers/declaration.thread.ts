@@ -28,7 +28,11 @@ const memberOf = <Name extends keyof ModuleExports>(name: Name): ModuleExports[N
 const options = memberOf('options') ?? {};
 
 if (task === 'declare') declare();
-else parentPort!.on('message', (question: SchemaQuestion) => void answer(question));
+else {
+  // Zod drops the promise of an asynchronous check, whose failure also reaches `answer`.
+  process.on('unhandledRejection', () => undefined);
+  parentPort!.on('message', (question: SchemaQuestion) => void answer(question));
+}
 
 function declare(): void {
   // Schemas cannot be sent. The handler's own threads apply them, and any other value is sent so that the registry rejects it.

@@ -1,5 +1,6 @@
 // Threads and processes load this file, so it must not import the storage package.
-import { pathTo } from './json-text.js';
+import v8 from 'node:v8';
+import { describeIssue } from './schema-issues.js';
 
 /** The part of a [Standard Schema](https://standardschema.dev) that orchd uses. The schemas of zod, Valibot and ArkType have it. */
 export interface Schema<Input = unknown, Output = Input> {
@@ -41,18 +42,17 @@ export function isSchema(value: unknown): value is Schema {
 export function validate(schema: Schema, value: unknown, root: string, fail: (field: string, problem: string) => Error): Checked {
   return whenReady(outputOf(schema, value), (result) => {
     if (!result.issues) return result;
-    const { path = [], message = 'the schema gave no reason' } = result.issues[0] ?? {};
-    const keys = Array.from(path, (segment) => (typeof segment === 'object' ? segment.key : segment));
-    throw fail(keys.reduce(fieldOf, root), `is invalid: ${message}`);
+    const [field, problem] = describeIssue(result.issues[0] ?? {}, root, value);
+    throw fail(field, `is invalid: ${problem}`);
   });
 }
 
 /** Like `validate`, but returns the problems. */
 export function outputOf(schema: Schema, value: unknown): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
-  return whenReady(schema['~standard'].validate(value), (result) => {
+  return whenReady(run(schema, value), (result) => {
     if (!result.issues || value !== null) return result;
     // An omitted payload is stored as null, but schemas express "optional" as undefined.
-    return whenReady(schema['~standard'].validate(undefined), (omitted) => (omitted.issues ? result : omitted));
+    return whenReady(run(schema, undefined), (omitted) => (omitted.issues ? result : omitted));
   });
 }
 
@@ -63,6 +63,20 @@ export function whenReady<T extends object, R>(result: T | Promise<T>, next: (re
   return 'then' in result ? result.then(next) : next(result);
 }
 
-function fieldOf(parent: string, key: PropertyKey): string {
-  return typeof key === 'number' ? `${parent}[${key}]` : pathTo(parent, String(key));
+/**
+ * Zod first tries a synchronous parse, and drops the promise of the asynchronous check that makes it start again. If that check throws, the
+ * unhandled rejection would stop the process. Only a promise hook can reach that promise.
+ */
+function run({ '~standard': standard }: Schema, value: unknown): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
+  // Bun and Deno have no promise hooks.
+  if (!('vendor' in standard) || standard.vendor !== 'zod' || (process.versions.bun ?? process.versions.deno))
+    return standard.validate(value);
+  const created: Promise<unknown>[] = [];
+  const stop = v8.promiseHooks.onInit((promise) => void created.push(promise)) as () => void;
+  try {
+    return standard.validate(value);
+  } finally {
+    stop();
+    for (const promise of created) promise.catch(() => undefined);
+  }
 }

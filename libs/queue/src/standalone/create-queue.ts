@@ -1,6 +1,6 @@
 import { inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage';
 import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
-import { checkObject, createStorageFor } from '@orchd/storage/internal';
+import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
 import type { DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
@@ -16,6 +16,8 @@ import { declareAll } from '../worker-pool/claim/served-queues.js';
 import { POOL_OPTIONS, poolSettings, type WorkerPoolOptions } from '../worker-pool/pool-options.js';
 import { WorkerPool } from '../worker-pool/worker-pool.js';
 
+const CONTEXT_MAY_LEAK =
+  'On this runtime, jobs inherit the AsyncLocalStorage stores of the code that loaded orchd. Do not load orchd during a request';
 const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a shared storage keeps its own time';
 
 /**
@@ -148,8 +150,10 @@ export class Queue extends QueueService {
  * Rejects with `invalid_argument` for an invalid or unknown option, with `storage_locked` if another process uses the data directory, and
  * with `storage_unavailable` if the database is unusable. It waits for a server that cannot be reached.
  */
-export function createQueue(options: CreateQueueOptions = {}): Promise<Queue> {
+export async function createQueue(options: CreateQueueOptions = {}): Promise<Queue> {
   // A serverless function or a development server opens its queue during the first request.
+  if ((process.versions.bun ?? process.versions.deno) && !(await leaveLoadingContext()))
+    (options.log ?? defaultLog('queue')).warn(CONTEXT_MAY_LEAK);
   return inCleanContext(() => openQueue(options));
 }
 

@@ -1,11 +1,12 @@
 import { checkInteger, checkObject, createStorageFor } from '@orchd/storage/internal';
+import { defaultLog } from '../logging/log.js';
 import { createQueue, splitOptions, type CreateQueueOptions, type Queue } from '../standalone/create-queue.js';
 import { OrchdTesting } from './orchd-testing.js';
 import { TestSetup } from './test-setup.js';
 
 /** The options of {@link createTestQueue}. The storage settings have no effect, so a test can pass the options of the application. */
 export interface TestQueueOptions extends Omit<CreateQueueOptions, 'clock' | 'random'> {
-  /** The initial time of the clock, in epoch milliseconds. Defaults to the start of 2030 in UTC. */
+  /** The initial time of the clock, in epoch milliseconds. Defaults to the start of 2030 in UTC. Pass `Date.now()` for code that computes `runAt`. */
   readonly startAt?: number;
 }
 
@@ -27,7 +28,7 @@ export async function createTestQueue(options: TestQueueOptions = {}): Promise<T
   // Every misspelled option ends up among the storage settings, which `createQueue` does not check if it is given an adapter.
   await createStorageFor('createTestQueue', { ...parts.storage, storage: 'memory', adapter: undefined });
 
-  const setup = new TestSetup(startAt);
+  const setup = new TestSetup(startAt, options.log ?? defaultLog('queue'));
   const storage = { adapter: setup.storage, warn: () => undefined };
   const queue = await createQueue({ ...parts.queue, ...setup.poolOptions(parts.pool), ...storage, handlers, workers });
   const testing = new OrchdTesting(setup.clock, setup.storage, queue, queue.registry, queue.workerPool);

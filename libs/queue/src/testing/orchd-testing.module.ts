@@ -29,9 +29,10 @@ export interface OrchdTestingOptions {
 export class OrchdTestingModule {
   /** Creates the module with an empty storage and a new clock. */
   static forRoot(options: OrchdTestingOptions = {}): DynamicModule {
-    new IgnoredOptions(new Logger('OrchdTestingModule')).check('OrchdTestingModule', options, ['queue', 'workers', 'startAt']);
+    const log = new Logger('OrchdTestingModule');
+    new IgnoredOptions(log).check('OrchdTestingModule', options, ['queue', 'workers', 'startAt']);
     const { queue, workers, startAt } = options;
-    const setup = new TestSetup(startAt);
+    const setup = new TestSetup(startAt, queue?.log ?? log);
     const { clock, storage } = setup;
     return {
       module: OrchdTestingModule,

@@ -10,6 +10,7 @@ import { nextTurn, setTimeout } from '../real-timers.js';
 import { schedulePages } from '../schedule/stored-schedule.js';
 import { checkedType } from '../waiting/results.js';
 import type { WorkerPool } from '../worker-pool/worker-pool.js';
+import { TestClock } from './test-clock.js';
 import type { EnqueuedJob, WatchedStorage } from './watched-storage.js';
 
 const FINAL: readonly string[] = ['done', 'dead', 'cancelled'];
@@ -174,7 +175,8 @@ export class OrchdTesting {
   #moveTo(at: number): boolean {
     const aheadMs = Math.ceil(at - this.clock.wallMs());
     if (aheadMs <= 0 || aheadMs === Infinity) return false;
-    this.clock.advance(aheadMs);
+    if (this.clock instanceof TestClock) this.clock.skip(aheadMs);
+    else this.clock.advance(aheadMs);
     return true;
   }
 

@@ -4,6 +4,7 @@ import type {
   EnqueueOutcome,
   JobError,
   JobRecord,
+  JobUpdate,
   Lease,
   NackDisposition,
   NewSignal,
@@ -30,6 +31,8 @@ export class WatchedStorage extends MemoryStorageAdapter {
   changes = 0;
   /** Every job that was created, including those that have been deleted. */
   readonly enqueued: EnqueuedJob[] = [];
+  /** @internal Called once, for the first `runAt` that seems to come from `Date.now()` and has therefore passed too early. */
+  onMixedClocks: (() => void) | undefined;
   #waiting: (() => void)[] = [];
 
   constructor(...args: ConstructorParameters<typeof MemoryStorageAdapter>) {
@@ -49,6 +52,7 @@ export class WatchedStorage extends MemoryStorageAdapter {
 
   protected override doEnqueue(jobs: readonly CheckedJob[]): Promise<EnqueueOutcome[]> {
     const now = this.now().wall;
+    for (const { runAt } of jobs) this.#checkClockOf(runAt);
     const recording = super.doEnqueue(jobs).then((outcomes) => {
       for (const [index, job] of jobs.entries()) if (outcomes[index]!.created) this.enqueued.push(toEnqueuedJob(job, now));
       return outcomes;
@@ -98,6 +102,19 @@ export class WatchedStorage extends MemoryStorageAdapter {
 
   protected override doCancel(id: string): Promise<JobRecord> {
     return this.#notifyAfter(super.doCancel(id));
+  }
+
+  protected override doUpdateJob(id: string, update: JobUpdate): Promise<JobRecord> {
+    this.#checkClockOf(update.runAt);
+    return super.doUpdateJob(id, update);
+  }
+
+  /** A past time that is nearer to the manual clock than to the real one is deliberate. */
+  #checkClockOf(runAt: number | null | undefined): void {
+    const aheadMs = (runAt ?? 0) - Date.now();
+    if (aheadMs <= 0 || aheadMs >= this.now().wall - runAt!) return;
+    this.onMixedClocks?.();
+    this.onMixedClocks = undefined;
   }
 
   async #notifyAfter<T>(outcome: Promise<T>): Promise<T> {

@@ -1,13 +1,42 @@
-import { AsyncResource } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 
 /** How Node names the properties in which a resource keeps the `AsyncLocalStorage` stores that it has inherited, before and since Node 24. */
 const STORE_PROPERTIES = ['kResourceStore', 'context_frame'];
 
 /** Only `newResource` runs in this context, so no store is ever added to it. */
-const outside = new AsyncResource('orchd');
+let outside = new AsyncResource('orchd');
 // This module may have been loaded during a request, and Node has no function that leaves all stores at once.
 for (const key of Object.getOwnPropertySymbols(outside)) {
   if (STORE_PROPERTIES.includes(key.description ?? '')) Reflect.deleteProperty(outside, key);
+}
+
+/** Bun and Deno hide the stores of a resource. Depending on the version, a message or a new module starts without any. */
+const FRESH_RESOURCES: readonly (() => Promise<AsyncResource>)[] = [
+  () =>
+    new Promise((resolve) => {
+      const { port1, port2 } = new MessageChannel();
+      port1.once('message', () => {
+        port1.close();
+        resolve(new AsyncResource('orchd'));
+      });
+      port2.postMessage(null);
+    }),
+  async () => {
+    const url = `data:text/javascript,import { AsyncResource } from 'node:async_hooks'; export default new AsyncResource('orchd');`;
+    return ((await import(/* webpackIgnore: true */ /* @vite-ignore */ url)) as { default: AsyncResource }).default;
+  },
+];
+
+/** Makes {@link inCleanContext} work on a runtime other than Node, and resolves with false if that runtime has no way to leave a context. */
+export async function leaveLoadingContext(): Promise<boolean> {
+  const probe = new AsyncLocalStorage<true>();
+  for (const create of FRESH_RESOURCES) {
+    const resource = await probe.run(true, create).catch(() => null);
+    if (resource === null || resource.runInAsyncScope(() => probe.getStore())) continue;
+    outside = resource;
+    return true;
+  }
+  return false;
 }
 
 const newResource = (): AsyncResource => new AsyncResource('orchd.task');

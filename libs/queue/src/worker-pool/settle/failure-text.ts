@@ -1,9 +1,12 @@
+import { describeIssue, type Issue } from '../../job/schema-issues.js';
 import type { SavedFailure } from '../../saved/step-format.js';
 
 /** Error names that add nothing to the message or the error code. */
 const PLAIN_NAMES = ['', 'Error', 'DiscardJob'];
 /** How many nested causes are appended to a message. */
 const MAX_CAUSES = 3;
+/** How many issues of a schema's error are listed. */
+const MAX_ISSUES = 20;
 /** How many stack frames are logged. */
 const MAX_FRAMES = 6;
 const MAX_STACK = 4000;
@@ -34,7 +37,7 @@ export function shorten(message: string, maxLength: number): string {
 
 /** Returns the parts of a thrown value that are saved with a failed step. Never throws. */
 export function errorFields(thrown: unknown): SavedFailure['error'] {
-  const [name, message, code] = ['name', 'message', 'code'].map((part) => (isObject(thrown) ? field(thrown, part) : undefined));
+  const [name, message, code] = isObject(thrown) ? [field(thrown, 'name'), messageOf(thrown), field(thrown, 'code')] : [];
   const cut = (value: unknown): string | undefined => (typeof value === 'string' ? shorten(value, MAX_FIELD) : undefined);
   return {
     name: cut(name) ?? 'Error',
@@ -96,11 +99,24 @@ function causeOf(thrown: unknown): unknown {
 function describeOne(thrown: unknown): string {
   if (typeof thrown === 'string') return thrown === '' ? 'threw an empty string' : thrown;
   if (!isObject(thrown)) return `threw ${String(thrown)}`;
-  const message = field(thrown, 'message');
+  const message = messageOf(thrown);
   const name = field(thrown, 'name');
   if (typeof message !== 'string') return `threw ${attempt(() => stringify(thrown)) ?? Object.prototype.toString.call(thrown)}`;
   if (typeof name === 'string' && !PLAIN_NAMES.includes(name)) return message === '' ? name : `${name}: ${message}`;
   return message === '' ? 'threw an error without message' : message;
+}
+
+/**
+ * Jobs are grouped by the first line of their error. The message of a schema's error starts with `[` or lacks the field, so its issues are
+ * listed instead. Other messages, such as Prisma's, start with an empty line.
+ */
+function messageOf(thrown: object): unknown {
+  const [message, issues] = [field(thrown, 'message'), field(thrown, 'issues')];
+  if (typeof message !== 'string') return message;
+  const isFromSchema = /^(\$?Zod|Vali|Schema)Error$/.test(String(attempt(() => String(field(thrown, 'name')))));
+  const lineOf = (issue: Issue): string => describeIssue(issue, '').filter(Boolean).join(': ').replace(/^\./, '');
+  const listed = isFromSchema ? attempt(() => (issues as Issue[]).slice(0, MAX_ISSUES).map(lineOf).join('\n')) : undefined;
+  return listed ? listed : message.replace(/^\s*\n/, '');
 }
 
 function isObject(value: unknown): value is object {
