@@ -16,6 +16,8 @@ export interface CsvRecord {
   /** The line on which the record starts. */
   readonly line: number;
   readonly cells: readonly Cell[];
+  /** Only the last record of a file can lack a line break. */
+  readonly hasLineBreak: boolean;
 }
 
 /**
@@ -47,7 +49,7 @@ export class CsvParser {
       at = this.#open ? this.#readQuoted(line, at, end) : this.#readCell(line, at, end);
       if (this.#open) return undefined;
     }
-    const record = { line: this.#startLine, cells: this.#cells };
+    const record = { line: this.#startLine, cells: this.#cells, hasLineBreak: end < line.length };
     this.#cells = [];
     this.#length = 0;
     this.#startLine = this.nextLine;

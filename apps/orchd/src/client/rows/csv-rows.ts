@@ -106,7 +106,8 @@ class CsvTable {
     if (this.#isPartOfHeader(record)) return undefined;
     const values = this.#valuesOf(record);
     this.#checkUnnamed(record.line, values);
-    if (values.length < this.#width) this.#checkShortRow(record.line, values);
+    if (values.length === 1) this.#checkSingleValue(record);
+    this.#checkLength(record);
     if (TOTAL.test(values[0]!)) this.#warnOnce('total', record.line, 'looks like a row of totals, but becomes a job like any other row');
     this.#previous = values;
     return Object.fromEntries(this.#names.map((name, i) => [name, values[i] ?? ''] as const).filter(([name]) => name !== ''));
@@ -114,8 +115,8 @@ class CsvTable {
 
   #isPartOfHeader(record: CsvRecord): boolean {
     const { line, cells } = record;
-    if (!this.header || this.#width < 2) return false;
-    if ((line === this.header.line + 1 || cells.length === 1) && isRule(record)) return true;
+    if (!this.header) return false;
+    if ((line === this.header.line + 1 || cells.length === 1) && isRule(record) && !this.#isQuotedValue(record)) return true;
     // Files that were concatenated repeat their header. Names such as 0 and 1 can also be values, so they prove nothing.
     const isRepeat = this.header.cells.every(({ text }, i) => text.trim() === (cells[i]?.text.trim() ?? '') && !looksLikeData(text));
     if (isRepeat) this.#warnOnce('header', line, 'repeats the header, and is skipped');
@@ -143,7 +144,9 @@ class CsvTable {
       ];
       throw new LineError(line, `has a value in column ${column + 1}, which has no name. ${advice.join('. ')}`);
     }
-    if (!columns && this.#names[0] === '' && !/^\d*$/.test(values[0]!.trim())) {
+    if (columns || this.#names[0] !== '') return;
+    const rowNumbers = this.#previous ? [String(Number(this.#previous[0]) + 1)] : ['0', '1'];
+    if (!['', ...rowNumbers].includes(values[0]!.trim())) {
       this.#warnOnce(
         'index',
         line,
@@ -152,18 +155,38 @@ class CsvTable {
     }
   }
 
-  /** Some exports omit the empty cells at the end of a row. A row with a single value can also be something other than data. */
-  #checkShortRow(line: number, values: readonly string[]): void {
-    if (values.length === 1) {
-      const value = values[0]!.trim();
-      const advice = 'If it is a row with one value, add a delimiter after it';
-      const other = DELIMITERS.find((delimiter) => value.split(delimiter).length >= this.#width);
-      if (other) throw new LineError(line, `seems to have ${quote(other)} as its delimiter. Correct it, or pass --delimiter. ${advice}`);
-      if (NOTE.test(value) || (looksLikeData(this.#previous?.[0] ?? '') && value.includes(' ') && !looksLikeData(value))) {
-        throw new LineError(line, `${quote(value)} looks like a note, not a row. Remove it. ${advice}`);
-      }
+  /** A row with a single value can be something other than data. */
+  #checkSingleValue(record: CsvRecord): void {
+    if (this.#isQuotedValue(record)) return;
+    const { line, cells } = record;
+    const value = cells[0]!.text.trim();
+    const advice = this.#width > 1 ? 'If it is a row with one value, add a delimiter after it' : 'If it is a value, put it in quotes';
+    const other = this.#width > 1 && DELIMITERS.find((delimiter) => value.split(delimiter).length >= this.#width);
+    if (other) throw new LineError(line, `seems to have ${quote(other)} as its delimiter. Correct it, or pass --delimiter. ${advice}`);
+    const standsOut = looksLikeData(this.#previous?.[0] ?? '') && value.includes(' ') && !looksLikeData(value);
+    const problem = `${quote(value)} looks like a note, not a row. Remove it. ${advice}`;
+    if (NOTE.test(value) || (standsOut && this.#width > 1)) throw new LineError(line, problem);
+    // A valid single column can look the same, such as one of postal codes from several countries.
+    if (standsOut) this.#warnOnce('note', line, problem);
+  }
+
+  /** In a single column, only quotes can mark a line as data. */
+  #isQuotedValue({ cells }: CsvRecord): boolean {
+    return this.#width === 1 && cells[0]!.quoted;
+  }
+
+  /** Some exports omit the empty cells at the end of a row. If only the last row is short, the download may have been interrupted. */
+  #checkLength({ line, cells, hasLineBreak }: CsvRecord): void {
+    const usual = Math.min(this.#names.length, this.#previous?.length ?? this.#width);
+    if (!hasLineBreak && cells.length < usual && !this.#warned.has('short')) {
+      const advice = 'If the row is complete, add a line break after it';
+      throw new LineError(
+        line,
+        `seems to be cut off, because it has only ${cells.length} of ${usual} columns and no line break. ${advice}`,
+      );
     }
-    this.#warnOnce('short', line, `has only ${values.length} of ${this.#width} columns. Missing values are read as empty strings`);
+    if (cells.length >= this.#width) return;
+    this.#warnOnce('short', line, `has only ${cells.length} of ${this.#width} columns. Missing values are read as empty strings`);
   }
 
   #warnOnce(kind: string, line: number, problem: string): void {

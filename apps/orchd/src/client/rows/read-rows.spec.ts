@@ -51,6 +51,10 @@ it.each([
   ['a,b\n1,2\n3;4\n', 1, 'line 3: seems to have ";" as its delimiter'],
   ['a,b\nx,y\n(1 row)\n', 1, 'line 3: "(1 row)" looks like a note'],
   ['a,b\n1,2\nExported by Ann\n', 1, 'line 3: "Exported by Ann" looks like a note'],
+  ['a\nx\n(1 row)', 1, 'line 3: "(1 row)" looks like a note'],
+  ['a,b,c\nx,100,EUR\ny,12', 1, 'line 3: seems to be cut off'],
+  ['a,b,c\r\n"x\r\ny","12"', 0, 'line 2: seems to be cut off'],
+  ['| a | b |\n| x | 100 |\n| y | 12', 1, 'line 3: seems to be cut off'],
   [Buffer.from('a,b\n\xc3\xa9,1\n\xe9,2\n', 'latin1'), 1, 'line 3: has a different encoding'],
   ['Orders\na;b\n1;2\n', 0, 'line 1: looks like a title'],
   ['a,a\n1,2\n', 0, 'line 1: the header has two columns'],
@@ -81,6 +85,10 @@ it.each<[string, string, object, Options?]>([
   ['the numbered columns of pandas', ',0,1\n0,5,6\n', { 0: '5', 1: '6' }],
   ['the row names of R', '"","name","email"\n"1","Ann","ann@example.org"\n', ANN],
   ['a Markdown table', '| name | email |\n|---|---|\n| Ann | ann@example.org |\n', ANN],
+  ['a rule below a single column', 'a\n---\nx\n', { a: 'x' }],
+  ['a quoted value that resembles a rule', 'a\n"---"\n', { a: '---' }],
+  ['a quoted value that resembles a note', 'a\n"(1 row)"\n', { a: '(1 row)' }],
+  ['trailing delimiters in the header only', 'name;email;\nAnn;ann@example.org', ANN],
   ['trailing delimiters in the rows only', 'name;email\nAnn;ann@example.org;;\n', ANN],
   ['quotes in unquoted values', 'a,b\n24" x 12","Big" screen\n', { a: '24" x 12"', b: '"Big" screen' }],
   ['a string that is protected from Excel', 'zip,b\n="007",x\n', { zip: '007', b: 'x' }],
@@ -97,7 +105,7 @@ it.each<[string, string, object, Options?]>([
 
 it.each<[string, string, object[], Options?]>([
   [
-    'a,b,c\nx,y\nz\n',
+    'a,b,c\nx,y\nz',
     'line 2: has only 2 of 3 columns',
     [
       { a: 'x', b: 'y', c: '' },
@@ -106,6 +114,11 @@ it.each<[string, string, object[], Options?]>([
   ],
   ['a,b\n x,y \n', '--spaces trim', [{ a: ' x', b: 'y ' }]],
   [',a\nMazda,1\n', '"Mazda" is left out', [{ a: '1' }]],
+  [',a\n48213,x\n', '"48213" is left out', [{ a: 'x' }]],
+  [',a\n1,x\n2,y\n7,z\n', 'line 4: "7" is left out', [{ a: 'x' }, { a: 'y' }, { a: 'z' }]],
+  ['a,b\nx\n', 'line 2: has only 1 of 2 columns', [{ a: 'x', b: '' }]],
+  ['zip\n10115\nSW1A 1AA\n', 'line 3: "SW1A 1AA" looks like a note', [{ zip: '10115' }, { zip: 'SW1A 1AA' }]],
+  ['a\nx\na\n', 'line 3: repeats the header', [{ a: 'x' }]],
   ['a,b\nx,y\na,b\n', 'line 3: repeats the header', [{ a: 'x', b: 'y' }]],
   ['a;b;c, d\n1,5;"x\ny";2,5\n', 'split at ";"', [{ a: '1,5', b: 'x\ny', 'c, d': '2,5' }]],
   ['a,b\nTotal,\n', 'line 2: looks like a row of totals', [{ a: 'Total', b: '' }]],
@@ -184,7 +197,7 @@ describe.each([7, Number(process.env.ORCHD_TEST_SEED ?? 1)])('with seed %d', (se
         text += record(String(index), omitsEmpty && values.length > 2 && values.at(-1) === '' ? values.slice(0, -1) : values);
         return { line, value: Object.fromEntries(names.map((name, i) => [name, values[i]])) };
       });
-      text += pick(['', lineBreak]);
+      text += omitsEmpty ? lineBreak : pick(['', lineBreak]);
       const bytes = pick([text, `\ufeff${text}`, utf16(`\ufeff${text}`), utf16(`\ufeff${text}`).swap16()]);
       expect({ text, ...(await read(bytes, {}, 1 + below(30))) }).toEqual({ text, rows });
     }
