@@ -7,15 +7,17 @@ import { dtoFields, type DtoClass } from '../validation/dto-check.js';
 
 const WARNING_HEADER = 'orchd-warning';
 const MAX_NAMES_SHOWN = 5;
+const MAX_NAME_LENGTH = 100;
 
 /**
  * Makes sure that no input is silently ignored, because it may have been meant to restrict the call, as in `?for=60` on a pause.
  * Undeclared input is rejected. A lenient route runs anyway, and reports the input in a response header and once in the log.
+ * Numbers that the JSON parser may have rounded are reported in the same way.
  */
 @Injectable()
 export class InputGuard implements CanActivate {
   readonly #log = new Logger('HTTP');
-  readonly #logged = new Set<OperationOptions>();
+  readonly #logged = new Set<string>();
 
   canActivate(context: ExecutionContext): boolean {
     const operation = operationOf(context.getHandler());
@@ -27,19 +29,46 @@ export class InputGuard implements CanActivate {
 
     const ignored = [...problems.keys()];
     if (operation.body === undefined && !operation.anyBody && hasBodyWithoutFields(request)) ignored.push('body');
-    if (ignored.length > 0) this.#warn(operation, ignored, http.getResponse<HttpReply>());
+    const rounded = fieldWithUnsafeNumber(request.body);
+    const warnings = Object.entries({
+      'ignored input that this call does not accept': ignored,
+      'may have rounded a number above 2^53, which should be sent as a string': rounded === undefined ? [] : [rounded],
+    }).flatMap(([problem, fields]) => (fields.length > 0 ? [this.#warn(operation, problem, fields)] : []));
+    if (warnings.length > 0) http.getResponse<HttpReply>().header(WARNING_HEADER, warnings.join('; '));
     return true;
   }
 
-  #warn(operation: OperationOptions, ignored: readonly string[], reply: HttpReply): void {
+  /** Returns the warning, and logs it the first time. */
+  #warn({ id }: OperationOptions, problem: string, fields: readonly string[]): string {
     // The names come from the client, so they are encoded before they reach a header or the log.
-    const names = ignored.slice(0, MAX_NAMES_SHOWN).map((name) => encodeURIComponent(name.toWellFormed()));
-    const warning = `ignored input that this call does not accept: ${names.join(', ')}${ignored.length > names.length ? ', ...' : ''}`;
-    reply.header(WARNING_HEADER, warning);
-    if (this.#logged.has(operation)) return;
-    this.#logged.add(operation);
-    this.#log.warn(`${operation.id} ${warning} (logged once for each route)`);
+    const names = fields.slice(0, MAX_NAMES_SHOWN).map((name) => encodeURIComponent(name.slice(0, MAX_NAME_LENGTH).toWellFormed()));
+    const warning = `${problem}: ${names.join(', ')}${fields.length > names.length ? ', ...' : ''}`;
+    if (!this.#logged.has(id + problem)) this.#log.warn(`${id} ${warning} (logged once for each route)`);
+    this.#logged.add(id + problem);
+    return warning;
   }
+}
+
+/**
+ * Returns the name of a field whose number is too large to be exact. The application may have parsed the body, so the original digits are
+ * not available. The search is a loop, because the depth of the body has not been checked yet.
+ */
+function fieldWithUnsafeNumber(body: unknown): string | undefined {
+  const pending: [name: string, value: unknown][] = [['body', body]];
+  const visit = (name: string, value: unknown): void => {
+    if (typeof value === 'object' || isUnsafe(value)) pending.push([name, value]);
+  };
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    const [name, value] = next;
+    if (isUnsafe(value)) return name;
+    if (Array.isArray(value)) for (const item of value) visit(name, item);
+    else if (isJsonObject(value)) for (const key of Object.keys(value)) visit(key, value[key]);
+  }
+  return undefined;
+}
+
+function isUnsafe(value: unknown): boolean {
+  return typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
 }
 
 function undeclaredInput({ query, body, anyBody }: OperationOptions, request: HttpRequest): FieldProblems {
