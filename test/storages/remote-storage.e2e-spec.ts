@@ -98,7 +98,10 @@ it('applies scopes, redaction and the audit trail to the stream', async () => {
     json: { type: 'app.a', cron: '0 0 1 1 *', payload: { password: 'secret' } },
   });
   const seen = [await reader!.list(), await reader!.get('a'), await reader!.getByKey('app.a', 'k'), await reader!.schedules()];
-  for (const value of [...seen, await worker!.get('a')]) expect(JSON.stringify(value)).toMatch(/^(?!.*secret).*\[redacted]/);
+  const schedules = [['app.a:daily', { type: 'app.a', cron: '@daily', payload: { password: 'secret' } }]];
+  await worker!.changeRecord({ kind: 'process', name: 'w', text: JSON.stringify({ schedules }), ttlMs: 600_000 });
+  for (const value of [...seen, await reader!.listRecords('process', { prefix: 'w' }), await worker!.get('a')])
+    expect(JSON.stringify(value)).toMatch(/^(?!.*secret).*\[redacted]/);
   expect(await admin!.get('a')).toMatchObject({ payload });
 
   await worker!.enqueue([{ id: 'b', queue: 'signals', type: 'app.a', payload: '1' }]);

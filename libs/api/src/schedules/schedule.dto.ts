@@ -222,7 +222,7 @@ export interface ScheduleDto extends ListedScheduleDto, NextRunsDto {
   readonly meta: Readonly<Record<string, string>>;
 }
 
-/** The stored schedules, and those that the handlers of this process declare. */
+/** The stored schedules, and those that this process or a running worker declares. */
 export interface SchedulesDto {
   readonly schedules: readonly ListedScheduleDto[];
   /** Pass this as `cursor` to get the next page. The last page does not have it. */

@@ -37,7 +37,7 @@ export class SchedulesController {
     @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
   ) {}
 
-  /** List schedules by name, in pages. The list includes those that the handlers of this process declare. */
+  /** List schedules by name, in pages. The list includes those that this process or a running worker declares. */
   @Get()
   @Operation({ id: 'listSchedules', scope: 'read', query: ListSchedulesQueryDto, responses: { 200: 'The schedules.' } })
   async list(@Req() http: HttpRequest): Promise<SchedulesDto> {

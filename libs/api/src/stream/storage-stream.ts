@@ -14,6 +14,7 @@ import type {
   SavedPage,
   SavedValue,
   ScheduleRecord,
+  SharedRecord,
   StoredSignal,
 } from '@orchd/storage';
 import { checkUpdate } from '@orchd/storage/internal';
@@ -100,7 +101,7 @@ export class StorageStream {
       const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
       if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
       const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string) : held.track(connection, name, args, run);
-      return isMasked ? result.then((value) => this.#masked(request, name, value)) : result;
+      return isMasked ? result.then((value) => this.#masked(request, name, args, value)) : result;
     };
   }
 
@@ -139,7 +140,7 @@ export class StorageStream {
   }
 
   /** A claim is exempt, because a worker needs the payload. The other calls that return payloads require `operate`. */
-  #masked(request: HttpRequest, name: CallName, result: unknown): unknown {
+  #masked(request: HttpRequest, name: CallName, args: readonly unknown[], result: unknown): unknown {
     const maskJob = (job: JobRecord): JobRecord => ({ ...job, payload: this.#maskedPayload(request, job.payload) });
     if (name === 'get' || name === 'getByKey' || name === 'cancel') return result && maskJob(result as JobRecord);
     if (name === 'list') return { ...(result as JobPage), jobs: (result as JobPage).jobs.map(maskJob) };
@@ -150,11 +151,25 @@ export class StorageStream {
     if (name === 'saved' && !callerOf(request).scopes.includes('work')) {
       return { ...(result as SavedPage), values: (result as SavedPage).values.map((value) => this.#maskedStep(request, value)) };
     }
+    if (name === 'listRecords' && args[0] === 'process')
+      return (result as SharedRecord[]).map((record) => this.#maskedHeartbeat(request, record));
     if (name !== 'schedules') return result;
     return (result as ScheduleRecord[]).map((record) => {
       const schedule = JSON.parse(record.text) as { request: { payload: unknown } };
       return { ...record, text: JSON.stringify({ ...schedule, request: this.redaction.mask(request, schedule.request) }) };
     });
+  }
+
+  /** A heartbeat contains the schedules that its process declares. */
+  #maskedHeartbeat(request: HttpRequest, record: SharedRecord): SharedRecord {
+    try {
+      const heartbeat = JSON.parse(record.text) as { schedules?: [string, { payload: unknown }][] };
+      const schedules = heartbeat.schedules?.map(([name, schedule]) => [name, this.redaction.mask(request, schedule)]);
+      return { ...record, text: JSON.stringify({ ...heartbeat, schedules }) };
+    } catch {
+      // Readers skip a malformed heartbeat, so it must not fail the whole list.
+      return { ...record, text: '' };
+    }
   }
 
   /** The JSON of a step is its last line. */

@@ -7,7 +7,8 @@ import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { FigureRecorder } from './figure-recorder.js';
 import { OrderWatch, type Orders } from './orders.js';
-import { deleteHeartbeat, REPORTED, writeHeartbeat, type HeartbeatTerms, type ProcessStatus, type ReportedStep } from './process.js';
+import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
+import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
 
 const HEARTBEAT_MS = 5000;
 /** Three heartbeats can be lost before a process counts as missing. It then stays listed long enough for an alert and a person to react. */
@@ -85,6 +86,8 @@ export interface HeartbeatSource {
   active(): Delivery[];
   isShuttingDown(): boolean;
   rateLimits(): [queue: string, remainingMs: number][];
+  /** The declared schedules that this process runs. */
+  schedules(): DeclaredSchedule[];
 }
 
 /** Keeps this process in the process list for as long as its pool runs. */
@@ -128,7 +131,7 @@ class Heartbeat extends PeriodicService {
     const running = this.source
       .active()
       .flatMap(({ job, steps }) => steps?.running().map(({ name, startedAt }): ReportedStep => [job.id, job.epoch, name, startedAt]) ?? []);
-    await writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running);
+    await writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running, this.source.schedules());
   }
 
   #status(startedAt: number): ProcessStatus {

@@ -5,6 +5,7 @@ import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob } from '../handler/thrown-outcomes.js';
 import { QueueService } from '../queue.service.js';
+import type { JobSchedules } from '../schedule/job-schedule.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
 import { turns, until } from '../worker-pool/pool.fixture.js';
 import { WorkerPool } from '../worker-pool/worker-pool.js';
@@ -51,9 +52,10 @@ function registryOf(finish: (() => void)[]): HandlerRegistry {
   return registry;
 }
 
-async function start(owner: string, options: WorkerPoolOptions = {}): Promise<Worker> {
+async function start(owner: string, options: WorkerPoolOptions = {}, schedules?: JobSchedules): Promise<Worker> {
   const finish: (() => void)[] = [];
   const registry = registryOf(finish);
+  if (schedules) registry.register('report', () => undefined, { schedules });
   const setTimer = (ms: number, callback: () => void): (() => void) => {
     let cancel = clock.setTimer(ms, function fire() {
       if (worker.isFrozen) cancel = clock.setTimer(1000, fire);
@@ -92,6 +94,43 @@ async function run(type: string, count: number, queue = 'default'): Promise<void
   );
   await turns();
 }
+
+describe('the schedules that workers declare', () => {
+  const hourly = { everyMs: 60 * MINUTE_MS };
+  const names = async (): Promise<string[]> => (await api.schedules.list()).map(({ name }) => name);
+
+  it('are listed and run, but not changed, by a process without the handler', async () => {
+    const worker = await start('a', {}, { hourly: { ...hourly, payload: { full: true }, priority: 3, endAt: new Date('2100-01-01') } });
+    await pass(1);
+    expect(await names()).toEqual(['report:hourly']);
+    expect(await api.schedules.get('report:hourly')).toEqual(await worker.queue.schedules.get('report:hourly'));
+    const { id } = await new QueueService(storage, registryOf([])).schedules.run('report:hourly');
+    expect(await api.get(id)).toMatchObject({ type: 'report', payload: { full: true }, priority: 3 });
+    await expect(api.schedules.pause('report:hourly')).rejects.toThrow("is declared in its handler's code");
+    await expect(api.schedules.put('report:hourly', { type: 'quick', ...hourly })).rejects.toThrow("is declared in its handler's code");
+  });
+
+  it('follow the worker that has started last, and disappear with their workers', async () => {
+    const old = await start('z', {}, { hourly: { ...hourly, payload: 'old' }, removed: hourly });
+    await pass(1);
+    const current = await start('a', {}, { hourly: { ...hourly, payload: 'new' } });
+    expect(await api.schedules.list()).toMatchObject([{ payload: 'new' }, { name: 'report:removed' }]);
+    old.isFrozen = true;
+    await pass(25);
+    expect(await names()).toEqual(['report:hourly']);
+    old.isFrozen = false;
+    await current.pool.finish();
+    expect(await names()).toEqual([]);
+  });
+
+  it('leave out those that are turned off, too large for a heartbeat or unreadable', async () => {
+    await start('off', { schedules: false }, { off: hourly });
+    await start('large', {}, { large: { ...hourly, payload: 'x'.repeat(70_000) }, small: hourly });
+    const newer = { status: { startedAt: 0 }, missingAfterMs: 1000, schedules: [['report:newer', { type: 'report', cron: 'at dawn' }]] };
+    await storage.changeRecord({ kind: 'process', name: 'newer', text: JSON.stringify(newer) });
+    expect(await names()).toEqual(['report:small']);
+  });
+});
 
 describe('the process list', () => {
   it('shows a process with workers and its running jobs, and drops it after a clean exit', async () => {

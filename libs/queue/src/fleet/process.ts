@@ -1,4 +1,5 @@
 import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import type { ScheduleRequest } from '../schedule/stored-schedule.js';
 import type { QueueWorkers } from '../worker-pool/claim/served-queues.js';
 import type { StepRun } from '../worker-pool/durable/step-times.js';
 import { KINDS, readRecords, recordName } from './records.js';
@@ -64,17 +65,28 @@ export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20 } as const;
 /** A step that was running at a heartbeat. It is a tuple, so that more of them fit. */
 export type ReportedStep = readonly [jobId: string, epoch: number, name: string, startedAt: number];
 
-/** The steps take the room that the status leaves in the record, oldest first. */
+/** A schedule that a handler declares, under its name `type:name`. */
+export type DeclaredSchedule = readonly [name: string, request: ScheduleRequest];
+
+/** The schedules and then the steps, oldest first, take the room that the status leaves in the record. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
   status: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
+  declared: readonly DeclaredSchedule[] = [],
 ): Promise<void> {
   const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
-  let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, steps: [] });
-  const steps = running.toSorted((a, b) => a[3] - b[3]).filter((step) => (room -= bytesOf(step) + 1) >= 0);
-  const text = JSON.stringify({ status, missingAfterMs, ...(steps.length > 0 && { steps }) });
+  let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, steps: [], schedules: [] });
+  const fits = (entry: unknown): boolean => {
+    const bytes = bytesOf(entry) + 1;
+    if (bytes > room) return false;
+    room -= bytes;
+    return true;
+  };
+  const schedules = declared.filter(fits);
+  const steps = running.toSorted((a, b) => a[3] - b[3]).filter(fits);
+  const text = JSON.stringify({ status, missingAfterMs, ...(steps.length > 0 && { steps }), ...(schedules.length > 0 && { schedules }) });
   await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text, ttlMs });
 }
 
@@ -85,6 +97,18 @@ export async function readRunningSteps(storage: StorageAdapter, job: JobRecord):
   const records = await readRecords<{ steps?: ReportedStep[] }>(storage, KINDS.process, undefined, undefined, prefix);
   const steps = records.flatMap(({ value }) => value.steps ?? []).filter(([id, epoch]) => id === job.id && epoch === job.epoch);
   return steps.map(([, , name, startedAt]) => ({ name, startedAt }));
+}
+
+/** Resolves with the schedules of the processes that are not missing. Those of the process that has started last come last. */
+export async function readDeclaredSchedules(storage: StorageAdapter): Promise<DeclaredSchedule[]> {
+  const records = await readRecords<{ status?: ProcessStatus; missingAfterMs: number; schedules?: DeclaredSchedule[] }>(
+    storage,
+    KINDS.process,
+  );
+  return records
+    .filter(({ value, ageMs }) => value.status && ageMs <= value.missingAfterMs)
+    .sort((a, b) => a.value.status!.startedAt - b.value.status!.startedAt)
+    .flatMap(({ value }) => value.schedules ?? []);
 }
 
 export async function deleteHeartbeat(storage: StorageAdapter, id: string): Promise<void> {

@@ -1,4 +1,5 @@
 import { hasCode, type ErrorCode, type ListQuery } from '@orchd/storage';
+import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { JobRequest } from '../job/job-request.js';
@@ -203,6 +204,10 @@ export class DeclaredScheduler extends PeriodicService {
     await this.queue.cancel(id).catch(ignore('already_finished', 'not_found'));
     await this.queue.forget(id).catch(ignore('not_finished', 'not_found'));
   }
+}
+
+export function declaredSchedules(type: string, { queue, schedules = {} }: HandlerOptions): DeclaredSchedule[] {
+  return Object.entries(schedules).map(([name, schedule]) => [`${type}:${name}`, { ...schedule, type, queue }]);
 }
 
 /** A due job stays `delayed` until the next claim. */

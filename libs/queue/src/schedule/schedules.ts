@@ -1,11 +1,13 @@
 import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage';
 import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage';
 import { checkInteger, checkObject } from '@orchd/storage/internal';
+import { readDeclaredSchedules, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { IgnoredOptions } from '../ignored-options.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
 import { findAmbiguities } from './ambiguity.js';
+import { declaredSchedules } from './declared-scheduler.js';
 import { manualRunId } from './job-schedule.js';
 import { findRunJobs, idPrefix, isDeclared, toSchedule, type RunJob, type Schedule } from './schedule.js';
 import {
@@ -54,15 +56,18 @@ const MAX_TRIES = 20;
 const MAX_LOOKUPS = 200;
 const CONCURRENT_LOOKUPS = 4;
 const MAX_PAGE = 10_000;
+/** Changes reuse the heartbeats for this long, so that creating thousands of schedules does not read them each time. */
+const REUSE_HEARTBEATS_MS = 5000;
 
 /** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
   readonly #ignored = new IgnoredOptions({ warn: (message) => this.host.warn?.(message) });
+  #reported: { readonly readMs: number; readonly schedules: readonly DeclaredSchedule[] } | undefined;
 
   constructor(private readonly host: SchedulesHost) {}
 
   /**
-   * Lists all stored schedules and those that this process's handlers declare, sorted by name. `recentRuns` is looked up for the first 200
+   * Lists all stored schedules and those that this process or a running worker declares, sorted by name. `recentRuns` is looked up for the first 200
    * and for all declared ones. Use {@link page} if there may be thousands.
    *
    * @param filter.text lists only schedules whose name or type contains this string, ignoring case
@@ -177,8 +182,8 @@ export class Schedules {
     return this.#describe(name, after);
   }
 
-  #select(query: SchedulePageQuery): Promise<NamedSchedule[]> {
-    return findSchedules(this.host.storage, this.#declared(), this.host.clock.wallMs(), query);
+  async #select(query: SchedulePageQuery): Promise<NamedSchedule[]> {
+    return findSchedules(this.host.storage, query.overdue ? [] : await this.#declared(), this.host.clock.wallMs(), query);
   }
 
   async #describeWithRuns(schedules: readonly NamedSchedule[]): Promise<Schedule[]> {
@@ -216,7 +221,7 @@ export class Schedules {
     const { storage, clock } = this.host;
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const record = await this.#record(name);
-      if (record === undefined && name.includes(':') && this.#declared().has(name))
+      if (record === undefined && name.includes(':') && (await this.#declared(REUSE_HEARTBEATS_MS)).has(name))
         throw new InvalidArgumentError('name', `${name} is declared in its handler's code. Change it there, or pause its queue`);
       const before = record === undefined ? null : decodeSchedule(record);
       const after = decide(before, clock.wallMs());
@@ -232,7 +237,8 @@ export class Schedules {
 
   async #find(name: string): Promise<StoredSchedule | null> {
     const record = await this.#record(name);
-    return record === undefined ? (this.#declared().get(name) ?? null) : decodeSchedule(record);
+    if (record !== undefined) return decodeSchedule(record);
+    return name.includes(':') ? ((await this.#declared()).get(name) ?? null) : null;
   }
 
   async #record(name: string): Promise<ScheduleRecord | undefined> {
@@ -242,12 +248,20 @@ export class Schedules {
     return (await this.host.storage.schedules({ name }))[0];
   }
 
-  #declared(): Map<string, StoredSchedule> {
+  /** If processes disagree about a schedule, this process decides, and otherwise the worker that has started last. */
+  async #declared(maxAgeMs = 0): Promise<Map<string, StoredSchedule>> {
+    const { storage, clock } = this.host;
+    if (this.#reported === undefined || clock.monoMs() - this.#reported.readMs >= maxAgeMs) {
+      this.#reported = { readMs: clock.monoMs(), schedules: await readDeclaredSchedules(storage) };
+    }
+    const own = [...this.host.handlers()].flatMap(([type, options]) => declaredSchedules(type, options));
     const declared = new Map<string, StoredSchedule>();
-    for (const [type, { queue, schedules = {} }] of this.host.handlers()) {
-      for (const [name, schedule] of Object.entries(schedules)) {
-        const nextAt = nextRunAt(schedule, this.host.clock.wallMs());
-        declared.set(`${type}:${name}`, { request: { ...schedule, type, queue }, version: 0, paused: false, nextAt, lastAt: null });
+    for (const [name, request] of new Map([...this.#reported.schedules, ...own])) {
+      try {
+        declared.set(name, { request, version: 0, paused: false, nextAt: nextRunAt(request, clock.wallMs()), lastAt: null });
+      } catch (error) {
+        // A newer worker can report a timing that this process cannot read, which must not hide the other schedules.
+        if (!(error instanceof InvalidArgumentError)) throw error;
       }
     }
     return declared;
@@ -320,7 +334,7 @@ async function findSchedules(
     stored.push(...page.map((record): NamedSchedule => [record.name, decodeSchedule(record)]).filter(matches));
     if (stored.length >= limit) break;
   }
-  const all = new Map([...(overdue ? [] : [...declared].filter(matches)), ...stored]);
+  const all = new Map([...[...declared].filter(matches), ...stored]);
   return [...all].sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, limit);
 }
 

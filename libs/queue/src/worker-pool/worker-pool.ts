@@ -10,7 +10,7 @@ import { LivePublisher } from '../live/live-publisher.js';
 import { defaultClock, isBuiltInClock } from '../maintenance/default-clock.js';
 import { Maintenance, type ScheduleHost } from '../maintenance/maintenance.js';
 import { clearInterval, setInterval } from '../real-timers.js';
-import type { ScheduledQueue } from '../schedule/declared-scheduler.js';
+import { declaredSchedules, type ScheduledQueue } from '../schedule/declared-scheduler.js';
 import { QueueHolds } from './claim/queue-holds.js';
 import { checkQueueName, declareAll, type QueueWorkers } from './claim/served-queues.js';
 import type { DeliveryEvents, DeliveryReport } from './delivery-events.js';
@@ -87,6 +87,10 @@ export class WorkerPool {
       active: () => this.#loop.active(),
       isShuttingDown: () => this.draining,
       rateLimits: () => holds.remaining(),
+      schedules: () =>
+        Array.from(registry.all())
+          .flatMap(({ type, options }) => declaredSchedules(type, options))
+          .filter(([, { queue = 'default' }]) => settings.schedules && this.serves(queue)),
       changeQueues: (change) => this.#changeQueues(change),
     });
     addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);
