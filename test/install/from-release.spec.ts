@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { call, eventually, freePort } from '../harness/index.js';
-import { bundle, NEXT_PACKAGES, README_EXAMPLE, writeNextProject } from './bundled-project.js';
+import { bundle, deployTraced, NEXT_PACKAGES, README_EXAMPLE, writeNextProject } from './bundled-project.js';
 import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { writeNestProject, type Template } from './nest-project.js';
 import { PLAIN_OUTPUT, PLAIN_SCRIPTS, PLAIN_TYPE_CHECK, writePlainProject } from './plain-project.js';
@@ -125,6 +125,12 @@ describe('a project without Nest, pg and ioredis', () => {
     writeNextProject(cwd);
     await run(cwd, process.execPath, NEXT, 'build');
     await withNext('start', async (greet) => expect(await greet()).toBe('Hello, Ada'));
+  });
+
+  it('runs the API and a thread handler from the files that Next.js deploys', async () => {
+    const deployed = install.emptyFolder('traced');
+    await deployTraced(cwd, deployed);
+    expect(await run(deployed, process.execPath, 'traced.mjs')).toBe('42 200 200 200\n');
   });
 
   it('runs only the edited handler after an edit in next dev', async () => {
