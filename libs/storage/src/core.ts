@@ -1,24 +1,9 @@
 // The exports that work without Nest. In the published package, files that do not use `StorageModule` import this file directly.
 export * from './contract/index.js';
-export {
-  assertPostgresSchema,
-  assertPostgresUrl,
-  assertRedisPem,
-  assertRedisUrl,
-  assertRemoteUrl,
-  createStorage,
-} from './storage.factory.js';
-export {
-  bareText,
-  durationMs,
-  environmentFile,
-  environmentText,
-  folderName,
-  shownText,
-  sizeBytes,
-  trueOrFalse,
-  withBareNames,
-} from './settings/setting-text.js';
+export { createStorage } from './storage.factory.js';
+export { assertPostgresSchema, assertPostgresUrl, assertRedisPem, assertRedisUrl, assertRemoteUrl } from './storage.factory.js';
+export { environmentFile, environmentText, withBareNames } from './settings/setting-text.js';
+export { bareText, durationMs, folderName, shownText, sizeBytes, trueOrFalse } from './settings/setting-text.js';
 export { STREAM_PROTOCOL, type CallName } from './stream/protocol.js';
 export type { CallInterceptor } from './stream/session.js';
 export { StorageServer } from './stream/storage-server.js';

@@ -5,17 +5,7 @@ export { problemOf, rephrased } from './contract/errors.js';
 export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
 export type { OptionChecks } from './contract/value-checks.js';
 export { createStorageFor } from './storage.factory.js';
-export {
-  BadSetting,
-  duration,
-  environmentName,
-  folder,
-  integer,
-  oneOf,
-  onOff,
-  plainText,
-  readVariable,
-  withFlags,
-} from './settings/setting-text.js';
+export { duration, folder, integer, oneOf, onOff, plainText } from './settings/setting-text.js';
+export { BadSetting, environmentName, readVariable, withFlags } from './settings/setting-text.js';
 export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';
