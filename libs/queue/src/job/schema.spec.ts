@@ -24,7 +24,10 @@ describe('an asynchronous check that throws', () => {
       const failure = Promise.reject<boolean>(new Error('the database is down'));
       // Jest hides unhandled rejections, so the promise itself records whether anyone listens.
       const then = failure.then.bind(failure);
-      failure.then = (...handlers) => (unhandled.delete(failure), then(...handlers));
+      failure.then = (...handlers) => {
+        unhandled.delete(failure);
+        return then(...handlers);
+      };
       unhandled.add(failure);
       return failure;
     };

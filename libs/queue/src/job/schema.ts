@@ -72,7 +72,7 @@ function run({ '~standard': standard }: Schema, value: unknown): SchemaResult<un
   if (!('vendor' in standard) || standard.vendor !== 'zod' || (process.versions.bun ?? process.versions.deno))
     return standard.validate(value);
   const created: Promise<unknown>[] = [];
-  const stop = v8.promiseHooks.onInit((promise) => void created.push(promise)) as () => void;
+  const stop = v8.promiseHooks.onInit((promise) => created.push(promise)) as () => void;
   try {
     return standard.validate(value);
   } finally {

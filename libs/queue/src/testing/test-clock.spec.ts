@@ -8,7 +8,7 @@ let queue: TestQueue;
 let warnings: string[];
 async function start(options: TestQueueOptions) {
   warnings = [];
-  queue = await createTestQueue({ log: { ...silentLog, warn: (message) => void warnings.push(message) }, ...options });
+  queue = await createTestQueue({ log: { ...silentLog, warn: (message) => warnings.push(message) }, ...options });
 }
 afterEach(() => queue.close());
 
@@ -16,7 +16,11 @@ describe('skipping time', () => {
   it("sets few timers for a year, and still fires each of the test's own", async () => {
     await start({ handlers: [defineJob('trial').handler((_, ctx) => ctx.sleep('trial', 365 * DAY))] });
     let days = 0;
-    const daily = () => queue.clock.setTimer(DAY, () => void (days++, daily()));
+    const daily = () =>
+      queue.clock.setTimer(DAY, () => {
+        days++;
+        daily();
+      });
     daily();
     const setTimer = jest.spyOn(queue.clock, 'setTimer');
     const job = await queue.runToCompletion((await queue.enqueue({ type: 'trial' })).id);

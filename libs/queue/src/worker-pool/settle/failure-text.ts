@@ -116,7 +116,7 @@ function messageOf(thrown: object): unknown {
   const isFromSchema = /^(\$?Zod|Vali|Schema)Error$/.test(String(attempt(() => String(field(thrown, 'name')))));
   const lineOf = (issue: Issue): string => describeIssue(issue, '').filter(Boolean).join(': ').replace(/^\./, '');
   const listed = isFromSchema ? attempt(() => (issues as Issue[]).slice(0, MAX_ISSUES).map(lineOf).join('\n')) : undefined;
-  return listed ? listed : message.replace(/^\s*\n/, '');
+  return listed === undefined || listed === '' ? message.replace(/^\s*\n/, '') : listed;
 }
 
 function isObject(value: unknown): value is object {
