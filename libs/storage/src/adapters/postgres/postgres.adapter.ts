@@ -321,8 +321,9 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override async doHoldGroup(lease: Lease, forMs: number): Promise<void> {
-    await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]).then(() => this.#groups.holdGroupOf(lease, forMs)));
-    return this.#settle({ lease, verb: 'release', delayMs: forMs, waits: 'hold', sameCall: [forMs, 'hold'] });
+    const isHeld = await this.#outage.urgently(() => this.#prepareFor(['holdGroup', 3]).then(() => this.#groups.holdGroupOf(lease, forMs)));
+    // A delay would replace the job's run time, which shows how long its group has been waiting.
+    return this.#settle({ lease, verb: 'release', delayMs: isHeld ? 0 : forMs, waits: 'hold', sameCall: [forMs, 'hold'] });
   }
 
   protected override doRequeue(lease: Lease, reason: RequeueReason, message = REQUEUE_MESSAGES[reason]): Promise<void> {

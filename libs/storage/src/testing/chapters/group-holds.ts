@@ -213,7 +213,9 @@ export const groupHolds: KitChapter = {
         await addGroup(bench, ['a', 'b'], 1);
         const job = await bench.take();
         await addGroup(bench, ['urgent'], 1, undefined, { priority: 9 });
+        await bench.advance(20);
         await bench.adapter.release(job, { inMs: HOUR_MS, holdGroup: true });
+        if (bench.capabilities.refunds) assert.equal((await bench.get('a')).runAt, job.runAt, 'the job has been due all along (R39)');
         const hold = (await status(bench))?.hold;
         await bench.advance(20);
         await bench.adapter.release(job, { inMs: HOUR_MS, holdGroup: true });

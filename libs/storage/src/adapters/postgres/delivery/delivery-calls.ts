@@ -32,7 +32,7 @@ export interface Settle {
   readonly verb: 'nack' | 'release' | 'requeue';
   readonly dead?: boolean;
   readonly delayMs?: number;
-  /** With `hold`, the trigger holds the job's group for `delayMs` instead of delaying the job. */
+  /** With `hold`, the trigger moves a grouped job to the front of its group's wait queue. */
   readonly waits?: 'children' | 'hold';
   readonly forSignal?: SignalWait;
   readonly remove?: boolean;

@@ -26,8 +26,7 @@ const LEASED_JOB: Statement = {
   name: 'orchd_leased_job',
   lane: 'worker',
   text: `
-SELECT queue, started_at, cancel_requested${sinceVersion3(`, grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms,
-  (SELECT reason FROM orchd.group_hold AS hold WHERE hold.queue = job.queue AND hold.grp = job.grp) AS reason`)}
+SELECT queue, started_at, cancel_requested${sinceVersion3(', grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms')}
 FROM orchd.job WHERE id = $1 AND epoch = $2 AND lease_until IS NOT NULL`,
 };
 
@@ -120,11 +119,10 @@ interface LeasedJob {
   readonly queue: string;
   readonly started_at: number;
   readonly cancel_requested: boolean;
-  /** The key as it is stored, the job's rate, and the reason of the group's time. They are absent before version 3 of the schema. */
+  /** The key as it is stored, and the job's rate. They are absent before version 3 of the schema. */
   readonly grp?: string | null;
   readonly jobs?: number | null;
   readonly per_ms?: number | null;
-  readonly reason?: GroupHoldReason | null;
 }
 
 /** Holds, resumes and lists groups, imports their times (R36), and refunds starts (R39). */
@@ -141,11 +139,12 @@ export class GroupCalls {
     await this.reconcile();
   }
 
-  /** Call this before a release with `holdGroup`. The trigger of that release holds the group too, but does not protect the hold from a refund. */
-  async holdGroupOf({ id, epoch }: Lease, forMs: number): Promise<void> {
+  /** Holds the group of a leased job before its release. Resolves with false if there is no such group, or the job was asked to stop. */
+  async holdGroupOf({ id, epoch }: Lease, forMs: number): Promise<boolean> {
     const [job] = await this.connections.run<LeasedJob>(LEASED_JOB, [id, epoch]);
-    if (job === undefined || job.cancel_requested) return;
-    if (job.jobs || job.reason === 'rate') await this.#hold([job.queue, job.grp!], forMs, 'rate_limited');
+    if (job?.grp == null || job.cancel_requested) return false;
+    await this.#hold([job.queue, job.grp], forMs, 'rate_limited');
+    return true;
   }
 
   async refund({ id, epoch }: Lease, claimedWithRate: boolean): Promise<void> {
