@@ -125,6 +125,8 @@ export class SchedulesController {
     const { cron, timeZone, everyMs, startAt, endAt, nextAt, payload, meta, maxRuns = Infinity, runCount = 0 } = schedule;
     const timing = { cron: cron ?? undefined, timeZone: timeZone ?? undefined, everyMs: everyMs ?? undefined, startAt, endAt };
     const runs = nextAt === null ? [] : this.queue.schedules.preview(timing).filter((at) => at >= nextAt);
-    return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs.slice(0, maxRuns - runCount) };
+    // A preview omits a run that is already due, such as the first run of a schedule that starts now.
+    if (nextAt !== null && runs[0] !== nextAt && !schedule.overdue) runs.unshift(nextAt);
+    return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs.slice(0, Math.min(3, maxRuns - runCount)) };
   }
 }

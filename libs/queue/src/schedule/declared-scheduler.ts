@@ -7,6 +7,7 @@ import type { Job } from '../job/job.js';
 import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';
 import { findAmbiguities } from './ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from './job-schedule.js';
+import { endProblem } from './timing.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
 const MAX_SLEEP_MS = 60_000;
@@ -72,6 +73,8 @@ export class DeclaredScheduler extends PeriodicService {
     for (const [name, schedule] of Object.entries(schedules)) {
       const recurrence = new Recurrence(type, name, schedule, options);
       for (const { problem } of findAmbiguities(schedule)) this.log.warn(`schedule '${type}:${name}': ${problem}`);
+      const ended = endProblem(schedule, this.clock.wallMs());
+      if (ended) this.log.warn(`schedule '${type}:${name}': ${ended}`);
       this.#plans.push({
         recurrence,
         handler: options,

@@ -18,11 +18,13 @@ const HOURLY = { type: 'report', everyMs: HOUR };
 const at = (hour: number) => Date.UTC(2030, 0, 1, hour);
 const OPTIONS = { priority: 9, maxAttempts: 2, timeoutMs: 500, group: { key: 'acme', limit: 1 } };
 
+const warn = jest.spyOn(console, 'warn');
 let clock: ManualClock;
 let storage: MemoryStorageAdapter;
 const stops: (() => Promise<void>)[] = [];
 
 beforeEach(async () => {
+  warn.mockReset().mockImplementation(() => undefined);
   clock = new ManualClock();
   storage = new MemoryStorageAdapter({ clock });
   await storage.open();
@@ -85,6 +87,12 @@ describe.each(['stored', 'declared'])('A %s schedule', (kind) => {
     await startWith({ endAt: at(3) });
     await pass(HOUR, 3);
     expect(await hours()).toEqual([3]);
+  });
+
+  it('warns if it ends before its first run', async () => {
+    const schedules = await startWith({ endAt: at(-1) });
+    expect(await schedules.list()).toMatchObject([{ nextAt: null, warnings: [expect.stringContaining('is in the past')] }]);
+    if (kind === 'stored') expect(warn).toHaveBeenCalledWith(expect.stringContaining('is in the past'));
   });
 
   it('makes up for a run that was missed before endAt, but not for a later one', async () => {
@@ -279,6 +287,28 @@ describe('A stored schedule with a start or an end', () => {
   it('previews the local times of a cron expression within its window', async () => {
     const timing = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', startAt: '2030-03-30T02:30+01:00', endAt: '2030-03-31T12:00Z' };
     expect((await start()).preview(timing)).toEqual([Date.UTC(2030, 2, 30, 1, 30), Date.UTC(2030, 2, 31, 1)]);
+  });
+
+  it.each<[Partial<ScheduleRequest>, number[]]>([
+    [{ startAt: at(0) }, [0]],
+    [{ startAt: at(0) - 5000, missed: 'none' }, [-5000]],
+    [{ startAt: at(0) - 5000, endAt: at(0) - 5000 }, [-5000]],
+    [{ startAt: at(0) - 9000, everyMs: 4000 }, [-1000]],
+    [{ startAt: at(0) - 11_000 }, []],
+    [{ startAt: at(0) - 5000, everyMs: undefined, cron: '30 * * * *' }, []],
+  ])('runs at most once if it is created just after its start: %j', async (timing, offsets) => {
+    await (await start()).put('a', { ...HOURLY, ...timing });
+    await pass(1000, 2);
+    expect((await jobs()).map(({ id }) => Date.parse(id.slice(-24)) - at(0))).toEqual(offsets);
+  });
+
+  it('does not run again when it is replaced with a startAt of now', async () => {
+    const schedules = await start();
+    for (let boots = 0; boots < 3; boots++) {
+      await schedules.put('a', { ...HOURLY, startAt: clock.wallMs() });
+      await pass(1000, 2);
+    }
+    expect(await hours()).toEqual([0]);
   });
 
   it('keeps the count for maxRuns when endAt changes, and restarts it when startAt does', async () => {

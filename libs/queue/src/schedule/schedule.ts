@@ -3,7 +3,7 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { findAmbiguities } from './ambiguity.js';
 import { isUnfinished, jobOptionsOf, type ScheduleJobOptions, type ScheduleOverlap } from './job-schedule.js';
 import { ON_TIME_MS, type MissedRuns, type StoredSchedule } from './stored-schedule.js';
-import { lastRuns, readTiming, windowOf } from './timing.js';
+import { endProblem, lastRuns, readTiming, windowOf } from './timing.js';
 
 const RECENT_RUNS = 5;
 /** The scheduler enqueues the next job of a declared schedule within this time. */
@@ -102,6 +102,8 @@ export function toSchedule(name: string, stored: StoredSchedule, context: Status
   const { type, queue = null, payload = null, meta = {}, cron = null, everyMs = null, missed = 'one' } = request;
   const { now, handler, jobs } = context;
   const { nextAt, lastAt, runs, warnings } = isDeclared(stored) ? declaredStatus(stored, context) : storedStatus(name, stored, context);
+  // A schedule that has run until its end is finished, which is no mistake.
+  const ended = (nextAt ?? lastAt) === null && endProblem(request, now);
   const handlerQueue = handler ? (handler.queue ?? 'default') : jobs?.find((job) => job.type === type)?.queue;
   return {
     name,
@@ -126,7 +128,7 @@ export function toSchedule(name: string, stored: StoredSchedule, context: Status
     effectiveQueue: queue ?? handlerQueue ?? null,
     overdue: isOverdue(nextAt, now),
     recentRuns: jobs && runs.sort((a, b) => b.at - a.at).slice(0, RECENT_RUNS),
-    warnings: [...warnings, ...findAmbiguities(request).map(({ problem }) => `${problem}.`)],
+    warnings: [...(ended ? [`${ended}.`] : warnings), ...findAmbiguities(request).map(({ problem }) => `${problem}.`)],
   };
 }
 

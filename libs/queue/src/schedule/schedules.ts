@@ -23,7 +23,7 @@ import {
   withDefaults,
 } from './stored-schedule.js';
 import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
-import { assertUnambiguous, firstRuns, readTiming, windowOf, type ScheduleTiming } from './timing.js';
+import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from './timing.js';
 
 /** Guards a change against concurrent edits. */
 export interface VersionOption {
@@ -58,6 +58,8 @@ const CONCURRENT_LOOKUPS = 4;
 const MAX_PAGE = 10_000;
 /** Changes reuse the heartbeats for this long, so that creating thousands of schedules does not read them each time. */
 const REUSE_HEARTBEATS_MS = 5000;
+/** A `startAt` that is at most this old means "now", because the request has taken time to arrive. */
+const JUST_STARTED_MS = 10_000;
 
 /** Creates, changes and lists schedules at run time, as `queue.schedules`. Each change resolves once it is durable. */
 export class Schedules {
@@ -123,12 +125,13 @@ export class Schedules {
       const keepsCount =
         keepsTiming && request.maxRuns !== undefined && canonicalJson(jobOf(old.request)) === canonicalJson(jobOf(request));
       const runs = keepsCount ? old.runs : undefined;
-      return replanned(
-        { paused: false, lastAt: null, ...old, request, runs, nextAt: keepsTiming ? old.nextAt : null, version: nextVersion(old, now) },
-        now,
-      );
+      // Only a new schedule runs at once, because an application may repeat `startAt: new Date()` whenever it starts.
+      const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
+      return replanned({ paused: false, lastAt: null, ...old, request, runs, nextAt, version: nextVersion(old, now) }, now);
     });
     for (const { problem } of findAmbiguities(request)) this.host.warn?.(`schedule '${name}': ${problem}`);
+    const ended = after.nextAt === null && endProblem(request, this.host.clock.wallMs());
+    if (ended) this.host.warn?.(`schedule '${name}': ${ended}`);
     return { ...(await this.#describe(name, after)), created: before === null };
   }
 
@@ -273,6 +276,12 @@ function replanned(schedule: StoredSchedule, now: number): StoredSchedule {
   const { endAt = Infinity } = windowOf(schedule.request);
   const isActive = !schedule.paused && runsLeft(schedule) > 0 && (schedule.nextAt ?? now) <= endAt;
   return { ...schedule, nextAt: isActive ? (schedule.nextAt ?? nextRunAt(schedule.request, now)) : null };
+}
+
+/** Returns the latest run since `startAt` if that was a moment ago. */
+function runJustDue(timing: ScheduleTiming, now: number): number | null {
+  const { startAt = -Infinity } = windowOf(timing);
+  return now - startAt > JUST_STARTED_MS ? null : (lastRuns(readTiming(timing), 1, startAt - 1, now)[0] ?? null);
 }
 
 function mustExist(name: string, schedule: StoredSchedule | null): StoredSchedule {

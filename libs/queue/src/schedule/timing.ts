@@ -80,6 +80,12 @@ export function assertUnambiguous(timing: ScheduleTiming): void {
   if (ambiguity) throw new InvalidArgumentError(ambiguity.field, ambiguity.problem);
 }
 
+/** Describes an `endAt` that has passed, or returns null. */
+export function endProblem(timing: ScheduleTiming, now: number): string | null {
+  const { endAt = Infinity } = windowOf(timing);
+  return endAt < now ? `Its end, ${new Date(endAt).toISOString()}, is in the past, so it has no further runs. Set a later endAt` : null;
+}
+
 /** Returns the first `count` runs after `after`, up to and including `until`. */
 export function firstRuns(next: NextRun, count: number, after: number, until = Number.MAX_SAFE_INTEGER): number[] {
   const runs: number[] = [];
