@@ -36,6 +36,31 @@ describe('the rate of a group', () => {
     expect(calls.toSorted()).toEqual(['a1@0', 'a2@0', 'a3@500', 'a4@1000', 'a5@1500', 'b1@0']);
   });
 
+  it.each([1, 4, 8])('spaces the jobs that were admitted while none could start, with %d workers', async (workers) => {
+    const handlers = { call: { handle: record, groupRate: { jobs: 1, perMs: 400 } } };
+    queue = await createTestQueue({ startAt: 0, log: silentLog, handlers, queues: { default: workers } });
+    await queue.pause('default');
+    await queue.enqueueMany(['a1', 'a2', 'a3', 'a4', 'a5', 'b1'].map((id) => job(id, 4)));
+    await queue.advance(2000);
+    await queue.resume('default');
+    await queue.drain({ delayed: true });
+    expect(calls.map((call) => call[0]! + call.slice(2)).sort()).toEqual(['a@2000', 'a@2400', 'a@2800', 'a@3200', 'a@3600', 'b@2000']);
+  });
+
+  it('is reset by resumeGroup, also if every claim was full', async () => {
+    queue = await createTestQueue({
+      startAt: 0,
+      log: silentLog,
+      handlers: { call: { handle: record, groupRate: RATE } },
+      queues: { default: 1 },
+    });
+    await queue.enqueueMany(['a1', 'a2', 'a3'].map((id) => job(id)));
+    await queue.drain();
+    await queue.resumeGroup('default', 'a');
+    await queue.drain();
+    expect(calls).toEqual(['a1@0', 'a2@0', 'a3@0']);
+  });
+
   it('comes from the definition unless the request has one, also for children and schedules', async () => {
     const call = defineJob('call', { groupLimit: 3, groupRate: RATE });
     const own = { key: 'b', limit: 1, rate: { jobs: 9, perMs: 9 } };

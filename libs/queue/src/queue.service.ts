@@ -482,7 +482,9 @@ export class QueueService {
 
   /** Lets a group start jobs again, whether it was paused, rate limited or had used up its rate. Does nothing if the group is not held. */
   async resumeGroup(queue: string, key: string): Promise<void> {
-    return this.storage.resumeGroup(queue, searchedKey('key', key));
+    const groupKey = searchedKey('key', key);
+    this.pool?.resetRate(queue, groupKey);
+    return this.storage.resumeGroup(queue, groupKey);
   }
 
   /** Resolves with the job counts of the storage and the counters of this process. */

@@ -6,6 +6,7 @@ import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { findExpired } from '../job/expiry.js';
 import { jobLabel, jobLog } from '../logging/log.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.js';
+import { GroupPacer } from './claim/group-pacer.js';
 import { PrefetchBuffer } from './claim/prefetch-buffer.js';
 import type { DeliveryEvents } from './delivery-events.js';
 import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs } from './delivery.js';
@@ -25,6 +26,7 @@ interface Lane {
   /** This exceeds `workers` for a while after their number has been lowered. */
   busy: number;
   readonly pacer: ClaimPacer;
+  readonly groups: GroupPacer;
   /** Null without the option `prefetch`. */
   readonly prefetched: PrefetchBuffer | null;
 }
@@ -86,17 +88,26 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const expiries = finding && (await finding);
     const isHeld = holds.overtook(queue, version);
     const expiring: Promise<void>[] = [];
+    const { groups } = this.#lanes.get(queue)!;
+    const early: [job: JobRecord, forMs: number][] = [];
     for (const job of jobs) {
       const expiry = expiries?.get(job);
       if (expiry === 'expired') expiring.push(this.settler.expire(job, rate !== undefined));
       else if (expiry === 'unknown') this.settler.release(job);
       if (expiry !== undefined) continue;
-      if (!isHeld && this.#prefetch(job, claimedAtMs)) continue;
+      const earlyMs = isHeld ? 0 : groups.start(job, claimedAtMs);
+      if (earlyMs > 0) early.push([job, earlyMs]);
+      if (earlyMs > 0 || (!isHeld && this.#prefetch(job, claimedAtMs))) continue;
       const delivery = this.#assign(job, claimedAtMs + leaseMs, isHeld);
       if (!delivery) continue;
       delivery.confirmedAtMs = sentAtMs;
       void this.#run(delivery);
     }
+    // Each job goes to the front of its group, so the last one is released first.
+    for (const [job, forMs] of early.reverse()) this.settler.holdGroup(job, forMs);
+    // Without a backlog the storage spaces the starts by itself, and only the storage knows if another process has resumed a group.
+    const isDrained = jobs.length < ((rate ?? maxActive) === undefined ? limit : 1);
+    if (isDrained && early.length === 0) groups.reset();
     // Expired jobs occupy no worker, so without this wait a backlog of them would be claimed faster than it is cancelled.
     if (expiring.length > 0) await Promise.all(expiring);
     pacer.answered(plan, jobs.length);
@@ -181,6 +192,10 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     for (const delivery of this.#active.filter(isPaused)) this.abandon(delivery, 'shutdown', stored);
   }
 
+  resetRate(queue: string, groupKey: string): void {
+    this.#lanes.get(queue)?.groups.reset(groupKey);
+  }
+
   releasePrefetched(queue: string): void {
     this.#lanes.get(queue)?.prefetched?.releaseAll();
   }
@@ -235,7 +250,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       const pacer: ClaimPacer = new ClaimPacer(this.storage, this.settings, queue, this, claim);
       const release = (job: JobRecord, isCancelled: boolean): void => this.settler.release(job, 0, isCancelled);
       const prefetched = this.settings.prefetch > 0 ? new PrefetchBuffer(this.settings, release) : null;
-      this.#lanes.set(queue, (lane = { workers: 0, busy: 0, pacer, prefetched }));
+      this.#lanes.set(queue, (lane = { workers: 0, busy: 0, pacer, groups: new GroupPacer(), prefetched }));
     }
     this.releasePrefetched(queue);
     lane.workers = this.settings.queues.get(queue)!.workers;

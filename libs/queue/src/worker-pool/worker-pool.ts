@@ -147,6 +147,11 @@ export class WorkerPool {
     this.#loop.releasePaused(queue, groupKey);
   }
 
+  /** @internal Forgets the recent starts of a group. `QueueService` calls this when it resumes the group. */
+  resetRate(queue: string, groupKey: string): void {
+    this.#loop.resetRate(queue, groupKey);
+  }
+
   /** @internal Whether the job's handler is running in this process. */
   isRunning(id: string): boolean {
     return this.#loop.active().some(({ job }) => job.id === id);

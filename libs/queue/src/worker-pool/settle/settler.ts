@@ -86,6 +86,11 @@ export class Settler {
     this.#send({ job, cancelled, send: after ? () => after.then(send) : send });
   }
 
+  /** Returns a job that has not started to the front of its group, and holds the group. */
+  holdGroup(job: JobRecord, inMs: number): void {
+    this.#send({ job, send: () => this.storage.release(job, { inMs, holdGroup: true }) });
+  }
+
   /** Implements `ctx.sleep` and the other waits. Unlike a snooze, a wait happens once per name, so it needs no throttle. */
   wait(delivery: Delivery, { key, text, note, release }: Wait): void {
     const { job, cancelRequested: cancelled } = delivery;
