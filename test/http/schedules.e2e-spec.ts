@@ -102,3 +102,10 @@ it('a process without workers warns about a type that it has no handler for', as
   const service = await orchd.shared('--role', 'api');
   expect((await put(service, { ...TICK, type: 'reprot' })).body.warnings).toEqual([expect.stringContaining("no handler for 'reprot'")]);
 });
+
+it('a schedule that starts now lists that run as its next', async () => {
+  const service = await orchd.start();
+  const now = Date.now();
+  const { body } = await put(service, { ...TICK, every_ms: 3_600_000, start_at: now, max_runs: 2 });
+  expect(body.next_runs).toEqual([now, now + 3_600_000]);
+});
