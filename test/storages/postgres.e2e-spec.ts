@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { migrationScript } from 'orchd/storage/postgres';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { eventually, recount, ServiceFixture, statsOf, unexplained, type ServiceProcess } from '../harness/index.js';
 
@@ -96,6 +97,9 @@ describePostgres('services on one PostgreSQL', () => {
     expect(await run('migrate', '--postgres-schema', 'staging', '--grant', 'app')).toMatchObject({
       stdout: expect.stringMatching(/^schema staging: /),
     });
+    const printed = await run('migrate', '--print', '--postgres-schema', 'printed', '--grant', 'app');
+    expect(printed).toMatchObject({ code: 0, stdout: migrationScript('printed', 'app') });
+    expect(await server.do(`SELECT FROM pg_namespace WHERE nspname = 'printed'`, 'postgres', 'shared')).toEqual([]);
     const flags = ['--postgres-url', server.url('app', 'shared'), '--postgres-schema', 'staging', '--postgres-connections', '2'];
     const service = await orchd.start({ storage: 'postgres', flags });
     await submit(service, { work_ms: 0 });

@@ -18,10 +18,10 @@ import {
   type Durability,
 } from './contract/index.js';
 import type { JobExport, JobImporter, MovedJob, ScheduleChange, StorageAdapter, StorageCapabilities } from './contract/index.js';
-import { createStorage, migratePostgres } from './storage.factory.js';
+import { createStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './settings/storage.settings.js';
 
-export { migratePostgres, OrchdError };
+export { migratePostgres, OrchdError, postgresMigrationScript };
 export type { PlaceSettings };
 
 export interface Migration {

@@ -76,6 +76,12 @@ export async function migratePostgres(
   return migrateSchema({ url: checkPostgresUrl(postgresUrl), schema, password }, grantTo);
 }
 
+/** Returns the SQL that has the same result as {@link migratePostgres}, without connecting to a database. */
+export async function postgresMigrationScript(schema: string, grantTo?: string): Promise<string> {
+  const { migrationScript } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', 'postgres'));
+  return migrationScript(checkSchema(schema, 'ORCHD_POSTGRES_SCHEMA'), grantTo);
+}
+
 /** Throws `invalid_argument` if the `redis` storage would reject the URL. The message never includes the password. */
 export function assertRedisUrl(url: string): void {
   parseRedisUrl(url);

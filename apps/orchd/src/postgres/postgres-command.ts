@@ -24,24 +24,25 @@ export function addPostgresCommands(program: Command): void {
     .option('--postgres-url <url>', 'database, with a role that owns the schema or may create it (default: ORCHD_POSTGRES_URL)')
     .option('--postgres-schema <name>', 'schema that holds the jobs (default: ORCHD_POSTGRES_SCHEMA, or orchd)')
     .option('--grant <role>', 'allow this role to use the jobs, but not to alter tables')
+    .option('--print', 'write the SQL to standard output instead of running it; does not connect')
     .action(migrateSchema);
 }
 
-async function migrateSchema({
-  postgresUrl,
-  postgresSchema,
-  grant,
-}: {
-  postgresUrl?: string;
-  postgresSchema?: string;
-  grant?: string;
-}): Promise<void> {
+interface MigrateFlags {
+  readonly postgresUrl?: string;
+  readonly postgresSchema?: string;
+  readonly grant?: string;
+  readonly print?: boolean;
+}
+
+async function migrateSchema({ postgresUrl, postgresSchema, grant, print: printsSql }: MigrateFlags): Promise<void> {
   if (postgresUrl === '') throw new UsageError('--postgres-url must not be empty');
   if (grant === '') throw new UsageError('--grant must not be empty');
   shadowedVariables(process.env, 'ORCHD_POSTGRES_URL', '--postgres-url', postgresUrl).forEach(warn);
   shadowedVariables(process.env, 'ORCHD_POSTGRES_SCHEMA', '--postgres-schema', postgresSchema).forEach(warn);
   const schema = bareText(postgresSchema ?? environmentText(process.env, 'ORCHD_POSTGRES_SCHEMA') ?? 'orchd');
-  const { migratePostgres } = await import('@orchd/storage/migration');
+  const { migratePostgres, postgresMigrationScript } = await import('@orchd/storage/migration');
+  if (printsSql) return print(await postgresMigrationScript(schema, grant));
   const { before, after, added } = await migratePostgres({ postgresUrl, postgresSchema: schema }, grant);
   const changes = [
     ...(before === after ? [] : [before === null ? 'created' : `upgraded from version ${before}`]),

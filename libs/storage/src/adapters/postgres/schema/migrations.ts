@@ -20,6 +20,7 @@ export interface PreparedServer {
   readonly missing: readonly Addition[];
 }
 
+export const LOCK_SCHEMAS = `SELECT pg_advisory_xact_lock(hashtextextended('orchd.schema', 0))`;
 const PERMISSION_DENIED = '42501';
 const VERSION_1_RELATIONS = ['format', 'tick', 'job', 'schedule', 'paused', 'idle', 'handed_out'];
 
@@ -89,7 +90,7 @@ async function create(client: pg.Client, schema: string, grantTo?: string): Prom
   // At a stricter level, the transaction would not see a schema that was created while it waited for the lock.
   await client.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0');
   try {
-    await client.query(`SELECT pg_advisory_xact_lock(hashtextextended('orchd.schema', 0))`);
+    await client.query(LOCK_SCHEMAS);
     const { rows: keywords } = await client.query(`SELECT FROM pg_get_keywords() WHERE word = $1 AND catcode IN ('R', 'T')`, [schema]);
     if (keywords.length > 0) throw setupError(`the schema cannot be named ${schema}, which is a reserved word in SQL`);
     const before = await versionOf(client, schema);
@@ -128,12 +129,16 @@ async function grant(client: pg.Client, schema: string, to: string): Promise<voi
   // If the user may not grant, PostgreSQL only issues a warning.
   if (!(await ownsTables(client, schema)))
     throw setupError(`only the owner of the tables in the schema ${schema} can grant access to them`);
+  await client.query(grants(schema, to));
+}
+
+export function grants(schema: string, to: string): string {
   const role = pg.escapeIdentifier(to);
-  await client.query(`
+  return `
 GRANT USAGE ON SCHEMA ${schema} TO ${role};
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema} TO ${role};
 GRANT SELECT, USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA ${schema} TO ${role};
-GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema} TO ${role};`);
+GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema} TO ${role};`;
 }
 
 async function ownsTables(client: pg.Client, schema: string): Promise<boolean> {

@@ -1,12 +1,15 @@
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import pg from 'pg';
 import { SAVED_KINDS, type JobRecord, type NewJob } from '../../../contract/index.js';
 import { moving } from '../../../testing/chapters/moving.js';
 import { rate } from '../../../testing/chapters/rate.js';
 import { walk } from '../../../testing/chapters/walk.js';
 import { runCase } from '../../../testing/kit-case.js';
+import { migrationScript } from './migration-script.js';
 import { migrateSchema } from './migrations.js';
 import { hasPgBouncer, PgBouncer } from '../connection/pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
@@ -98,6 +101,42 @@ describePostgres('the versions of the schema', () => {
       JSON.parse(golden(`schema-${version}.json`)),
     );
     expect(await definitions()).toEqual(current);
+  });
+
+  function psql(script: string): Promise<unknown> {
+    const running = promisify(execFile)('psql', ['-X', '-v', 'ON_ERROR_STOP=1', server.url()]);
+    // After an error, psql exits without reading the rest of the script.
+    running.child.stdin!.on('error', () => undefined).end(script);
+    return running;
+  }
+
+  it.each([0, 1, 2, 3])('gets the same schema and privileges from the printed script as from a migration (version %d)', async (version) => {
+    const role = `role "${version}" orchd.$step$`;
+    await server.do(`CREATE ROLE ${pg.escapeIdentifier(role)}`);
+    const after = async (migrate: () => unknown): Promise<unknown[]> => {
+      if (version === 0) schema = `case_${++cases}`;
+      else await restore(version);
+      await migrate();
+      const privileges = await server.do(`
+        SELECT relname AS name, relowner AS owner, ARRAY(SELECT unnest(relacl)::text ORDER BY 1) AS acl
+        FROM pg_class WHERE relnamespace = '${schema}'::regnamespace
+        UNION ALL SELECT proname, proowner, ARRAY(SELECT unnest(proacl)::text ORDER BY 1)
+        FROM pg_proc WHERE pronamespace = '${schema}'::regnamespace ORDER BY 1`);
+      return [await definitions(), privileges, await format(), await server.do(`SELECT id, state FROM ${schema}.job ORDER BY id`)];
+    };
+    const migrated = await after(() => migrateSchema({ url: server.url(), schema }, role));
+    expect(await after(() => psql(migrationScript(schema, role)))).toEqual(migrated);
+    expect(await after(() => psql(migrationScript(schema, role).repeat(2)))).toEqual(migrated);
+  });
+
+  it('is not changed by the printed script if it is newer or belongs to something else', async () => {
+    await restore(3);
+    await server.do(`UPDATE ${schema}.format SET version = 99; CREATE SCHEMA shop; CREATE TABLE shop.sale ()`);
+    await expect(psql(migrationScript(schema))).rejects.toThrow('written by a newer orchd');
+    await psql(`\\set ON_ERROR_STOP 0\n${migrationScript('shop', 'app')}`);
+    expect(await server.do(`SELECT relname, relacl FROM pg_class WHERE relnamespace = 'shop'::regnamespace`)).toEqual([
+      { relname: 'sale', relacl: null },
+    ]);
   });
 
   it('continues the groups and parents that were stored in version 2', async () => {

@@ -66,7 +66,7 @@ export const START_UPGRADE_TO_2 = [VERSION_2_OBJECTS, CURRENT_OBJECTS, copyPrivi
 export const UPGRADE_TO_3 = [CURRENT_OBJECTS, INSERT_FUNCTION.sql, copyPrivileges(NEW_IN_3), SET_VERSION_3].join(';\n');
 
 /** Version 1 as it was released, which must never change. `orchd.` is replaced with the configured schema. */
-const VERSION_1 = `
+export const VERSION_1 = `
 CREATE TABLE orchd.format (version int PRIMARY KEY); -- Without a key, a database that publishes all tables would reject updates.
 INSERT INTO orchd.format VALUES (1);
 

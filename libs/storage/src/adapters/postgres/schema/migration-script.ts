@@ -1,0 +1,57 @@
+import { inSchema } from '../connection/statement.sql.js';
+import { checkSchema } from '../postgres-options.js';
+import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
+import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js';
+import { grants, LOCK_SCHEMAS } from './migrations.js';
+import { copyPrivileges } from './objects.sql.js';
+import { READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
+
+const when = (condition: string, ...statements: string[]): string =>
+  `IF ${condition} THEN EXECUTE $step$\n${statements.join(';\n').trim()}\n$step$; END IF;`;
+
+const isBelow = (version: number): string => `(SELECT schema_version < ${version} FROM (${READ_FORMAT}) AS found)`;
+
+/** An upgrade that was interrupted may have left an invalid index. */
+const BUILD_INDEXES = COMPOSITION_INDEXES.map(
+  ({ name, kind, definition }) => `DROP INDEX IF EXISTS orchd.${name};\nCREATE ${kind} ${name} ON orchd.job ${definition}`,
+);
+
+/**
+ * Returns an SQL script that has the same result as `migrateSchema`, without connecting to a database. The script is one transaction, and
+ * skips the steps that the schema does not need. Throws `invalid_argument` for an invalid schema name.
+ */
+export function migrationScript(schema: string, grantTo?: string): string {
+  const name = `'${checkSchema(schema)}'`;
+  const objects = `(${LIST_OBJECTS.replaceAll('$1', name)}) AS found`;
+  const steps = [
+    `PERFORM pg_advisory_xact_lock(hashtextextended('orchd.upgrade', 0));`,
+    when(`to_regnamespace(${name}) IS NULL`, `CREATE SCHEMA ${schema}`),
+    when(`NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = ${name}::regnamespace)`, VERSION_1),
+    `IF (SELECT version > ${SCHEMA_VERSION} FROM orchd.format) THEN RAISE 'the schema ${schema} was written by a newer orchd'; END IF;`,
+    ...ADDITIONS.map((added) =>
+      when(
+        `NOT EXISTS (SELECT FROM ${objects} WHERE kind = '${added.kind}' AND name = '${added.name}')`,
+        added.sql,
+        copyPrivileges([added]),
+      ),
+    ),
+    when(`to_regclass('orchd.hint') IS NULL`, START_UPGRADE_TO_2),
+    when(isBelow(2), ...BUILD_INDEXES, SET_VERSION_2),
+    when(isBelow(3), UPGRADE_TO_3),
+  ];
+  return `-- Creates the schema ${schema}, or upgrades it to version ${SCHEMA_VERSION}. It is safe to run this script again.
+BEGIN ISOLATION LEVEL READ COMMITTED;
+SET LOCAL client_min_messages = warning;
+${LOCK_SCHEMAS};
+-- While an upgrade waits for a table, all other statements on that table wait too.
+SET LOCAL lock_timeout = '2s';
+
+DO $migration$ BEGIN
+
+${inSchema(steps.join('\n\n'), schema)}
+
+END $migration$;
+${grantTo === undefined ? '' : grants(schema, grantTo)}
+COMMIT;
+`;
+}
