@@ -10,7 +10,7 @@ import { bundle, deployTraced, NEXT_PACKAGES, README_EXAMPLE, writeNextProject }
 import { env, InstallFixture, QUIET, run } from './install-fixture.js';
 import { writeNestProject, type Template } from './nest-project.js';
 import { PLAIN_OUTPUT, PLAIN_SCRIPTS, PLAIN_TYPE_CHECK, writePlainProject } from './plain-project.js';
-import { PRISMA_OFFLINE, PRISMA_PACKAGES, writePrismaProject } from './prisma-project.js';
+import { PRISMA_OFFLINE, PRISMA_PACKAGES, PRISMA_TYPE_CHECK, writePrismaProject } from './prisma-project.js';
 import { rehearseRelease, type Release } from './rehearse-release.js';
 import { writeWebpackProject } from './webpack-project.js';
 
@@ -182,16 +182,21 @@ describe('the application of the README', () => {
   });
 });
 
-// This recipe is tested here, because Prisma is too large to be a dev dependency.
-describePostgres('the recipe for Prisma', () => {
+// Prisma is tested here, because it is too large to be a dev dependency.
+describePostgres('a transaction of Prisma', () => {
   it('saves a job with its order, not after a rollback, and a conflict does no harm', async () => {
     const cwd = install.emptyFolder('prisma');
     writePrismaProject(cwd);
     await run(cwd, 'npm', 'install', ...QUIET, '--ignore-scripts', release.tarball, ...PRISMA_PACKAGES);
     await promisify(execFile)('npx', ['prisma', 'generate'], { cwd, env: { ...env, ...PRISMA_OFFLINE } });
+    await run(cwd, 'npx', ...PRISMA_TYPE_CHECK);
     const server = await PostgresServer.start('fsync=off');
     const printed = await run(cwd, process.execPath, 'main.mjs', server.url()).finally(() => server.stop());
     const kept = [{ id: 'committed' }];
-    expect(JSON.parse(printed)).toMatchObject({ seen: [null, 'conflict', null, 'conflict', 'rolled-back'], orders: kept, jobs: kept });
+    expect(JSON.parse(printed)).toMatchObject({
+      seen: [null, 'conflict', null, 'conflict', 'rolled-back', 'invalid_argument'],
+      orders: kept,
+      jobs: kept,
+    });
   });
 });

@@ -1,8 +1,16 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { transactionRecipe } from '../harness/transaction-recipe.js';
 
-export const PRISMA_PACKAGES = ['prisma@7', '@prisma/client@7', '@prisma/adapter-pg@7', 'pg', '@nestjs/common', '@nestjs/core'];
+export const PRISMA_PACKAGES = [
+  'prisma@7',
+  '@prisma/client@7',
+  '@prisma/adapter-pg@7',
+  'pg',
+  'typescript@5',
+  '@types/node@20',
+  '@nestjs/common',
+  '@nestjs/core',
+];
 
 /** Keeps `prisma generate` from checking for updates, and from downloading a schema engine that it does not need. */
 export const PRISMA_OFFLINE = { PRISMA_SCHEMA_ENGINE_BINARY: process.execPath, CHECKPOINT_DISABLE: '1' };
@@ -32,7 +40,7 @@ await prisma.$executeRawUnsafe('CREATE TABLE "Order" (id text PRIMARY KEY)');
 const seen = [];
 for (const id of ['committed', 'rolled-back']) {
   const order = async (tx) => {
-    const enqueue = () => storage.enqueue([{ id, queue: 'default', type: 'ship', payload: '{}' }], { transaction: ${transactionRecipe('Prisma')} });
+    const enqueue = () => storage.enqueue([{ id, queue: 'default', type: 'ship', payload: '{}' }], { transaction: tx });
     await enqueue();
     seen.push(await storage.get(id), await enqueue().catch(({ code }) => code));
     await tx.order.create({ data: { id } });
@@ -40,13 +48,26 @@ for (const id of ['committed', 'rolled-back']) {
   };
   await prisma.$transaction(order, { timeout: 60_000 }).catch(({ message }) => seen.push(message));
 }
+const outside = storage.enqueue([{ queue: 'default', type: 'ship', payload: '{}' }], { transaction: prisma });
+seen.push(await outside.catch(({ code }) => code));
 console.log(JSON.stringify({ seen, orders: await prisma.order.findMany(), jobs: (await storage.list()).jobs }));
 await Promise.all([storage.close(), prisma.$disconnect()]);
 `;
+
+const TYPES = `
+import type { PrismaClient } from '@prisma/client';
+import type { QueueService } from 'orchd';
+
+export const order = (prisma: PrismaClient, queue: QueueService) =>
+  prisma.$transaction((tx) => queue.enqueue({ type: 'ship' }, { transaction: tx }));
+`;
+
+export const PRISMA_TYPE_CHECK = ['tsc', '--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', 'types.mts'];
 
 /** `node main.mjs URL` commits an order with its job, rolls another one back, and prints what was stored. */
 export function writePrismaProject(folder: string): void {
   writeFileSync(join(folder, 'package.json'), '{}');
   writeFileSync(join(folder, 'schema.prisma'), SCHEMA);
   writeFileSync(join(folder, 'main.mjs'), MAIN);
+  writeFileSync(join(folder, 'types.mts'), TYPES);
 }

@@ -1,27 +1,20 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import knexOf from 'knex';
-import { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely';
-import { runInNewContext } from 'node:vm';
+import { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely';
+import { createQueue, type AnyTransaction, type Job, type WorkflowContext } from 'orchd';
 import { postgres } from 'orchd/storage/postgres';
-import type { Transaction } from 'orchd/storage';
+import { createTestQueue } from 'orchd/testing';
 import pg from 'pg';
 import { DataSource } from 'typeorm';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { transactionRecipe } from '../harness/transaction-recipe.js';
 
 const JOB = { queue: 'default', type: 'noop', payload: `{"text":"it's ? :a $1 \\u00e9"}` };
 const STOP = new Error('rolled back');
 
-/** Evaluates a library's recipe from the docs, with `scope` as its variables. */
-function recipe(name: string, scope: object): Transaction {
-  return runInNewContext(`(${transactionRecipe(name)})`, scope) as Transaction;
-}
+type Work = (transaction: AnyTransaction) => Promise<void>;
 
-type Work = (transaction: Transaction) => Promise<void>;
-
-describePostgres('the documented transaction recipes', () => {
+describePostgres('the transactions of database libraries', () => {
   let server: PostgresServer;
   let pool: pg.Pool;
 
@@ -35,12 +28,12 @@ describePostgres('the documented transaction recipes', () => {
     await server.stop();
   });
 
-  const recipes: Record<string, (work: Work) => Promise<void>> = {
+  const libraries: Record<string, (work: Work) => Promise<void>> = {
     async pg(work) {
       const client = await pool.connect();
       try {
         await client.query('BEGIN');
-        await work(recipe('pg', { client }));
+        await work(client);
         await client.query('COMMIT');
       } catch (error) {
         await client.query('ROLLBACK');
@@ -51,11 +44,11 @@ describePostgres('the documented transaction recipes', () => {
     },
     async TypeORM(work) {
       const dataSource = await new DataSource({ type: 'postgres', url: server.url() }).initialize();
-      await dataSource.transaction((manager) => work(recipe('TypeORM', { manager }))).finally(() => dataSource.destroy());
+      await dataSource.transaction((manager) => work(manager)).finally(() => dataSource.destroy());
     },
     async Knex(work) {
       const knex = knexOf({ client: 'pg', connection: server.url() });
-      await knex.transaction((trx) => work(recipe('Knex', { trx }))).finally(() => knex.destroy());
+      await knex.transaction((trx) => work(trx)).finally(() => knex.destroy());
     },
     async Kysely(work) {
       const db = new Kysely<object>({
@@ -64,29 +57,29 @@ describePostgres('the documented transaction recipes', () => {
       });
       await db
         .transaction()
-        .execute((trx) => work(recipe('Kysely', { trx, CompiledQuery })))
+        .execute((trx) => work(trx))
         .finally(() => db.destroy());
     },
     async Drizzle(work) {
-      await drizzle(pool).transaction((tx) => work(recipe('Drizzle', { tx, sql })));
+      await drizzle(pool).transaction((tx) => work(tx));
     },
   };
 
-  it.each(Object.keys(recipes))('store a job at the commit only, and survive a conflict (%s)', async (name) => {
+  it.each(Object.keys(libraries))('store a job at the commit only, and survive a conflict (%s)', async (name) => {
     const storage = postgres({ url: server.url() });
     await storage.open();
     const key = { dedupeKey: name, fingerprint: name };
-    const id = async (job: object, transaction: Transaction): Promise<string> =>
+    const id = async (job: object, transaction: AnyTransaction): Promise<string> =>
       (await storage.enqueue([{ ...JOB, ...job }], { transaction }))[0]!.id;
     const ids: string[] = [];
-    await recipes[name]!(async (transaction) => {
+    await libraries[name]!(async (transaction) => {
       ids.push(await id({}, transaction), await id(key, transaction));
       expect(await id(key, transaction)).toBe(ids[1]);
       await expect(id({ ...key, fingerprint: 'another' }, transaction)).rejects.toMatchObject({ code: 'conflict' });
       expect(await storage.get(ids[0]!)).toBeNull();
     });
     for (const made of ids) expect(await storage.get(made)).toMatchObject({ state: 'ready', payload: JOB.payload });
-    const undone = recipes[name]!(async (transaction) => {
+    const undone = libraries[name]!(async (transaction) => {
       ids.push(await id({}, transaction));
       throw STOP;
     });
@@ -95,24 +88,89 @@ describePostgres('the documented transaction recipes', () => {
     await storage.close();
   });
 
-  it.each(Object.keys(recipes))("report the server's error without the statement or the payload (%s)", async (name) => {
-    const storage = postgres({ url: server.url() });
-    await storage.open();
-    const failing = recipes[name]!(async (transaction) => {
-      await transaction.query('SET TRANSACTION READ ONLY', []);
-      await storage.enqueue([JOB], { transaction });
+  it.each(Object.keys(libraries))("report the server's error without the statement or the payload (%s)", async (name) => {
+    const queue = await createQueue({
+      storage: 'postgres',
+      postgresUrl: server.url(),
+      enqueueMiddleware: [
+        async (_requests, { transaction }, next) => {
+          const text = `SELECT set_config('transaction_read_only', $2, true) WHERE '{"a":1}'::jsonb ? $1`;
+          await transaction!.query(text, ['a', 'on']);
+          return next();
+        },
+      ],
+    });
+    const failing = libraries[name]!(async (transaction) => {
+      await queue.enqueue({ type: 'noop', payload: 'secret' }, { transaction });
     });
     const message = /^PostgreSQL rejected a statement in your transaction: cannot execute \w+ in a read-only transaction$/;
-    await expect(failing.finally(() => storage.close())).rejects.toThrow(message);
+    await expect(failing.finally(() => queue.close())).rejects.toThrow(message);
+  });
+
+  /** Runs `work` in a transaction of the library, and rolls it back. */
+  const rollBack = (name: string, work: Work): Promise<void> =>
+    expect(libraries[name]!((transaction) => work(transaction).then(() => Promise.reject(STOP)))).rejects.toThrow(STOP.message);
+
+  it.each(Object.keys(libraries))('send signals, save steps and cursors, and complete jobs at the commit only (%s)', async (name) => {
+    const inTransaction = libraries[name]!;
+    let runs = 0;
+    const workflow = async (_job: Job, ctx: WorkflowContext): Promise<void> => {
+      const step = await ctx.step('step', (attempt) => inTransaction((transaction) => attempt.complete({ transaction, result: 'step' })));
+      const signal = await ctx.waitForSignal('go');
+      const result = { step, signal, cursor: await ctx.cursor<string>(), runs: ++runs };
+      await inTransaction((transaction) => ctx.save('cursor', { transaction }));
+      const complete: Work = (transaction) => ctx.complete({ transaction, result });
+      await (runs === 1 ? rollBack(name, complete) : inTransaction(complete));
+    };
+    const queue = await createQueue({
+      storage: 'postgres',
+      postgresUrl: server.url(),
+      postgresSchema: `with_${name.toLowerCase()}`,
+      handlers: { workflow },
+    });
+    try {
+      const { id } = await queue.enqueue({ type: 'workflow' });
+      await rollBack(name, async (transaction) => void (await queue.signal(id, 'go', 'rolled back', { transaction })));
+      await inTransaction(async (transaction) => void (await queue.signal(id, 'go', 'committed', { transaction })));
+      expect(await queue.result(id)).toMatchObject({ step: 'step', signal: { value: 'committed' }, cursor: 'cursor', runs: 2 });
+    } finally {
+      await queue.close();
+    }
+  });
+
+  it.each(Object.keys(libraries))('are accepted by the test queue (%s)', async (name) => {
+    const queue = await createTestQueue({ handlers: { noop: () => undefined } });
+    await libraries[name]!(async (transaction) => {
+      const { id } = await queue.enqueue({ type: 'noop' }, { transaction });
+      expect(await queue.get(id)).toMatchObject({ type: 'noop' });
+    }).finally(() => queue.close());
+  });
+
+  it('cannot be replaced with the library itself, which would commit the job at once', async () => {
+    const storage = postgres({ url: server.url() });
+    await storage.open();
+    const knex = knexOf({ client: 'pg', connection: server.url() });
+    const dataSource = await new DataSource({ type: 'postgres', url: server.url() }).initialize();
+    const kysely = new Kysely<object>({ dialect: new PostgresDialect({ pool }) });
+    try {
+      for (const transaction of [pool, knex, kysely, drizzle(pool), dataSource, dataSource.manager])
+        await expect(storage.enqueue([{ ...JOB, id: 'outside' }], { transaction })).rejects.toMatchObject({
+          code: 'invalid_argument',
+          message: expect.stringContaining('has not begun'),
+        });
+      expect(await storage.get('outside')).toBeNull();
+    } finally {
+      await Promise.all([storage.close(), knex.destroy(), dataSource.destroy()]);
+    }
   });
 
   it('report storage_busy for a key that another transaction holds', async () => {
     const storage = postgres({ url: server.url() });
     await storage.open();
-    for (const name of Object.keys(recipes)) {
-      await recipes.pg!(async (first) => {
+    for (const name of Object.keys(libraries)) {
+      await libraries.pg!(async (first) => {
         await storage.enqueue([{ ...JOB, id: `taken-${name}` }], { transaction: first });
-        await recipes[name]!(async (second) => {
+        await libraries[name]!(async (second) => {
           const refused = storage.enqueue([{ ...JOB, id: `taken-${name}` }], { transaction: second });
           await expect(refused).rejects.toMatchObject({ code: 'storage_busy' });
         });

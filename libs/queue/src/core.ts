@@ -2,7 +2,7 @@
 
 // These storage types appear in this package's API. They are re-exported so that applications need only one import.
 export { StorageAdapter } from '@orchd/storage';
-export type { Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage';
+export type { AnyTransaction, Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage';
 export type { BackoffBounds, JobErrorCode, JobMeta, JobProgress, JobRecord, JobState, RecordedError, WaitReason } from '@orchd/storage';
 export type { ClaimRate, EnqueueOutcome, ExtendOutcome, ExtendRequest, Lease } from '@orchd/storage';
 export type { ChildCounts, JobCounts, ListQuery, QueueCounts, SavedKind } from '@orchd/storage';

@@ -10,10 +10,10 @@ import type {
   ListQuery,
   QueueCounts,
   StorageAdapter,
-  Transaction,
+  AnyTransaction,
   TransactionOption,
 } from '@orchd/storage';
-import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is } from '@orchd/storage/internal';
+import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is, withQuery } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
@@ -157,7 +157,7 @@ export class QueueService {
    */
   async enqueue<P, T extends string = string, C extends string = string>(
     request: JobRequestOf<T, P, C>,
-    options: { sentAs?: unknown; validate?: boolean } & TransactionOption = {},
+    options: { sentAs?: unknown; validate?: boolean } & TransactionOption<AnyTransaction> = {},
   ): Promise<EnqueueOutcome> {
     this.#assertAccepting();
     this.#ignored.check('second argument of enqueue', options, ENQUEUE_OPTIONS);
@@ -171,7 +171,7 @@ export class QueueService {
    */
   async enqueueMany<const T extends readonly string[], C extends string = string>(
     requests: { readonly [I in keyof T]: JobRequestOf<T[I]> } & readonly JobRequestOf<string, unknown, C>[],
-    options: { sentAs?: readonly unknown[]; validate?: boolean } & TransactionOption = {},
+    options: { sentAs?: readonly unknown[]; validate?: boolean } & TransactionOption<AnyTransaction> = {},
   ): Promise<EnqueueOutcome[]> {
     if (requests.length === 0) return [];
     this.#assertAccepting();
@@ -561,6 +561,6 @@ export class QueueService {
   }
 }
 
-function within(transaction: Transaction | undefined): TransactionOption {
-  return transaction === undefined ? {} : { transaction };
+function within(transaction: AnyTransaction | undefined): TransactionOption {
+  return transaction === undefined ? {} : { transaction: withQuery(transaction) };
 }

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type TransactionOption } from '@orchd/storage';
+import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type TransactionOption } from '@orchd/storage';
 import { is } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
@@ -7,7 +7,7 @@ import type { SignalDefinition } from './durable-context.js';
 import { checkSchema } from './handler-options.js';
 
 /** The options of `queue.signal`. With a `transaction`, the signal exists only if that commits. */
-export interface SignalOptions extends TransactionOption {
+export interface SignalOptions extends TransactionOption<AnyTransaction> {
   /** Makes the call safe to repeat. A repeat with the same name and key stores nothing, and `created` is then false. */
   key?: string;
 }

@@ -1,4 +1,4 @@
-import type { JobState, Transaction, TransactionOption } from '@orchd/storage';
+import type { AnyTransaction, JobState, TransactionOption } from '@orchd/storage';
 import type { JobRequest } from '../job/job-request.js';
 import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
@@ -119,7 +119,7 @@ export interface DurableContext extends JobContext {
    *
    * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
    */
-  save(this: void, cursor: unknown, options?: TransactionOption): Promise<void>;
+  save(this: void, cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void>;
   /** Resolves with the last value passed to {@link save} in any delivery of this job, or with undefined if there is none. */
   cursor<T = number>(this: void): Promise<T | undefined>;
   /**
@@ -176,7 +176,7 @@ export interface StepContext {
    *
    * Rejects with `lease_lost` if the job was taken from this worker. Roll back in that case.
    */
-  complete(this: void, completion: { readonly transaction: Transaction; readonly result?: unknown }): Promise<void>;
+  complete(this: void, completion: { readonly transaction: AnyTransaction; readonly result?: unknown }): Promise<void>;
 }
 
 /** A signal, as `defineSignal` returns it. The sender passes an `Input`, which the wait receives as a `Value`. */

@@ -1,4 +1,4 @@
-import type { GroupRate, Transaction } from '@orchd/storage';
+import type { AnyTransaction, GroupRate, Transaction } from '@orchd/storage';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
@@ -157,9 +157,9 @@ export interface JobContext {
 }
 
 /** The argument of {@link TransactionalContext.complete}. */
-export interface Completion {
+export interface Completion<T = Transaction> {
   /** The open transaction that contains the handler's writes. */
-  readonly transaction: Transaction;
+  readonly transaction: T;
   /** The job's result. The handler's return value is ignored. */
   readonly result?: unknown;
 }
@@ -173,7 +173,7 @@ export interface TransactionalContext extends JobContext {
    *
    * Rejects with `lease_lost` if the job was cancelled or taken from this worker. Roll back in that case.
    */
-  complete(this: void, completion: Completion): Promise<void>;
+  complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
 }
 
 /** Why `ctx.signal` fired. */

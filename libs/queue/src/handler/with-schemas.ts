@@ -1,5 +1,6 @@
 // Threads and processes load this file, so it must not import the storage package.
 import { inspect } from 'node:util';
+import type { AnyTransaction } from '@orchd/storage';
 import { validate, type Schema } from '../job/schema.js';
 import { fatal } from '../worker-pool/durable/errors.js';
 import { DeliveryContext } from '../worker-pool/run/handler-context.js';
@@ -32,7 +33,7 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
       const outputOf = async (returned: unknown): Promise<unknown> => (await validate(result, returned, 'result', discard)).value;
       const { complete } = ctx;
       let isCompleted = false;
-      ctx.complete &&= async (completion: Completion) => {
+      ctx.complete &&= async (completion: Completion<AnyTransaction>) => {
         await complete!({ ...completion, result: await outputOf(completion.result) });
         isCompleted = true;
       };

@@ -29,7 +29,7 @@ export interface EnqueueRequest extends JobRequest {
 
 /** Describes the call that enqueue middleware wraps. */
 export interface EnqueueContext {
-  /** The transaction that the caller passed, if any. */
+  /** The transaction that the caller passed, if any. One of Knex, Kysely, Drizzle or Prisma is wrapped, so that it has `query`. */
   readonly transaction: Transaction | undefined;
   /** The id of the job whose `ctx.children` makes this call, if any. */
   readonly parent: string | undefined;

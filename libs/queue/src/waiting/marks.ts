@@ -3,7 +3,7 @@
 // A mark is `STATES TOKEN SECONDS`. Version 0.4.0 writes and reads only STATES, the states in which the job is to be removed. Its workers keep
 // a marked job, and its waiters delete the job after reading it. A mark without a token is still handled in that way.
 import { hasCode, LIMITS } from '@orchd/storage';
-import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, Transaction } from '@orchd/storage';
+import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, AnyTransaction } from '@orchd/storage';
 import { checkObject } from '@orchd/storage/internal';
 import { AWAITED_ENTRY } from '../job/job.js';
 import { firstSaved } from '../saved/saved-values.js';
@@ -56,7 +56,7 @@ export function isRemovedByWaiter({ meta }: JobRecord): boolean {
 }
 
 /** Asks the waiter to remove the job. Call it before the settle, which also reports a lost lease unless it is a repeat. */
-export async function leaveRemovalToWaiter(storage: StorageAdapter, job: JobRecord, transaction?: Transaction): Promise<void> {
+export async function leaveRemovalToWaiter(storage: StorageAdapter, job: JobRecord, transaction?: AnyTransaction): Promise<void> {
   try {
     await storage.save(job, REMOVAL_REQUEST, '', { transaction });
   } catch (error) {

@@ -1,5 +1,5 @@
 import { OrchdError } from '@orchd/storage';
-import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, Transaction } from '@orchd/storage';
+import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, AnyTransaction } from '@orchd/storage';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';
@@ -64,7 +64,7 @@ export class OutcomePublisher {
     return { token: `${this.tag}-${++this.#marks}`, keepMs: Math.min(timeoutMs, MAX_KEEP_MS) };
   }
 
-  ack(delivered: Delivered, result: string | null, transaction?: Transaction): Promise<void> {
+  ack(delivered: Delivered, result: string | null, transaction?: AnyTransaction): Promise<void> {
     const { job } = delivered;
     const send = (remove: boolean): Promise<void> => this.#ack(job, result, remove, transaction);
     if (!removesWhenDone(job) && !this.#isRemoved(delivered, 'removeOnDone')) return send(false);
@@ -122,7 +122,7 @@ export class OutcomePublisher {
     return Math.max(this.interest.waitMs(job.id), isMarked ? Math.max(1, mark.keepMs) : 0);
   }
 
-  #ack(job: JobRecord, result: string | null, remove: boolean, transaction: Transaction | undefined): Promise<void> {
+  #ack(job: JobRecord, result: string | null, remove: boolean, transaction: AnyTransaction | undefined): Promise<void> {
     // Only a read shows whether the transaction commits. The waiters are notified after that.
     if (transaction !== undefined) return this.storage.ack(job, result, { transaction, remove });
     const mark = markOf(job);

@@ -1,11 +1,11 @@
 import { InvalidArgumentError } from './errors.js';
 import type { RemoveOption } from './job-management.js';
 import { checkBroadcast, type Broadcast } from './shared-records.js';
-import type { TransactionOption } from './storage-types.js';
+import type { Transaction, TransactionOption } from './storage-types.js';
 import { checkObject } from './value-checks.js';
 
 /** The options of `StorageAdapter.ack`. */
-export interface AckOptions extends TransactionOption, RemoveOption {
+export interface AckOptions<T = Transaction> extends TransactionOption<T>, RemoveOption {
   /**
    * A message that is broadcast only if the ack succeeds (R33). A failure to send it never fails the ack, and a repeated ack may send it
    * again. It cannot be combined with `transaction`.
@@ -20,7 +20,7 @@ export interface AckBroadcast extends Broadcast {
 }
 
 /** Returns undefined if the ack has no broadcast. */
-export function checkAckBroadcast({ broadcast, transaction }: AckOptions = {}): AckBroadcast | undefined {
+export function checkAckBroadcast({ broadcast, transaction }: AckOptions<unknown> = {}): AckBroadcast | undefined {
   if (broadcast === undefined) return undefined;
   checkObject('broadcast', broadcast);
   if (transaction !== undefined) throw new InvalidArgumentError('broadcast', 'cannot be combined with transaction');

@@ -18,7 +18,8 @@ const END_CURSOR_PATTERN = /^-?[0-9]{1,16}:[A-Za-z0-9_.:-]{1,128}$/;
 export function checkTransaction(capabilities: StorageCapabilities, transaction: Transaction | undefined): void {
   if (transaction === undefined) return;
   requireCapability(capabilities, 'transactions', 'transaction');
-  if (typeof transaction?.query !== 'function') throw new InvalidArgumentError('transaction', 'must have a query(text, values) method');
+  if (typeof transaction?.query === 'function') return;
+  throw new InvalidArgumentError('transaction', 'must come from Knex, Kysely, Drizzle or Prisma, or have a query(text, values) method');
 }
 
 export function checkClaim(capabilities: StorageCapabilities, request: ClaimRequest): void {

@@ -22,5 +22,6 @@ export { StorageAdapter } from './storage-adapter.js';
 export type { StorageBackend } from './storage-backend.js';
 export type { StorageCoordination } from './storage-coordination.js';
 export * from './storage-status.js';
+export type { AnyTransaction } from './orm-transactions.js';
 export * from './storage-types.js';
 export { ID_PATTERN, QUEUE_PATTERN, refuseUnknownOptions, SCHEDULE_PATTERN, TYPE_PATTERN } from './value-checks.js';

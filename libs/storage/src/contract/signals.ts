@@ -1,7 +1,7 @@
 // The types and arguments of signals. Their rules are R37 and R38 in docs/reference/semantics.md.
 import { InvalidArgumentError, OrchdError } from './errors.js';
 import { LIMITS, type JobRecord } from './job-record.js';
-import type { SignalWait, TransactionOption } from './storage-types.js';
+import type { SignalWait, Transaction, TransactionOption } from './storage-types.js';
 import { checkFlag, checkInteger, checkKey, checkObject, checkPattern, checkText } from './value-checks.js';
 
 /** A signal's name is safe in a URL path and on a command line. */
@@ -10,7 +10,7 @@ export const SIGNAL_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
 /** The start of the key that a client gives to a signal without one, so that it can repeat the call. `signals` reports such a key as null. */
 export const GENERATED_KEY_PREFIX = 'orchd:repeat:';
 
-export interface SignalOptions extends TransactionOption {
+export interface SignalOptions<T = Transaction> extends TransactionOption<T> {
   /** Detects a repeat. A job stores only one signal with this name and key. It has 1 to 255 characters. */
   readonly key?: string;
 }
@@ -46,7 +46,7 @@ export interface SignalQuery {
 /** A {@link SignalQuery} with its defaults filled in, as adapters receive it. */
 export type CheckedSignalQuery = SignalQuery & Required<Pick<SignalQuery, 'except' | 'limit' | 'brief'>>;
 
-export function checkSignal(name: string, text: string, { key }: SignalOptions): NewSignal {
+export function checkSignal(name: string, text: string, { key }: SignalOptions<unknown>): NewSignal {
   checkPattern('name', name, SIGNAL_NAME_PATTERN);
   checkText('value', text);
   const bytes = Buffer.byteLength(text);

@@ -1,5 +1,6 @@
 import { checkAckBroadcast, type AckBroadcast, type AckOptions } from './ack-options.js';
 import { checkClaim, checkDelete, checkError, checkExtend, checkList, checkNack, checkPrune, checkRemove, checkSave } from './arguments.js';
+import { withQuery, type AnyTransaction } from './orm-transactions.js';
 import { checkRelease, checkSavedQuery, checkTransaction, checkUpdate } from './arguments.js';
 import { requireCapability } from './capabilities.js';
 import type { GroupList, GroupQuery } from './composition.js';
@@ -42,7 +43,8 @@ export abstract class StorageAdapter extends StorageCoordination {
    *
    * With a `transaction`, the jobs exist once the transaction commits. The transaction remains usable if the call is rejected.
    */
-  enqueue(jobs: readonly NewJob[], { transaction, lease }: EnqueueOptions = {}): Promise<EnqueueOutcome[]> {
+  enqueue(jobs: readonly NewJob[], { transaction: given, lease }: EnqueueOptions<AnyTransaction> = {}): Promise<EnqueueOutcome[]> {
+    const transaction = withQuery(given);
     return this.call(() => {
       checkTransaction(this.capabilities, transaction);
       return this.doEnqueue(checkEnqueue(this.capabilities, jobs, lease), transaction);
@@ -77,8 +79,9 @@ export abstract class StorageAdapter extends StorageCoordination {
    * Pass `remove` for a job that is removed when it is done. Outside a transaction, the call then also succeeds if the job no longer exists,
    * so that it can be repeated (R27).
    */
-  ack(lease: Lease, result: string | null = null, options: AckOptions = {}): Promise<void> {
-    const { transaction, remove } = options;
+  ack(lease: Lease, result: string | null = null, options: AckOptions<AnyTransaction> = {}): Promise<void> {
+    const { remove } = options;
+    const transaction = withQuery(options.transaction);
     return this.call(() => {
       const broadcast = checkAckBroadcast(options);
       checkTransaction(this.capabilities, transaction);
@@ -314,7 +317,8 @@ export abstract class StorageAdapter extends StorageCoordination {
    *
    * With a `transaction`, the value exists once the transaction commits, and no other process can claim the job in the meantime.
    */
-  save(lease: Lease, name: string, text: string, { transaction, note }: SaveOptions = {}): Promise<void> {
+  save(lease: Lease, name: string, text: string, { transaction: given, note }: SaveOptions<AnyTransaction> = {}): Promise<void> {
+    const transaction = withQuery(given);
     return this.call(() => {
       requireCapability(this.capabilities, 'steps', 'name');
       checkTransaction(this.capabilities, transaction);
@@ -379,12 +383,13 @@ export abstract class StorageAdapter extends StorageCoordination {
    *
    * With a `transaction`, the signal exists once the transaction commits. The transaction remains usable if the call is rejected.
    */
-  signal(id: string, name: string, text: string, options: SignalOptions = {}): Promise<boolean> {
+  signal(id: string, name: string, text: string, options: SignalOptions<AnyTransaction> = {}): Promise<boolean> {
+    const transaction = withQuery(options.transaction);
     return this.call(() => {
-      checkTransaction(this.capabilities, options.transaction);
+      checkTransaction(this.capabilities, transaction);
       checkId('id', id);
-      return this.doSignal(id, checkSignal(name, text, options), options.transaction);
-    }, options.transaction);
+      return this.doSignal(id, checkSignal(name, text, options), transaction);
+    }, transaction);
   }
 
   /** Returns the durable signals of a job in the order of their `seq`. The array is empty if the job does not exist. */

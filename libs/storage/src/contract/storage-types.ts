@@ -3,20 +3,20 @@ import type { JobFilters } from './job-management.js';
 import type { BackoffBounds, JobError, JobMeta, JobProgress, JobRecord, JobState, Lease } from './job-record.js';
 
 /**
- * A database connection on which the application has started a transaction. A `pg` client can be used as it is, and an ORM needs a wrapper of
- * a few lines.
+ * A database connection on which the application has started a transaction, such as a `pg` client. Adapters and middleware also receive the
+ * transactions of Knex, Kysely, Drizzle and Prisma in this form.
  */
 export interface Transaction {
   /** Resolves with the rows, or with an object that has a `rows` property. */
   query(text: string, values: unknown[]): Promise<unknown>;
 }
 
-export interface TransactionOption {
+export interface TransactionOption<T = Transaction> {
   /** Makes the call part of the application's transaction. The adapter must have the `transactions` capability. */
-  readonly transaction?: Transaction;
+  readonly transaction?: T;
 }
 
-export interface EnqueueOptions extends TransactionOption {
+export interface EnqueueOptions<T = Transaction> extends TransactionOption<T> {
   /** The lease of the active job that the new jobs specify as their `parent`. */
   readonly lease?: Lease;
 }
@@ -177,7 +177,7 @@ export interface ReleaseOptions {
   readonly holdGroup?: boolean;
 }
 
-export interface SaveOptions extends TransactionOption {
+export interface SaveOptions<T = Transaction> extends TransactionOption<T> {
   /**
    * Up to 64 printable ASCII characters that are stored with the value in the same write. A later save under the same name replaces or
    * removes the note. An adapter without the `savedNotes` capability ignores it.

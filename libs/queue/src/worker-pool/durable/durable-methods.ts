@@ -1,4 +1,4 @@
-import type { TransactionOption } from '@orchd/storage';
+import type { AnyTransaction, TransactionOption } from '@orchd/storage';
 import type {
   ChildOutcomes,
   DurableContext,
@@ -85,7 +85,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
     });
   };
 
-  readonly save = (cursor: unknown, options?: TransactionOption): Promise<void> => {
+  readonly save = (cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void> => {
     if (Object.keys(options ?? {}).some((name) => name !== 'transaction')) {
       reportLoss(this.port, 'ctx.save ignored an option: it takes a cursor and { transaction }');
     }

@@ -1,4 +1,4 @@
-import type { Transaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage';
 import { readStep, stepKey, stepText, withoutReserved, type Step, type StepKind, type StoredKind } from '../../saved/step-format.js';
 import { readNote, type StepPlace } from '../../saved/step-note.js';
 import { RETRIED_CHILDREN, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
@@ -101,7 +101,7 @@ export class StepLog {
   }
 
   /** Resolves with the value's JSON when it is durable, or when it is part of the transaction. */
-  async save(kind: StoredKind, name: string, value: unknown, transaction?: Transaction): Promise<string> {
+  async save(kind: StoredKind, name: string, value: unknown, transaction?: AnyTransaction): Promise<string> {
     const unsavable = (field: string, problem: string): Error => {
       // Another attempt would repeat the step's side effects, only to fail in the same way.
       const error = fatal(invalidArgument(field, `${problem} (in ${kind} '${name}')`));

@@ -1,4 +1,4 @@
-import type { Transaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage';
 import { checkedDelay } from '../../backoff/checked-delay.js';
 import type { StepAttempt } from '../../handler/durable-context.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
@@ -216,7 +216,7 @@ export class Steps {
   /** Calls the step's function, and resolves with the JSON of the saved value or with what the function threw. */
   async #execute(call: Call, attempt: number, timeoutMs = 0): Promise<string | { thrown: unknown }> {
     let isInTransaction = false;
-    const save = (value: unknown, transaction?: Transaction): Promise<string> => {
+    const save = (value: unknown, transaction?: AnyTransaction): Promise<string> => {
       this.#reserveTurn(call);
       return this.log.save('step', call.name, value, transaction);
     };

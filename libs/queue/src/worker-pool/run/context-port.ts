@@ -1,4 +1,4 @@
-import type { SavedPage, Transaction } from '@orchd/storage';
+import type { SavedPage, AnyTransaction } from '@orchd/storage';
 import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
@@ -74,7 +74,7 @@ export interface DurableCalls {
   /** Reports that the error of this step has left the handler. */
   blameStep: { argument: { name: string }; result: void };
   readStep: { argument: { key: string }; result: { text: string | null } };
-  saveStep: { argument: { key: string; text: string; transaction?: Transaction; place?: StepPlace }; result: void };
+  saveStep: { argument: { key: string; text: string; transaction?: AnyTransaction; place?: StepPlace }; result: void };
   /** Reports the failure, and decides whether and when the step runs again. The caller saves the result. */
   failStep: { argument: FailedAttempt; result: SavedAttempts };
   /** Finishes the delivery as if the handler had thrown. The result is true, like that of a `wait` that has started. */
@@ -98,7 +98,7 @@ export interface DurableCalls {
  * and call it from `DeliveryContext`. It then works inline, in threads and in processes, if its argument and result are JSON values.
  */
 export interface ContextCalls extends DurableCalls {
-  complete: { argument: Completion; result: void };
+  complete: { argument: Completion<AnyTransaction>; result: void };
   send: { argument: { json: string }; result: void };
   /** Logs a warning about the job. */
   warn: { argument: { message: string }; result: void };

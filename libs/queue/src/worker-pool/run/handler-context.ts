@@ -1,3 +1,4 @@
+import type { AnyTransaction } from '@orchd/storage';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { Completion } from '../../handler/handler.js';
 import type { Job } from '../../job/job.js';
@@ -79,5 +80,5 @@ export class DeliveryContext implements WorkflowContext {
   readonly heartbeat = (): void => this.#port.heartbeat();
   readonly progress = (percent: number, note?: string): void => this.#port.reportProgress(percent, note);
   readonly log = (line: string): void => this.#port.log(line);
-  readonly complete = (completion: Completion): Promise<void> => this.#port.call('complete', completion);
+  readonly complete = (completion: Completion<AnyTransaction>): Promise<void> => this.#port.call('complete', completion);
 }

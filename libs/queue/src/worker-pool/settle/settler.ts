@@ -1,4 +1,4 @@
-import { backoffDelayMs, InvalidArgumentError, LIMITS } from '@orchd/storage';
+import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
@@ -65,7 +65,7 @@ export class Settler {
   }
 
   /** Implements `ctx.complete`: acks the job in the handler's transaction. `settle` later checks whether that was committed. */
-  async complete(delivery: Delivery, { transaction, result }: Completion): Promise<void> {
+  async complete(delivery: Delivery, { transaction, result }: Completion<AnyTransaction>): Promise<void> {
     if (transaction === undefined)
       throw new InvalidArgumentError('transaction', 'is missing. Without one, return the result from the handler');
     const { job } = delivery;

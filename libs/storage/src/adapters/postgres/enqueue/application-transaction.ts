@@ -84,7 +84,10 @@ export class ApplicationTransaction {
   async #assertOpen(): Promise<void> {
     await this.#query(ASSERT_IN_TRANSACTION, []).catch((error: unknown) => {
       if (!isOutsideTransaction(error)) throw error;
-      throw new InvalidArgumentError('transaction', 'has not begun: pass the client on which you ran BEGIN, not a pool');
+      throw new InvalidArgumentError(
+        'transaction',
+        "has not begun: pass your ORM's transaction or the client on which you ran BEGIN, not a pool or the ORM itself",
+      );
     });
   }
 

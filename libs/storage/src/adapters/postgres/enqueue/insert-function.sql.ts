@@ -50,7 +50,7 @@ BEGIN
 END $$`,
 };
 
-/** Calls {@link INSERT_FUNCTION}. The recipes for ORMs pass only one value, so the other arguments are part of the text. */
+/** Calls {@link INSERT_FUNCTION}. An application's own wrapper may pass only one value, so the other arguments are part of the text. */
 export function callInsert(jobs: number, kind: InsertKind, wantsSavepoint: boolean): string {
   return `SELECT '${RESULT_PREFIX}' || orchd.insert_jobs($1::text, ${jobs}, '${kind}', ${wantsSavepoint}) AS result`;
 }
