@@ -130,8 +130,12 @@ describePostgres('the transactions of database libraries', () => {
     });
     try {
       const { id } = await queue.enqueue({ type: 'workflow' });
-      await rollBack(name, async (transaction) => void (await queue.signal(id, 'go', 'rolled back', { transaction })));
-      await inTransaction(async (transaction) => void (await queue.signal(id, 'go', 'committed', { transaction })));
+      await rollBack(name, async (transaction) => {
+        await queue.signal(id, 'go', 'rolled back', { transaction });
+      });
+      await inTransaction(async (transaction) => {
+        await queue.signal(id, 'go', 'committed', { transaction });
+      });
       expect(await queue.result(id)).toMatchObject({ step: 'step', signal: { value: 'committed' }, cursor: 'cursor', runs: 2 });
     } finally {
       await queue.close();

@@ -31,7 +31,7 @@ export function withQuery(transaction: AnyTransaction | undefined): Transaction 
   if (transaction === undefined || hasMethods<Transaction>(transaction, 'query')) return transaction;
   const query = queryOf(transaction);
   if (query === undefined) return transaction as unknown as Transaction;
-  if (!wrappers.has(transaction)) wrappers.set(transaction, { query: async (text, values = []) => await query(text, values) });
+  if (!wrappers.has(transaction)) wrappers.set(transaction, { query: async (text, values = []) => query(text, values) });
   return wrappers.get(transaction);
 }
 
