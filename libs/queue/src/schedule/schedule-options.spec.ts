@@ -302,6 +302,13 @@ describe('A stored schedule with a start or an end', () => {
     expect((await jobs()).map(({ id }) => Date.parse(id.slice(-24)) - at(0))).toEqual(offsets);
   });
 
+  it('runs once if it is put again with a startAt of now before its first run', async () => {
+    const schedules = await start();
+    await Promise.all([2000, 1000].map((agoMs) => schedules.put('a', { ...HOURLY, startAt: at(0) - agoMs })));
+    await pass(1000, 2);
+    expect((await jobs()).map(({ id }) => Date.parse(id.slice(-24)) - at(0))).toEqual([-2000]);
+  });
+
   it('does not run again when it is replaced with a startAt of now', async () => {
     const schedules = await start();
     for (let boots = 0; boots < 3; boots++) {

@@ -113,11 +113,12 @@ export class Schedules {
     checkObject('schedule', definition);
     const { defaults, ...own } = definition as ScheduleRequest & Pick<JobRequest, 'defaults'>;
     const schedule = defaults ? withDefaults(own, defaults) : own;
-    let request = checkedRequest(schedule);
+    let wanted = checkedRequest(schedule);
     const prepared = (await this.host.check({ ...jobOf(schedule), defaults })) as JobRequest | undefined;
     // The process that enqueues the jobs may not know the definition's group function.
-    if (defaults && own.group === undefined) request = checkedRequest(withDefaults({ ...own, group: prepared?.group }, defaults));
+    if (defaults && own.group === undefined) wanted = checkedRequest(withDefaults({ ...own, group: prepared?.group }, defaults));
     const { before, after } = await this.#change(name, (old, now) => {
+      const request = old !== null && repeatsStart(old, wanted, now) ? { ...wanted, startAt: old.request.startAt } : wanted;
       if (old !== null && canonicalJson(old.request) === canonicalJson(request)) return old;
       assertVersion(name, old, ifVersion);
       const keepsTiming = old !== null && isSameTiming(old.request, request);
@@ -129,8 +130,8 @@ export class Schedules {
       const nextAt = old === null ? runJustDue(request, now) : keepsTiming ? old.nextAt : null;
       return replanned({ paused: false, lastAt: null, ...old, request, runs, nextAt, version: nextVersion(old, now) }, now);
     });
-    for (const { problem } of findAmbiguities(request)) this.host.warn?.(`schedule '${name}': ${problem}`);
-    const ended = after.nextAt === null && endProblem(request, this.host.clock.wallMs());
+    for (const { problem } of findAmbiguities(wanted)) this.host.warn?.(`schedule '${name}': ${problem}`);
+    const ended = after.nextAt === null && endProblem(wanted, this.host.clock.wallMs());
     if (ended) this.host.warn?.(`schedule '${name}': ${ended}`);
     return { ...(await this.#describe(name, after)), created: before === null };
   }
@@ -282,6 +283,11 @@ function replanned(schedule: StoredSchedule, now: number): StoredSchedule {
 function runJustDue(timing: ScheduleTiming, now: number): number | null {
   const { startAt = -Infinity } = windowOf(timing);
   return now - startAt > JUST_STARTED_MS ? null : (lastRuns(readTiming(timing), 1, startAt - 1, now)[0] ?? null);
+}
+
+/** Whether a second `startAt: new Date()` has arrived before the first run was recorded. Moving the start would lose or double that run. */
+function repeatsStart({ request, nextAt, lastAt }: StoredSchedule, wanted: ScheduleTiming, now: number): boolean {
+  return lastAt === null && nextAt !== null && nextAt === runJustDue(request, now) && runJustDue(wanted, now) !== null;
 }
 
 function mustExist(name: string, schedule: StoredSchedule | null): StoredSchedule {
