@@ -20,7 +20,7 @@ export interface TimelineEntryDto {
   readonly started_at: number | null;
   /** It is null while the entry is running or waiting, and if the time was not recorded. */
   readonly finished_at: number | null;
-  /** When a current wait is over at the latest, or when the next attempt of a step is due. */
+  /** The deadline of a current wait, or when the next attempt of a step is due. */
   readonly until?: number;
   /** Why the job was delayed or queued. `released` means that it was snoozed or rate limited. */
   readonly reason?: TimelineReason;

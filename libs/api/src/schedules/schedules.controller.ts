@@ -1,4 +1,4 @@
-import { Delete, Get, HttpCode, Inject, Logger, Post, Put, Req, Res } from '@nestjs/common';
+import { Delete, Get, Inject, Logger, Post, Put, Req, Res } from '@nestjs/common';
 import { QueueService, type Schedule } from '@orchd/queue';
 import { LIMITS, OrchdError } from '@orchd/storage';
 import { ApiController } from '../http/api-controller.js';
@@ -49,7 +49,6 @@ export class SchedulesController {
 
   /** Preview the next three runs of a timing. Nothing is stored. */
   @Post('preview')
-  @HttpCode(200)
   @Operation({ id: 'previewSchedule', scope: 'read', body: ScheduleTimingDto, lenient: true, responses: { 200: 'The runs.' } })
   preview(@Req() http: HttpRequest): NextRunsDto {
     return { next_runs: this.queue.schedules.preview(toScheduleTiming(readBody(ScheduleTimingDto, http)), { strict: true }) };
@@ -94,7 +93,6 @@ export class SchedulesController {
 
   /** Pause a schedule. It enqueues no jobs until it is resumed. */
   @Post(':name/pause')
-  @HttpCode(200)
   @Operation({ id: 'pauseSchedule', scope: 'operate', responses: SCHEDULE })
   async pause(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {
     return this.#logChange(await this.queue.schedules.pause(params.name), 'paused');
@@ -102,7 +100,6 @@ export class SchedulesController {
 
   /** Resume a schedule. Runs that were due during the pause are skipped. */
   @Post(':name/resume')
-  @HttpCode(200)
   @Operation({ id: 'resumeSchedule', scope: 'operate', responses: SCHEDULE })
   async resume(@Req() { params }: HttpRequest<'name'>): Promise<ScheduleDto> {
     return this.#logChange(await this.queue.schedules.resume(params.name), 'resumed');
@@ -110,7 +107,6 @@ export class SchedulesController {
 
   /** Run a schedule now. This enqueues one extra job. */
   @Post(':name/run')
-  @HttpCode(200)
   @Operation({ id: 'runSchedule', scope: 'operate', idempotencyKey: true, responses: { ...SCHEDULE, 200: 'The job was enqueued.' } })
   async run(@Req() http: HttpRequest<'name'>): Promise<AcceptedJobDto> {
     return toAcceptedJobDto(await this.queue.schedules.run(http.params.name, { dedupeKey: idempotencyKey(http) }));

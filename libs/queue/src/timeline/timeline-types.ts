@@ -28,7 +28,7 @@ export interface TimelineEntry {
   readonly startedAt: number | null;
   /** It is null while the entry is running or waiting, and if the time was not recorded. */
   readonly finishedAt: number | null;
-  /** When a current wait is over at the latest, or when the next attempt of a step is due. */
+  /** The deadline of a current wait, or when the next attempt of a step is due. */
   readonly until?: number;
   readonly reason?: TimelineReason;
   /** The number of an attempt, unless it is from before the job was retried. A step that has failed has the number of its latest attempt. */
