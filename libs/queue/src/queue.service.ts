@@ -28,7 +28,7 @@ import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
 import { payloadText, signalText, type JobRequest } from './job/job-request.js';
-import type { JobRequestOf, ResultOf, StoredJobOf } from './job/job-types.js';
+import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { validate } from './job/schema.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
@@ -205,14 +205,12 @@ export class QueueService {
 
   /**
    * Resolves with the job, or with null if it does not exist. If this process is running the job, `progress` is the latest report.
-   *
-   * @param options.type the type that the job must have, such as a definition's `type`. It types the payload and the result.
    */
-  get<T extends string>(id: string, options: { type: T }): Promise<StoredJobOf<T> | null>;
-  get<P = unknown, R = unknown>(id: string): Promise<Job<P, R> | null>;
-  async get(id: string, options?: { type?: string }): Promise<Job | null> {
+  async get<P = unknown, R = unknown>(id: string, options?: TypeOption<P, R> | number): Promise<Job<P, R> | null> {
+    // `ids.map` passes an index as the second argument.
+    const type = typeof options === 'number' ? undefined : options?.type;
     const record = await this.storage.get(id);
-    const job = checkedType(record && toJob(record), options?.type);
+    const job = checkedType(record && toJob<P, R>(record), type);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
     return job && progress ? { ...job, progress: { ...progress } } : job;
   }
@@ -240,13 +238,12 @@ export class QueueService {
    * It also resolves after `timeoutMs` (30,000 by default), when `signal` fires and when the application shuts down. The job may then be
    * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload. The wait
    * continues through an outage of the storage, and rejects with the storage's error only if it stops without ever having read the job.
-   *
-   * @param options.type as in {@link get}
    */
-  waitFor<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<StoredJobOf<T> | null>;
-  waitFor<P = unknown, R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<Job<P, R> | null>;
-  async waitFor(id: string, options: { type?: string; signal?: AbortSignal } = {}): Promise<Job | null> {
-    return checkedType(await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type);
+  async waitFor<P = unknown, R = unknown>(
+    id: string,
+    options: { timeoutMs?: number; signal?: AbortSignal } & TypeOption<P, R> = {},
+  ): Promise<Job<P, R> | null> {
+    return checkedType(await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type) as Job<P, R> | null;
   }
 
   #waitTimeoutMs(options: { timeoutMs?: number; signal?: AbortSignal }): number {

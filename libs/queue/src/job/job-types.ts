@@ -69,8 +69,11 @@ export type ResultOf<T extends string, Otherwise = unknown> = T extends keyof Jo
 /** The job that the handler of a definition or a type receives, as in `JobOf<typeof sendMail>` or `JobOf<'mail.send'>`. */
 export type JobOf<T extends string | { readonly type: DefinedType }> = Job<PayloadOf<T>, ResultOf<T & string>>;
 
-/** A job of the type `T` as `get` returns it. Its payload is the JSON form of what was enqueued, before any schema has transformed it. */
-export type StoredJobOf<T extends string> = Job<T extends DefinedType<unknown, infer P> ? P : PayloadOf<T>, ResultOf<T>>;
+/** The option that types a job by its definition. The payload is the JSON form of what was enqueued, before a schema has transformed it. */
+export interface TypeOption<P = unknown, R = unknown> {
+  /** A definition's `type`. The call rejects with `invalid_argument` if the job has another type. */
+  readonly type?: DefinedType<R, P>;
+}
 
 /** The payload is required only if {@link JobTypes} requires it. */
 export type PayloadField<T extends string, P = unknown> =

@@ -3,7 +3,7 @@ import { checkInteger } from '@orchd/storage/internal';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { JobDefinition } from '../handler/define-job.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
-import type { JsonOf, PayloadOf, StoredJobOf } from '../job/job-types.js';
+import type { JsonOf, PayloadOf, TypeOption } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { QueueService } from '../queue.service.js';
 import { nextTurn, setTimeout } from '../real-timers.js';
@@ -65,13 +65,9 @@ export class OrchdTesting {
    * Resolves with the job when it is done, dead or cancelled. It advances the clock past the job's delays, backoffs and sleeps, and past those
    * of other jobs while it waits for its children, its group or a signal. A wait for a signal therefore times out. Rejects if the job does
    * not exist, if no worker takes it, or if only a signal can make it continue.
-   *
-   * @param options.type the type that the job must have, such as a definition's `type`. It types the payload and the result.
    */
-  waitFor<T extends string>(jobId: string, options: { type: T }): Promise<StoredJobOf<T>>;
-  waitFor<P = unknown, R = unknown>(jobId: string): Promise<Job<P, R>>;
-  waitFor(jobId: string, options?: { type?: string }): Promise<Job> {
-    return this.#runUntil(jobId, options?.type, () => Promise.resolve(false));
+  waitFor<P = unknown, R = unknown>(jobId: string, options?: TypeOption<P, R>): Promise<Job<P, R>> {
+    return this.#runUntil(jobId, options?.type, () => Promise.resolve(false)) as Promise<Job<P, R>>;
   }
 
   /**

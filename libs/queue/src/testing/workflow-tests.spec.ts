@@ -1,7 +1,6 @@
 import { z } from 'zod';
 import { defineJob } from '../handler/define-job.js';
 import type { ChildOutcome, ChildOutcomes, DefinitionContext, HandlerContext } from '../handler/durable-context.js';
-import type { Job } from '../job/job.js';
 import { silentLog } from '../logging/log.js';
 import type { QueueService } from '../queue.service.js';
 import { createTestQueue, type TestQueue, type TestQueueOptions } from './create-test-queue.js';
@@ -41,10 +40,16 @@ describe('the option type', () => {
     }
   });
 
-  it('still accepts mocks that were written without it', async () => {
-    const read = <P, R>(): Promise<Job<P, R> | null> => Promise.resolve(null);
-    const mock: Pick<QueueService, 'get' | 'waitFor'> = { get: read, waitFor: read };
-    expect(await mock.get('a', { type: count.type })).toBeNull();
+  it('still accepts mocks that infer their parameters, and get as a callback', async () => {
+    const asked: string[] = [];
+    const missing = (id: string): Promise<null> => Promise.resolve(asked.push(id)).then(() => null);
+    const mock: Pick<QueueService, 'get' | 'waitFor'> = { get: (id) => missing(id), waitFor: (id) => missing(id) };
+    await start([counting]);
+    const jobs = await Promise.all([mock.get('a'), mock.waitFor('b'), ...['c', 'd'].map(queue.get.bind(queue))]);
+    expect([jobs, asked]).toEqual([
+      [null, null, null, null],
+      ['a', 'b'],
+    ]);
   });
 });
 

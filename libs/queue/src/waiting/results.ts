@@ -83,7 +83,7 @@ function unreadJob({ id, state, queue, type }: EnqueueOutcome, sent: NewJob): Jo
 }
 
 /** A caller that specifies a type relies on its payload and result, so a job of another type is an error. */
-export function checkedType(job: Job | null, type: string | undefined): Job | null {
+export function checkedType<J extends Job>(job: J | null, type: string | undefined): J | null {
   if (job && (type ?? job.type) !== job.type) throw new InvalidArgumentError('type', `is '${type}', but job ${job.id} is a '${job.type}'`);
   return job;
 }
