@@ -98,7 +98,7 @@ describe('defineSignal', () => {
     const handle = async (ctx: WorkflowContext): Promise<[boolean, string]> => {
       const outcome = await ctx.waitForSignal(approval, { timeoutMs: 1 });
       // @ts-expect-error A wait with a timeout may have no value.
-      void outcome.value;
+      expect(outcome.value).toBeDefined();
       const { value } = await ctx.waitForSignal(approval);
       return [value.approved, value.at];
     };
