@@ -27,7 +27,7 @@ END $$`;
 }
 
 /**
- * A table or function that older versions of orchd can ignore, so that it does not raise the schema's version (ADR 0038). It must work on
+ * A table or function that older versions of orchd can ignore, so that it does not raise the schema's version (ADR 0041). It must work on
  * every version of the schema, and only an upgrade of the schema may change it after its release.
  */
 export interface Addition extends SchemaObject {
