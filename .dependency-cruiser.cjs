@@ -56,6 +56,12 @@ module.exports = {
       { path: API, pathNot: SPEC },
       { path: '^apps/|@nestjs/platform-|(^|/)(fastify|express)(/|$)' },
     ),
+    rule(
+      'plain-entry-points-need-no-nest',
+      'These entry points work without Nest, so their files import `@orchd/storage/core` instead of `@orchd/storage`.',
+      { path: `${QUEUE}/(standalone/index|otel/index|testing/standalone)[.]ts$|${API}/standalone/index[.]ts$` },
+      { path: NEST, reachable: true },
+    ),
     rule('health-knows-no-app', 'A library must not depend on the service.', { path: HEALTH }, { path: '^apps/' }),
     rule('apps-are-apart', 'The service and the load generator share nothing.', { path: '^apps/orchd/' }, { path: '^apps/loadgen/' }),
     rule(

@@ -31,7 +31,7 @@ const common = {
     '^orchd/otel$': '<rootDir>/libs/queue/src/otel/index.ts',
     '^@orchd/api/safe-text$': '<rootDir>/libs/api/src/safe-text.ts',
     '^@?orchd/storage/testing$': '<rootDir>/libs/storage/src/testing/index.ts',
-    '^@?orchd/storage/(internal|settings|wal-tools|migration)$': '<rootDir>/libs/storage/src/$1.ts',
+    '^@?orchd/storage/(core|internal|settings|wal-tools|migration)$': '<rootDir>/libs/storage/src/$1.ts',
     '^@?orchd/storage/(memory|wal|redis|postgres)$': '<rootDir>/libs/storage/src/adapters/$1/index.ts',
     '^@?orchd/(storage|queue|health|api)$': '<rootDir>/libs/$1/src/index.ts',
   },

@@ -11,6 +11,7 @@ const WORK = join(root, 'reports/api-docs');
 const OUTPUT = join(WORK, 'output');
 /** The packages import these entry points, which are not published under these names. */
 const INTERNAL = [
+  { name: 'orchd/storage/core', path: 'storage/src/core' },
   { name: 'orchd/storage/internal', path: 'storage/src/internal' },
   { name: 'orchd/queue/standalone', path: 'queue/src/standalone/index' },
 ];

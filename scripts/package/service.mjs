@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { root } from '../run.mjs';
 import { bundleDashboard } from './dashboard.mjs';
 import { licencesOf } from './licences.mjs';
+import { patch } from './patch.mjs';
 
 const APP = 'apps/orchd/dist/app';
 const INSIDE = 'libs/queue/dist/worker-pool/sandbox/child-side';
@@ -37,15 +38,20 @@ const notInstalled = {
 };
 
 /**
- * Nest's ES modules create their own `require`, which esbuild cannot follow. What they load with it would be resolved outside the bundle,
- * and could be built for another Nest version.
+ * Terminus creates its own `require`, which esbuild cannot follow. What it loads with that would be resolved outside the bundle, and could
+ * be built for another Nest version.
  */
 const plainRequire = {
   name: 'plain require',
-  setup({ onLoad }) {
-    onLoad({ filter: /@nestjs[\\/].*[.]js$/, namespace: 'file' }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace('const require = createRequire(import.meta.url);', ''),
-    }));
+  setup({ onLoad, onEnd }) {
+    let isApplied = false;
+    onLoad({ filter: /@nestjs[\\/].*[.]js$/, namespace: 'file' }, ({ path }) => {
+      const text = readFileSync(path, 'utf8');
+      if (!/^const require\b/m.test(text)) return undefined;
+      isApplied = true;
+      return { contents: patch(text, 'const require = createRequire(import.meta.url);', '', path) };
+    });
+    onEnd(() => ({ errors: isApplied ? [] : [{ text: 'no file of Nest declares `require`, so this patch is out of date' }] }));
   },
 };
 

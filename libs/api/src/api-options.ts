@@ -1,6 +1,6 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
 import type { RemoteWorkerOptions } from '@orchd/queue';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { assertTokens, secretProblem, type ApiToken, type Caller } from './access/caller.js';
 import type { PayloadRules } from './jobs/job-request.js';
 

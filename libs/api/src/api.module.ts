@@ -1,7 +1,7 @@
 import { Logger, Module, type DynamicModule, type Type } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
 import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool } from '@orchd/queue';
-import { StorageAdapter } from '@orchd/storage';
+import { StorageAdapter } from '@orchd/storage/core';
 import { AccessController, AuditController } from './access/access.controller.js';
 import { AuditTrail } from './access/audit-trail.js';
 import { assertRedactPaths, Redaction } from './access/redaction.js';

@@ -1,13 +1,22 @@
 // The exports that work without Nest. Both `orchd` and `orchd/queue` provide them.
 
 // These storage types appear in this package's API. They are re-exported so that applications need only one import.
-export { StorageAdapter } from '@orchd/storage';
-export type { AnyTransaction, Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage';
-export type { BackoffBounds, JobErrorCode, JobMeta, JobProgress, JobRecord, JobState, RecordedError, WaitReason } from '@orchd/storage';
-export type { ClaimRate, EnqueueOutcome, ExtendOutcome, ExtendRequest, Lease } from '@orchd/storage';
-export type { ChildCounts, JobCounts, ListQuery, QueueCounts, SavedKind } from '@orchd/storage';
-export type { GroupHold, GroupHoldReason, GroupList, GroupQuery, GroupRate, GroupStatus, JobGroup } from '@orchd/storage';
-export type { UniqueKey, UniqueRequest, UniqueUntil } from '@orchd/storage';
+export { StorageAdapter } from '@orchd/storage/core';
+export type { AnyTransaction, Clock, Durability, StorageCapabilities, Transaction, TransactionOption } from '@orchd/storage/core';
+export type {
+  BackoffBounds,
+  JobErrorCode,
+  JobMeta,
+  JobProgress,
+  JobRecord,
+  JobState,
+  RecordedError,
+  WaitReason,
+} from '@orchd/storage/core';
+export type { ClaimRate, EnqueueOutcome, ExtendOutcome, ExtendRequest, Lease } from '@orchd/storage/core';
+export type { ChildCounts, JobCounts, ListQuery, QueueCounts, SavedKind } from '@orchd/storage/core';
+export type { GroupHold, GroupHoldReason, GroupList, GroupQuery, GroupRate, GroupStatus, JobGroup } from '@orchd/storage/core';
+export type { UniqueKey, UniqueRequest, UniqueUntil } from '@orchd/storage/core';
 export { retryAfterMs, type ResponseWithHeaders } from './backoff/retry-after.js';
 export type { BackoffFunction, BackoffOptions } from './backoff/retry-delay.js';
 export type { FleetActivity, TypeFigures } from './fleet/activity.js';

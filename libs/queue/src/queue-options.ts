@@ -1,4 +1,4 @@
-import { LIMITS } from '@orchd/storage';
+import { LIMITS } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import type { HandlerOptions } from './handler/handler.js';
 import type { JobDefaults } from './job/job-request.js';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidArgumentError, type BackoffBounds } from '@orchd/storage';
+import { InvalidArgumentError, type BackoffBounds } from '@orchd/storage/core';
 import { is, type OptionChecks } from '@orchd/storage/internal';
 import { REQUEST_DEFAULTS } from './handler/handler-options.js';
 import type { RequestDefaults } from './job/job-request.js';

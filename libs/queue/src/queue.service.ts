@@ -1,4 +1,4 @@
-import { checkNewJob, InvalidArgumentError, JOB_STATES, OrchdError, systemClock } from '@orchd/storage';
+import { checkNewJob, InvalidArgumentError, JOB_STATES, OrchdError, systemClock } from '@orchd/storage/core';
 import type {
   EnqueueOutcome,
   GroupList,
@@ -12,7 +12,7 @@ import type {
   StorageAdapter,
   AnyTransaction,
   TransactionOption,
-} from '@orchd/storage';
+} from '@orchd/storage/core';
 import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is, withQuery } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';

@@ -8,7 +8,7 @@ import type {
   Type,
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import { StorageAdapter } from '@orchd/storage';
+import { StorageAdapter } from '@orchd/storage/core';
 import { HandlerModule } from './handler/handler.module.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
 import { assertImportedOnce } from './import-once.js';

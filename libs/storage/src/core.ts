@@ -1,4 +1,4 @@
-// The exports that work without Nest. In the published package, files that do not use `StorageModule` import this file directly.
+// The exports that work without Nest. The queue and `orchd/http` import them as `@orchd/storage/core`.
 export * from './contract/index.js';
 export { createStorage } from './storage.factory.js';
 export { assertPostgresSchema, assertPostgresUrl, assertRedisPem, assertRedisUrl, assertRemoteUrl } from './storage.factory.js';

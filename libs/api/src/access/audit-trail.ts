@@ -1,5 +1,5 @@
 import { Injectable, Logger } from '@nestjs/common';
-import { InvalidArgumentError, OrchdError, StorageAdapter, type RecordChange } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError, StorageAdapter, type RecordChange } from '@orchd/storage/core';
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { escapeControls, maskMeta } from '../safe-text.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { timingSafeEqual } from 'node:crypto';
 import type { HttpRequest } from '../http/http-message.js';
 import { HttpProblem } from '../http/http-problem.js';

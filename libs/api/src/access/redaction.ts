@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { callerOf } from './caller.js';
 import type { HttpRequest } from '../http/http-message.js';

@@ -1,6 +1,6 @@
 import { Get, Logger, Req, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
-import { LIMITS, StorageAdapter } from '@orchd/storage';
+import { LIMITS, StorageAdapter } from '@orchd/storage/core';
 import { randomUUID } from 'node:crypto';
 import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';

@@ -1,5 +1,5 @@
 import type { ClaimRate, FleetProcess, ProcessState, QueueOverride, QueueSettings, QueueWorkers } from '@orchd/queue';
-import { LIMITS } from '@orchd/storage';
+import { LIMITS } from '@orchd/storage/core';
 import { IsDefined, isInt, isObject, max, min } from 'class-validator';
 import { IsInteger, Nested, Satisfies } from '../validation/dto-check.js';
 

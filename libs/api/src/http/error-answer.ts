@@ -1,5 +1,5 @@
 import { HttpException } from '@nestjs/common';
-import { InvalidArgumentError, OrchdError } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError } from '@orchd/storage/core';
 import { problemOf } from '@orchd/storage/internal';
 import { HttpProblem, type HttpErrorCode } from './http-problem.js';
 

@@ -1,4 +1,4 @@
-import type { ErrorCode } from '@orchd/storage';
+import type { ErrorCode } from '@orchd/storage/core';
 
 /** The `code` of an error response: a code of the storage contract, or one that exists only over HTTP. */
 export type HttpErrorCode =

@@ -1,6 +1,6 @@
 import { Get, Post, Req } from '@nestjs/common';
 import { QueueService, type BulkAction, type BulkActionError, type BulkFilter, type BulkReport, type SkipReason } from '@orchd/queue';
-import { hasCode, type JobState } from '@orchd/storage';
+import { hasCode, type JobState } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import type { BulkStepDto } from './job.dto.js';
 import { BulkQueryDto } from './query.dto.js';

@@ -1,6 +1,6 @@
 import { Delete, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
-import { OrchdError } from '@orchd/storage';
+import { OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';

@@ -1,5 +1,5 @@
 import { withTraceContext, type JobRequest } from '@orchd/queue';
-import { DEDUPE_KEY_MAX, type StorageCapabilities } from '@orchd/storage';
+import { DEDUPE_KEY_MAX, type StorageCapabilities } from '@orchd/storage/core';
 import { nodeRequest, type HttpRequest } from '../http/http-message.js';
 import { invalidField } from '../http/http-problem.js';
 

@@ -1,5 +1,5 @@
 import type { JobGroup, JobRequest } from '@orchd/queue';
-import { DEDUPE_KEY_MAX, ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '@orchd/storage';
+import { DEDUPE_KEY_MAX, ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '@orchd/storage/core';
 import {
   Allow,
   ArrayMaxSize,

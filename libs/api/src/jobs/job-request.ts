@@ -1,5 +1,5 @@
 import type { JobRequest } from '@orchd/queue';
-import { LIMITS } from '@orchd/storage';
+import { LIMITS } from '@orchd/storage/core';
 import { setImmediate } from 'node:timers/promises';
 import { BatchRequestDto, JobRequestDto, toJobRequest } from './job-request.dto.js';
 import { invalidField, invalidFields, MAX_PROBLEMS_SHOWN, type FieldProblems } from '../http/http-problem.js';

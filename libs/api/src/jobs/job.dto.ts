@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
 import type { Job, SavedEntry, SkipReason } from '@orchd/queue';
-import type { JobErrorCode, JobState } from '@orchd/storage';
+import type { JobErrorCode, JobState } from '@orchd/storage/core';
 import type { Float } from '../http/operation.js';
 import { toGroupDto, type GroupRateDto } from './job-request.dto.js';
 

@@ -1,6 +1,6 @@
 import { Get, Inject, Post, Req, Res } from '@nestjs/common';
 import { QueueService, type JobRequest } from '@orchd/queue';
-import { OrchdError, StorageAdapter } from '@orchd/storage';
+import { OrchdError, StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { BatchRequestDto, JobRequestDto } from './job-request.dto.js';

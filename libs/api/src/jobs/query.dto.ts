@@ -8,7 +8,7 @@ import {
   TYPE_PATTERN,
   type JobState,
   type SavedKind,
-} from '@orchd/storage';
+} from '@orchd/storage/core';
 import { IsDefined, IsIn, isString, Length, Matches } from 'class-validator';
 import { IsInteger, Satisfies } from '../validation/dto-check.js';
 import { MAX_KEY_LENGTH } from './job-request.dto.js';

@@ -1,5 +1,5 @@
 import type { Timeline, TimelineKind, TimelineReason, TimelineStatus } from '@orchd/queue';
-import type { JobState } from '@orchd/storage';
+import type { JobState } from '@orchd/storage/core';
 import type { ChildCountsDto } from './job.dto.js';
 
 /** What happened to a job. */

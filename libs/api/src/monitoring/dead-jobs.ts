@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { QueueService, type Job } from '@orchd/queue';
-import { LIMITS } from '@orchd/storage';
+import { LIMITS } from '@orchd/storage/core';
 import { CostlyAnswer } from './costly-answer.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
 

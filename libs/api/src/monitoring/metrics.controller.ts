@@ -1,6 +1,6 @@
 import { Get, Header } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type ProcessStats } from '@orchd/queue';
-import { StorageAdapter, type JobCounts, type StorageHealth } from '@orchd/storage';
+import { StorageAdapter, type JobCounts, type StorageHealth } from '@orchd/storage/core';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';

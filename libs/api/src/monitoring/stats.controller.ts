@@ -1,6 +1,6 @@
 import { Get } from '@nestjs/common';
 import { QueueService, RemoteWorkers } from '@orchd/queue';
-import { StorageAdapter } from '@orchd/storage';
+import { StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { toUnservedDto, type StatsDto } from './stats.dto.js';
 import { Operation } from '../http/operation.js';

@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
 import type { UnservedJobs } from '@orchd/queue';
-import { LIMITS, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
 import { IsString } from 'class-validator';
 import type { Float } from '../http/operation.js';
 import { IsInteger } from '../validation/dto-check.js';

@@ -1,4 +1,4 @@
-import { LIMITS, type GroupStatus } from '@orchd/storage';
+import { LIMITS, type GroupStatus } from '@orchd/storage/core';
 import { IsDefined, Length } from 'class-validator';
 import { MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
 import { IsInteger } from '../validation/dto-check.js';

@@ -1,5 +1,5 @@
 import type { Fleet } from '@orchd/queue';
-import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage';
+import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage/core';
 import type { AllQueuesDto, QueueDto } from './queue.dto.js';
 
 /** A pause and the heartbeat that reports it are separate writes, so their times differ slightly. */

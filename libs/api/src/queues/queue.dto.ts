@@ -1,4 +1,4 @@
-import { LIMITS, type JobCounts, type JobState } from '@orchd/storage';
+import { LIMITS, type JobCounts, type JobState } from '@orchd/storage/core';
 import { IsIn, Matches } from 'class-validator';
 import { STATE_LIST } from '../jobs/query.dto.js';
 import { IsInteger } from '../validation/dto-check.js';

@@ -1,6 +1,6 @@
 import { Get, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
-import { StorageAdapter, type JobState } from '@orchd/storage';
+import { StorageAdapter, type JobState } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import type { QueueCountsDto } from '../jobs/job.dto.js';

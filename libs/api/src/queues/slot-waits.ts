@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { StorageAdapter } from '@orchd/storage';
+import { StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import type { QueueDto } from './queue.dto.js';
 

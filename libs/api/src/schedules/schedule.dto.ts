@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
 import type { Schedule, ScheduleRequest, ScheduleTiming } from '@orchd/queue';
-import { ID_PATTERN, LIMITS, TYPE_PATTERN, type JobState } from '@orchd/storage';
+import { ID_PATTERN, LIMITS, TYPE_PATTERN, type JobState } from '@orchd/storage/core';
 import { Allow, IsDefined, isIn, IsIn, IsString, isInt, Length, Matches, max, min } from 'class-validator';
 import { invalidField } from '../http/http-problem.js';
 import { IsTimestamp, JobOption, toGroupDto, toJobRequest, type BackoffDto, type GroupDto } from '../jobs/job-request.dto.js';

@@ -1,6 +1,6 @@
 import { Delete, Get, Inject, Logger, Post, Put, Req, Res } from '@nestjs/common';
 import { QueueService, type Schedule } from '@orchd/queue';
-import { LIMITS, OrchdError } from '@orchd/storage';
+import { LIMITS, OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { toAcceptedJobDto, type AcceptedJobDto } from '../jobs/job.dto.js';

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, RemoteWorkers, type Queue } from '@orchd/queue/standalone';
-import { inCleanContext } from '@orchd/storage';
+import { inCleanContext } from '@orchd/storage/core';
 import { checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { existsSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
@@ -52,7 +52,7 @@ export async function createHandler<HostRequest extends object = IncomingMessage
   return inCleanContext(async () => {
     const serveApi = await loadBundle();
     const { storage, log } = queue.internals;
-    // This copy of the code creates the remote workers, because they share state with the queue through module-level maps.
+    // The bundle has its own copy of the queue's classes, so this copy creates every object that has state (ADR 0055).
     const remoteWorkers = new RemoteWorkers(storage, queue.registry, queue, queue.workerPool, { log, ...options.remoteWorkers });
     return serveApi({ queue, storage, remoteWorkers, log }, options);
   });

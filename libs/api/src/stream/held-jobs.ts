@@ -1,4 +1,4 @@
-import type { CallName, ExtendOutcome, ExtendRequest, JobRecord, Lease, StorageAdapter } from '@orchd/storage';
+import type { CallName, ExtendOutcome, ExtendRequest, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
 
 interface Held {
   readonly epoch: number;

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { QueueService, RemoteWorkers } from '@orchd/queue';
-import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage';
+import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage/core';
 import type {
   CallInterceptor,
   CallName,
@@ -16,7 +16,7 @@ import type {
   ScheduleRecord,
   SharedRecord,
   StoredSignal,
-} from '@orchd/storage';
+} from '@orchd/storage/core';
 import { checkUpdate } from '@orchd/storage/internal';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';

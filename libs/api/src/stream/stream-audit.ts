@@ -1,4 +1,4 @@
-import { hasCode, type CallName, type ScheduleChange, type StorageAdapter } from '@orchd/storage';
+import { hasCode, type CallName, type ScheduleChange, type StorageAdapter } from '@orchd/storage/core';
 import { setImmediate } from 'node:timers/promises';
 import { isJob, type AuditTrail } from '../access/audit-trail.js';
 

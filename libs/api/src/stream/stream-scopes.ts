@@ -1,4 +1,13 @@
-import type { AckOptions, CallName, EnqueueOptions, GroupQuery, NewJob, PauseOptions, RecordChange, RecordQuery } from '@orchd/storage';
+import type {
+  AckOptions,
+  CallName,
+  EnqueueOptions,
+  GroupQuery,
+  NewJob,
+  PauseOptions,
+  RecordChange,
+  RecordQuery,
+} from '@orchd/storage/core';
 import { SCOPES, type Scope } from '../access/caller.js';
 
 /** Any one of these scopes allows the call. */

@@ -1,6 +1,6 @@
 import { Logger, Post, Req, Res, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { RemoteWorkers, type Job } from '@orchd/queue';
-import { StorageAdapter, type Lease } from '@orchd/storage';
+import { StorageAdapter, type Lease } from '@orchd/storage/core';
 import { setMaxListeners } from 'node:events';
 import { ApiController } from '../http/api-controller.js';
 import { callerOf } from '../access/caller.js';

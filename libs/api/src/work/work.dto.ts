@@ -1,4 +1,4 @@
-import { ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN, type ExtendOutcome } from '@orchd/storage';
+import { ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN, type ExtendOutcome } from '@orchd/storage/core';
 import { IsBoolean, IsDefined, Length, Matches, Allow } from 'class-validator';
 import { IsInteger, Satisfies } from '../validation/dto-check.js';
 import type { Float } from '../http/operation.js';

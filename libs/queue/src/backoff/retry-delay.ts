@@ -1,4 +1,4 @@
-import { backoffDelayMs, LIMITS, type BackoffBounds, type JobRecord } from '@orchd/storage';
+import { backoffDelayMs, LIMITS, type BackoffBounds, type JobRecord } from '@orchd/storage/core';
 import { toJob, type Job } from '../job/job.js';
 import { checkedDelay } from './checked-delay.js';
 

@@ -1,4 +1,4 @@
-import { backoffDelayMs, hasCode, type BackoffBounds, type ErrorCode } from '@orchd/storage';
+import { backoffDelayMs, hasCode, type BackoffBounds, type ErrorCode } from '@orchd/storage/core';
 
 /** Including jitter, the delay is at most a second. A recovered storage is used promptly, and one that is down is not flooded. */
 const BOUNDS: BackoffBounds = { baseMs: 10, capMs: 666 };

@@ -1,4 +1,4 @@
-import type { EnqueueOptions, EnqueueOutcome, StorageAdapter } from '@orchd/storage';
+import type { EnqueueOptions, EnqueueOutcome, StorageAdapter } from '@orchd/storage/core';
 import type { IgnoredOptions } from '../ignored-options.js';
 import type { BatchEntry, JobRequest } from '../job/job-request.js';
 import type { EnqueueChain } from '../middleware/chain.js';

@@ -1,5 +1,5 @@
-import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage';
-import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage/core';
+import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { problemOf } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import type { JobFactory } from './job-factory.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, type JobGroup, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, type JobGroup, type JobRecord, type NewJob, type StorageAdapter } from '@orchd/storage/core';
 import { is } from '@orchd/storage/internal';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';

@@ -1,4 +1,4 @@
-import type { Clock, StorageAdapter } from '@orchd/storage';
+import type { Clock, StorageAdapter } from '@orchd/storage/core';
 import { MINUTE_MS, MINUTES, namePrefix, percentileMs, type FigurePart, type FigureRecorder, type FigureRow } from './figure-recorder.js';
 import { KINDS, readRecords } from './records.js';
 

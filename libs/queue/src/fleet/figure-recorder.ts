@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { Clock, StorageAdapter } from '@orchd/storage';
+import type { Clock, StorageAdapter } from '@orchd/storage/core';
 import type { RunOutcome } from '../worker-pool/delivery-events.js';
 import { KINDS } from './records.js';
 

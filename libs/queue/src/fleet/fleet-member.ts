@@ -1,5 +1,5 @@
 import { hostname } from 'node:os';
-import type { StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage/core';
 import type { LivePublisher } from '../live/live-publisher.js';
 import { PeriodicService } from '../maintenance/periodic-service.js';
 import { VERSION } from '../version.js';

@@ -1,4 +1,4 @@
-import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage';
+import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
 import { ActivityReader, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';

@@ -1,4 +1,4 @@
-import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { ScheduleRequest } from '../schedule/stored-schedule.js';
 import type { QueueWorkers } from '../worker-pool/claim/served-queues.js';
 import type { StepRun } from '../worker-pool/durable/step-times.js';

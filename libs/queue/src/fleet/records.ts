@@ -1,4 +1,4 @@
-import { LIMITS, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
 
 /** The kinds of shared records that describe and direct the processes of a storage. They hold JSON, whose fields are only ever added. */
 export const KINDS = { process: 'process', orders: 'process-orders', settings: 'queue-settings', figures: 'figures' } as const;

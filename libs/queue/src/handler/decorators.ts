@@ -1,6 +1,6 @@
 import { Injectable, SetMetadata, type InjectableOptions, type Type } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { BatchContext, BatchResults } from './batch-handler.js';

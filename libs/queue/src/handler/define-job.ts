@@ -1,4 +1,4 @@
-import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage';
+import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
 import { checkObject } from '@orchd/storage/internal';
 import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';

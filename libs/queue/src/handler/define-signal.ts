@@ -1,4 +1,4 @@
-import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type TransactionOption } from '@orchd/storage';
+import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type TransactionOption } from '@orchd/storage/core';
 import { is } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';

@@ -1,4 +1,4 @@
-import type { AnyTransaction, JobState, TransactionOption } from '@orchd/storage';
+import type { AnyTransaction, JobState, TransactionOption } from '@orchd/storage/core';
 import type { JobRequest } from '../job/job-request.js';
 import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { inspect } from 'node:util';
 import { defaultLog } from '../logging/log.js';
 import type { RemoteHandler } from '../queue-options.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS, QUEUE_PATTERN } from '@orchd/storage/core';
 import { checkDuration, checkObject, checkOptions, is, rephrased, shownValue, type OptionChecks } from '@orchd/storage/internal';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import { checkGroupRate } from '../job/composition.js';

@@ -1,6 +1,6 @@
 import { Injectable, Module, Optional, Scope, type OnModuleInit, type Type } from '@nestjs/common';
 import { ContextIdFactory, DiscoveryService, ModuleRef, ModulesContainer } from '@nestjs/core';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { ofThisNest } from '../import-once.js';
 import { setDefaultLog } from '../logging/log.js';
 import { nestLog } from '../logging/nest-log.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage';
+import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
 import { singleJobHandler, type BatchHandler } from './batch-handler.js';
 import { checkHandlerOptions } from './handler-options.js';
 import type { WorkflowContext, HandlerFunction } from './durable-context.js';

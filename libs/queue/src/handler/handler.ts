@@ -1,4 +1,4 @@
-import type { AnyTransaction, GroupRate, Transaction } from '@orchd/storage';
+import type { AnyTransaction, GroupRate, Transaction } from '@orchd/storage/core';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';

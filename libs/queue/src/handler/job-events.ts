@@ -1,5 +1,5 @@
 import { isNativeError } from 'node:util/types';
-import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { IgnoredOptions } from '../ignored-options.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { defaultLog, inWords, jobLog, type Log } from '../logging/log.js';

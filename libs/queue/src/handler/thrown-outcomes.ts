@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { InvalidArgumentError, LIMITS } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { retryAfterMs, type ResponseWithHeaders } from '../backoff/retry-after.js';
 import { HANDLER_OUTCOME, type HandlerOutcome, type RateLimitScope } from './handler-outcome.js';
 

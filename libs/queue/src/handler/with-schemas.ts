@@ -1,6 +1,6 @@
 // Threads and processes load this file, so it must not import the storage package.
 import { inspect } from 'node:util';
-import type { AnyTransaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage/core';
 import { validate, type Schema } from '../job/schema.js';
 import { fatal } from '../worker-pool/durable/errors.js';
 import { DeliveryContext } from '../worker-pool/run/handler-context.js';

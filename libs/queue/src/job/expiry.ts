@@ -1,5 +1,5 @@
 // The option `expireAfterMs`. A job expires when it is claimed too late, unless a handler has ever been called for it (ADR 0056).
-import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';

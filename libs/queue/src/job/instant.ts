@@ -1,5 +1,5 @@
 import { isDate } from 'node:util/types';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 
 /** A timestamp: epoch milliseconds, a `Date`, or an ISO 8601 string with a time zone. */
 export type Instant = number | Date | string;

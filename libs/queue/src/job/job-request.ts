@@ -1,5 +1,5 @@
-import { InvalidArgumentError } from '@orchd/storage';
-import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
+import type { BackoffBounds, GroupRate, JobGroup, JobMeta, NewJob, UniqueRequest } from '@orchd/storage/core';
 import { hash } from 'node:crypto';
 import { timestampMs, type Instant } from './instant.js';
 import { jsonText } from './json-text.js';

@@ -1,4 +1,4 @@
-import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage';
+import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage/core';
 
 /** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
 export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result' | 'children'> {

@@ -1,4 +1,4 @@
-import { LIMITS, type JobMeta } from '@orchd/storage';
+import { LIMITS, type JobMeta } from '@orchd/storage/core';
 
 /** The names that `meta` accepts. */
 const NAME = /^[A-Za-z][A-Za-z0-9_.:-]{0,63}$/;

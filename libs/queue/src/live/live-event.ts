@@ -1,4 +1,4 @@
-import type { ChildCounts, JobProgress, JobState } from '@orchd/storage';
+import type { ChildCounts, JobProgress, JobState } from '@orchd/storage/core';
 import type { Job } from '../job/job.js';
 
 /** Selects the events of one job, or those of all jobs in a queue. */

@@ -1,4 +1,4 @@
-import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
 import { defaultClock } from '../maintenance/default-clock.js';
 import { setTimeout } from '../real-timers.js';
 import type { KnownInterest } from '../waiting/interest.js';

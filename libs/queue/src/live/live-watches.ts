@@ -1,4 +1,4 @@
-import { ID_PATTERN, inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage';
+import { ID_PATTERN, inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { inWords, type Log } from '../logging/log.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { ChildCounts, JobProgress, JobState } from '@orchd/storage';
+import type { ChildCounts, JobProgress, JobState } from '@orchd/storage/core';
 import type { Job } from '../job/job.js';
 import { clearTimeout, setTimeout } from '../real-timers.js';
 import { FINAL_STATES, type LiveEvent, type LiveListener, type WorkerEvent } from './live-event.js';

@@ -1,4 +1,4 @@
-import type { JobRecord } from '@orchd/storage';
+import type { JobRecord } from '@orchd/storage/core';
 
 /** Receives orchd's log messages. Nest's `Logger` and `console` implement this interface. */
 export interface Log {

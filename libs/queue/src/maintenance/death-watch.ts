@@ -1,4 +1,4 @@
-import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { parseStored } from '../job/job.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';

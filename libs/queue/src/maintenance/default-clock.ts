@@ -1,4 +1,4 @@
-import { realClock, systemClock, type Clock, type StorageAdapter } from '@orchd/storage';
+import { realClock, systemClock, type Clock, type StorageAdapter } from '@orchd/storage/core';
 
 /**
  * Returns the clock for working with a storage. A storage in this process follows a test's fake timers. The leases and polls of a shared one

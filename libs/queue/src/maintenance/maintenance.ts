@@ -1,4 +1,4 @@
-import { InvalidArgumentError, leasesExpire, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, leasesExpire, type StorageAdapter } from '@orchd/storage/core';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.registry.js';
 import { DeclaredScheduler, type ScheduledQueue } from '../schedule/declared-scheduler.js';

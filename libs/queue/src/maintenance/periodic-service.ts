@@ -1,4 +1,4 @@
-import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/core';
 import { inWords, type Log } from '../logging/log.js';
 
 export interface PeriodicSettings {

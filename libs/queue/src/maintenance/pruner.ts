@@ -1,4 +1,4 @@
-import { LIMITS, type PrunePolicy, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, type PrunePolicy, type StorageAdapter } from '@orchd/storage/core';
 import { nextTurn } from '../real-timers.js';
 import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
 

@@ -1,4 +1,4 @@
-import type { StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage/core';
 import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
 
 const INTERVAL_MS = 500;

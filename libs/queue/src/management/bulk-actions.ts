@@ -1,4 +1,4 @@
-import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage';
+import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
 import { savedValues } from '../saved/saved-values.js';
 import { currentWaits } from '../saved/wait-changes.js';
 import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';

@@ -1,4 +1,4 @@
-import { OrchdError, type JobState } from '@orchd/storage';
+import { OrchdError, type JobState } from '@orchd/storage/core';
 import type { JobFilter } from './job-filter.js';
 
 /** What a bulk action does to each job. `run` stands for run now. */

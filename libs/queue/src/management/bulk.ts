@@ -1,5 +1,5 @@
-import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage';
-import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage/core';
+import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage/core';
 import { checkChoice, checkDuration, checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';

@@ -1,4 +1,4 @@
-import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobEvents } from '../handler/job-events.js';
 import { savedNames } from '../saved/saved-values.js';
 import type { JobWaits } from '../waiting/job-waits.js';

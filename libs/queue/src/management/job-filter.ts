@@ -1,5 +1,5 @@
-import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orchd/storage';
-import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage';
+import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orchd/storage/core';
+import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage/core';
 import { timestampMs, type Instant } from '../job/instant.js';
 import { searchedKey } from '../job/composition.js';
 

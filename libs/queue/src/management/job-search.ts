@@ -1,5 +1,5 @@
-import { DEDUPE_KEY_MAX, ID_PATTERN, InvalidArgumentError, LIMITS } from '@orchd/storage';
-import type { JobPage, JobRecord, ListQuery, StorageAdapter } from '@orchd/storage';
+import { DEDUPE_KEY_MAX, ID_PATTERN, InvalidArgumentError, LIMITS } from '@orchd/storage/core';
+import type { JobPage, JobRecord, ListQuery, StorageAdapter } from '@orchd/storage/core';
 import { checkInteger } from '@orchd/storage/internal';
 import { searchedKey } from '../job/composition.js';
 import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, JOB_STATES, LIMITS, QUEUE_PATTERN, type JobState, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, JOB_STATES, LIMITS, QUEUE_PATTERN, type JobState, type StorageAdapter } from '@orchd/storage/core';
 import { checkChoices } from './job-filter.js';
 
 /** Resolves with the counts for `QueueService.counts`. */

@@ -1,6 +1,6 @@
 // "Start over" enqueues a copy of a dead or cancelled job. Unlike a retry, the copy has no saved steps, children or signals.
-import { hasCode, jobIsEmptied, OrchdError } from '@orchd/storage';
-import type { EnqueueOutcome, JobGroup, JobRecord, NewJob, StorageAdapter } from '@orchd/storage';
+import { hasCode, jobIsEmptied, OrchdError } from '@orchd/storage/core';
+import type { EnqueueOutcome, JobGroup, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
 import { firstSaved } from '../saved/saved-values.js';

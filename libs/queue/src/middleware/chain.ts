@@ -1,4 +1,4 @@
-import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobRequest } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import type { EnqueueContext } from './middleware.js';

@@ -1,6 +1,6 @@
 import { Injectable, Optional, type OnModuleInit, type Type } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { isMiddlewareClass } from './chain.js';
 
 interface Instance {

@@ -1,4 +1,4 @@
-import type { EnqueueOutcome, StorageCapabilities, Transaction } from '@orchd/storage';
+import type { EnqueueOutcome, StorageCapabilities, Transaction } from '@orchd/storage/core';
 import type { JobContext } from '../handler/handler.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';

@@ -1,5 +1,5 @@
 import { SpanStatusCode, trace, type Attributes, type Span, type Tracer, type TracerProvider } from '@opentelemetry/api';
-import { LIMITS, OrchdError, refuseUnknownOptions } from '@orchd/storage';
+import { LIMITS, OrchdError, refuseUnknownOptions } from '@orchd/storage/core';
 import { failureText } from '../worker-pool/settle/failure-text.js';
 
 /** The options of the tracing middleware. */

@@ -1,5 +1,5 @@
 import { context, propagation, ROOT_CONTEXT, SpanKind, trace, type Span } from '@opentelemetry/api';
-import { InvalidArgumentError } from '@orchd/storage';
+import { InvalidArgumentError } from '@orchd/storage/core';
 import { JobSuspended } from '../handler/durable-context.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
 import type { Job } from '../job/job.js';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage';
-import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage';
+import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage/core';
+import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
 import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';

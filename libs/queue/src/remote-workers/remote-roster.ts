@@ -1,4 +1,4 @@
-import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import type { Fleet } from '../fleet/fleet.js';
 import { REPORTED, type ProcessStatus } from '../fleet/process.js';
 import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';

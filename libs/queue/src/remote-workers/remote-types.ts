@@ -1,4 +1,4 @@
-import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage';
+import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
 
 /** Throws `invalid_argument` unless each pattern is a job type, the start of a type followed by `*`, or `*`. */
 export function assertRemoteTypes(patterns: readonly string[]): void {

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidArgumentError, leasesExpire, OrchdError, RepeatableClaims, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, leasesExpire, OrchdError, RepeatableClaims, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { OrderWatch, type Orders } from '../fleet/orders.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { expireJob, findExpired, recordStart, type Expiry } from '../job/expiry.js';

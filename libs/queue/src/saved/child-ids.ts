@@ -1,6 +1,6 @@
 // The ids that `ctx.children` derives for its children.
 import { hash } from 'node:crypto';
-import type { JobRecord } from '@orchd/storage';
+import type { JobRecord } from '@orchd/storage/core';
 import { stringify } from '../job/json-text.js';
 
 /**

@@ -1,4 +1,4 @@
-import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage';
+import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StepKind } from './step-format.js';
 

@@ -1,5 +1,5 @@
 // An operator's request to stop or move a job's wait. It is stored, because a job can also be delivered early for other reasons (ADR 0026).
-import { hasCode, LIMITS, newJobId, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, LIMITS, newJobId, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { savedValues } from './saved-values.js';
 import { readStep, type SuspendedState } from './step-format.js';

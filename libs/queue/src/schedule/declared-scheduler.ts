@@ -1,4 +1,4 @@
-import { hasCode, type ErrorCode, type ListQuery } from '@orchd/storage';
+import { hasCode, type ErrorCode, type ListQuery } from '@orchd/storage/core';
 import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';

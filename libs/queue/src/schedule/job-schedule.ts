@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage';
-import type { JobRecord, JobState, ListQuery } from '@orchd/storage';
+import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
+import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
 import { problemOf } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';

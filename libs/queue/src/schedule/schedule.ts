@@ -1,4 +1,4 @@
-import type { JobMeta, JobRecord, JobState, StorageAdapter } from '@orchd/storage';
+import type { JobMeta, JobRecord, JobState, StorageAdapter } from '@orchd/storage/core';
 import type { HandlerOptions } from '../handler/handler.js';
 import { findAmbiguities } from './ambiguity.js';
 import { isUnfinished, jobOptionsOf, type ScheduleJobOptions, type ScheduleOverlap } from './job-schedule.js';

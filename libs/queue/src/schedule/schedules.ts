@@ -1,5 +1,5 @@
-import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage';
-import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage';
+import { ID_PATTERN, InvalidArgumentError, OrchdError, refuseUnknownOptions, SCHEDULE_PATTERN } from '@orchd/storage/core';
+import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { readDeclaredSchedules, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';

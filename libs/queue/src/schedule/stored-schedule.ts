@@ -1,5 +1,5 @@
-import { InvalidArgumentError, LIMITS, refuseUnknownOptions } from '@orchd/storage';
-import type { JobMeta, ScheduleQuery, ScheduleRecord, StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS, refuseUnknownOptions } from '@orchd/storage/core';
+import type { JobMeta, ScheduleQuery, ScheduleRecord, StorageAdapter } from '@orchd/storage/core';
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { payloadText, type JobRequest, type RequestDefaults } from '../job/job-request.js';
 import { nextTurn } from '../real-timers.js';

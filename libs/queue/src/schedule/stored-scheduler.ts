@@ -1,4 +1,4 @@
-import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { HandlerOptions } from '../handler/handler.js';
 import { NotifiedService, type PeriodicSettings } from '../maintenance/periodic-service.js';
 import { nextTurn } from '../real-timers.js';

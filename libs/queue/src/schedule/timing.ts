@@ -1,5 +1,5 @@
 import { Cron, CronPattern } from 'croner';
-import { InvalidArgumentError, LIMITS } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { readInstant, type Instant } from '../job/instant.js';
 import { findAmbiguities } from './ambiguity.js';
 import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';

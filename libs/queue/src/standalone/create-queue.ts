@@ -1,5 +1,5 @@
-import { inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage';
-import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage';
+import { inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage/core';
+import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage/core';
 import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';

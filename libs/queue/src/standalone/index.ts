@@ -1,4 +1,4 @@
 // The root of the `orchd` package. Nothing that this file imports may load Nest.
-export { hasCode, InvalidArgumentError, OrchdError, type ErrorCode, type StorageKind, type StorageSettings } from '@orchd/storage';
+export { hasCode, InvalidArgumentError, OrchdError, type ErrorCode, type StorageKind, type StorageSettings } from '@orchd/storage/core';
 export * from '../core.js';
 export { createQueue, type CreateQueueOptions, type HandlerDefinition, type HandlerDefinitions, type Queue } from './create-queue.js';

@@ -1,4 +1,4 @@
-import { LIMITS, type JobCounts, type JobPage, type JobRecord } from '@orchd/storage';
+import { LIMITS, type JobCounts, type JobPage, type JobRecord } from '@orchd/storage/core';
 import { checkInteger } from '@orchd/storage/internal';
 import type { ManualClock } from '@orchd/storage/testing';
 import type { JobDefinition } from '../handler/define-job.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '@orchd/storage';
+import type { Clock } from '@orchd/storage/core';
 import { ManualClock } from '@orchd/storage/testing';
 
 /** The clock of a test queue, which can skip a year without firing every tick of the worker pool's periodic tasks. */

@@ -11,7 +11,7 @@ import type {
   RequeueReason,
   SignalWait,
   StorageCapabilities,
-} from '@orchd/storage';
+} from '@orchd/storage/core';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { parseStored, type Job } from '../job/job.js';
 

@@ -1,5 +1,5 @@
 // Counts a parent's children per call with a bounded number of reads, however many children it has.
-import type { ChildCounts, JobRecord, JobState, SavedValue, StorageAdapter } from '@orchd/storage';
+import type { ChildCounts, JobRecord, JobState, SavedValue, StorageAdapter } from '@orchd/storage/core';
 import { idPrefix } from '../saved/child-ids.js';
 import type { TimelineChild, TimelineChildren } from './timeline-types.js';
 

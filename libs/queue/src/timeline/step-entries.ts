@@ -1,5 +1,5 @@
 // Reads the saved values of a job, and combines those of each step with the heartbeat's report into the step's row.
-import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { savedValues } from '../saved/saved-values.js';
 import { CULPRIT_PREFIX, readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StoredKind } from '../saved/step-format.js';

@@ -1,4 +1,4 @@
-import type { ChildCounts, GroupHoldReason, JobState } from '@orchd/storage';
+import type { ChildCounts, GroupHoldReason, JobState } from '@orchd/storage/core';
 
 /** What happened to a job, as returned by `QueueService.timeline`. */
 export interface Timeline {

@@ -1,5 +1,5 @@
 // Reconstructs what happened to a job from its record, its saved values, its signals and the heartbeat of its process.
-import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage';
+import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
 import type { SignalState } from '../saved/step-format.js';

@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { MAX_TIMER_MS, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { clearInterval, setInterval } from '../real-timers.js';
 
 /** On a shared storage, the poll interval is a quarter of the time waited so far, within these bounds. */

@@ -1,4 +1,4 @@
-import { OrchdError, realClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { OrchdError, realClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import { toJob, type Job } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';

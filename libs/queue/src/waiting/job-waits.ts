@@ -1,4 +1,4 @@
-import { ID_PATTERN, type Clock, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { ID_PATTERN, type Clock, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored, type Job } from '../job/job.js';
 import { receivesBroadcasts } from '../maintenance/periodic-service.js';
 import { NO_TOKEN, readDoneMessage, type DoneNotice } from './channels.js';

@@ -2,8 +2,8 @@
 //
 // A mark is `STATES TOKEN SECONDS`. Version 0.4.0 writes and reads only STATES, the states in which the job is to be removed. Its workers keep
 // a marked job, and its waiters delete the job after reading it. A mark without a token is still handled in that way.
-import { hasCode, LIMITS } from '@orchd/storage';
-import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, AnyTransaction } from '@orchd/storage';
+import { hasCode, LIMITS } from '@orchd/storage/core';
+import type { JobRecord, NewJob, StorageAdapter, StorageCapabilities, AnyTransaction } from '@orchd/storage/core';
 import { checkObject } from '@orchd/storage/internal';
 import { AWAITED_ENTRY } from '../job/job.js';
 import { firstSaved } from '../saved/saved-values.js';

@@ -1,5 +1,5 @@
-import { OrchdError } from '@orchd/storage';
-import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, AnyTransaction } from '@orchd/storage';
+import { OrchdError } from '@orchd/storage/core';
+import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, AnyTransaction } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';

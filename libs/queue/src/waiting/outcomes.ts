@@ -1,5 +1,13 @@
 // The outcome of a removed job is kept in shared records for the processes that wait for it (ADR 0059).
-import { hasCode, LIMITS, type Clock, type JobRecord, type RecordChange, type SharedRecord, type StorageAdapter } from '@orchd/storage';
+import {
+  hasCode,
+  LIMITS,
+  type Clock,
+  type JobRecord,
+  type RecordChange,
+  type SharedRecord,
+  type StorageAdapter,
+} from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobWith, parseStored, type Job } from '../job/job.js';
 import { markOf } from './marks.js';

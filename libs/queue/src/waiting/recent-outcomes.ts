@@ -1,4 +1,4 @@
-import type { Clock, Lease } from '@orchd/storage';
+import type { Clock, Lease } from '@orchd/storage/core';
 import type { Job } from '../job/job.js';
 import { KEEP_MS, withResult, type Outcome } from './outcomes.js';
 

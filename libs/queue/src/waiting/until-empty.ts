@@ -1,4 +1,4 @@
-import { LIMITS, OrchdError, QUEUE_PATTERN, type Clock, type PendingCount, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, OrchdError, QUEUE_PATTERN, type Clock, type PendingCount, type StorageAdapter } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
 import type { JobPoller } from './job-poller.js';

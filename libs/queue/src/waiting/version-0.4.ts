@@ -1,5 +1,5 @@
 // What only a rolling deploy from version 0.4.0 needs. That version announces watches on a channel of their own, as hashes of their targets.
-import type { StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 
 const CHANNEL = 'watch';

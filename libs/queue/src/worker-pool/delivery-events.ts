@@ -1,4 +1,4 @@
-import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@orchd/storage';
+import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@orchd/storage/core';
 import type { RateLimitScope } from '../handler/handler-outcome.js';
 import { jobLabel } from '../logging/log.js';
 

@@ -1,5 +1,5 @@
 // What orchd itself does with delivery events. The metrics and `onDelivered` subscribe in the same way.
-import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import type { JobSource } from '../handler/job-events.js';
 import type { LivePublisher } from '../live/live-publisher.js';

@@ -1,4 +1,4 @@
-import { inCleanContext, LIMITS, type Clock, type JobRecord } from '@orchd/storage';
+import { inCleanContext, LIMITS, type Clock, type JobRecord } from '@orchd/storage/core';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { DeliveryEvents } from './delivery-events.js';

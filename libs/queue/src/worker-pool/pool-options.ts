@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { LIMITS, systemClock, type Clock, type PrunePolicy } from '@orchd/storage';
+import { LIMITS, systemClock, type Clock, type PrunePolicy } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { JobEvents } from '../handler/job-events.js';
 import { silentLog, type Log } from '../logging/log.js';

@@ -1,4 +1,4 @@
-import { inCleanContext, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
 import { storageRetryMs } from '../backoff/storage-retry.js';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';

@@ -1,7 +1,7 @@
 import { constants } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { inCleanContext, InvalidArgumentError, LIMITS, MAX_TIMER_MS, requireCapability } from '@orchd/storage';
-import type { Clock, JobProgress, Lease, StorageAdapter } from '@orchd/storage';
+import { inCleanContext, InvalidArgumentError, LIMITS, MAX_TIMER_MS, requireCapability } from '@orchd/storage/core';
+import type { Clock, JobProgress, Lease, StorageAdapter } from '@orchd/storage/core';
 import { checkInteger } from '@orchd/storage/internal';
 import type { FigureRecorder } from '../fleet/figure-recorder.js';
 import { FleetMember } from '../fleet/fleet-member.js';

@@ -343,12 +343,10 @@ interface InProcess {
 }
 
 /** This is not a private field, because `upgradeAdapter` copies the default methods to adapters that extend an older class. */
-const IN_PROCESS = new WeakMap<StorageBackend, InProcess>();
+const IN_PROCESS = Symbol('in process');
 
-function inProcess(adapter: StorageBackend): InProcess {
-  const state = IN_PROCESS.get(adapter) ?? { records: new RecordTable(systemClock), listeners: new BroadcastListeners() };
-  IN_PROCESS.set(adapter, state);
-  return state;
+function inProcess(adapter: StorageBackend & { [IN_PROCESS]?: InProcess }): InProcess {
+  return (adapter[IN_PROCESS] ??= { records: new RecordTable(systemClock), listeners: new BroadcastListeners() });
 }
 
 function notOpen(state: StorageState): OrchdError {

@@ -1,4 +1,4 @@
-import { LIMITS, type StorageAdapter } from '@orchd/storage';
+import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
 import { storageRetryMs } from '../../backoff/storage-retry.js';
 import { inWords } from '../../logging/log.js';
 import { clearImmediate, setImmediate } from '../../real-timers.js';

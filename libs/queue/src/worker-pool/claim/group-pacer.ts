@@ -1,4 +1,4 @@
-import type { JobRecord } from '@orchd/storage';
+import type { JobRecord } from '@orchd/storage/core';
 
 /** Claims take a varying time, which must not make a job that was admitted on time count as early. */
 const TOLERANCE_MS = 100;

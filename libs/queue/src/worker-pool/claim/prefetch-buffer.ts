@@ -1,4 +1,4 @@
-import type { JobRecord, Lease } from '@orchd/storage';
+import type { JobRecord, Lease } from '@orchd/storage/core';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 

@@ -1,4 +1,4 @@
-import type { StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage/core';
 import { inWords } from '../../logging/log.js';
 import type { PoolSettings } from '../pool-options.js';
 

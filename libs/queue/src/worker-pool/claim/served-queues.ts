@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, refuseUnknownOptions, type ClaimRate } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS, QUEUE_PATTERN, refuseUnknownOptions, type ClaimRate } from '@orchd/storage/core';
 import { checkInteger } from '@orchd/storage/internal';
 import { checkQueueRules, QUEUE_DEFAULTS, type DeclaredQueues, type QueueRules } from '../../queue-rules.js';
 

@@ -1,5 +1,5 @@
-import { InvalidArgumentError, LIMITS } from '@orchd/storage';
-import type { JobMeta, JobRecord, Lease, SavedValue, StorageAdapter } from '@orchd/storage';
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
+import type { JobMeta, JobRecord, Lease, SavedValue, StorageAdapter } from '@orchd/storage/core';
 import { childId, idPrefix } from '../../saved/child-ids.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';

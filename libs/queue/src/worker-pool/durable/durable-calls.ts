@@ -1,5 +1,13 @@
-import { backoffDelayMs, hasCode, InvalidArgumentError, LIMITS, OrchdError, requireCapability, SIGNAL_NAME_PATTERN } from '@orchd/storage';
-import type { Lease, ReleaseOptions, StorageAdapter, StoredSignal } from '@orchd/storage';
+import {
+  backoffDelayMs,
+  hasCode,
+  InvalidArgumentError,
+  LIMITS,
+  OrchdError,
+  requireCapability,
+  SIGNAL_NAME_PATTERN,
+} from '@orchd/storage/core';
+import type { Lease, ReleaseOptions, StorageAdapter, StoredSignal } from '@orchd/storage/core';
 import { is } from '@orchd/storage/internal';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';

@@ -1,4 +1,4 @@
-import type { AnyTransaction, TransactionOption } from '@orchd/storage';
+import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
 import type {
   ChildOutcomes,
   DurableContext,

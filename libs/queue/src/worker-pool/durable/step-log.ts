@@ -1,4 +1,4 @@
-import type { AnyTransaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage/core';
 import { readStep, stepKey, stepText, withoutReserved, type Step, type StepKind, type StoredKind } from '../../saved/step-format.js';
 import { readNote, type StepPlace } from '../../saved/step-note.js';
 import { RETRIED_CHILDREN, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';

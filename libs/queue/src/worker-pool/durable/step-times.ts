@@ -1,4 +1,4 @@
-import type { JobRecord, SavedValue } from '@orchd/storage';
+import type { JobRecord, SavedValue } from '@orchd/storage/core';
 import { culpritValue, stepKey } from '../../saved/step-format.js';
 import { noteText, readNote, type StepNote, type StepPlace } from '../../saved/step-note.js';
 

@@ -1,4 +1,4 @@
-import type { AnyTransaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage/core';
 import { checkedDelay } from '../../backoff/checked-delay.js';
 import type { StepAttempt } from '../../handler/durable-context.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';

@@ -1,4 +1,4 @@
-import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage';
+import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/core';
 import { runBatch, type BatchHandler } from '../../handler/batch-handler.js';
 import type { BatchOptions } from '../../handler/handler.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';

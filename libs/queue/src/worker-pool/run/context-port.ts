@@ -1,4 +1,4 @@
-import type { SavedPage, AnyTransaction } from '@orchd/storage';
+import type { SavedPage, AnyTransaction } from '@orchd/storage/core';
 import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';

@@ -1,4 +1,4 @@
-import type { AnyTransaction } from '@orchd/storage';
+import type { AnyTransaction } from '@orchd/storage/core';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { Completion } from '../../handler/handler.js';
 import type { Job } from '../../job/job.js';

@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import type { StorageAdapter } from '@orchd/storage';
+import type { StorageAdapter } from '@orchd/storage/core';
 import type { Handler } from '../../handler/handler.js';
 import type { HandlerRegistry, RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '@orchd/storage';
+import type { Clock } from '@orchd/storage/core';
 import { HandlerUnavailable } from '../delivery.js';
 import { POLICY } from '../policy.js';
 

@@ -1,4 +1,4 @@
-import { LIMITS, type Clock } from '@orchd/storage';
+import { LIMITS, type Clock } from '@orchd/storage/core';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { inWords, type Log } from '../../logging/log.js';

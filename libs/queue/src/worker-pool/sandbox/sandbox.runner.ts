@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { LIMITS, OrchdError, type InvalidArgumentError } from '@orchd/storage';
+import { LIMITS, OrchdError, type InvalidArgumentError } from '@orchd/storage/core';
 import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { withSchemas } from '../../handler/with-schemas.js';

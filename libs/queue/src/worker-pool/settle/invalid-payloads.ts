@@ -1,4 +1,4 @@
-import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../../backoff/storage-retry.js';
 import { savedValues } from '../../saved/saved-values.js';
 import { withoutReserved } from '../../saved/step-format.js';

@@ -1,4 +1,4 @@
-import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage';
+import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { PoolSettings } from '../pool-options.js';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { JobRecord, StorageAdapter } from '@orchd/storage';
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { firstSaved, savedValues } from '../../saved/saved-values.js';
 import { withoutReserved } from '../../saved/step-format.js';
 import { POLICY } from '../policy.js';

@@ -1,5 +1,5 @@
-import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage';
-import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage';
+import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage/core';
+import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage/core';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
 import type { Completion, DeliveryEndReason } from '../../handler/handler.js';

@@ -1,4 +1,4 @@
-import { leasesExpire, type ExtendOutcome, type ExtendRequest, type StorageAdapter } from '@orchd/storage';
+import { leasesExpire, type ExtendOutcome, type ExtendRequest, type StorageAdapter } from '@orchd/storage/core';
 import { inWords } from '../../logging/log.js';
 import { PeriodicService } from '../../maintenance/periodic-service.js';
 import type { Delivery } from '../delivery.js';

@@ -1,4 +1,4 @@
-import type { Backlog, StorageAdapter } from '@orchd/storage';
+import type { Backlog, StorageAdapter } from '@orchd/storage/core';
 import { PeriodicService, type PeriodicSettings } from '../../maintenance/periodic-service.js';
 
 /** The first scan is early, to find jobs that a previous version of the application left behind. */
