@@ -1,4 +1,4 @@
-# Publishes the package when a tag such as v0.4.0 is pushed. It also commits the built files to the `release` branch, which npm can install
+# Publishes the package when a tag such as v0.5.0 is pushed. It also commits the built files to the `release` branch, which npm can install
 # without building. No npm token is needed once the package's settings list this workflow as a trusted publisher. That setting requires a
 # first version to be published by hand.
 name: release

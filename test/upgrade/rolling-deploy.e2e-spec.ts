@@ -12,8 +12,9 @@ import type { Need } from '../harness/describe-with.js';
 import { describeWith, seeded } from '../harness/index.js';
 import { REDIS } from '../harness/redis.js';
 
-/** Versions 0.1.0 and 0.3.0, whose sources are taken from the history of this repository. */
-const [FIRST_RELEASE, LAST_RELEASE] = ['8cce19e', 'e3eb9f7'];
+/** Versions 0.1.0, 0.3.0 and 0.4.0, whose sources are taken from the history of this repository. */
+const FIRST_RELEASE = '8cce19e';
+const RELEASES = [FIRST_RELEASE, 'e3eb9f7', 'f4bfb7b'];
 const HISTORY: Need = {
   name: `the history up to ${FIRST_RELEASE}`,
   met: spawnSync('git', ['cat-file', '-e', `${FIRST_RELEASE}^{commit}`], { cwd: import.meta.dirname }).status === 0,
@@ -24,7 +25,7 @@ const JOBS = 400;
 
 type AdapterClass = new (options: { url: string; prefix: string }) => StorageAdapter;
 
-for (const commit of [FIRST_RELEASE, LAST_RELEASE]) {
+for (const commit of RELEASES) {
   describeWith([REDIS, HISTORY], `${commit} and this version, sharing one Redis or one WAL,`, () => describeRelease(commit));
 }
 
@@ -144,7 +145,7 @@ function describeRelease(commit: string): void {
     await successor.open();
     await successor.changeSchedule({ name: 'nightly', expected: null, next: { text: 'text', dueAt: 1 } });
     await successor.close();
-    if (commit === LAST_RELEASE) expect(await release.open().then(() => release.schedules())).toHaveLength(1);
+    if (commit !== FIRST_RELEASE) expect(await release.open().then(() => release.schedules())).toHaveLength(1);
     else await expect(release.open()).rejects.toMatchObject({ code: 'storage_damaged', message: expect.stringContaining('newer orchd') });
   });
 
