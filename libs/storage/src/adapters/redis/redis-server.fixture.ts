@@ -1,10 +1,11 @@
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { Redis } from 'ioredis';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 
 /** The variable selects another compatible server, such as a newer Redis or Valkey. */
 const BINARY = process.env.ORCHD_TEST_REDIS_SERVER ?? 'redis-server';
@@ -59,6 +60,18 @@ export class RedisServer {
         await server.stop();
         if (i === TRIES) throw error;
       }
+    }
+  }
+
+  /** Starts masters that share the slots evenly, in the order of the result. They report `cluster_state:ok` a moment later. */
+  static async startCluster(masters: number, ...args: string[]): Promise<RedisServer[]> {
+    const servers = await Promise.all(Array.from({ length: masters }, () => RedisServer.start('--cluster-enabled', 'yes', ...args)));
+    try {
+      await promisify(execFile)('redis-cli', ['--cluster', 'create', ...servers.map(({ port }) => `127.0.0.1:${port}`), '--cluster-yes']);
+      return servers;
+    } catch (error) {
+      await Promise.all(servers.map((server) => server.stop()));
+      throw error;
     }
   }
 

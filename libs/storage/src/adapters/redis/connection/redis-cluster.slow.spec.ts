@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import type { StorageAdapter } from '../../../contract/index.js';
 import { add, all, drain, eventually, newJob, take } from '../adapter.fixture.js';
 import type { RedisStorageOptions } from '../redis-options.js';
@@ -14,15 +12,7 @@ describeRedis('Redis Cluster', () => {
   const adapters: StorageAdapter[] = [];
 
   beforeAll(async () => {
-    servers = await Promise.all(
-      Array.from({ length: MASTERS }, () =>
-        RedisServer.start('--cluster-enabled', 'yes', '--cluster-node-timeout', '2000', '--cluster-require-full-coverage', 'no'),
-      ),
-    );
-    const nodes = servers.map(({ port }) => `127.0.0.1:${port}`);
-    const cli = spawn('redis-cli', ['--cluster', 'create', ...nodes, '--cluster-yes'], { stdio: 'ignore' });
-    const [status] = (await once(cli, 'close')) as [number];
-    expect(status).toBe(0);
+    servers = await RedisServer.startCluster(MASTERS, '--cluster-node-timeout', '2000', '--cluster-require-full-coverage', 'no');
     for (const server of servers) await eventually(async () => expect(await server.do('cluster', 'info')).toContain('cluster_state:ok'));
   });
 
