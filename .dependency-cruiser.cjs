@@ -1,10 +1,12 @@
 // The import rules of orchd, each with its reason. `npm run arrows` checks them.
+const { readdirSync } = require('node:fs');
+
 const STORAGE = '^libs/storage/src';
 const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|durable-context|step-options|with-schemas)|job/(job|payload-rules|progress|schema(-issues)?|(json|result)-text)|saved/step-(format|note)|worker-pool/(settle/failure-text|run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|errors|outcome-order|scheduler|signal-waits|steps|step-(failures|log))))[.]ts$`;
+const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|context-errors|durable-context|failure-text|payload-rules|step-options|with-schemas)|job/(job|progress|schema(-issues)?|(json|result)-text)|saved/step-(format|note)|worker-pool/(run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|outcome-order|scheduler|signal-waits|steps|step-(failures|log))))[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';
@@ -19,7 +21,58 @@ const SPEC = '[.](spec|fixture|e2e-spec)[.]ts$';
 const LIBRARIES = '^(libs/|node_modules/@orchd/|@orchd/)';
 const NEST = '^(node_modules/)?@nestjs/';
 
+/** The layers of libs/queue/src, from the lowest to the highest, with their directories and top-level files. */
+const QUEUE_LAYERS = {
+  base: ['logging/', 'time/', 'ignored-options.ts', 'real-timers.ts', 'version.ts'],
+  job: ['job/', 'backoff/', 'recurrence/', 'saved/'],
+  handler: ['handler/', 'middleware/', 'queue-rules.ts'],
+  'worker-pool': ['worker-pool/'],
+  features: [
+    'enqueue/',
+    'fleet/',
+    'live/',
+    'maintenance/',
+    'management/',
+    'otel/',
+    'schedule/',
+    'timeline/',
+    'waiting/',
+    'queue-options.ts',
+  ],
+  facade: ['queue.service.ts', 'worker-pool.ts', 'delivery-listeners.ts', 'remote-workers/', 'standalone/', 'core.ts'],
+  nest: ['nest/', 'queue.module.ts', 'worker-pool.module.ts', 'index.ts'],
+  testing: ['testing/'],
+};
+
 const rule = (name, comment, from, to) => ({ name, comment, severity: 'error', from, to });
+
+/** Throws unless the table matches the directory, because no rule would apply to an entry that it lacks. */
+function assertEachInOneLayer(listed) {
+  const present = readdirSync(`${__dirname}/libs/queue/src`, { withFileTypes: true })
+    .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
+    .filter((name) => !name.startsWith('.') && !new RegExp(SPEC).test(name));
+  for (const name of new Set([...present, ...listed])) {
+    const count = listed.filter((other) => other === name).length;
+    if (count !== 1) throw new Error(`QUEUE_LAYERS must list libs/queue/src/${name} once, but lists it ${count} times`);
+    if (!present.includes(name)) throw new Error(`QUEUE_LAYERS lists libs/queue/src/${name}, which does not exist`);
+  }
+}
+
+function queueLayerRules() {
+  const layers = Object.values(QUEUE_LAYERS);
+  assertEachInOneLayer(layers.flat());
+  const paths = (entries) => entries.map((entry) => `${QUEUE}/${entry.replaceAll('.', '[.]')}`);
+  return Object.keys(QUEUE_LAYERS)
+    .slice(0, -1)
+    .map((name, index) =>
+      rule(
+        `queue-layer-${name}`,
+        'A layer imports nothing from a higher one, not even types. Move the code down, or declare the interface that this layer needs.',
+        { path: paths(layers[index]), pathNot: SPEC },
+        { path: paths(layers.slice(index + 1).flat()) },
+      ),
+    );
+}
 
 module.exports = {
   forbidden: [
@@ -82,6 +135,9 @@ module.exports = {
       { path: '^(libs|apps)/([^/]+)/' },
       { path: '^(libs|apps)/', pathNot: '^$1/$2/', dependencyTypes: ['local'], dependencyTypesNot: ['aliased'] },
     ),
+
+    // inside queue
+    ...queueLayerRules(),
 
     // inside storage
     rule(

@@ -31,6 +31,7 @@ export type { StepOptions } from './handler/step-options.js';
 export { DeliveryEnded } from './handler/handler.js';
 export type { BatchOptions, Handler, HandlerModuleExports, HandlerOptions, HandlerResourceLimits, RunIn } from './handler/handler.js';
 export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } from './handler/handler.js';
+export type { HandlerClass, RemoteHandler } from './handler/handler-metadata.js';
 export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
 export type { JobEventFilter, JobEventName, JobEvents, JobListener } from './handler/job-events.js';
@@ -51,21 +52,21 @@ export type { LiveEvent, LiveListener, WatchTarget } from './live/live-event.js'
 export type { Log } from './logging/log.js';
 export * from './middleware/middleware.js';
 export type { QueueDefaults, QueueRetention, QueueRules } from './queue-rules.js';
-export type { HandlerClass, QueueOptions, RemoteHandler } from './queue-options.js';
+export type { QueueOptions } from './queue-options.js';
 export { QueueService, type JobChange, type ProcessStats, type QueueStats, type RetryQuery } from './queue.service.js';
 export type { QueueLimits, RemoteWorkerOptions } from './remote-workers/remote-workers.js';
-export type { JobSchedule, JobSchedules, ScheduleJobOptions, ScheduleOverlap } from './schedule/job-schedule.js';
+export type { JobSchedule, JobSchedules, ScheduleJobOptions, ScheduleOverlap } from './recurrence/job-schedule.js';
 export type { SchedulePage, SchedulePageQuery, Schedules, StrictOption, VersionOption } from './schedule/schedules.js';
 export type { Schedule, ScheduleRun } from './schedule/schedule.js';
 export type { MissedRuns, ScheduleRequest } from './schedule/stored-schedule.js';
-export type { ScheduleTiming } from './schedule/timing.js';
+export type { ScheduleTiming } from './recurrence/timing.js';
 export { JobFailedError, ResultTimeoutError } from './waiting/results.js';
 export type { DeliveryOutcome, DeliveryReport } from './worker-pool/delivery-events.js';
 export type { WorkerPoolOptions } from './worker-pool/pool-options.js';
 export type { PoolSnapshot, WorkerFigures } from './worker-pool/supervise/pool-snapshot.js';
 export { assertQueueRules, type QueueDeclaration, type QueueOverride, type QueueWorkers } from './worker-pool/claim/served-queues.js';
 export type { UnservedJobs, UnservedReason } from './worker-pool/supervise/unserved-jobs.js';
-export { WorkerPool } from './worker-pool/worker-pool.js';
+export { WorkerPool } from './worker-pool.js';
 
 // Applications do not need these helpers. They stay exported for existing code, and the reference leaves them out (ADR 0052).
 export { /** @deprecated Internal to orchd. */ readInstant } from './job/instant.js';
@@ -75,7 +76,7 @@ export {
   /** @deprecated Internal to orchd. */ type RemoteFailure,
   /** @deprecated Internal to orchd. */ type RemoteHeartbeat,
 } from './remote-workers/remote-deliveries.js';
-export { /** @deprecated Internal to orchd. */ assertRemoteTypes } from './remote-workers/remote-types.js';
+export { /** @deprecated Internal to orchd. */ assertRemoteTypes } from './handler/remote-types.js';
 export {
   /** @deprecated Internal to orchd. */ RemoteWorkers,
   /** @deprecated Internal to orchd. */ type RemoteClaim,

@@ -6,8 +6,8 @@ import { QueueModule, type QueueFeature } from './queue.module.js';
 import { QueueService } from './queue.service.js';
 import { OrchdTesting } from './testing/orchd-testing.js';
 import { OrchdTestingModule } from './testing/orchd-testing.module.js';
+import { WorkerPool } from './worker-pool.js';
 import { WorkerPoolModule } from './worker-pool.module.js';
-import { WorkerPool } from './worker-pool/worker-pool.js';
 
 const rate = { jobs: 1, perMs: 60_000 };
 let app: TestingModule | undefined;

@@ -1,16 +1,9 @@
 import { LIMITS } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
-import type { HandlerOptions } from './handler/handler.js';
+import type { RemoteHandler } from './handler/handler-metadata.js';
 import type { JobDefaults } from './job/job-request.js';
 import type { Log } from './logging/log.js';
 import type { EnqueueMiddleware, MiddlewareList } from './middleware/middleware.js';
-
-/** A class with the `@JobHandler` decorator. */
-export type HandlerClass = new (...args: never[]) => unknown;
-
-/** A handler that runs in another process: its definition, its class, or its type and options. */
-export type RemoteHandler =
-  HandlerClass | { readonly type: string; readonly options: HandlerOptions } | (HandlerOptions & { readonly type: string });
 
 /** The options of `QueueModule`. The defaults for jobs apply if neither the request nor the handler sets a value. */
 export interface QueueOptions {

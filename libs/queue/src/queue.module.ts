@@ -1,15 +1,15 @@
 import { ConfigurableModuleBuilder, Module, Optional, type ConfigurableModuleAsyncOptions, type DynamicModule } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { StorageAdapter, StorageModule } from '@orchd/storage';
-import { HandlerModule } from './handler/handler.module.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
-import { assertImportedOnce } from './import-once.js';
 import { publisherWithoutPool } from './maintenance/shared-retention.js';
-import { InjectedMiddleware } from './middleware/injected-middleware.js';
+import { HandlerModule } from './nest/handler.module.js';
+import { assertImportedOnce } from './nest/import-once.js';
+import { InjectedMiddleware } from './nest/injected-middleware.js';
 import type { QueueOptions } from './queue-options.js';
 import { QueueService } from './queue.service.js';
+import { WorkerPool } from './worker-pool.js';
 import { checkQueueName, splitDeclaration, type QueueDeclaration } from './worker-pool/claim/served-queues.js';
-import { WorkerPool } from './worker-pool/worker-pool.js';
 
 const QUEUES = 'orchd:feature-queues';
 

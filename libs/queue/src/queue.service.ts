@@ -23,7 +23,6 @@ import type { SignalDefinition } from './handler/durable-context.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
 import { IgnoredOptions } from './ignored-options.js';
-import { renewIfOverdue } from './job/expiry.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
@@ -52,9 +51,10 @@ import { JobWaits, type MarkedRequest } from './waiting/job-waits.js';
 import { AWAITED } from './waiting/marks.js';
 import { checkedType, resultOf, resultOfRequest } from './waiting/results.js';
 import { EmptyWait, type UntilEmptyOptions } from './waiting/until-empty.js';
+import type { WorkerPool } from './worker-pool.js';
+import { renewIfOverdue } from './worker-pool/expiry.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/supervise/unserved-jobs.js';
-import type { WorkerPool } from './worker-pool/worker-pool.js';
 
 /** The counters of this process. */
 export interface ProcessStats extends PoolSnapshot {

@@ -5,13 +5,13 @@ import { StorageAdapter, StorageModule } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import type { Handler, HandlerOptions, JobContext } from './handler/handler.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
-import { JobHandler, type HandlerOptionsFactory } from './handler/decorators.js';
 import type { Job } from './job/job.js';
+import { JobHandler, type HandlerOptionsFactory } from './nest/decorators.js';
 import { QueueModule } from './queue.module.js';
 import { QueueService } from './queue.service.js';
+import { WorkerPool } from './worker-pool.js';
 import { WorkerPoolModule } from './worker-pool.module.js';
 import { until } from './worker-pool/pool.fixture.js';
-import { WorkerPool } from './worker-pool/worker-pool.js';
 
 @Injectable()
 class Mailer {

@@ -9,13 +9,13 @@ import type {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { StorageAdapter } from '@orchd/storage/core';
-import { HandlerModule } from './handler/handler.module.js';
 import { HandlerRegistry } from './handler/handler.registry.js';
-import { assertImportedOnce } from './import-once.js';
-import { nestLog } from './logging/nest-log.js';
-import { InjectedMiddleware } from './middleware/injected-middleware.js';
+import { HandlerModule } from './nest/handler.module.js';
+import { assertImportedOnce } from './nest/import-once.js';
+import { InjectedMiddleware } from './nest/injected-middleware.js';
+import { nestLog } from './nest/nest-log.js';
+import { WorkerPool } from './worker-pool.js';
 import type { WorkerPoolOptions } from './worker-pool/pool-options.js';
-import { WorkerPool } from './worker-pool/worker-pool.js';
 
 const builder = new ConfigurableModuleBuilder<WorkerPoolOptions>({ moduleName: 'OrchdWorkerPool' }).setClassMethodName('forRoot');
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = builder.build();

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, LIMITS, newJobId } from '@orchd/storage/core';
 import type { EnqueueOptions, EnqueueOutcome, NewJob, StorageAdapter } from '@orchd/storage/core';
-import { problemOf } from '@orchd/storage/internal';
+import { problemOf, rephrased } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import type { JobFactory } from './job-factory.js';
 import { whenReady } from '../job/schema.js';
@@ -57,7 +57,8 @@ export class JobBatch {
       if (!(error instanceof InvalidArgumentError)) throw error;
       // The storage omits the index if the batch has only one job.
       const [prefix = '', index = jobs.length === 1 ? 0 : null] = /^jobs\[(\d+)\]\./.exec(error.field) ?? [];
-      throw index === null ? error : withField(error, `${this.#entries[Number(index)]!.path}${error.field.slice(prefix.length)}`);
+      if (index === null) throw error;
+      throw new InvalidArgumentError(`${this.#entries[Number(index)]!.path}${error.field.slice(prefix.length)}`, problemOf(error));
     }
   }
 
@@ -105,21 +106,16 @@ export class JobBatch {
   }
 
   #create(request: JobRequest, { sentAs, path }: BatchEntry, parent: string | undefined): NewJob {
-    try {
+    const create = (): NewJob => {
       const job = this.factory.create(request, sentAs);
       if (parent === undefined) return job;
       if (job.unique) throw new InvalidArgumentError(request.debounce ? 'debounce' : 'unique', 'cannot be used on a child');
       return { ...job, parent };
-    } catch (error) {
-      throw error instanceof InvalidArgumentError ? withField(error, `${path}${error.field}`) : error;
-    }
+    };
+    return rephrased(create, (field, problem) => new InvalidArgumentError(`${path}${field}`, problem));
   }
 }
 
 function hasChildren({ children }: JobRequest): boolean {
   return Array.isArray(children) && children.length > 0;
-}
-
-function withField(error: InvalidArgumentError, field: string): InvalidArgumentError {
-  return new InvalidArgumentError(field, problemOf(error));
 }

@@ -4,15 +4,14 @@ import type { HandlerOptions } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { declaredOptions } from '../handler/handler-metadata.js';
 import { REQUEST_DEFAULTS } from '../handler/handler-options.js';
+import { applyRules, rulesOf } from '../handler/payload-rules.js';
 import type { IgnoredOptions } from '../ignored-options.js';
 import { AWAITED, markedFields, type Mark } from '../waiting/marks.js';
 import { compositionOf, groupOf, isComposed } from '../job/composition.js';
 import { mergeBackoff, payloadText, toNewJob, type JobDefaults, type JobRequest } from '../job/job-request.js';
 import { parsePayload } from '../job/job.js';
-import { applyRules, rulesOf } from '../job/payload-rules.js';
 import { PAYLOAD_SCHEMA, whenReady, type Checked } from '../job/schema.js';
 import { jobDefaults, type QueueOptions } from '../queue-options.js';
-import type { WorkerPool } from '../worker-pool/worker-pool.js';
 
 const BACKOFF_OPTIONS = ['baseMs', 'capMs'];
 const HANDLER_BACKOFF_OPTIONS = [...BACKOFF_OPTIONS, 'delayMs', 'jitter'];
@@ -30,7 +29,7 @@ export class JobFactory {
     private readonly storage: StorageAdapter,
     private readonly registry: HandlerRegistry,
     options: QueueOptions,
-    private readonly pool: WorkerPool | null,
+    private readonly pool: { serves(queue: string): boolean; handles(type: string): boolean } | null,
     private readonly ignored: IgnoredOptions,
   ) {
     this.#defaults = jobDefaults(options);

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import type { StorageAdapter } from '@orchd/storage/core';
 import type { LivePublisher } from '../live/live-publisher.js';
-import { PeriodicService } from '../maintenance/periodic-service.js';
+import { PeriodicService } from '../time/periodic-service.js';
 import { VERSION } from '../version.js';
 import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';

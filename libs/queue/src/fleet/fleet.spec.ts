@@ -5,10 +5,10 @@ import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob } from '../handler/thrown-outcomes.js';
 import { QueueService } from '../queue.service.js';
-import type { JobSchedules } from '../schedule/job-schedule.js';
+import type { JobSchedules } from '../recurrence/job-schedule.js';
+import { WorkerPool } from '../worker-pool.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
 import { turns, until } from '../worker-pool/pool.fixture.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
 import { percentileMs } from './figure-recorder.js';
 
 const MINUTE_MS = 60_000;

@@ -1,7 +1,7 @@
 // What operators have ordered at run time: other settings for a queue, or that a process stops claiming.
 import { InvalidArgumentError, LIMITS, refuseUnknownOptions, type StorageAdapter } from '@orchd/storage/core';
 import { checkInteger, checkObject } from '@orchd/storage/internal';
-import { NotifiedService, type PeriodicSettings } from '../maintenance/periodic-service.js';
+import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import { checkLimits, type QueueOverride } from '../worker-pool/claim/served-queues.js';
 import { KINDS, ORDERS_CHANNEL, readRecords } from './records.js';
 

@@ -3,12 +3,12 @@ import { checkObject } from '@orchd/storage/internal';
 import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
-import { carrying } from '../job/payload-rules.js';
 import type { Schema } from '../job/schema.js';
 import type { BatchHandler } from './batch-handler.js';
 import type { DefinedWorkflowContext } from './durable-context.js';
 import { checkHandlerOptions, REQUEST_DEFAULTS } from './handler-options.js';
 import type { BatchOptions, Handler, HandlerOptions } from './handler.js';
+import { carrying } from './payload-rules.js';
 
 /** The options that take effect where the job runs. They reach the worker through `definition.handler`. */
 const WORKER_OPTIONS = ['payload', 'result', 'atMostOnce', 'expireAfterMs'] as const;

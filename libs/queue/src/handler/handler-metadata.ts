@@ -1,7 +1,6 @@
 import { InvalidArgumentError } from '@orchd/storage/core';
 import { inspect } from 'node:util';
 import { defaultLog } from '../logging/log.js';
-import type { RemoteHandler } from '../queue-options.js';
 import { combinedOptions } from './define-job.js';
 import { checkHandlerOptions } from './handler-options.js';
 import type { HandlerOptions, JobHandlerOptions } from './handler.js';
@@ -11,6 +10,13 @@ import type { JobEventFilter, JobEventName } from './job-events.js';
 export const JOB_HANDLER_METADATA = 'orchd:job-handler';
 export const JOB_METHOD_METADATA = 'orchd:job-methods';
 export const JOB_EVENT_METADATA = 'orchd:job-events';
+
+/** A class with the `@JobHandler` decorator. */
+export type HandlerClass = new (...args: never[]) => unknown;
+
+/** A handler that runs in another process: its definition, its class, or its type and options. */
+export type RemoteHandler =
+  HandlerClass | { readonly type: string; readonly options: HandlerOptions } | (HandlerOptions & { readonly type: string });
 
 export interface JobHandlerMetadata {
   readonly type: string;

@@ -3,10 +3,10 @@ import { checkDuration, checkObject, checkOptions, is, rephrased, shownValue, ty
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import { checkGroupRate } from '../job/composition.js';
 import { payloadText, type RequestDefaults } from '../job/job-request.js';
-import { applyRules, rulesOf } from '../job/payload-rules.js';
 import { isSchema, type Schema } from '../job/schema.js';
-import { Recurrence } from '../schedule/job-schedule.js';
+import { Recurrence } from '../recurrence/job-schedule.js';
 import { RUN_IN, type BatchOptions, type HandlerOptions, type HandlerResourceLimits } from './handler.js';
+import { applyRules, rulesOf } from './payload-rules.js';
 import { checkStepOptions, type StepOptions } from './step-options.js';
 
 const megabytes = is.integer(1, 1024 * 1024);

@@ -6,8 +6,8 @@ import type { Handler, HandlerOptions, RunIn } from './handler.js';
 import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Log } from '../logging/log.js';
 import { DeclaredQueues } from '../queue-rules.js';
-import { RemoteTypes } from '../remote-workers/remote-types.js';
 import { JobEvents } from './job-events.js';
+import { RemoteTypes } from './remote-types.js';
 import { withSchemas } from './with-schemas.js';
 
 /** A handler in the {@link HandlerRegistry}. */

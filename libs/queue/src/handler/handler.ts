@@ -2,7 +2,7 @@ import type { AnyTransaction, GroupRate, Transaction } from '@orchd/storage/core
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
-import type { JobSchedules } from '../schedule/job-schedule.js';
+import type { JobSchedules } from '../recurrence/job-schedule.js';
 import type { StepOptions } from './step-options.js';
 
 /** Runs the jobs of one type. */

@@ -6,6 +6,7 @@ import { Controller, Injectable, Scope, type Type } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { StorageModule, type JobRecord, type StorageAdapter } from '@orchd/storage';
 import type { Job } from '../job/job.js';
+import { OnJobEvent } from '../nest/decorators.js';
 import { QueueModule } from '../queue.module.js';
 import { QueueService } from '../queue.service.js';
 import { WorkerPoolModule } from '../worker-pool.module.js';
@@ -13,7 +14,6 @@ import { turns, until } from '../worker-pool/pool.fixture.js';
 import type { JobContext, RunIn } from './handler.js';
 import { HandlerRegistry } from './handler.registry.js';
 import { JobEvents } from './job-events.js';
-import { OnJobEvent } from './decorators.js';
 import { DiscardJob } from './thrown-outcomes.js';
 
 /** Records every event that it receives. The class also enqueues jobs itself. */

@@ -1,7 +1,7 @@
 // Threads and processes load this file, so it cannot use the option checks of the storage package.
 import { inspect } from 'node:util';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
-import { invalidArgument } from '../worker-pool/durable/errors.js';
+import { invalidArgument } from './context-errors.js';
 
 /** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
 export interface StepOptions {

@@ -2,10 +2,12 @@
 import { inspect } from 'node:util';
 import type { AnyTransaction } from '@orchd/storage/core';
 import { validate, type Schema } from '../job/schema.js';
-import { fatal } from '../worker-pool/durable/errors.js';
-import { DeliveryContext } from '../worker-pool/run/handler-context.js';
+import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 import type { Completion, Handler, HandlerOptions, JobContext, TransactionalContext } from './handler.js';
+
+/** The method of a context that logs a warning once per topic. It is a symbol so that handlers do not see it. A test's own context lacks it. */
+export const WARN_ONCE = Symbol('warnOnce');
 
 const INVALID_PAYLOAD: HandlerOutcome = { verb: 'discard', isInvalidPayload: true };
 const UNSTABLE =
@@ -19,7 +21,7 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
   const { payload, result } = options;
   if (!payload && !result) return handler;
   return {
-    async handle(job, ctx: JobContext & Partial<TransactionalContext>) {
+    async handle(job, ctx: JobContext & Partial<TransactionalContext> & { [WARN_ONCE]?(topic: string, message: string): void }) {
       // A schema may change its input in place, so the second run needs a copy.
       const copy = payload && !compared.has(options) ? copyOf(job.payload) : undefined;
       const valid = payload ? { ...job, payload: (await validate(payload, job.payload, 'payload', invalidPayload)).value } : job;
@@ -27,7 +29,7 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
         compared.add(options);
         const outcome = isRepeatable(payload!, copy, valid.payload);
         // Awaiting a synchronous schema would let the next job overtake this one.
-        if (!(typeof outcome === 'boolean' ? outcome : await outcome)) DeliveryContext.warnOnce(ctx, 'unstable schema', UNSTABLE);
+        if (!(typeof outcome === 'boolean' ? outcome : await outcome)) ctx[WARN_ONCE]?.('unstable schema', UNSTABLE);
       }
       if (!result) return handler.handle(valid, ctx);
       const outputOf = async (returned: unknown): Promise<unknown> => (await validate(result, returned, 'result', discard)).value;

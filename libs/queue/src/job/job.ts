@@ -1,4 +1,5 @@
 import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage/core';
+import { parse } from './json-text.js';
 
 /** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
 export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result' | 'children'> {
@@ -17,9 +18,6 @@ export interface JobList {
   /** Pass this as `cursor` to get the next page. It is null on the last page. */
   readonly nextCursor: string | null;
 }
-
-/** Captured before a handler can replace it. */
-const parse = JSON.parse.bind(JSON);
 
 type OptionalField = { [Field in keyof JobRecord]-?: undefined extends JobRecord[Field] ? Field : never }[keyof JobRecord];
 type OptionalJobField = Exclude<OptionalField, 'children'> | 'childCounts';

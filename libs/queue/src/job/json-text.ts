@@ -1,6 +1,7 @@
 import { isBoxedPrimitive, isDataView, isDate, isMap, isNativeError, isSet } from 'node:util/types';
 
-/** Captured before a handler can replace it. */
+/** These two are captured before a handler can replace them. */
+export const parse = JSON.parse.bind(JSON);
 export const stringify = JSON.stringify.bind(JSON);
 /** This is far below the depth at which a reader's `JSON.parse` would overflow the stack. */
 const MAX_DEPTH = 1000;

@@ -1,7 +1,5 @@
-import { jsonText, pathTo, stringify } from './json-text.js';
+import { jsonText, parse, pathTo, stringify } from './json-text.js';
 
-/** Captured before a handler can replace it. */
-const parse = JSON.parse.bind(JSON);
 /** How many lost values are reported per result. */
 const MAX_LOSSES = 5;
 

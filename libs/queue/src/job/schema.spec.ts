@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
-import { errorFields, failureText } from '../worker-pool/settle/failure-text.js';
+import { errorFields, failureText } from '../handler/failure-text.js';
 import { validate, type Schema } from './schema.js';
 
 const check = (schema: Schema, value: unknown) => validate(schema, value, 'payload', (field, problem) => new Error(`${field} ${problem}`));

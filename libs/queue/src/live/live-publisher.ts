@@ -1,6 +1,6 @@
 import { inCleanContext, LIMITS, type JobProgress, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
-import { defaultClock } from '../maintenance/default-clock.js';
 import { setTimeout } from '../real-timers.js';
+import { defaultClock } from '../time/default-clock.js';
 import type { KnownInterest } from '../waiting/interest.js';
 import { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import { EVENT_CHANNEL, FINAL_STATES, type ParentEvent, type WorkerEvent } from './live-event.js';

@@ -1,7 +1,7 @@
 import { ID_PATTERN, inCleanContext, InvalidArgumentError, OrchdError, realClock, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { inWords, type Log } from '../logging/log.js';
-import { receivesBroadcasts } from '../maintenance/periodic-service.js';
+import { receivesBroadcasts } from '../time/periodic-service.js';
 import { watchTopic } from '../waiting/interest.js';
 import { keepAlive } from '../waiting/job-poller.js';
 import type { JobWaits } from '../waiting/job-waits.js';

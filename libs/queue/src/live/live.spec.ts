@@ -5,8 +5,8 @@ import type { DurableContext } from '../handler/durable-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
+import { WorkerPool } from '../worker-pool.js';
 import { turns, until } from '../worker-pool/pool.fixture.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
 import type { LiveEvent, WatchTarget } from './live-event.js';
 
 interface Run {

@@ -1,8 +1,8 @@
 import { DEATH_NOTICES, type JobRecord, type SharedRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { parseStored } from '../job/job.js';
+import { NotifiedService } from '../time/periodic-service.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
-import { NotifiedService } from './periodic-service.js';
 
 const { kind, newPrefix, ttlMs } = DEATH_NOTICES;
 /** The start of the name of a notice that has been counted, and is waiting for a process with a listener. */

@@ -4,10 +4,10 @@ import type { HandlerRegistry, RegisteredHandler } from '../handler/handler.regi
 import { DeclaredScheduler, type ScheduledQueue } from '../schedule/declared-scheduler.js';
 import type { ScheduleRequest } from '../schedule/stored-schedule.js';
 import { StoredScheduler } from '../schedule/stored-scheduler.js';
+import type { PeriodicService } from '../time/periodic-service.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import type { PoolCounters } from '../worker-pool/supervise/pool-snapshot.js';
 import { DeathWatch } from './death-watch.js';
-import type { PeriodicService } from './periodic-service.js';
 import { Pruner } from './pruner.js';
 import { Reaper } from './reaper.js';
 import { checkRetentionSupported, RetentionPublisher, withQueueLimits } from './shared-retention.js';

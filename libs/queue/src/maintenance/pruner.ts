@@ -1,6 +1,6 @@
 import { LIMITS, type PrunePolicy, type StorageAdapter } from '@orchd/storage/core';
 import { nextTurn } from '../real-timers.js';
-import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
+import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 
 const INTERVAL_MS = 2000;
 /** The interval on a shared storage while this process finishes no jobs and finds none to delete. */

@@ -1,5 +1,5 @@
 import type { StorageAdapter } from '@orchd/storage/core';
-import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
+import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 
 const INTERVAL_MS = 500;
 /** The longest interval while no lease is about to expire. Only a lease that is shorter than this can expire before the reaper has seen it. */

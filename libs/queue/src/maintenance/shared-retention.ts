@@ -3,8 +3,8 @@ import { requireCapability, type PrunePolicy, type StorageAdapter } from '@orchd
 import { readRecords } from '../fleet/records.js';
 import { defaultLog } from '../logging/log.js';
 import { RETENTION_OPTIONS, type DeclaredQueues, type QueueRetention } from '../queue-rules.js';
-import { defaultClock } from './default-clock.js';
-import { PeriodicService, type PeriodicSettings } from './periodic-service.js';
+import { defaultClock } from '../time/default-clock.js';
+import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 
 const KIND = 'queue-retention';
 const RETRY_MS = 2000;

@@ -1,6 +1,6 @@
 import { SpanStatusCode, trace, type Attributes, type Span, type Tracer, type TracerProvider } from '@opentelemetry/api';
 import { LIMITS, OrchdError, refuseUnknownOptions } from '@orchd/storage/core';
-import { failureText } from '../worker-pool/settle/failure-text.js';
+import { failureText } from '../handler/failure-text.js';
 
 /** The options of the tracing middleware. */
 export interface TracingOptions {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { backoffDelayMs, hasCode, LIMITS } from '@orchd/storage/core';
 import type { ExtendOutcome, JobError, JobRecord, Lease, StorageAdapter } from '@orchd/storage/core';
+import { shorten } from '../handler/failure-text.js';
 import { isLastAttempt } from '../job/job.js';
 import { percentOf } from '../job/progress.js';
 import { resultText } from '../job/result-text.js';
@@ -9,7 +10,6 @@ import type { OutcomePublisher } from '../waiting/outcome-publisher.js';
 import type { DeliveryEvents, DeliveryOutcome } from '../worker-pool/delivery-events.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { ProgressBuffer } from '../worker-pool/run/progress-buffer.js';
-import { shorten } from '../worker-pool/settle/failure-text.js';
 import type { PoolCounters } from '../worker-pool/supervise/pool-snapshot.js';
 import type { RemoteRoster } from './remote-roster.js';
 

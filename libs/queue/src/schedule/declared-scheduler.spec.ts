@@ -4,10 +4,10 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { QueueService } from '../queue.service.js';
 import { silentLog } from '../logging/log.js';
+import type { JobSchedules } from '../recurrence/job-schedule.js';
+import { WorkerPool } from '../worker-pool.js';
 import { PoolFixture, turns, until } from '../worker-pool/pool.fixture.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
-import type { JobSchedules } from './job-schedule.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

@@ -4,10 +4,10 @@ import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
-import { PeriodicService, type PeriodicSettings } from '../maintenance/periodic-service.js';
-import { findAmbiguities } from './ambiguity.js';
-import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from './job-schedule.js';
-import { endProblem } from './timing.js';
+import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
+import { endProblem } from '../recurrence/timing.js';
+import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
 const MAX_SLEEP_MS = 60_000;

@@ -6,9 +6,9 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
+import type { JobSchedule } from '../recurrence/job-schedule.js';
+import { WorkerPool } from '../worker-pool.js';
 import { turns } from '../worker-pool/pool.fixture.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
-import type { JobSchedule } from './job-schedule.js';
 import type { ScheduleRequest } from './stored-schedule.js';
 import { StoredScheduler } from './stored-scheduler.js';
 

@@ -1,9 +1,9 @@
 import type { JobMeta, JobRecord, JobState, StorageAdapter } from '@orchd/storage/core';
 import type { HandlerOptions } from '../handler/handler.js';
-import { findAmbiguities } from './ambiguity.js';
-import { isUnfinished, jobOptionsOf, type ScheduleJobOptions, type ScheduleOverlap } from './job-schedule.js';
+import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { isUnfinished, jobOptionsOf, type ScheduleJobOptions, type ScheduleOverlap } from '../recurrence/job-schedule.js';
+import { endProblem, lastRuns, readTiming, windowOf } from '../recurrence/timing.js';
 import { ON_TIME_MS, type MissedRuns, type StoredSchedule } from './stored-schedule.js';
-import { endProblem, lastRuns, readTiming, windowOf } from './timing.js';
 
 const RECENT_RUNS = 5;
 /** The scheduler enqueues the next job of a declared schedule within this time. */

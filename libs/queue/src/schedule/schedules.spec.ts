@@ -6,8 +6,8 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
+import { WorkerPool } from '../worker-pool.js';
 import { turns } from '../worker-pool/pool.fixture.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
 import type { Schedule } from './schedule.js';
 import type { ScheduleRequest } from './stored-schedule.js';
 

@@ -6,9 +6,10 @@ import type { HandlerOptions } from '../handler/handler.js';
 import { IgnoredOptions } from '../ignored-options.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
-import { findAmbiguities } from './ambiguity.js';
+import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { manualRunId } from '../recurrence/job-schedule.js';
+import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from '../recurrence/timing.js';
 import { declaredSchedules } from './declared-scheduler.js';
-import { manualRunId } from './job-schedule.js';
 import { findRunJobs, idPrefix, isDeclared, toSchedule, type RunJob, type Schedule } from './schedule.js';
 import {
   checkedRequest,
@@ -23,7 +24,6 @@ import {
   withDefaults,
 } from './stored-schedule.js';
 import type { ScheduleRequest, StoredSchedule } from './stored-schedule.js';
-import { assertUnambiguous, endProblem, firstRuns, lastRuns, readTiming, windowOf, type ScheduleTiming } from './timing.js';
 
 /** Guards a change against concurrent edits. */
 export interface VersionOption {

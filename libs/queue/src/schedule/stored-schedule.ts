@@ -3,8 +3,8 @@ import type { JobMeta, ScheduleQuery, ScheduleRecord, StorageAdapter } from '@or
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { payloadText, type JobRequest, type RequestDefaults } from '../job/job-request.js';
 import { nextTurn } from '../real-timers.js';
-import { checkOverlap, JOB_OPTIONS, jobOptionsOf, type JobSchedule } from './job-schedule.js';
-import { firstRuns, lastRuns, readTiming, windowOf } from './timing.js';
+import { checkOverlap, JOB_OPTIONS, jobOptionsOf, type JobSchedule } from '../recurrence/job-schedule.js';
+import { firstRuns, lastRuns, readTiming, windowOf } from '../recurrence/timing.js';
 
 /** A message on this channel is the time of a run that a change has brought close, in epoch ms. */
 export const SCHEDULE_CHANNEL = 'schedules';

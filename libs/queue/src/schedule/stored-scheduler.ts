@@ -1,10 +1,10 @@
 import { hasCode, type ScheduleRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { HandlerOptions } from '../handler/handler.js';
-import { NotifiedService, type PeriodicSettings } from '../maintenance/periodic-service.js';
 import { nextTurn } from '../real-timers.js';
-import { findAmbiguities } from './ambiguity.js';
+import { findAmbiguities } from '../recurrence/ambiguity.js';
+import { isUnfinished, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
+import { NotifiedService, type PeriodicSettings } from '../time/periodic-service.js';
 import type { ScheduledQueue } from './declared-scheduler.js';
-import { isUnfinished, unfinishedManualRun, withRunId } from './job-schedule.js';
 import {
   decodeSchedule,
   dueRuns,

@@ -12,9 +12,9 @@ import { defaultLog, type Log } from '../logging/log.js';
 import { publisherWithoutPool, type RetentionPublisher } from '../maintenance/shared-retention.js';
 import { jobDefaults, QUEUE_OPTIONS, type QueueOptions } from '../queue-options.js';
 import { QueueService } from '../queue.service.js';
+import { WorkerPool } from '../worker-pool.js';
 import { declareAll } from '../worker-pool/claim/served-queues.js';
 import { POOL_OPTIONS, poolSettings, type WorkerPoolOptions } from '../worker-pool/pool-options.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
 
 const CONTEXT_MAY_LEAK =
   'On this runtime, jobs inherit the AsyncLocalStorage stores of the code that loaded orchd. Do not load orchd during a request';

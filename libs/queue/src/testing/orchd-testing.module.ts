@@ -5,9 +5,9 @@ import { IgnoredOptions } from '../ignored-options.js';
 import type { QueueOptions } from '../queue-options.js';
 import { QueueModule } from '../queue.module.js';
 import { QueueService } from '../queue.service.js';
+import { WorkerPool } from '../worker-pool.js';
 import { WorkerPoolModule } from '../worker-pool.module.js';
 import type { WorkerPoolOptions } from '../worker-pool/pool-options.js';
-import { WorkerPool } from '../worker-pool/worker-pool.js';
 import { OrchdTesting } from './orchd-testing.js';
 import { TestSetup } from './test-setup.js';
 

@@ -9,7 +9,7 @@ import type { QueueService } from '../queue.service.js';
 import { nextTurn, setTimeout } from '../real-timers.js';
 import { schedulePages } from '../schedule/stored-schedule.js';
 import { checkedType } from '../waiting/results.js';
-import type { WorkerPool } from '../worker-pool/worker-pool.js';
+import type { WorkerPool } from '../worker-pool.js';
 import { TestClock } from './test-clock.js';
 import type { EnqueuedJob, WatchedStorage } from './watched-storage.js';
 

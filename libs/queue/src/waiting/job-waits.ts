@@ -1,6 +1,6 @@
 import { ID_PATTERN, type Clock, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored, type Job } from '../job/job.js';
-import { receivesBroadcasts } from '../maintenance/periodic-service.js';
+import { receivesBroadcasts } from '../time/periodic-service.js';
 import { NO_TOKEN, readDoneMessage, type DoneNotice } from './channels.js';
 import { OwnInterest } from './interest.js';
 import { JobPoller, MIN_POLL_MS } from './job-poller.js';

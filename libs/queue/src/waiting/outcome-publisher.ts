@@ -1,9 +1,9 @@
 import { OrchdError } from '@orchd/storage/core';
 import type { Clock, JobError, JobRecord, NackDisposition, StorageAdapter, AnyTransaction } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
-import type { HandlerOptions } from '../handler/handler.js';
 import { isLastAttempt, removesWhenDone } from '../job/job.js';
-import { receivesBroadcasts } from '../maintenance/periodic-service.js';
+import { receivesBroadcasts } from '../time/periodic-service.js';
+import type { Delivered } from '../worker-pool/settle/settler.js';
 import { doneMessage, FINISHED_CHANNEL, newTag, NO_TOKEN, WordSender, type DoneNotice } from './channels.js';
 import { KnownInterest } from './interest.js';
 import { isRemovedByWaiter, leaveRemovalToWaiter, markOf, type Mark } from './marks.js';
@@ -15,12 +15,6 @@ import { RecentOutcomes, type RecentOutcome } from './recent-outcomes.js';
 const RECENT_JOBS = 256;
 /** How often a settle is put off because its outcome could not be kept. There is a limit, because a wait must not make a job run again. */
 const MAX_PUT_OFF = 3;
-
-/** A delivered job, and its handler if this process has one. */
-export interface Delivered {
-  readonly job: JobRecord;
-  readonly handler?: { readonly options: HandlerOptions };
-}
 
 /** The waits of this process, which need neither broadcasts nor records. */
 export interface LocalWaits {

@@ -1,8 +1,8 @@
 // Turns the end of a wait into a result, or into the error that explains why there is none.
 import { checkNewJob, InvalidArgumentError, OrchdError, type EnqueueOutcome, type NewJob } from '@orchd/storage/core';
-import { expiryOf } from '../job/expiry.js';
 import { toJob, type Job } from '../job/job.js';
 import { inWords } from '../logging/log.js';
+import { expiryOf } from '../worker-pool/expiry.js';
 import type { WaitEnd } from './job-waits.js';
 
 /** `QueueService.result` rejects with this error if the job is dead or cancelled. Its code is `already_finished`. */

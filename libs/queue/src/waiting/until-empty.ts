@@ -1,9 +1,9 @@
 import { LIMITS, OrchdError, QUEUE_PATTERN, type Clock, type PendingCount, type StorageAdapter } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
+import { defaultClock } from '../time/default-clock.js';
+import type { UnservedJobs } from '../worker-pool/supervise/unserved-jobs.js';
 import type { JobPoller } from './job-poller.js';
-import { defaultClock } from '../maintenance/default-clock.js';
-import type { WorkerPool } from '../worker-pool/worker-pool.js';
 
 /** The options of `QueueService.untilEmpty`. */
 export interface UntilEmptyOptions {
@@ -26,7 +26,7 @@ const OPTION_CHECKS: OptionChecks<UntilEmptyOptions> = {
 
 interface WaitHost {
   readonly storage: StorageAdapter;
-  readonly pool: WorkerPool | null;
+  readonly pool: { readonly isQuiet: boolean; unserved(): Promise<readonly UnservedJobs[]> } | null;
   readonly poller: JobPoller;
   isDraining(): boolean;
 }

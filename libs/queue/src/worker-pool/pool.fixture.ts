@@ -7,8 +7,8 @@ import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Job } from '../job/job.js';
 import type { JobRequest } from '../job/job-request.js';
 import { QueueService } from '../queue.service.js';
+import { WorkerPool } from '../worker-pool.js';
 import type { WorkerPoolOptions } from './pool-options.js';
-import { WorkerPool } from './worker-pool.js';
 
 /** A clock that can simulate a suspended process. `stall` moves time forward, but no timer fires until the next `advance`. */
 export class StallingClock extends ManualClock {

@@ -3,7 +3,6 @@ import { storageRetryMs } from '../backoff/storage-retry.js';
 import type { DeliveryEndReason } from '../handler/handler.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
-import { findExpired } from '../job/expiry.js';
 import { jobLabel, jobLog } from '../logging/log.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.js';
 import { GroupPacer } from './claim/group-pacer.js';
@@ -13,6 +12,7 @@ import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs } fro
 import type { ContextCallTable, DeliveryHost, Outcome } from './delivery.js';
 import type { ChildStore } from './durable/child-store.js';
 import { assertActive, DurableCallHandler } from './durable/durable-calls.js';
+import { findExpired } from './expiry.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import { handlerReturned } from './run/context-port.js';

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { OrchdError } from '@orchd/storage';
 import { HandlerRegistry } from '../../handler/handler.registry.js';
 import { RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { WorkerPool } from '../../worker-pool.js';
 import { PoolFixture, turns, until } from '../pool.fixture.js';
 import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
-import { WorkerPool } from '../worker-pool.js';
 
 describe('RateLimited', () => {
   let f: PoolFixture;

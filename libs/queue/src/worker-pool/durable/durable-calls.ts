@@ -11,6 +11,8 @@ import type { Lease, ReleaseOptions, StorageAdapter, StoredSignal } from '@orchd
 import { is } from '@orchd/storage/internal';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
+import { savedError, waitCall } from '../../handler/context-errors.js';
+import { failureText } from '../../handler/failure-text.js';
 import { HANDLER_OUTCOME } from '../../handler/handler-outcome.js';
 import { parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
@@ -23,10 +25,8 @@ import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, FailedAttempt, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
-import { failureText } from '../settle/failure-text.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
-import { savedError, waitCall } from './errors.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
 
 const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal', 'attempts'];

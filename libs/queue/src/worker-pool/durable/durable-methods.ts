@@ -1,4 +1,5 @@
 import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
+import { invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
 import type {
   ChildOutcomes,
   DurableContext,
@@ -7,14 +8,13 @@ import type {
   StepAttempt,
   WorkflowContext,
 } from '../../handler/durable-context.js';
+import { failureText } from '../../handler/failure-text.js';
 import type { TransactionalContext } from '../../handler/handler.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
 import { parsePayload, type Job } from '../../job/job.js';
 import type { StepKind } from '../../saved/step-format.js';
 import { reportLoss, RETRIED_CHILDREN, warnOnce, type ContextPort, type WaitState } from '../run/context-port.js';
-import { failureText } from '../settle/failure-text.js';
 import { batchesOf, childOutcomes, countOf, type ChildRequests } from './children.js';
-import { invalidArgument, strictJson, waitCall } from './errors.js';
 import { handled, runningStep, Scheduler } from './scheduler.js';
 import { SignalWaits } from './signal-waits.js';
 import { StepLog } from './step-log.js';

@@ -1,8 +1,8 @@
 // The rules for the failures of steps that have no attempts of their own.
+import { savedError } from '../../handler/context-errors.js';
+import { causesOf, errorFields } from '../../handler/failure-text.js';
 import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import type { SavedFailure } from '../../saved/step-format.js';
-import { causesOf, errorFields } from '../settle/failure-text.js';
-import { savedError } from './errors.js';
 
 const RUN_AGAIN: HandlerOutcome = { verb: 'snooze', inMs: 0 };
 

@@ -1,8 +1,8 @@
 import type { AnyTransaction } from '@orchd/storage/core';
+import { fatal, invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
 import { readStep, stepKey, stepText, withoutReserved, type Step, type StepKind, type StoredKind } from '../../saved/step-format.js';
 import { readNote, type StepPlace } from '../../saved/step-note.js';
 import { RETRIED_CHILDREN, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
-import { fatal, invalidArgument, strictJson, waitCall } from './errors.js';
 import { runningStep, type Scheduler } from './scheduler.js';
 
 const MAX_NAMES = 1000;

@@ -1,13 +1,13 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import { checkedDelay } from '../../backoff/checked-delay.js';
+import { fatal, invalidArgument, savedError } from '../../handler/context-errors.js';
 import type { StepAttempt } from '../../handler/durable-context.js';
+import { causesOf, errorFields, failureText } from '../../handler/failure-text.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import { checkStepOptions, type StepOptions } from '../../handler/step-options.js';
 import { parseStored, type Job } from '../../job/job.js';
 import type { SavedAttempts, SavedFailure } from '../../saved/step-format.js';
 import { reportLoss, warnOnce, type ContextPort, type FailedAttempt } from '../run/context-port.js';
-import { causesOf, errorFields, failureText } from '../settle/failure-text.js';
-import { fatal, invalidArgument, savedError } from './errors.js';
 import { OutcomeOrder, type Turn } from './outcome-order.js';
 import { handled, runningStep, type Scheduler } from './scheduler.js';
 import { StepFailures } from './step-failures.js';

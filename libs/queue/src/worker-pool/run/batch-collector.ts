@@ -2,10 +2,10 @@ import { inCleanContext, type Clock, type StorageAdapter } from '@orchd/storage/
 import { runBatch, type BatchHandler } from '../../handler/batch-handler.js';
 import type { BatchOptions } from '../../handler/handler.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { recordStart } from '../../job/expiry.js';
 import type { Job } from '../../job/job.js';
 import type { HeldLoop } from '../claim/queue-holds.js';
 import type { Delivery } from '../delivery.js';
+import { recordStart } from '../expiry.js';
 import { POLICY } from '../policy.js';
 import { DeliverySignals, type DeliverySignal } from './context-port.js';
 

@@ -1,6 +1,7 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { Completion } from '../../handler/handler.js';
+import { WARN_ONCE } from '../../handler/with-schemas.js';
 import type { Job } from '../../job/job.js';
 import { warnOnce, type ContextPort } from './context-port.js';
 import { DurableMethods } from '../durable/durable-methods.js';
@@ -22,9 +23,8 @@ export class DeliveryContext implements WorkflowContext {
     this.#port = port;
   }
 
-  /** It is static so that handlers do not see it. A context that a test has built by hand has nowhere to report to. */
-  static warnOnce(ctx: object, topic: string, message: string): void {
-    if (#port in ctx) warnOnce(ctx.#port, topic, message);
+  [WARN_ONCE](topic: string, message: string): void {
+    if (#port in this) warnOnce(this.#port, topic, message);
   }
 
   get signal(): AbortSignal {

@@ -8,9 +8,9 @@ import type { HandlerOptions, RunIn } from '../../handler/handler.js';
 import { HandlerRegistry } from '../../handler/handler.registry.js';
 import type { JobRequest } from '../../job/job-request.js';
 import { QueueService } from '../../queue.service.js';
+import { WorkerPool } from '../../worker-pool.js';
 import { FaultyStorage } from '../pool.fixture.js';
 import type { WorkerPoolOptions } from '../pool-options.js';
-import { WorkerPool } from '../worker-pool.js';
 
 /** This limit only guards against code that hangs. */
 const PATIENCE_MS = 100_000;

@@ -1,24 +1,37 @@
 import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage/core';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage/core';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
+import { failureText, shortLocation, stackFrames } from '../../handler/failure-text.js';
 import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
-import type { Completion, DeliveryEndReason } from '../../handler/handler.js';
+import type { Completion, DeliveryEndReason, HandlerOptions } from '../../handler/handler.js';
 import { errorOf } from '../../handler/job-events.js';
-import { expireJob } from '../../job/expiry.js';
 import { isLastAttempt } from '../../job/job.js';
 import { ResultText, resultText } from '../../job/result-text.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
-import type { Delivered, OutcomePublisher } from '../../waiting/outcome-publisher.js';
 import type { QueueHolds } from '../claim/queue-holds.js';
 import type { DeliveryEvents, DeliveryOutcome, RunOutcome } from '../delivery-events.js';
 import { explainAbandonment, HandlerCrashed, HandlerUnavailable, type Delivery, type Outcome } from '../delivery.js';
+import { expireJob } from '../expiry.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
-import { failureText, shortLocation, stackFrames } from './failure-text.js';
 import { planInvalidPayload, type InvalidPayloadPlan } from './invalid-payloads.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
 import { Refusals } from './refusals.js';
+
+/** A delivered job, and its handler if this process has one. */
+export interface Delivered {
+  readonly job: JobRecord;
+  readonly handler?: { readonly options: HandlerOptions };
+}
+
+/** Sends the settles that can finish a job, so that callers who wait for the job receive its outcome. */
+interface OutcomeWriter {
+  ack(delivered: Delivered, result: string | null, transaction?: AnyTransaction): Promise<void>;
+  nack(delivered: Delivered, error: JobError, disposition: NackDisposition): Promise<void>;
+  requeue(job: JobRecord, message: string): Promise<void>;
+  withdraw(job: JobRecord): void;
+}
 
 /** The step that records a wait, and the release that starts it. */
 export interface Wait {
@@ -43,7 +56,7 @@ export class Settler {
     private readonly settings: PoolSettings,
     private readonly counters: PoolCounters,
     private readonly pending: PendingSettles,
-    private readonly outcomes: OutcomePublisher,
+    private readonly outcomes: OutcomeWriter,
     readonly holds: QueueHolds,
     /** Whether claims return only the types that this process can run. */
     private readonly claimsFilterTypes: () => boolean,

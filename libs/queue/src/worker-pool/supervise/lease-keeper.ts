@@ -1,6 +1,6 @@
 import { leasesExpire, type ExtendOutcome, type ExtendRequest, type StorageAdapter } from '@orchd/storage/core';
 import { inWords } from '../../logging/log.js';
-import { PeriodicService } from '../../maintenance/periodic-service.js';
+import { PeriodicService } from '../../time/periodic-service.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';

@@ -1,6 +1,6 @@
 import { jobLog } from '../../logging/log.js';
-import { PeriodicService } from '../../maintenance/periodic-service.js';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
+import { PeriodicService } from '../../time/periodic-service.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';

@@ -1,5 +1,5 @@
 import type { Backlog, StorageAdapter } from '@orchd/storage/core';
-import { PeriodicService, type PeriodicSettings } from '../../maintenance/periodic-service.js';
+import { PeriodicService, type PeriodicSettings } from '../../time/periodic-service.js';
 
 /** The first scan is early, to find jobs that a previous version of the application left behind. */
 const FIRST_SCAN_MS = 2000;

@@ -1,4 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
+import { failureText, stackOf } from '../../../handler/failure-text.js';
 import type { Handler, HandlerOptions } from '../../../handler/handler.js';
 import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
@@ -6,7 +7,6 @@ import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
 import { handlerReturned } from '../../run/context-port.js';
 import { DeliveryContext } from '../../run/handler-context.js';
-import { failureText, stackOf } from '../../settle/failure-text.js';
 import { setInterval } from './primordials.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';

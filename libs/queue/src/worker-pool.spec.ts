@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { OrchdError } from '@orchd/storage';
-import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
-import { PoolFixture, turns, until } from './pool.fixture.js';
-import { poolSettings, type WorkerPoolOptions } from './pool-options.js';
+import { DiscardJob, SnoozeJob } from './handler/thrown-outcomes.js';
+import { poolSettings, type WorkerPoolOptions } from './worker-pool/pool-options.js';
+import { PoolFixture, turns, until } from './worker-pool/pool.fixture.js';
 
 describe('WorkerPool', () => {
   let fixture: PoolFixture;

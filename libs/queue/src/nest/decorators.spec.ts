@@ -2,14 +2,14 @@ import { Controller, Inject, Injectable, Scope, type ModuleMetadata } from '@nes
 import { REQUEST } from '@nestjs/core';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { z } from 'zod';
+import { defineJob } from '../handler/define-job.js';
+import { handlerMetadataOf } from '../handler/handler-metadata.js';
+import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Job } from '../job/job.js';
 import { QueueService } from '../queue.service.js';
 import { OrchdTesting } from '../testing/orchd-testing.js';
 import { OrchdTestingModule, type OrchdTestingOptions } from '../testing/orchd-testing.module.js';
 import { JobHandler } from './decorators.js';
-import { defineJob } from './define-job.js';
-import { handlerMetadataOf } from './handler-metadata.js';
-import { HandlerRegistry } from './handler.registry.js';
 
 const batch = { size: 3, waitMs: 100 };
 const double = defineJob('double', { payload: z.object({ n: z.number().default(21) }), result: z.number(), maxAttempts: 4 });

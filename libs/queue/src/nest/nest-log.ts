@@ -1,5 +1,5 @@
 import { ConsoleLogger, Logger } from '@nestjs/common';
-import type { Log } from './log.js';
+import type { Log } from '../logging/log.js';
 
 /** Nest 12 treats an object after the message as its fields. Nest 11 would print that object as a second message. */
 const SUPPORTS_FIELDS = 'stringifyParams' in ConsoleLogger.prototype;

@@ -1,7 +1,7 @@
 // The errors of steps and children. Threads and processes cannot afford to load the storage package, so they use none of its classes.
-import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
-import { jsonText } from '../../job/json-text.js';
-import type { SavedFailure, StoredKind } from '../../saved/step-format.js';
+import { jsonText } from '../job/json-text.js';
+import type { SavedFailure, StoredKind } from '../saved/step-format.js';
+import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 
 const DISCARD: HandlerOutcome = { verb: 'discard' };
 

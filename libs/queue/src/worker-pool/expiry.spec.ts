@@ -4,11 +4,11 @@ import { OrchdError, type JobRecord } from '@orchd/storage';
 import { defineJob } from '../handler/define-job.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
+import type { Job } from '../job/job.js';
 import { QueueService } from '../queue.service.js';
 import { RemoteWorkers } from '../remote-workers/remote-workers.js';
-import { PoolFixture, turns, until } from '../worker-pool/pool.fixture.js';
-import { SandboxFixture } from '../worker-pool/sandbox/sandbox.fixture.js';
-import type { Job } from './job.js';
+import { PoolFixture, turns, until } from './pool.fixture.js';
+import { SandboxFixture } from './sandbox/sandbox.fixture.js';
 
 const ignore = (): void => undefined;
 const LIMIT_MS = 1000;

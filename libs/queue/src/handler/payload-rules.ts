@@ -1,9 +1,9 @@
 // Threads and processes load this file, so it must not import the storage package.
 import { inspect } from 'node:util';
-import type { HandlerOptions } from '../handler/handler.js';
-import { failureText } from '../worker-pool/settle/failure-text.js';
-import type { JobRequest } from './job-request.js';
-import { outputOf, PAYLOAD_SCHEMA, schemaOf, validate, whenReady, type Checked } from './schema.js';
+import type { JobRequest } from '../job/job-request.js';
+import { outputOf, PAYLOAD_SCHEMA, schemaOf, validate, whenReady, type Checked } from '../job/schema.js';
+import { failureText } from './failure-text.js';
+import type { HandlerOptions } from './handler.js';
 
 /** A hidden property of a request's `defaults` that holds the definition's `group` function, like `PAYLOAD_SCHEMA`. */
 export const GROUP_FUNCTION = Symbol.for('orchd.groupFunction');

@@ -1,5 +1,6 @@
-import { describeIssue, type Issue } from '../../job/schema-issues.js';
-import type { SavedFailure } from '../../saved/step-format.js';
+import { stringify } from '../job/json-text.js';
+import { describeIssue, type Issue } from '../job/schema-issues.js';
+import type { SavedFailure } from '../saved/step-format.js';
 
 /** Error names that add nothing to the message or the error code. */
 const PLAIN_NAMES = ['', 'Error', 'DiscardJob'];
@@ -16,8 +17,6 @@ const MAX_HEAD = 1000;
 const MAX_FIELD = 2000;
 /** Matches this package's files, both in the workspace and when installed. */
 const OWN_FILES = /(@orchd|libs)[\\/]queue[\\/]dist[\\/]|orchd[\\/]dist[\\/]queue[\\/]|dist[\\/]service[\\/]app[\\/]/;
-/** Captured before a handler can replace it. */
-const stringify = JSON.stringify.bind(JSON);
 
 /**
  * Describes any thrown value, including null, a circular object or an error whose getters throw. Causes are appended, because errors such

@@ -2,8 +2,8 @@
 import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
-import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { firstSaved } from '../saved/saved-values.js';
+import type { PoolSettings } from './pool-options.js';
 
 /** The name of the value that is saved before a handler is called. */
 const STARTED = 'orchd:started';

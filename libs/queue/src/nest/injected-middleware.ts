@@ -1,7 +1,7 @@
 import { Injectable, Optional, type OnModuleInit, type Type } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage/core';
-import { isMiddlewareClass } from './chain.js';
+import { isMiddlewareClass } from '../middleware/chain.js';
 
 interface Instance {
   use(...args: unknown[]): unknown;

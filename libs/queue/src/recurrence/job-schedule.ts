@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { checkNewJob, DEFAULT_BACKOFF, ID_PATTERN, InvalidArgumentError } from '@orchd/storage/core';
 import type { JobRecord, JobState, ListQuery } from '@orchd/storage/core';
-import { problemOf } from '@orchd/storage/internal';
+import { rephrased } from '@orchd/storage/internal';
 import { groupOf, type GroupDefaults } from '../job/composition.js';
 import { toNewJob, type JobRequest } from '../job/job-request.js';
 import { readTiming, type NextRun, type ScheduleTiming } from './timing.js';
@@ -89,14 +89,12 @@ export class Recurrence {
     this.#next = readTiming(schedule, invalid);
     this.job = { type, payload: schedule.payload ?? null, ...jobOptionsOf(schedule) };
     this.skipsOverlap = schedule.overlap === 'skip';
-    try {
+    const checkJob = (): void => {
       checkOverlap(schedule.overlap);
       checkNewJob(toNewJob(this.job, {}, ANY_DEFAULTS, null));
       if (this.job.group !== undefined) groupOf(this.job.group, type, groupDefaults);
-    } catch (error) {
-      if (!(error instanceof InvalidArgumentError)) throw error;
-      throw invalid(problemOf(error), error.field);
-    }
+    };
+    rephrased(checkJob, (field, problem) => invalid(problem, field));
   }
 
   /** Returns the first run after `ms`, in epoch ms, or Infinity if there is none. */

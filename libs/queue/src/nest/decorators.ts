@@ -1,15 +1,15 @@
 import { Injectable, SetMetadata, type InjectableOptions, type Type } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage/core';
+import type { BatchContext, BatchResults } from '../handler/batch-handler.js';
+import type { JobDefinition } from '../handler/define-job.js';
+import type { DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
+import { JOB_EVENT_METADATA, JOB_HANDLER_METADATA, JOB_METHOD_METADATA } from '../handler/handler-metadata.js';
+import type { JobEventMetadata, JobHandlerMetadata } from '../handler/handler-metadata.js';
+import type { BatchOptions, JobHandlerOptions } from '../handler/handler.js';
+import type { JobEventFilter, JobEventName } from '../handler/job-events.js';
 import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
-import type { BatchContext, BatchResults } from './batch-handler.js';
-import type { JobDefinition } from './define-job.js';
-import type { DefinedWorkflowContext, WorkflowContext } from './durable-context.js';
-import { JOB_EVENT_METADATA, JOB_HANDLER_METADATA, JOB_METHOD_METADATA } from './handler-metadata.js';
-import type { JobEventMetadata, JobHandlerMetadata } from './handler-metadata.js';
-import type { BatchOptions, JobHandlerOptions } from './handler.js';
-import type { JobEventFilter, JobEventName } from './job-events.js';
 
 /** Implement this in a handler class whose options are known only at startup, for example from Nest's `ConfigService`. */
 export interface HandlerOptionsFactory {

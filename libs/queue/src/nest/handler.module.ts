@@ -1,16 +1,16 @@
 import { Injectable, Module, Optional, Scope, type OnModuleInit, type Type } from '@nestjs/common';
 import { ContextIdFactory, DiscoveryService, ModuleRef, ModulesContainer } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage/core';
-import { ofThisNest } from '../import-once.js';
+import type { BatchHandler } from '../handler/batch-handler.js';
+import { handlerMetadataOf, listenersOf, optionsOf, type JobHandlerMetadata } from '../handler/handler-metadata.js';
+import type { Handler, JobHandlerOptions } from '../handler/handler.js';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import type { JobListener } from '../handler/job-events.js';
 import { setDefaultLog } from '../logging/log.js';
-import { nestLog } from '../logging/nest-log.js';
-import { InjectedMiddleware } from '../middleware/injected-middleware.js';
-import type { BatchHandler } from './batch-handler.js';
 import type { HandlerOptionsFactory } from './decorators.js';
-import { handlerMetadataOf, listenersOf, optionsOf, type JobHandlerMetadata } from './handler-metadata.js';
-import type { Handler, JobHandlerOptions } from './handler.js';
-import { HandlerRegistry } from './handler.registry.js';
-import type { JobListener } from './job-events.js';
+import { ofThisNest } from './import-once.js';
+import { InjectedMiddleware } from './injected-middleware.js';
+import { nestLog } from './nest-log.js';
 
 type Provider = ReturnType<DiscoveryService['getProviders']>[number];
 type HandlerProvider = Record<string | symbol, (...args: unknown[]) => unknown> & Partial<HandlerOptionsFactory>;

@@ -1,14 +1,14 @@
 // What orchd itself does with delivery events. The metrics and `onDelivered` subscribe in the same way.
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
-import type { FigureRecorder } from '../fleet/figure-recorder.js';
-import type { JobSource } from '../handler/job-events.js';
-import type { LivePublisher } from '../live/live-publisher.js';
-import { jobLabel, jobLog } from '../logging/log.js';
-import type { DeliveryEvent } from './delivery-events.js';
-import { POLICY } from './policy.js';
-import type { PoolSettings } from './pool-options.js';
-import { stackFrames } from './settle/failure-text.js';
-import type { PoolCounters } from './supervise/pool-snapshot.js';
+import type { FigureRecorder } from './fleet/figure-recorder.js';
+import { stackFrames } from './handler/failure-text.js';
+import type { JobSource } from './handler/job-events.js';
+import type { LivePublisher } from './live/live-publisher.js';
+import { jobLabel, jobLog } from './logging/log.js';
+import type { DeliveryEvent } from './worker-pool/delivery-events.js';
+import { POLICY } from './worker-pool/policy.js';
+import type { PoolSettings } from './worker-pool/pool-options.js';
+import type { PoolCounters } from './worker-pool/supervise/pool-snapshot.js';
 
 const DONE = ['done'] as const;
 
