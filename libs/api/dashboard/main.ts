@@ -31,7 +31,6 @@ let selection = NONE;
 /** Whether the search field gets the focus as soon as it is on the page. */
 let focusesSearch = false;
 let minute: number | null = null;
-/** Why the last refresh failed. */
 let refreshError: string | null = null;
 /** The API's reason for rejecting the viewer. */
 let denial: ApiError | null = null;
@@ -129,6 +128,11 @@ const OVERVIEW_ACTIONS: OverviewActions = {
   retry: (group) => performOnMany(group.queue, (paused) => actOnMatching('retry', groupJobs(group, shown?.errors?.errors ?? []), paused)),
 };
 
+function setSelection(next: Selection): void {
+  selection = next;
+  draw();
+}
+
 const LIST_ACTIONS: ListActions = {
   search: (text, queue) => void search(text, queue),
   select(ids, isSelected) {
@@ -136,17 +140,10 @@ const LIST_ACTIONS: ListActions = {
     for (const id of ids)
       if (isSelected) chosen.add(id);
       else chosen.delete(id);
-    selection = { ids: chosen, isAll: false };
-    draw();
+    setSelection({ ids: chosen, isAll: false });
   },
-  selectAll() {
-    selection = { ids: new Set(), isAll: true };
-    draw();
-  },
-  clear() {
-    selection = NONE;
-    draw();
-  },
+  selectAll: () => setSelection({ ids: new Set(), isAll: true }),
+  clear: () => setSelection(NONE),
   showNewer() {
     rows = null;
     if (shown) accept(shown);

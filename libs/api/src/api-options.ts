@@ -5,7 +5,6 @@ import { assertTokens, secretProblem, type ApiToken, type Caller } from './acces
 import type { PayloadRules } from './jobs/job-request.js';
 
 export const API_OPTIONS = Symbol('API_OPTIONS');
-/** Injects the instances of the `guards` option. */
 export const API_GUARDS = Symbol('API_GUARDS');
 
 /** The options that determine who a caller is, and which scopes the caller has. */
@@ -78,7 +77,6 @@ export function isAccessChecked(options: OrchdApiOptions): boolean {
   return 'isAccessChecked' in options && options.isAccessChecked;
 }
 
-/** Returns the tokens of both options. */
 export function tokensOf(options: OrchdApiOptions): ApiToken[] {
   return [...(options.tokens ?? []), ...('token' in options && !isAccessChecked(options) ? [options.token] : [])];
 }
@@ -103,7 +101,6 @@ export function assertAccessControl(options: OrchdApiOptions): void {
   assertTokens(tokensOf(options));
 }
 
-/** Returns a warning for each option that has no effect. */
 export function ignoredOptions(options: OrchdApiOptions): string[] {
   const reasonFor = (name: string): string | null => {
     if (!OPTION_NAMES.includes(name)) return 'there is no such option';

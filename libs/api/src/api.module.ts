@@ -27,10 +27,8 @@ import { SchedulesController } from './schedules/schedules.controller.js';
 import { StorageStream } from './stream/storage-stream.js';
 import { WorkController } from './work/work.controller.js';
 
-/** The controllers that every process mounts. */
 export const MONITORING_CONTROLLERS: readonly Type[] = [StatsController, MetricsController, OpenApiController];
 
-/** The controllers that `takesJobs: false` omits. */
 export const JOB_CONTROLLERS: readonly Type[] = [
   JobsController,
   JobActionsController,

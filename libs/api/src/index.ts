@@ -22,74 +22,14 @@ export type {
   ReplaceDto,
   UniqueDto,
 } from './jobs/job-request.dto.js';
-export type {
-  AcceptedBatchDto,
-  AcceptedJobDto,
-  BulkStepDto,
-  ChildCountsDto,
-  JobDto,
-  JobErrorDto,
-  JobGroupDto,
-  JobPageDto,
-  JobProgressDto,
-  JobResultDto,
-  ListedJobDto,
-  QueueCountsDto,
-  RedrivenDto,
-  SavedPageDto,
-  SavedValueDto,
-  SkippedJobsDto,
-  UniqueKeyDto,
-} from './jobs/job.dto.js';
-export type { TimelineChildDto, TimelineChildrenDto, TimelineDto, TimelineEntryDto } from './jobs/timeline.dto.js';
-export type {
-  BulkQueryDto,
-  CancelJobQueryDto,
-  GetJobQueryDto,
-  JobFilterQueryDto,
-  ListJobsQueryDto,
-  QueueAndTypeQueryDto,
-  ResultQueryDto,
-  RetryJobsQueryDto,
-  RunJobQueryDto,
-  SavedQueryDto,
-} from './jobs/query.dto.js';
+export type * from './jobs/job.dto.js';
+export type * from './jobs/timeline.dto.js';
+export type * from './jobs/query.dto.js';
 export type { AcceptedSignalDto } from './jobs/signals.controller.js';
-export type {
-  GroupHoldDto,
-  GroupKeyQueryDto,
-  GroupListDto,
-  GroupStatusDto,
-  ListGroupsQueryDto,
-  PausableGroupDto,
-  PauseGroupQueryDto,
-} from './queues/group.dto.js';
+export type * from './queues/group.dto.js';
 export type * from './queues/queue.dto.js';
-export type {
-  DeleteScheduleQueryDto,
-  ListedScheduleDto,
-  ListSchedulesQueryDto,
-  NextRunsDto,
-  ScheduleDto,
-  ScheduleRequestDto,
-  ScheduleRunDto,
-  SchedulesDto,
-  ScheduleTimingDto,
-} from './schedules/schedule.dto.js';
-export type {
-  ActivityDto,
-  ActivityQueryDto,
-  ErrorGroupDto,
-  ErrorsDto,
-  ListErrorsQueryDto,
-  QueueRatesDto,
-  RateLimitedTimeDto,
-  StatsDto,
-  StorageStatsDto,
-  TypeFiguresDto,
-  UnservedJobsDto,
-  WorkerStatsDto,
-} from './monitoring/stats.dto.js';
+export type * from './schedules/schedule.dto.js';
+export type * from './monitoring/stats.dto.js';
 export type * from './work/work.dto.js';
 
 // Applications do not need these helpers. They stay exported for existing code, and the reference leaves them out (ADR 0052).

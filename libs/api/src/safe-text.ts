@@ -2,6 +2,12 @@
 import type { TimelineChildDto, TimelineEntryDto } from './jobs/timeline.dto.js';
 
 const MASK = '[secret]';
+/** A parent without a timeout is stored with one of 100 years. */
+export const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
+/** The trace context does not help a person to recognize a job, and its baggage can hold anything. */
+export const TRACE_ENTRIES = new Set(['traceparent', 'tracestate', 'baggage']);
+/** Over HTTP, the steps of a bulk action differ only in these fields. */
+export const STEP_FIELDS = new Set(['cursor', 'as_of', 'limit', 'patience_ms']);
 
 /** Control, formatting and other invisible characters. Joiners and variation selectors are kept, because letters and emoji need them. */
 const INVISIBLE = /(?!\u200c|\u200d|\p{VS})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu;

@@ -48,11 +48,7 @@ export function lastHour(
     if (by !== undefined) read(Math.min(length - 1, Math.max(0, shown + by)));
   };
   return html`<section aria-labelledby="h-hour">
-    <div class="head">
-      <h2 id="h-hour">Last hour</h2>
-      ${picker}
-      <small aria-live="polite">${clockMinute(at)}${minute === null ? ', this minute so far' : ''}</small>
-    </div>
+    ${heading('Last hour', html`${picker} <small aria-live="polite">${clockMinute(at)}${minute === null ? ', this minute so far' : ''}</small>`, 'h-hour')}
     <div
       class="hour"
       tabindex="0"

@@ -1,10 +1,9 @@
 import type { JobDto } from '@orchd/api';
 import { skippedText, type Skipped } from '../views/bulk.js';
-import { html, nothing, render, type Content, type TemplateResult } from './elements.js';
+import { facts, html, nothing, render, type Content, type TemplateResult } from './elements.js';
 import { VERB_LABELS, type Verb } from './states.js';
 import { children, count, jobs, duration, shortId } from './format.js';
 
-/** What the user is asked to confirm. */
 export interface Question {
   readonly verb: Verb;
   /** How many jobs the action will change. */
@@ -17,11 +16,9 @@ export interface Question {
   readonly paused?: string;
 }
 
-/** How a bulk action proceeds. */
 interface Pace {
   readonly limit?: number;
   readonly perSecond?: number;
-  /** Whether to resume the paused queue first. */
   readonly resumes?: boolean;
 }
 
@@ -77,18 +74,20 @@ export function dialogElement(): HTMLDialogElement {
   return document.querySelector<HTMLDialogElement>('#ask')!;
 }
 
-/** Resolves with the value of the button that closed the dialog, which is empty if it was dismissed. */
-function show(content: TemplateResult): Promise<string> {
+export async function showDialog(): Promise<void> {
   const dialog = dialogElement();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      render(nothing, dialog);
-      resolve(dialog.returnValue);
-    };
-    dialog.returnValue = '';
-    render(content, dialog);
-    dialog.showModal();
-  });
+  dialog.showModal();
+  await new Promise((resolve) => (dialog.onclose = resolve));
+  render(nothing, dialog);
+}
+
+/** Resolves with the value of the button that closed the dialog, which is empty if it was dismissed. */
+async function show(content: TemplateResult): Promise<string> {
+  const dialog = dialogElement();
+  dialog.returnValue = '';
+  render(content, dialog);
+  await showDialog();
+  return dialog.returnValue;
 }
 
 function form(title: string, content: TemplateResult): TemplateResult {
@@ -107,21 +106,11 @@ function answerButton(label: string, answer: string, tone = ''): TemplateResult 
   return html`<button class="b ${tone}" value=${answer}>${label}</button>`;
 }
 
-/** One of several ways to carry out an action. */
 function way(title: Content, note: string, button: TemplateResult): TemplateResult {
   return html`<div class="way">
     <p><b>${title}</b><br /><small>${note}</small></p>
     ${button}
   </div>`;
-}
-
-function facts(pairs: readonly (readonly [term: Content, value: Content])[]): TemplateResult {
-  const items = pairs.map(
-    ([term, value]) =>
-      html`<dt>${term}</dt>
-        <dd>${value}</dd>`,
-  );
-  return html`<dl class="facts">${items}</dl>`;
 }
 
 const CONSEQUENCES: Readonly<Record<Verb, string>> = {

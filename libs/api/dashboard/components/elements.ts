@@ -50,7 +50,6 @@ export function screenReaderText(text: string): TemplateResult {
   return html`<span class="sr">${text}</span>`;
 }
 
-/** The heading of a section, and a link or a note next to it. */
 export function heading(title: Content, aside: Content, id?: string): TemplateResult {
   return html`<div class="head">
     <h2 id=${id ?? nothing}>${title}</h2>
@@ -69,6 +68,21 @@ export function tableHead(columns: Readonly<Record<string, string>>, actions?: s
       ${actions === undefined ? nothing : html`<th class="act">${screenReaderText(actions)}</th>`}
     </tr>
   </thead>`;
+}
+
+export function facts(pairs: readonly (readonly [term: Content, value: Content])[]): TemplateResult {
+  const items = pairs.map(
+    ([term, value]) =>
+      html`<dt>${term}</dt>
+        <dd>${value}</dd>`,
+  );
+  return html`<dl class="facts">${items}</dl>`;
+}
+
+export function warningRow(columns: number, text: string): TemplateResult {
+  return html`<tr class="warning">
+    <td colspan=${columns}>${mark('waiting', 'Warning:')} ${text}</td>
+  </tr>`;
 }
 
 export function button(text: Content, onClick: () => void, tone = ''): TemplateResult {

@@ -3,7 +3,6 @@ import { listWith, type Address } from '../data/address.js';
 import { invalidField, openForm } from './form.js';
 import { dateTime } from './format.js';
 
-/** One condition of a job filter, in words. */
 interface Condition {
   readonly label: string;
   readonly value: string;
@@ -23,7 +22,6 @@ const LABELS = {
   created_before: 'Added before',
 } as const;
 
-/** Lists the conditions of an address other than its state. */
 export function conditionsOf(address: Address): Condition[] {
   const { meta = [] } = address;
   const conditions = (Object.keys(LABELS) as (keyof typeof LABELS)[]).flatMap((name) => {
@@ -36,7 +34,6 @@ export function conditionsOf(address: Address): Condition[] {
   return [...conditions, ...meta.map((entry) => ({ label: 'Meta', value: maskText(entry), without: without(entry) }))];
 }
 
-/** Opens a form for the filters that have no control above the list. */
 export function editFilters(address: Address): Promise<void> {
   const field = <Name extends keyof typeof LABELS>(name: Name) => ({ name, label: LABELS[name], value: address[name] ?? '' });
   const time = <Name extends 'created_from' | 'created_before'>(name: Name) =>

@@ -1,5 +1,5 @@
 import { ApiError } from '../data/api.js';
-import { dialogElement } from './dialog.js';
+import { dialogElement, showDialog } from './dialog.js';
 import { button, html, nothing, render, type Content, type TemplateResult } from './elements.js';
 
 interface Field<Name extends string> {
@@ -27,7 +27,6 @@ interface Form<Name extends string> {
   readonly alternative?: { readonly label: string; readonly submit: Form<Name>['submit'] };
 }
 
-/** Returns an error that a form shows next to one field. */
 export function invalidField(name: string, problem: string): ApiError {
   return new ApiError(400, 'invalid_argument', problem, { [name]: problem });
 }
@@ -41,8 +40,7 @@ export function parseJson(name: string, text: string): unknown {
   }
 }
 
-/** Opens a form in the dialog, and resolves when it is closed. */
-export function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
+export async function openForm<Name extends string>({ title, text, fields, submitLabel, submit, alternative }: Form<Name>): Promise<void> {
   const dialog = dialogElement();
   const masked = new Set(fields.filter((field) => field.masked !== undefined));
   const control = (name: string) => dialog.querySelector<HTMLInputElement>(`[name=${name}]`)!;
@@ -76,14 +74,18 @@ export function openForm<Name extends string>({ title, text, fields, submitLabel
     }
     isBusy = false;
   };
+  const drawField = (field: Field<Name>) => {
+    const [problem, isReadOnly] = [problemOf(field.name), masked.has(field)];
+    const note = isReadOnly ? button('Show credentials and edit', () => reveal(field), 'bare') : problem || (field.hint ?? nothing);
+    return fieldOf(field, note, { isInvalid: problem !== '', isReadOnly });
+  };
   const draw = () => {
     if (isClosed) return;
     const isGeneral = failure !== null && !fields.some(({ name }) => problemOf(name));
     render(
       html`<form class="fields" autocomplete="off" spellcheck="false" @submit=${onSubmit}>
         <h1 id="ask-h">${title}</h1>
-        ${text ? html`<p>${text}</p>` : nothing}
-        ${fields.map((field) => fieldOf(field, problemOf(field.name), masked.has(field) ? () => reveal(field) : null))}
+        ${text ? html`<p>${text}</p>` : nothing} ${fields.map(drawField)}
         ${isGeneral ? html`<p role="alert" class="wrong">${failure?.message}</p>` : nothing}
         <div class="row">
           <button class="b main">${submitLabel}</button>
@@ -97,29 +99,22 @@ export function openForm<Name extends string>({ title, text, fields, submitLabel
   draw();
   // Values bypass the template, which would replace invisible characters with escapes that are then saved.
   for (const field of fields) control(field.name).value = field.masked ?? field.value;
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      isClosed = true;
-      render(nothing, dialog);
-      resolve();
-    };
-  });
+  await showDialog();
+  isClosed = true;
 }
 
-function fieldOf(
-  { name, label, hint, placeholder, type, rows }: Field<string>,
-  problem: string,
-  reveal: (() => void) | null,
+export function fieldOf(
+  { name, label, placeholder, type, rows }: Omit<Field<string>, 'value'>,
+  note: Content,
+  { isInvalid = false, isReadOnly = false, isRequired = false, isDisabled = false },
 ): TemplateResult {
-  const [id, about, invalid] = [`f-${name}`, `about-${name}`, String(problem !== '')];
-  const note: Content = reveal ? button('Show credentials and edit', reveal, 'bare') : problem || (hint ?? nothing);
+  const [id, about, invalid] = [`f-${name}`, `about-${name}`, String(isInvalid)];
   const control = rows
     ? html`<textarea
         id=${id}
         name=${name}
         rows=${rows}
-        ?readonly=${reveal !== null}
+        ?readonly=${isReadOnly}
         aria-describedby=${about}
         aria-invalid=${invalid}
       ></textarea>`
@@ -130,11 +125,13 @@ function fieldOf(
         step=${type ? 1 : nothing}
         placeholder=${placeholder ?? nothing}
         autocapitalize="off"
+        ?required=${isRequired}
+        ?disabled=${isDisabled}
         aria-describedby=${about}
         aria-invalid=${invalid}
       />`;
   return html`<div>
     <label for=${id}>${label}</label> ${control}
-    <small id=${about} class=${problem ? 'wrong' : ''} aria-live="polite">${note}</small>
+    <small id=${about} class=${isInvalid ? 'wrong' : ''} aria-live="polite">${note}</small>
   </div>`;
 }

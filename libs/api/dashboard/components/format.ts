@@ -1,3 +1,4 @@
+import type { ListedJobDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 
 const S = 1000;
@@ -82,22 +83,13 @@ export function shortId(id: string): string {
   return id.length > 24 ? `…${id.slice(-8)}` : id;
 }
 
-/** Returns the first line of an error, with credentials masked. */
 export function errorSummary(message: string): string {
   return maskText(firstLine(message));
 }
 
 /** Whether the job was cancelled because of `expireAfterMs`. It keeps that error after a retry, so the times are compared too. */
-export function hasExpired({
-  error,
-  finished_at: finished,
-}: {
-  error: { message: string; at: number } | null;
-  finished_at: number | null;
-}): boolean {
-  return (
-    error !== null && error.at === finished && /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/.test(error.message)
-  );
+export function hasExpired({ error, finished_at: finished }: ListedJobDto): boolean {
+  return error?.at === finished && /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/.test(error.message);
 }
 
 export function firstLine(text: string): string {

@@ -24,7 +24,6 @@ export function isFinal(state: string | undefined): boolean {
 
 export type Verb = 'retry' | 'run' | 'cancel' | 'delete';
 export const VERB_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel', delete: 'Delete' };
-/** The actions that are available in each state. */
 export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   delayed: ['run', 'cancel', 'delete'],
   ready: ['cancel', 'delete'],

@@ -41,7 +41,6 @@ export function readAddress(hash: string): Address {
   return { ...Object.fromEntries(params), meta: meta.length > 0 ? meta : undefined, view: view ?? (isOld ? 'jobs' : 'overview') };
 }
 
-/** Builds a link, leaving out empty and undefined parts. */
 export function linkTo({ view, ...parts }: Address): string {
   const query = toParams(parts);
   return `#/${view}${query.size > 0 ? `?${query.toString()}` : ''}`;

@@ -7,7 +7,6 @@ const CHANGE_TIMEOUT_MS = 120_000;
 /** Whitespace and invisible characters often come along when a token is copied from a document. */
 const PASTE_NOISE = /[\s\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g;
 
-/** An error response of the API, with the API's message. */
 export class ApiError extends Error {
   constructor(
     readonly status: number,
@@ -43,7 +42,6 @@ export function toParams(query: Query): URLSearchParams {
   return params;
 }
 
-/** Explains why a change failed. */
 export function failureText(error: unknown): string {
   return error instanceof ApiError ? error.message : 'orchd is not responding. The action may or may not have been applied.';
 }
@@ -74,6 +72,10 @@ export async function call<T>(
   if (!response.ok)
     throw new ApiError(response.status, body.code ?? '', body.message ?? `orchd responded with status ${response.status}`, body.fields);
   return body as T;
+}
+
+export function pathOf(collection: 'jobs' | 'queues' | 'queue-settings' | 'schedules' | 'processes', name: string): string {
+  return `${collection}/${encodeURIComponent(name)}`;
 }
 
 export function addressOf(path: string, query: Query = {}): URL {

@@ -15,7 +15,6 @@ export interface Found extends JobPageDto {
   readonly isSortedById?: boolean;
   /** How long the search took after its first request. */
   readonly searchedMs: number;
-  /** The API's message about an invalid filter. */
   readonly badFilter?: string;
 }
 

@@ -20,7 +20,7 @@ import type {
   TimelineEntryDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
-import { ApiError, call, loadAccess, type Query } from './api.js';
+import { ApiError, call, loadAccess, pathOf, type Query } from './api.js';
 import { isSameList, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 
@@ -81,6 +81,8 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
   ]);
   // If no listed process is alive, only the owners of running jobs reveal whether an older version is doing the work.
   const needsOwners = stats.active > 0 && fleet?.processes.every(({ state }) => state !== 'alive');
+  // If the first jobs have died since the earlier data was loaded, their errors are unknown.
+  const knownErrors = earlier?.errors?.looked_at ? earlier.errors : null;
   return {
     address,
     access,
@@ -91,7 +93,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     processes: fleet?.processes ?? null,
     settings: settings?.queues ?? null,
     overdue: overdue?.schedules ?? [],
-    errors: stats.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors(earlier),
+    errors: stats.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors,
     activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
@@ -133,13 +135,8 @@ function mostParked({ queues }: QueueListDto): string[] {
 
 async function loadGroups(queues: readonly string[], query: Query): Promise<PageData['groups']> {
   const reasonOf = (error: unknown) => (error instanceof ApiError ? error.message : 'orchd is not responding');
-  const load = (queue: string) => call<GroupListDto>('GET', `queues/${encodeURIComponent(queue)}/groups`, query).catch(reasonOf);
+  const load = (queue: string) => call<GroupListDto>('GET', `${pathOf('queues', queue)}/groups`, query).catch(reasonOf);
   return new Map(await Promise.all(queues.map(async (queue) => [queue, await load(queue)] as const)));
-}
-
-/** If the first jobs have died since the earlier data was loaded, their errors are unknown. */
-function knownErrors(earlier: PageData | null): ErrorsDto | null {
-  return earlier?.errors?.looked_at ? earlier.errors : null;
 }
 
 function chartedQueue({ view, queue }: Address): string | undefined {
@@ -157,7 +154,7 @@ async function loadActive(): Promise<readonly ListedJobDto[]> {
 }
 
 async function loadJob(id: string): Promise<OpenJob> {
-  const path = `jobs/${encodeURIComponent(id)}`;
+  const path = pathOf('jobs', id);
   const [job, { entries }] = await Promise.all([call<JobDto>('GET', path), call<TimelineDto>('GET', `${path}/timeline`)]);
   return maskJob({ ...job, timeline: entries });
 }

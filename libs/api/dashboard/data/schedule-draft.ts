@@ -11,26 +11,19 @@ export type Draft = Record<
 const UNITS: Readonly<Record<string, number>> = { d: 86_400_000, h: 3_600_000, m: 60_000, min: 60_000, s: 1000, ms: 1 };
 
 export function draftOf(schedule: ScheduleDto | null): Draft {
-  const zone = schedule?.time_zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const options = {
+  return {
+    name: schedule?.name ?? '',
+    type: schedule?.type ?? '',
+    queue: schedule?.queue ?? '',
+    when: schedule ? (schedule.cron ?? interval(schedule.every_ms!)) : '',
+    time_zone: schedule?.time_zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone,
     start_at: timestampText(schedule?.start_at),
     end_at: timestampText(schedule?.end_at),
+    payload: schedule ? payloadText(schedule.payload) : '',
+    missed: String(schedule?.missed ?? 'one'),
     overlap: schedule?.overlap ?? 'allow',
     priority: String(schedule?.priority ?? ''),
     max_runs: String(schedule?.max_runs ?? ''),
-  };
-  if (schedule === null) return { ...options, name: '', type: '', queue: '', when: '', time_zone: zone, payload: '', missed: 'one' };
-  const { name, type, queue, cron, every_ms: every, payload, missed } = schedule;
-  const json = payloadText(payload);
-  return {
-    ...options,
-    name,
-    type,
-    queue: queue ?? '',
-    when: cron ?? interval(every!),
-    time_zone: zone,
-    payload: json,
-    missed: String(missed),
   };
 }
 

@@ -1,12 +1,9 @@
 import type { AuditEntryDto } from '@orchd/api';
-import { maskText } from '@orchd/api/safe-text';
+import { maskText, STEP_FIELDS } from '@orchd/api/safe-text';
 import { linkTo } from '../data/address.js';
 import { html, mark, nothing, tableHead, type TemplateResult } from '../components/elements.js';
 import { count, dateTime } from '../components/format.js';
 import type { PageData } from '../data/page-data.js';
-
-/** These parameters drive the steps of a bulk action, and do not select jobs. */
-const STEP_PARAMETERS = new Set(['as_of', 'cursor', 'patience_ms', 'limit']);
 
 /** Describes the common calls in words. `$1` and `$2` are parts of the path. */
 const WORDINGS: readonly (readonly [RegExp, string])[] = [
@@ -23,14 +20,12 @@ const WORDINGS: readonly (readonly [RegExp, string])[] = [
   [/^DELETE .*\/schedules\/([^/]+)$/, 'delete the schedule $1'],
 ];
 
-/** One change as the page shows it. */
 interface Change extends Pick<AuditEntryDto, 'at' | 'who' | 'error'> {
   readonly count: number;
   readonly what: string;
   readonly details: string;
 }
 
-/** Lists the recent changes by operators, newest first. */
 export function audit({ audit: entries, address: { text = '' } }: PageData): TemplateResult {
   const matches = ({ who, what, details }: Change) => `${who} ${what} ${details}`.toLowerCase().includes(text.toLowerCase());
   const changes = toChanges(entries ?? []).filter(matches);
@@ -88,7 +83,7 @@ function wordsOf(call: string): string {
 }
 
 function detailsOf({ input, job }: AuditEntryDto): string {
-  const fields = Object.entries(input).filter(([name]) => !STEP_PARAMETERS.has(name));
+  const fields = Object.entries(input).filter(([name]) => !STEP_FIELDS.has(name));
   const meta = Object.entries(job?.meta ?? {}).map(([name, value]) => `${name}:${value}`);
   const values = fields.map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
   return maskText([...(job ? [job.type] : []), ...meta, ...values].join('  '));

@@ -1,5 +1,5 @@
 import type { BulkStepDto, JobDto } from '@orchd/api';
-import { call, ApiError, type Query } from '../data/api.js';
+import { ApiError, call, pathOf, type Query } from '../data/api.js';
 import { jobs } from '../components/format.js';
 import type { Verb } from '../components/states.js';
 
@@ -27,20 +27,17 @@ interface Plan {
 
 export interface Control {
   readonly signal: AbortSignal;
-  /** Receives the number of jobs so far. */
   readonly onProgress: (count: number) => void;
 }
 
 export interface Limits extends Control {
-  /** The maximum number of jobs to act on. */
   readonly limit: number;
   readonly perSecond?: number;
-  /** Receives the ids of the jobs that a step has changed. */
   readonly onChanged: (ids: readonly string[]) => void;
 }
 
 export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto> {
-  return call('POST', `jobs/${encodeURIComponent(id)}/${verb}`, query);
+  return call('POST', `${pathOf('jobs', id)}/${verb}`, query);
 }
 
 /** Counts the jobs that an action would change. Passing `as_of` to the action keeps it from including jobs that were added later. */

@@ -5,7 +5,7 @@ import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { clock, count, dateTime, duration } from '../components/format.js';
 import { linkTo } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
 import { pauseMark, rateLimitedTime } from './queues.js';
 
@@ -13,7 +13,6 @@ const HOLDS = { rate: 'At its rate', rate_limited: 'Rate limited (429)', paused:
 /** A time of day is ambiguous for a hold that lasts longer than this. */
 const SAME_DAY_MS = 12 * 3_600_000;
 
-/** The page with the groups of one queue. */
 export function groups(data: PageData, perform: Perform): TemplateResult {
   const { address, queues, now } = data;
   const { queue = 'default', group: key = '' } = address;
@@ -103,7 +102,7 @@ function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content 
 
 function setPaused(queue: string, key: string, paused: boolean, perform: Perform): void {
   perform(async () => {
-    await call('POST', `queues/${encodeURIComponent(queue)}/groups/${paused ? 'pause' : 'resume'}`, { key });
+    await call('POST', `${pathOf('queues', queue)}/groups/${paused ? 'pause' : 'resume'}`, { key });
     toast(paused ? `Paused ${maskText(key)}. Jobs that already have a slot will still run.` : `Resumed ${maskText(key)}`);
   });
 }

@@ -1,7 +1,7 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 import { filtersOf, type Address } from '../data/address.js';
-import { call, failureText, type Query } from '../data/api.js';
+import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
 import { MAX_FAMILY_RETRY, offerToRetryParents } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
@@ -86,7 +86,7 @@ async function confirmAndAct(question: Question & { readonly skipped: Skipped },
   const { verb, total, skipped, filter, paused } = question;
   const pace = await ask(question);
   if (pace === null) return false;
-  if (pace.resumes) await call('POST', `queues/${encodeURIComponent(paused!)}/resume`);
+  if (pace.resumes) await call('POST', `${pathOf('queues', paused!)}/resume`);
   const limit = Math.min(total, pace.limit ?? total);
   const { signal, onProgress } = progress((done) => `${PAST_TENSE[verb]} ${count(done)} of ${jobs(limit)}…`);
   let done = 0;
@@ -114,7 +114,6 @@ async function confirmAndAct(question: Question & { readonly skipped: Skipped },
   return true;
 }
 
-/** Shows a progress message with a stop button. */
 function progress(textOf: (count: number) => string): Control {
   const stop = new AbortController();
   let reportedAt = -Infinity;

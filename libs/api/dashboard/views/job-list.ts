@@ -1,5 +1,5 @@
 import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
-import { maskText } from '@orchd/api/safe-text';
+import { maskText, TRACE_ENTRIES } from '@orchd/api/safe-text';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,
@@ -247,7 +247,6 @@ function pages(address: Address, { next_cursor: next }: JobPageDto, { jobs: show
   </nav>`;
 }
 
-/** Offers the actions that apply to every selected job. */
 function selectionBar(
   { address, stats, found }: PageData,
   rows: Rows,
@@ -274,10 +273,6 @@ function selectionBar(
   </div>`;
 }
 
-/** The trace context is stored in `meta`, but it does not help a person to recognize a job. */
-const TRACE_ENTRIES = new Set(['traceparent', 'tracestate', 'baggage']);
-
-/** Describes the state of a job in one line. */
 function summary(job: ListedJobDto, { queues, processes }: PageData): Content {
   const error = job.error === null ? null : html`<code><bdi>${errorSummary(job.error.message)}</bdi></code>`;
   switch (job.state) {

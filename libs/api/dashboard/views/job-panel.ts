@@ -1,9 +1,10 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, lockedFailureText } from '@orchd/api/safe-text';
+import { escapeControls, lockedFailureText, NO_TIMEOUT_MS } from '@orchd/api/safe-text';
 import {
   actionButton,
   bar,
   button,
+  facts,
   html,
   jobMark,
   mark,
@@ -15,15 +16,12 @@ import {
 import { children, count, duration, fromNow, shortId } from '../components/format.js';
 import { verbsOf, type Verb } from '../components/states.js';
 import { linkTo, withJob, type Address } from '../data/address.js';
-import { addressOf } from '../data/api.js';
+import { addressOf, pathOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 import { askToStartOver, editAndRetry } from './job-repair.js';
 import { isStranded } from './problems.js';
 import { timelineSection, waitAction } from './timeline.js';
-
-/** A parent without a timeout is stored with one of 100 years. */
-const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
 
 export interface PanelActions {
   readonly perform: Perform;
@@ -43,7 +41,7 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       <p>${job}</p>
       <p><a href=${linkTo({ view: 'audit', text: address.job })}>Check whether an operator deleted it</a></p>
     </article>`;
-  const { id, type, state, payload, result, log, progress, queue, cancel_requested: isCancelled } = job;
+  const { id, type, state, payload, result, log, progress, cancel_requested: isCancelled } = job;
   const act = (verb: Verb) => () => perform(() => actOnOne(verb, job));
   const verbs = verbsOf(job);
   // The timeline's own button can be far down the panel.
@@ -68,48 +66,25 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       ${button('Copy as curl', () => copy(asCurl(id)))}
     </div>
     ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
-    ${timelineSection(job, data, perform)}
-    ${
-      log.length === 0
-        ? nothing
-        : html`<section>
-            <h2>Log</h2>
-            <pre>${log.join('\n')}</pre>
-          </section>`
-    }
-    <section>
-      <h2>Payload</h2>
-      ${job.emptied ? emptied : value(payload)}
-    </section>
-    ${
-      Object.keys(job.meta).length === 0
-        ? nothing
-        : html`<section>
-            <h2>Meta</h2>
-            ${value(job.meta)}
-          </section>`
-    }
-    <section>
-      <h2>Result</h2>
-      ${state === 'done' ? (job.emptied ? emptied : value(result)) : html`<p><small>A job has a result only when it is done.</small></p>`}
-    </section>
-    <section>
-      <h2>Settings</h2>
-      <dl class="facts">
-        ${facts(job, queue).map(
-          ([name, text]) =>
-            html`<dt>${name}</dt>
-              <dd><bdi>${text}</bdi></dd>`,
-        )}
-      </dl>
-    </section>
+    ${timelineSection(job, data, perform)} ${log.length === 0 ? nothing : section('Log', html`<pre>${log.join('\n')}</pre>`)}
+    ${section('Payload', job.emptied ? emptied : value(payload))}
+    ${Object.keys(job.meta).length === 0 ? nothing : section('Meta', value(job.meta))}
+    ${section('Result', state === 'done' ? (job.emptied ? emptied : value(result)) : html`<p><small>A job has a result only when it is done.</small></p>`)}
+    ${section('Settings', settings(job))}
   </article>`;
+}
+
+function section(title: string, content: TemplateResult): TemplateResult {
+  return html`<section>
+    <h2>${title}</h2>
+    ${content}
+  </section>`;
 }
 
 const BUTTON_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel job…', delete: 'Delete…' };
 
 function asCurl(id: string): string {
-  return `curl -H "Authorization: Bearer $ORCHD_TOKEN" '${addressOf(`jobs/${encodeURIComponent(id)}`).href}'`;
+  return `curl -H "Authorization: Bearer $ORCHD_TOKEN" '${addressOf(pathOf('jobs', id)).href}'`;
 }
 
 function strandedSentence({ owner }: JobDto): Content {
@@ -147,7 +122,6 @@ function waitSentence({ waits_for: waitsFor, run_at: due, child_counts: counts, 
 
 const MAX_ENTRIES = 200;
 
-/** Shows JSON as a collapsible tree. */
 function value(json: unknown): TemplateResult {
   if (typeof json !== 'object' || json === null) return html`<div class="tree"><bdi>${JSON.stringify(json)}</bdi></div>`;
   return html`<div class="tree">${entries(json)}</div>`;
@@ -169,37 +143,29 @@ function entries(json: object): readonly TemplateResult[] {
   return more > 0 ? [...shown, html`<div><span>and ${more} more</span></div>`] : shown;
 }
 
-function facts(job: JobDto, queue: string): (readonly [string, string | number])[] {
-  return [
-    ['Queue', queue],
-    ['Priority', job.priority],
-    ['Max attempts', job.max_attempts],
-    ['Dedupe key', job.dedupe_key ?? 'none'],
-    ['Started', `${job.starts} ${job.starts === 1 ? 'time' : 'times'}`],
-    ['Epoch', job.epoch],
-  ];
+function settings(job: JobDto): TemplateResult {
+  const values = {
+    Queue: job.queue,
+    Priority: job.priority,
+    'Max attempts': job.max_attempts,
+    'Dedupe key': job.dedupe_key ?? 'none',
+    Started: `${job.starts} ${job.starts === 1 ? 'time' : 'times'}`,
+    Epoch: job.epoch,
+  };
+  return facts(Object.entries(values).map(([name, text]) => [name, html`<bdi>${text}</bdi>`]));
 }
 
-/** Lists a job's parent, group and unique key. */
 function relations({ parent, group, unique, queue }: JobDto, address: Address): Content {
-  if (!parent && !group && !unique) return nothing;
   const rate = group?.rate ? ` and ${count(group.rate.jobs)} per ${duration(group.rate.per_ms)}` : '';
-  const fact = (name: string, content: TemplateResult) =>
-    html`<dt>${name}</dt>
-      <dd>${content}</dd>`;
-  return html`<dl class="facts">
-    ${parent ? fact('Parent', jobLink(parent, address)) : nothing}
-    ${group ? fact('Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time${rate}</small>`) : nothing}
-    ${unique ? fact('Unique key', html`<bdi>${unique.key}</bdi> <small>held until the job has ${unique.until}</small>`) : nothing}
-  </dl>`;
+  const pairs: [string, TemplateResult][] = [];
+  if (parent) pairs.push(['Parent', html`<a href=${linkTo(withJob(address, parent))} title=${parent}><code>${shortId(parent)}</code></a>`]);
+  if (group) pairs.push(['Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time${rate}</small>`]);
+  if (unique) pairs.push(['Unique key', html`<bdi>${unique.key}</bdi> <small>held until the job has ${unique.until}</small>`]);
+  return pairs.length === 0 ? nothing : facts(pairs);
 }
 
 /** A masked key would match nothing, and invisible characters must stay out of the URL. */
 function groupLink(key: string, queue: string): TemplateResult {
   if (key.includes('[secret]') || escapeControls(key) !== key) return html`<bdi>${key}</bdi>`;
   return html`<a href=${linkTo({ view: 'jobs', queue, group: key })}><bdi>${key}</bdi></a>`;
-}
-
-function jobLink(id: string, address: Address): TemplateResult {
-  return html`<a href=${linkTo(withJob(address, id))} title=${id}><code>${shortId(id)}</code></a>`;
 }

@@ -6,7 +6,7 @@ import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson } from '../components/form.js';
 import { jobs } from '../components/format.js';
 import { linkTo, readAddress, withJob } from '../data/address.js';
-import { ApiError, call } from '../data/api.js';
+import { ApiError, call, pathOf } from '../data/api.js';
 import { actOn, pause } from './bulk.js';
 
 /** What the API and the dashboard show in place of a hidden value. */
@@ -15,12 +15,10 @@ const MASKS = ['[redacted]', '[secret]'];
 export const MAX_FAMILY_RETRY = 50;
 const POLL_MS = 1000;
 
-const pathOf = (id: string): string => `jobs/${encodeURIComponent(id)}`;
-
 /** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
 export async function editAndRetry(id: string): Promise<void> {
   // The panel's copy of the job is masked, so the job is read again.
-  const job = await call<JobDto>('GET', pathOf(id));
+  const job = await call<JobDto>('GET', pathOf('jobs', id));
   const hasSavedWork = job.child_counts !== undefined || (await stepsOf(id)).length > 0;
   const original = JSON.stringify(job.payload, null, 2);
   const masked = JSON.stringify(maskJob(job).payload, null, 2);
@@ -35,7 +33,7 @@ export async function editAndRetry(id: string): Promise<void> {
     submitLabel: 'Save and retry',
     async submit({ payload }) {
       const change = changeOf(payload);
-      if (change) await call('PATCH', pathOf(id), {}, change);
+      if (change) await call('PATCH', pathOf('jobs', id), {}, change);
       await actOn('retry', id);
       retried.push(id);
       toast(change ? 'Saved the payload and retried the job' : 'Retried 1 job with its payload unchanged');
@@ -53,7 +51,7 @@ export function askToStartOver({ id, type }: JobDto): Promise<void> {
 }
 
 async function startOver(id: string, change: object): Promise<void> {
-  const copy = await call<AcceptedJobDto>('POST', `${pathOf(id)}/start-over`, {}, change);
+  const copy = await call<AcceptedJobDto>('POST', `${pathOf('jobs', id)}/start-over`, {}, change);
   location.hash = linkTo(withJob(readAddress(location.hash), copy.id));
   toast('Started over. This is the new job.');
 }
@@ -120,14 +118,13 @@ async function childrenFinished(id: string): Promise<boolean> {
 
 /** A storage without steps rejects the request. */
 async function stepsOf(id: string): Promise<SavedPageDto['values']> {
-  return (await unless(400, call<SavedPageDto>('GET', `${pathOf(id)}/saved`, { of: 'steps' })))?.values ?? [];
+  return (await unless(400, call<SavedPageDto>('GET', `${pathOf('jobs', id)}/saved`, { of: 'steps' })))?.values ?? [];
 }
 
 function find(id: string): Promise<JobDto | null> {
-  return unless(404, call<JobDto>('GET', pathOf(id)));
+  return unless(404, call<JobDto>('GET', pathOf('jobs', id)));
 }
 
-/** Resolves with null if the request is rejected with this status. */
 function unless<T>(status: number, request: Promise<T>): Promise<T | null> {
   return request.catch((error: unknown) => {
     if (error instanceof ApiError && error.status === status) return null;

@@ -70,24 +70,21 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
 
 function allClear({ now, queues, stats, errors }: PageData): TemplateResult {
   if (errors === null)
-    return html`<div class="trouble first scheduled">
-      ${icon('scheduled')}
-      <div>
-        <h1>Checking the dead jobs…</h1>
-        <p>It is not known yet whether jobs have died in the last hour.</p>
-      </div>
-    </div>`;
+    return banner('scheduled', 'Checking the dead jobs…', 'It is not known yet whether jobs have died in the last hour.');
   const oldest = Math.min(...queues.map((queue) => waitingSince(queue) ?? now));
   const idle = stats.waiting_for_slot ? '' : 'No jobs are waiting.';
   const waiting = oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : idle;
-  const isNew = stats.jobs === 0;
-  return html`<div class="trouble first done">
-    ${icon('done')}
+  if (stats.jobs > 0) return banner('done', 'All queues are keeping up', `No jobs died in the last hour. ${waiting}`);
+  const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
+  return banner('done', 'Ready for the first job', advice);
+}
+
+function banner(tone: string, title: string, text: Content): TemplateResult {
+  return html`<div class="trouble first ${tone}">
+    ${icon(tone)}
     <div>
-      <h1>${isNew ? 'Ready for the first job' : 'All queues are keeping up'}</h1>
-      <p>
-        ${isNew ? html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.` : `No jobs died in the last hour. ${waiting}`}
-      </p>
+      <h1>${title}</h1>
+      <p>${text}</p>
     </div>
   </div>`;
 }
@@ -194,7 +191,6 @@ function typeTable(activity: ActivityDto | null): Content {
   </section>`;
 }
 
-/** Lists the errors of dead jobs, grouped by cause, most frequent first. */
 export function errorList(groups: readonly ErrorGroupDto[]): TemplateResult {
   const largest = Math.max(1, ...groups.map((group) => group.jobs));
   if (groups.length === 0) return html`<p><small>There are no dead jobs.</small></p>`;

@@ -1,25 +1,13 @@
-import type {
-  ErrorGroupDto,
-  ErrorsDto,
-  GroupListDto,
-  ListedJobDto,
-  ListedScheduleDto,
-  ProcessDto,
-  QueueDto,
-  QueueSettingsDto,
-  StatsDto,
-  UnservedJobsDto,
-} from '@orchd/api';
+import type { ErrorGroupDto, ListedJobDto, ListedScheduleDto, QueueDto, QueueSettingsDto, StatsDto, UnservedJobsDto } from '@orchd/api';
 import { maskText } from '@orchd/api/safe-text';
 import { clockMinute, count, duration, fromNow, jobs } from '../components/format.js';
 import { waitingSince } from '../components/states.js';
+import type { PageData } from '../data/page-data.js';
 
-/** A problem to show on the overview, with a suggested fix. */
 export interface Problem {
   readonly tone: 'dead' | 'waiting' | 'paused';
   readonly title: string;
   readonly text: string;
-  /** The error message of the jobs. */
   readonly error?: string;
   /** The queue that the user is offered to pause or resume. */
   readonly queue?: string;
@@ -33,15 +21,9 @@ export interface Problem {
   readonly shows?: 'waiting' | 'slots' | 'queues' | 'workers' | 'schedules';
 }
 
-export interface Facts {
-  readonly now: number;
+export interface Facts extends Pick<PageData, 'now' | 'queues' | 'errors' | 'processes' | 'settings' | 'active'> {
   readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved'>;
-  readonly queues: readonly QueueDto[];
-  readonly errors: ErrorsDto | null;
-  readonly processes: readonly ProcessDto[] | null;
-  readonly settings: readonly QueueSettingsDto[] | null;
-  readonly active: readonly ListedJobDto[];
-  readonly groups?: ReadonlyMap<string, GroupListDto | string>;
+  readonly groups?: PageData['groups'];
   readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
 }
 
@@ -199,10 +181,8 @@ function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number): Prob
 /** A deploy can leave a short gap between the last old process and the first new one. */
 const UNCLAIMED_MS = 10_000;
 
-type Processes = readonly ProcessDto[] | null;
-
 /** Whether a job is stored as running although its process has stopped sending heartbeats. */
-export function isStranded({ owner }: Pick<ListedJobDto, 'owner'>, processes: Processes): boolean {
+export function isStranded({ owner }: Pick<ListedJobDto, 'owner'>, processes: Facts['processes']): boolean {
   return processes?.some(({ id, state }) => id === owner && state === 'missing') ?? false;
 }
 
@@ -211,7 +191,7 @@ export function processCount(value: number): string {
 }
 
 /** Describes the jobs that missing processes hold, such as `4 in missing processes`. It is null if there are none. */
-export function strandedNote(active: readonly ListedJobDto[], processes: Processes): string | null {
+export function strandedNote(active: readonly ListedJobDto[], processes: Facts['processes']): string | null {
   const stranded = active.filter((job) => isStranded(job, processes));
   if (stranded.length === 0) return null;
   return `${count(stranded.length)} in ${new Set(stranded.map(({ owner }) => owner)).size === 1 ? 'a missing process' : 'missing processes'}`;

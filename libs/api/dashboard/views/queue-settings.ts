@@ -1,15 +1,15 @@
 import type { OwnSettingsDto, QueueDto, QueueOverrideDto, QueueSettingsDto, RateDto } from '@orchd/api';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import {
   actionButton,
   html,
-  mark,
   nothing,
   screenReaderText,
   tableHead,
   toast,
+  warningRow,
   type Content,
   type Perform,
   type TemplateResult,
@@ -27,7 +27,6 @@ const SETTINGS = Object.keys(LABELS) as Setting[];
 const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const NO_LIMIT = 'none';
 
-/** Shows each queue's overrides next to the values from code. */
 export function queueSettings(data: PageData, perform: Perform): TemplateResult {
   const { queues, settings } = data;
   const names = [...new Set([...queues, ...(settings ?? [])].map(({ queue }) => queue))].sort();
@@ -72,13 +71,7 @@ function rows(queue: string, data: PageData, perform: Perform): TemplateResult {
         ${counts?.paused ? actionButton(html`Resume${screenReaderText(` ${queue}`)}`, () => setPaused(queue, false, perform), 'bare') : named('Pause…', () => pauseFor(queue))}
       </td>
     </tr>
-    ${
-      warning
-        ? html`<tr class="warning">
-            <td colspan="5">${mark('waiting', 'Warning:')} ${warning.title}. ${warning.text}</td>
-          </tr>`
-        : nothing
-    }
+    ${warning ? warningRow(5, `${warning.title}. ${warning.text}`) : nothing}
   </tbody>`;
 }
 
@@ -121,17 +114,19 @@ function edit(settings: QueueSettingsDto): Promise<void> {
     submitLabel: 'Save settings',
     async submit(values) {
       const isEmpty = Object.values(values).every((value) => value === '');
-      await (isEmpty ? call('DELETE', pathOf(queue)) : call('PUT', pathOf(queue), {}, parseOverride(values)));
+      await (isEmpty
+        ? call('DELETE', pathOf('queue-settings', queue))
+        : call('PUT', pathOf('queue-settings', queue), {}, parseOverride(values)));
       toast(`Saved the settings of ${queue}`);
     },
   });
 }
 
 async function reset({ queue, override }: QueueSettingsDto, perform: Perform): Promise<void> {
-  await call('DELETE', pathOf(queue));
+  await call('DELETE', pathOf('queue-settings', queue));
   toast(`${queue} uses the settings from code again`, {
     label: 'Undo',
-    run: () => perform(() => call('PUT', pathOf(queue), {}, override!)),
+    run: () => perform(() => call('PUT', pathOf('queue-settings', queue), {}, override!)),
   });
 }
 
@@ -143,18 +138,10 @@ function pauseFor(queue: string): Promise<void> {
     submitLabel: 'Pause queue',
     async submit({ for_ms: text }) {
       const query = { for_ms: text === '' ? undefined : parseDuration('for_ms', text) };
-      const { paused_until: until } = await call<Pick<QueueDto, 'paused_until'>>(
-        'POST',
-        `queues/${encodeURIComponent(queue)}/pause`,
-        query,
-      );
+      const { paused_until: until } = await call<Pick<QueueDto, 'paused_until'>>('POST', `${pathOf('queues', queue)}/pause`, query);
       toast(`Paused ${queue}${until === undefined ? '' : ` until ${dateTime(until)}`}`);
     },
   });
-}
-
-function pathOf(queue: string): string {
-  return `queue-settings/${encodeURIComponent(queue)}`;
 }
 
 /** Reads the form's fields. The server checks the ranges. */

@@ -12,7 +12,7 @@ import {
   type TemplateResult,
 } from '../components/elements.js';
 import { linkTo } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
 import { LATE_MS, strandedNote } from './problems.js';
 import { shownCount, STATE_NAMES, waitingSince, type State } from '../components/states.js';
@@ -23,7 +23,7 @@ const MAX_QUEUES = 30;
 
 export function setPaused(queue: string, paused: boolean, perform: Perform): void {
   perform(async () => {
-    await call('POST', `queues/${encodeURIComponent(queue)}/${paused ? 'pause' : 'resume'}`);
+    await call('POST', `${pathOf('queues', queue)}/${paused ? 'pause' : 'resume'}`);
     toast(paused ? `Paused ${queue}. Running jobs will finish.` : `Resumed ${queue}`, {
       label: 'Undo',
       run: () => setPaused(queue, !paused, perform),
@@ -56,7 +56,6 @@ export function rateLimitedTime(queue: string, { activity }: PageData): string {
   return totalMs === undefined ? '' : `Jobs were rate limited (429) for a total of ${duration(totalMs)} in the last hour.`;
 }
 
-/** Lets the user choose the queue that the charts show. */
 export function queuePicker({ queues, address }: PageData): Content {
   if (queues.length < 2 && !address.queue) return nothing;
   const names = new Set([...queues.map(({ queue }) => queue), ...(address.queue ? [address.queue] : [])]);

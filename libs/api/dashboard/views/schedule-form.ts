@@ -1,17 +1,14 @@
 import type { NextRunsDto, ScheduleDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
 import { button, html, nothing, render, toast, type Content, type TemplateResult } from '../components/elements.js';
-import { call, ApiError } from '../data/api.js';
+import { ApiError, call, pathOf } from '../data/api.js';
 import { draftOf, payloadText, problemsOf, requestOf, timingOf, type Draft } from '../data/schedule-draft.js';
 import { dateTime } from '../components/format.js';
+import { dialogElement, showDialog } from '../components/dialog.js';
+import { fieldOf } from '../components/form.js';
 
 const TYPING_MS = 300;
-/** The fields that the preview depends on. */
 const TIMING_FIELDS = ['when', 'time_zone', 'start_at', 'end_at'] as const;
-
-export function schedulePath(name: string): string {
-  return `schedules/${encodeURIComponent(name)}`;
-}
 
 /** Opens the form to edit a schedule, or to create one if it is null. Resolves when the form is closed. */
 export function editSchedule(schedule: ScheduleDto | null): Promise<void> {
@@ -19,10 +16,9 @@ export function editSchedule(schedule: ScheduleDto | null): Promise<void> {
 }
 
 class ScheduleForm {
-  readonly #dialog = document.querySelector<HTMLDialogElement>('#ask')!;
+  readonly #dialog = dialogElement();
   #draft: Draft;
   #problems: Partial<Draft> = {};
-  /** An error that does not belong to a field. */
   #error: Content = nothing;
   #runs: readonly number[] = [];
   /** The payload with its credentials masked. It is null if there are none, or once the user has chosen to edit it. */
@@ -35,16 +31,10 @@ class ScheduleForm {
     this.#draft = draftOf(schedule);
   }
 
-  open(): Promise<void> {
+  async open(): Promise<void> {
     this.#fill(this.schedule);
-    this.#dialog.showModal();
-    return new Promise((resolve) => {
-      this.#dialog.onclose = () => {
-        this.#isClosed = true;
-        render(nothing, this.#dialog);
-        resolve();
-      };
-    });
+    await showDialog();
+    this.#isClosed = true;
   }
 
   /** Only this method writes to the fields, so a late response cannot overwrite what the user is typing. */
@@ -120,7 +110,7 @@ class ScheduleForm {
     this.#problems = {};
     this.#error = nothing;
     try {
-      await work(schedulePath(this.#draft.name));
+      await work(pathOf('schedules', this.#draft.name));
     } catch (error) {
       if (!(error instanceof ApiError)) this.#error = 'orchd is not responding. It is safe to try again.';
       else if (Object.keys(problemsOf(error)).some((name) => name in this.#draft)) this.#problems = problemsOf(error);
@@ -189,29 +179,11 @@ class ScheduleForm {
 
   #field(name: keyof Draft, label: string, hint: Content): TemplateResult {
     const problem = this.#problems[name];
-    const [id, about, invalid] = [`f-${name}`, `about-${name}`, String(problem !== undefined)];
-    const control =
-      name === 'payload'
-        ? html`<textarea
-            id=${id}
-            name=${name}
-            rows="3"
-            ?readonly=${this.#maskedPayload !== null}
-            aria-describedby=${about}
-            aria-invalid=${invalid}
-          ></textarea>`
-        : html`<input
-            id=${id}
-            name=${name}
-            autocapitalize="off"
-            aria-describedby=${about}
-            aria-invalid=${invalid}
-            ?required=${name === 'name' || name === 'when' || name === 'type'}
-            ?disabled=${name === 'name' && this.schedule !== null}
-          />`;
-    return html`<div>
-      <label for=${id}>${label}</label> ${control}
-      <small id=${about} class=${problem === undefined ? '' : 'wrong'} aria-live="polite">${problem ?? hint}</small>
-    </div>`;
+    return fieldOf({ name, label, rows: name === 'payload' ? 3 : undefined }, problem ?? hint, {
+      isInvalid: problem !== undefined,
+      isReadOnly: name === 'payload' && this.#maskedPayload !== null,
+      isRequired: name === 'name' || name === 'when' || name === 'type',
+      isDisabled: name === 'name' && this.schedule !== null,
+    });
   }
 }

@@ -1,6 +1,6 @@
 import type { AcceptedJobDto, ListedScheduleDto as Schedule, ScheduleDto, ScheduleRunDto } from '@orchd/api';
 import { linkTo } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import {
   actionButton,
   html,
@@ -10,14 +10,16 @@ import {
   relativeTime,
   screenReaderText,
   stateMark,
+  tableHead,
   toast,
+  warningRow,
   type Content,
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
 import { count, dateTime, duration } from '../components/format.js';
 import type { PageData } from '../data/page-data.js';
-import { editSchedule, schedulePath } from './schedule-form.js';
+import { editSchedule } from './schedule-form.js';
 import { STATES } from '../components/states.js';
 
 /** Schedules are sorted by name, so no row moves under the pointer when its schedule runs. */
@@ -56,16 +58,7 @@ function headline(all: readonly Schedule[], now: number): string {
 
 function table(shown: readonly Schedule[], data: PageData, perform: Perform): TemplateResult {
   return html`<table class="stack plans" aria-label="Schedules">
-    <thead>
-      <tr>
-        <th class="lead">Schedule</th>
-        <th class="rule">When</th>
-        <th class="queue">Queue</th>
-        <th class="runs">Recent runs</th>
-        <th class="n when">Next run</th>
-        <th class="act">${screenReaderText('Actions')}</th>
-      </tr>
-    </thead>
+    ${tableHead({ Schedule: 'lead', When: 'rule', Queue: 'queue', 'Recent runs': 'runs', 'Next run': 'n when' }, 'Actions')}
     ${shown.map((schedule) => rows(schedule, data, perform))}
   </table>`;
 }
@@ -84,12 +77,7 @@ function rows(schedule: Schedule, { now, queues }: PageData, perform: Perform): 
       <td class="n when">${nextRun(schedule, now)}</td>
       <td class="act">${actions(schedule, perform)}</td>
     </tr>
-    ${warnings.map(
-      (warning) =>
-        html`<tr class="warning">
-          <td colspan="6">${mark('waiting', 'Warning:')} ${warning}</td>
-        </tr>`,
-    )}
+    ${warnings.map((warning) => warningRow(6, warning))}
   </tbody>`;
 }
 
@@ -121,7 +109,7 @@ function nextRun(schedule: Schedule, now: number): Content {
 }
 
 function actions({ name, source, type, paused }: Schedule, perform: Perform): TemplateResult {
-  const path = schedulePath(name);
+  const path = pathOf('schedules', name);
   const run = async () => {
     const { id } = await call<AcceptedJobDto>('POST', `${path}/run`);
     toast(`Enqueued a job for ${name}`, { label: 'Show', run: () => (location.hash = linkTo({ view: 'jobs', type, job: id })) });

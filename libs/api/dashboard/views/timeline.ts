@@ -1,12 +1,12 @@
 import type { JobDto, TimelineChildDto, TimelineChildrenDto, TimelineEntryDto } from '@orchd/api';
 import { childLabel, entryText, timelineScale } from '@orchd/api/safe-text';
-import { actionButton, button, html, icon, nothing, stateMark, toast } from '../components/elements.js';
+import { actionButton, button, heading, html, icon, nothing, stateMark, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { openForm, parseJson } from '../components/form.js';
 import { clock, count, dateTime, duration, errorSummary, fromNow, shortId } from '../components/format.js';
 import { STATES } from '../components/states.js';
 import { linkTo, withJob } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 
@@ -65,10 +65,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
     </li>`;
   });
   return html`<section id="timeline">
-    <div class="head">
-      <h2>Timeline</h2>
-      ${job.child_counts ? html`<a href=${linkTo({ view: 'jobs', parent: job.id })}>List all children</a>` : nothing}
-    </div>
+    ${heading('Timeline', job.child_counts ? html`<a href=${linkTo({ view: 'jobs', parent: job.id })}>List all children</a>` : nothing)}
     <ol>
       ${rows}
     </ol>
@@ -118,7 +115,7 @@ function sendSignal(id: string, name: string): Promise<void> {
     fields: [{ name: 'value', label: 'Value', value: '', rows: 4, hint: 'JSON, or empty for no value' }],
     submitLabel: 'Send signal',
     async submit({ value }) {
-      const path = `jobs/${encodeURIComponent(id)}/signals/${encodeURIComponent(name)}`;
+      const path = `${pathOf('jobs', id)}/signals/${encodeURIComponent(name)}`;
       await call('POST', path, {}, value === '' ? undefined : parseJson('value', value), headers);
       toast(`Sent the signal ${name}`);
     },

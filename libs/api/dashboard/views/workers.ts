@@ -1,7 +1,7 @@
 import type { ListedJobDto, ProcessDto } from '@orchd/api';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { linkTo } from '../data/address.js';
-import { call } from '../data/api.js';
+import { call, pathOf } from '../data/api.js';
 import {
   actionButton,
   bar,
@@ -84,7 +84,7 @@ function processMark({ state, stopped }: ProcessDto): TemplateResult {
 }
 
 function processButton({ id, state, stopped }: ProcessDto, perform: Perform): Content {
-  const path = `processes/${encodeURIComponent(id)}`;
+  const path = pathOf('processes', id);
   const setStopped = (stop: boolean) =>
     perform(async () => {
       await call('POST', `${path}/${stop ? 'stop' : 'resume'}`);

@@ -2,7 +2,7 @@ import { Injectable, Logger } from '@nestjs/common';
 import { InvalidArgumentError, OrchdError, StorageAdapter, type RecordChange } from '@orchd/storage/core';
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { escapeControls, maskMeta } from '../safe-text.js';
+import { escapeControls, maskMeta, STEP_FIELDS, TRACE_ENTRIES } from '../safe-text.js';
 import { isJsonObject } from '../validation/check.js';
 import { KEPT_ENTRIES, type AuditedJobDto, type AuditEntryDto } from './access.dto.js';
 
@@ -111,13 +111,9 @@ export type AuditedChange = Omit<AuditEntryDto, 'at' | 'last_at'>;
 
 /** With these limits, an entry always fits in a shared record. */
 const MAX = { text: 500, items: 20, input: 8000, meta: 2000 };
-/** The trace context does not help a person to recognize a job, and its baggage can hold anything. */
-const TRACE_ENTRIES = new Set(['traceparent', 'tracestate', 'baggage']);
 
 /** On the storage stream, a bulk action makes one of these calls for each job. */
 const PER_JOB_CALLS = new Set(['cancel', 'promote', 'redrive', 'forget', 'deleteJob', 'updateJob'].map((name) => `storage.${name}`));
-/** Over HTTP, the steps of a bulk action differ only in these fields. */
-const STEP_FIELDS = new Set(['cursor', 'as_of', 'limit', 'patience_ms']);
 
 /** Omits payloads and shortens long values. */
 function toEntry({ who, via, action, call, input, job, count, error }: AuditedChange, at: number): AuditEntryDto {
@@ -134,7 +130,6 @@ function toEntry({ who, via, action, call, input, job, count, error }: AuditedCh
   };
 }
 
-/** Returns null if the text is not an entry. */
 function parseEntry(text: string): AuditEntryDto | null {
   let value: unknown;
   try {
@@ -152,13 +147,11 @@ function parseEntry(text: string): AuditEntryDto | null {
     : null;
 }
 
-/** Returns true if the value has the type and meta of a job. */
 export function isJob(value: unknown): value is AuditedJobDto {
   const { type, meta = {} } = isJsonObject(value) ? value : {};
   return typeof type === 'string' && isJsonObject(meta) && Object.values(meta).every((text) => typeof text === 'string');
 }
 
-/** Returns true if the entry may be a later step of a bulk action. */
 function isStep({ call, input }: AuditEntryDto): boolean {
   return PER_JOB_CALLS.has(call) || input.cursor !== undefined;
 }

@@ -14,7 +14,6 @@ import { readQuery } from '../validation/dto-check.js';
 
 const SAMPLE_MS = 30_000;
 
-/** Reports errors and recent activity to operators. */
 @ApiController('', { tag: 'Stats' })
 export class FiguresController implements OnModuleInit, OnModuleDestroy {
   readonly #log = new Logger('figures');

@@ -10,7 +10,6 @@ import { readBody } from '../validation/dto-check.js';
 
 const NO_PROCESS = 'There is no such process.';
 
-/** Shows and directs the processes that use the storage. */
 @ApiController('', { tag: 'Fleet' })
 export class FleetController {
   constructor(private readonly queue: QueueService) {}

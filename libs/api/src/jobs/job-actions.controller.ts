@@ -4,12 +4,13 @@ import { OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';
-import { toAcceptedJobDto, toJobDto, type AcceptedJobDto, type JobDto, type RedrivenDto } from './job.dto.js';
+import type { AcceptedJobDto, JobDto, RedrivenDto } from './job.dto.js';
 import { CancelJobQueryDto, RetryJobsQueryDto, RunJobQueryDto } from './query.dto.js';
 import type { HttpReply, HttpRequest } from '../http/http-message.js';
-import { invalidFields, type FieldProblems } from '../http/http-problem.js';
 import { Operation } from '../http/operation.js';
 import { readBody, readQuery } from '../validation/dto-check.js';
+import { toAcceptedJobDto, toJobDto } from './job-responses.js';
+import { assertValid } from '../validation/check.js';
 
 const NOT_FOUND = { 404: 'The job does not exist.' };
 const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.' };
@@ -38,7 +39,6 @@ const UPDATE = {
 const DELETE = { 200: 'The job as it was before it was deleted.', ...NOT_FOUND, 409: '`not_finished`: the job is running.' };
 const FORGET = { ...DELETE, 409: '`not_finished`: the job has not finished.' };
 
-/** Changes, retries, runs, cancels and deletes jobs. */
 @ApiController('jobs', { tag: 'Jobs' })
 export class JobActionsController {
   constructor(
@@ -68,9 +68,8 @@ export class JobActionsController {
 
   async #checkPayload(id: string, payload: unknown): Promise<void> {
     const job = payload === undefined ? null : await this.queue.get(id);
-    const problems: FieldProblems = new Map();
-    if (job) this.options.payloads?.checks.get(job.type)?.(payload, problems, 'payload');
-    if (problems.size > 0) throw invalidFields(problems);
+    const check = job && this.options.payloads?.checks.get(job.type);
+    if (check) assertValid(check, payload, 'payload');
   }
 
   /** Retry a dead or cancelled job. It becomes ready, and its counters are reset to 0. */

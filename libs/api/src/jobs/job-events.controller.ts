@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http';
 import { ApiController } from '../http/api-controller.js';
 import { takeOver, whenGone, type HttpReply, type HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
-import { toJobDto } from './job.dto.js';
+import { toJobDto } from './job-responses.js';
 
 /** A client that has this much unread data, in addition to the buffers of the network, is disconnected. */
 const MAX_UNREAD_BYTES = 64 * 1024;
@@ -15,43 +15,6 @@ const HEADERS = {
   'cache-control': 'no-store, no-transform',
   'x-accel-buffering': 'no',
 };
-
-/** The open event streams of a controller. They share one timer. */
-class EventStreams {
-  readonly #open = new Set<ServerResponse>();
-  #timer: NodeJS.Timeout | undefined;
-  #isClosed = false;
-
-  /** The response starts with its first event, so that an error before that is an ordinary error response. */
-  create(reply: HttpReply): { send(name: string, data: unknown): void; end(): void } {
-    let response: ServerResponse | undefined;
-    return {
-      send: (name, data) => write((response ??= this.#start(reply)), `event: ${name}\ndata: ${JSON.stringify(data)}\n\n`),
-      end: () => response?.end(),
-    };
-  }
-
-  /** Browsers reconnect by themselves, and then reach another process. */
-  endAll(): void {
-    this.#isClosed = true;
-    for (const response of this.#open) response.end();
-  }
-
-  #start(reply: HttpReply): ServerResponse {
-    const response = takeOver(reply).writeHead(200, HEADERS);
-    if (response.destroyed) return response;
-    // The request was still reading its job when the other streams were closed.
-    if (this.#isClosed) return response.end();
-    this.#open.add(response);
-    this.#timer ??= setInterval(() => this.#open.forEach((each) => write(each, ':\n\n')), KEEP_ALIVE_MS).unref();
-    return response.once('close', () => {
-      this.#open.delete(response);
-      if (this.#open.size > 0) return;
-      clearInterval(this.#timer);
-      this.#timer = undefined;
-    });
-  }
-}
 
 function write(response: ServerResponse, text: string): void {
   if (response.writableEnded || response.destroyed) return;
@@ -67,12 +30,17 @@ const LAST_STATES: readonly string[] = ['done', 'dead', 'cancelled', 'deleted'];
 
 @ApiController('jobs', { tag: 'Jobs' })
 export class JobEventsController implements OnModuleDestroy {
-  readonly #streams = new EventStreams();
+  /** The open event streams share one timer. */
+  readonly #open = new Set<ServerResponse>();
+  #timer: NodeJS.Timeout | undefined;
+  #isClosed = false;
 
   constructor(private readonly queue: QueueService) {}
 
+  /** Browsers reconnect by themselves, and then reach another process. */
   onModuleDestroy(): void {
-    this.#streams.endAll();
+    this.#isClosed = true;
+    for (const response of this.#open) response.end();
   }
 
   /**
@@ -88,18 +56,35 @@ export class JobEventsController implements OnModuleDestroy {
   })
   async follow(@Req() http: HttpRequest<'id'>, @Res() reply: HttpReply): Promise<void> {
     const gone = whenGone(reply);
-    const stream = this.#streams.create(reply);
+    // The response starts with its first event, so that an error before that is an ordinary error response.
+    let response: ServerResponse | undefined;
     const stop = await this.queue.watch({ id: http.params.id }, (event) => {
-      stream.send(event.kind, dataOf(event));
+      response ??= this.#start(reply);
+      write(response, `event: ${event.kind}\ndata: ${JSON.stringify(dataOf(event))}\n\n`);
       // Node sends the headers of a response to HEAD only when the response is finished.
-      if (http.method === 'HEAD' || (event.kind === 'state' && LAST_STATES.includes(event.state))) stream.end();
+      if (http.method === 'HEAD' || (event.kind === 'state' && LAST_STATES.includes(event.state))) response.end();
     });
     const finish = (): void => {
       stop();
-      stream.end();
+      response?.end();
     };
     if (gone.aborted) finish();
     else gone.addEventListener('abort', finish);
+  }
+
+  #start(reply: HttpReply): ServerResponse {
+    const response = takeOver(reply).writeHead(200, HEADERS);
+    if (response.destroyed) return response;
+    // The request was still reading its job when the other streams were closed.
+    if (this.#isClosed) return response.end();
+    this.#open.add(response);
+    this.#timer ??= setInterval(() => this.#open.forEach((each) => write(each, ':\n\n')), KEEP_ALIVE_MS).unref();
+    return response.once('close', () => {
+      this.#open.delete(response);
+      if (this.#open.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    });
   }
 }
 

@@ -1,5 +1,5 @@
 import type { JobGroup, JobRequest } from '@orchd/queue';
-import { DEDUPE_KEY_MAX, ID_PATTERN, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '@orchd/storage/core';
+import { DEDUPE_KEY_MAX, ID_PATTERN, JOB_STATES, LIMITS, QUEUE_PATTERN, TYPE_PATTERN } from '@orchd/storage/core';
 import {
   Allow,
   ArrayMaxSize,
@@ -22,6 +22,7 @@ import { IsInteger, Nested, Satisfies, StringValues } from '../validation/dto-ch
 const DAY_MS = 86_400_000;
 /** The queue hashes keys that a storage cannot hold. This limit only keeps a key short enough to look it up in a URL. */
 export const MAX_KEY_LENGTH = 4096;
+export const STATE_LIST = new RegExp(`^(${JOB_STATES.join('|')})(,(${JOB_STATES.join('|')}))*$`);
 
 /** The queue parses a string, and its errors are more specific than a format check could be. */
 export function IsTimestamp(): PropertyDecorator {

@@ -25,7 +25,6 @@ export interface JobSubmission {
 interface Reading {
   readonly rules: PayloadRules;
   readonly problems: FieldProblems;
-  /** How many jobs have been validated. */
   jobs: number;
 }
 

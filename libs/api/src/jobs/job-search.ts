@@ -1,8 +1,9 @@
 import type { Job, JobFilter, QueueService } from '@orchd/queue';
-import { toListedJobDto, type JobPageDto, type ListedJobDto } from './job.dto.js';
+import type { JobPageDto, ListedJobDto } from './job.dto.js';
 import type { JobFilterQueryDto, ListJobsQueryDto } from './query.dto.js';
 import { invalidField } from '../http/http-problem.js';
 import { stepSummary } from '../safe-text.js';
+import { toListedJobDto } from './job-responses.js';
 
 /** How long one request scans by default. The next request continues from its cursor. */
 const PATIENCE_MS = { inStorage: 2000, inProcess: 250 };

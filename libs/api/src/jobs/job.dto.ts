@@ -1,8 +1,8 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
-import type { Job, SavedEntry, SkipReason } from '@orchd/queue';
+import type { SavedEntry, SkipReason } from '@orchd/queue';
 import type { JobErrorCode, JobState } from '@orchd/storage/core';
 import type { Float } from '../http/operation.js';
-import { toGroupDto, type GroupRateDto } from './job-request.dto.js';
+import type { GroupRateDto } from './job-request.dto.js';
 
 /** A job as it appears in a list, without its payload, result and log. */
 export type ListedJobDto = {
@@ -206,68 +206,6 @@ export interface AcceptedBatchDto {
   readonly ids: readonly string[];
   /** Whether each request created a job. Present if one of them has `unique`, `debounce` or `dedupe_key`. */
   readonly created?: readonly boolean[];
-}
-
-export function toAcceptedJobDto({ id, state, queue, type }: AcceptedJobDto): AcceptedJobDto {
-  return { id, state, queue, type };
-}
-
-/** The fields are ordered for someone who reads the response in a terminal. */
-export function toJobDto(job: Job): JobDto {
-  const { payload, result, log, meta = {}, earlierErrors = [], childCounts } = job;
-  const { id, queue, type, state, priority, progress, error, meta: _meta, ...rest } = toListedJobDto(job);
-  return {
-    id,
-    queue,
-    type,
-    state,
-    priority,
-    payload,
-    ...rest,
-    progress,
-    log,
-    result,
-    error,
-    earlier_errors: earlierErrors,
-    meta,
-    ...(childCounts && { child_counts: childCounts }),
-  };
-}
-
-export function toListedJobDto(job: Job): ListedJobDto {
-  return {
-    id: job.id,
-    queue: job.queue,
-    type: job.type,
-    state: job.state,
-    priority: job.priority,
-    dedupe_key: job.dedupeKey,
-    attempts: job.attempts,
-    max_attempts: job.maxAttempts,
-    requeues: job.requeues,
-    max_requeues: job.maxRequeues,
-    releases: job.releases,
-    starts: job.starts,
-    epoch: job.epoch,
-    cancel_requested: job.cancelRequested,
-    created_at: job.createdAt,
-    run_at: job.runAt,
-    started_at: job.startedAt,
-    running_since: job.state === 'active' ? job.startedAt : null,
-    finished_at: job.finishedAt,
-    progress: job.progress,
-    error: job.error,
-    ...(job.waitsFor && { waits_for: job.waitsFor }),
-    ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),
-    ...(job.group && { group: toGroupDto(job.group) }),
-    ...(job.unique && { unique: job.unique }),
-    ...(job.parent && { parent: job.parent }),
-    ...(job.meta && { meta: job.meta }),
-    ...(job.removeOnDone && { remove_on_done: true }),
-    ...(job.removeOnDead && { remove_on_dead: true }),
-    ...(job.emptied && { emptied: true }),
-    ...(job.owner !== undefined && { owner: job.owner }),
-  };
 }
 
 /** The matching jobs that a step left unchanged for one reason. */

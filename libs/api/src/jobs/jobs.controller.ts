@@ -4,42 +4,29 @@ import { OrchdError, StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { BatchRequestDto, JobRequestDto } from './job-request.dto.js';
-import {
-  toAcceptedJobDto,
-  toJobDto,
-  type AcceptedBatchDto,
-  type AcceptedJobDto,
-  type JobDto,
-  type JobPageDto,
-  type JobResultDto,
-  type SavedPageDto,
-} from './job.dto.js';
+import type { AcceptedBatchDto, AcceptedJobDto, JobDto, JobPageDto, JobResultDto, SavedPageDto } from './job.dto.js';
 import { GetJobQueryDto, ListJobsQueryDto, ResultQueryDto, SavedQueryDto } from './query.dto.js';
 import { whenGone, type HttpReply, type HttpRequest } from '../http/http-message.js';
 import { idempotencyKey, rejectIdempotencyKey, traceFromHeaders } from './job-headers.js';
 import { readBatch, readJobTree, type PayloadRules } from './job-request.js';
 import { findJobs } from './job-search.js';
-import { toTimelineDto, type TimelineDto } from './timeline.dto.js';
+import type { TimelineDto } from './timeline.dto.js';
 import { Operation } from '../http/operation.js';
 import { Redaction } from '../access/redaction.js';
 import { readQuery } from '../validation/dto-check.js';
+import { toAcceptedJobDto, toJobDto, toTimelineDto } from './job-responses.js';
 
 const NO_RULES: PayloadRules = { checks: new Map() };
 const KEY_CONFLICT = 'The id or key was used before with a different body.';
 
-/** Enqueues and reads jobs. */
 @ApiController('jobs', { tag: 'Jobs' })
 export class JobsController {
-  readonly #rules: PayloadRules;
-
   constructor(
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
     private readonly redaction: Redaction,
-    @Inject(API_OPTIONS) { payloads = NO_RULES }: OrchdApiOptions,
-  ) {
-    this.#rules = payloads;
-  }
+    @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
+  ) {}
 
   /** Enqueue a job. The response is sent once the job is durable. */
   @Post()
@@ -57,7 +44,7 @@ export class JobsController {
     },
   })
   async enqueue(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
-    const { request, sentAs } = await readJobTree(http.body, this.#rules, idempotencyKey(http));
+    const { request, sentAs } = await readJobTree(http.body, this.options.payloads ?? NO_RULES, idempotencyKey(http));
     const job = await this.queue.enqueue(traceFromHeaders(http, this.storage.capabilities)(request), { sentAs });
     reply.status(job.created ? 201 : 200).header('location', `${http.url.replace(/[/]?([?].*)?$/, '')}/${job.id}`);
     return { ...toAcceptedJobDto(job), ...(hasUniqueKey(request) && { created: job.created }) };
@@ -74,7 +61,7 @@ export class JobsController {
   })
   async enqueueBatch(@Req() http: HttpRequest, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedBatchDto> {
     rejectIdempotencyKey(http);
-    const batch = await readBatch(http.body, this.#rules);
+    const batch = await readBatch(http.body, this.options.payloads ?? NO_RULES);
     const requests = batch.map(({ request }) => request).map(traceFromHeaders(http, this.storage.capabilities));
     const outcomes = await this.queue.enqueueMany(requests, { sentAs: batch.map(({ sentAs }) => sentAs) });
     reply.status(outcomes.some(({ created }) => created) ? 201 : 200);

@@ -11,13 +11,12 @@ import {
 } from '@orchd/storage/core';
 import { IsDefined, IsIn, isString, Length, Matches } from 'class-validator';
 import { IsInteger, Satisfies } from '../validation/dto-check.js';
-import { MAX_KEY_LENGTH } from './job-request.dto.js';
+import { MAX_KEY_LENGTH, STATE_LIST } from './job-request.dto.js';
 
 const MAX_WAIT_MS = 60_000;
 const MAX_TEXT_LENGTH = 500;
 const MAX_EXCEPTIONS = 20;
 const MAX_TIME_LENGTH = 40;
-export const STATE_LIST = new RegExp(`^(${JOB_STATES.join('|')})(,(${JOB_STATES.join('|')}))*$`);
 
 /** Accepts a parameter that is given up to `maxItems` times. */
 function Repeatable(maxItems: number): PropertyDecorator {

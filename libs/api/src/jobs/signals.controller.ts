@@ -12,7 +12,6 @@ export interface AcceptedSignalDto {
   readonly created: boolean;
 }
 
-/** Sends signals to jobs. */
 @ApiController('jobs', { tag: 'Jobs' })
 export class SignalsController {
   constructor(private readonly queue: QueueService) {}

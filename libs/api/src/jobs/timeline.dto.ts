@@ -1,4 +1,4 @@
-import type { Timeline, TimelineKind, TimelineReason, TimelineStatus } from '@orchd/queue';
+import type { TimelineKind, TimelineReason, TimelineStatus } from '@orchd/queue';
 import type { JobState } from '@orchd/storage/core';
 import type { ChildCountsDto } from './job.dto.js';
 
@@ -61,19 +61,4 @@ export interface TimelineChildDto {
   readonly state: JobState;
   /** The error message of a dead child. */
   readonly error: string | null;
-}
-
-/** @param mask redacts the value of a signal, which comes from outside like a payload */
-export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown, isRedacted: boolean): TimelineDto {
-  return {
-    entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
-      ...entry,
-      ...(entry.kind === 'signal' && { value: mask(entry.value) }),
-      // The reason of a schema can quote the value.
-      ...(entry.kind === 'received' && entry.error && isRedacted && { error: '[redacted]' }),
-      max_attempts: maxAttempts,
-      started_at: startedAt,
-      finished_at: finishedAt,
-    })),
-  };
 }

@@ -43,7 +43,6 @@ export class DeadJobs {
   }
 }
 
-/** Jobs whose errors have the same text or pattern. */
 interface Cause {
   readonly error: string;
   readonly jobs: readonly Job[];

@@ -6,7 +6,6 @@ import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
 import type { QueueDto } from '../queues/queue.dto.js';
-import { toUnservedDto } from './stats.dto.js';
 import { Operation } from '../http/operation.js';
 import { listQueues } from '../queues/queue-list.js';
 import { SlotWaits } from '../queues/slot-waits.js';
@@ -123,9 +122,9 @@ export class MetricsController {
       if (kinds.size < MAX_QUEUES) kinds.add(`${queue} ${type}`);
       if (kinds.has(`${queue} ${type}`)) gauges.dead.inc({ queue, type }, jobs);
     }
-    for (const { queue, type, reason, jobs, oldest_s: ageS } of unserved.slice(0, MAX_QUEUES).map(toUnservedDto)) {
-      gauges.unserved.set({ queue, type, reason }, jobs);
-      gauges.unservedAge.set({ queue, type, reason }, ageS);
+    for (const { queue, type, reason, ready, oldestAt } of unserved.slice(0, MAX_QUEUES)) {
+      gauges.unserved.set({ queue, type, reason }, ready);
+      gauges.unservedAge.set({ queue, type, reason }, secondsSince(oldestAt));
     }
     for (const { type } of overdue) gauges.overdue.inc({ type });
     const stats = this.remote.addTo(this.queue.processStats());

@@ -1,8 +1,8 @@
 import { Get } from '@nestjs/common';
-import { QueueService, RemoteWorkers } from '@orchd/queue';
+import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
 import { StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
-import { toUnservedDto, type StatsDto } from './stats.dto.js';
+import type { StatsDto, UnservedJobsDto } from './stats.dto.js';
 import { Operation } from '../http/operation.js';
 
 const MS_PER_S = 1000;
@@ -62,4 +62,8 @@ export class StatsController {
     const queues = this.storage.capabilities.groups ? await this.queue.queues() : [];
     return queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
   }
+}
+
+function toUnservedDto({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): UnservedJobsDto {
+  return { queue, type, jobs: ready, has_more: hasMore, oldest_s: Math.max(0, Date.now() - oldestAt) / 1000, reason };
 }

@@ -169,10 +169,6 @@ export interface ActivityDto {
   readonly types?: readonly TypeFiguresDto[];
 }
 
-export function toUnservedDto({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): UnservedJobsDto {
-  return { queue, type, jobs: ready, has_more: hasMore, oldest_s: Math.max(0, Date.now() - oldestAt) / 1000, reason };
-}
-
 /** The query parameters of `GET /errors`. */
 export class ListErrorsQueryDto {
   /** The maximum number of groups. Default: 1,000. */

@@ -1,4 +1,4 @@
-import { LIMITS, type GroupStatus } from '@orchd/storage/core';
+import { LIMITS } from '@orchd/storage/core';
 import { IsDefined, Length } from 'class-validator';
 import { MAX_KEY_LENGTH } from '../jobs/job-request.dto.js';
 import { IsInteger } from '../validation/dto-check.js';
@@ -62,10 +62,4 @@ export class PauseGroupQueryDto extends GroupKeyQueryDto {
   /** Resumes the group after this many milliseconds. It never shortens an existing hold. Default: the pause does not expire. */
   @IsInteger(1, LIMITS.durationMs)
   readonly for_ms?: number;
-}
-
-export function toGroupStatusDto({ key, waiting, slots, oldestAt, hold }: GroupStatus): GroupStatusDto {
-  // A storage records a pause without a limit as one of 100 years.
-  const never = Date.now() + LIMITS.durationMs / 2;
-  return { key, waiting, slots, oldest_at: oldestAt, hold: hold && { reason: hold.reason, until: hold.until < never ? hold.until : null } };
 }

@@ -4,8 +4,9 @@ import { ApiController } from '../http/api-controller.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
 import { readQuery } from '../validation/dto-check.js';
-import { GroupKeyQueryDto, ListGroupsQueryDto, PauseGroupQueryDto, toGroupStatusDto } from './group.dto.js';
-import type { GroupListDto, PausableGroupDto } from './group.dto.js';
+import { GroupKeyQueryDto, ListGroupsQueryDto, PauseGroupQueryDto } from './group.dto.js';
+import type { GroupListDto, GroupStatusDto, PausableGroupDto } from './group.dto.js';
+import { LIMITS, type GroupStatus } from '@orchd/storage/core';
 
 @ApiController('queues', { tag: 'Queues' })
 export class GroupsController {
@@ -43,4 +44,10 @@ export class GroupsController {
     await this.queue.resumeGroup(queue, key);
     return { queue, key, paused: false };
   }
+}
+
+function toGroupStatusDto({ key, waiting, slots, oldestAt, hold }: GroupStatus): GroupStatusDto {
+  // A storage records a pause without a limit as one of 100 years.
+  const never = Date.now() + LIMITS.durationMs / 2;
+  return { key, waiting, slots, oldest_at: oldestAt, hold: hold && { reason: hold.reason, until: hold.until < never ? hold.until : null } };
 }

@@ -1,6 +1,6 @@
 import { LIMITS, type JobCounts, type JobState } from '@orchd/storage/core';
 import { IsIn, Matches } from 'class-validator';
-import { STATE_LIST } from '../jobs/query.dto.js';
+import { STATE_LIST } from '../jobs/job-request.dto.js';
 import { IsInteger } from '../validation/dto-check.js';
 
 /** A queue and its job counts. */

@@ -18,7 +18,6 @@ export class SlotWaits {
 
   constructor(private readonly storage: StorageAdapter) {}
 
-  /** Adds `oldest_slot_wait_at` to the queues that it is known for. */
   async addTo(queues: readonly QueueDto[]): Promise<readonly QueueDto[]> {
     if (!queues.some((queue) => queue.waiting_for_slot)) return queues;
     const oldest = await this.#oldest.get();

@@ -1,9 +1,7 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
-import type { Schedule, ScheduleRequest, ScheduleTiming } from '@orchd/queue';
 import { ID_PATTERN, LIMITS, TYPE_PATTERN, type JobState } from '@orchd/storage/core';
 import { Allow, IsDefined, isIn, IsIn, IsString, isInt, Length, Matches, max, min } from 'class-validator';
-import { invalidField } from '../http/http-problem.js';
-import { IsTimestamp, JobOption, toGroupDto, toJobRequest, type BackoffDto, type GroupDto } from '../jobs/job-request.dto.js';
+import { IsTimestamp, JobOption, type BackoffDto, type GroupDto } from '../jobs/job-request.dto.js';
 import { IsInteger, Satisfies } from '../validation/dto-check.js';
 
 const MISSED_POLICIES = ['one', 'none'];
@@ -103,17 +101,6 @@ export class ScheduleRequestDto extends ScheduleTimingDto {
   /** The request fails with 409 unless the schedule still has this version. Use 0 to require that it does not exist. */
   @IsInteger(0)
   readonly if_version?: number;
-}
-
-export function toScheduleTiming(timing: ScheduleTimingDto): ScheduleTiming {
-  const { cron, time_zone: timeZone, every_ms: everyMs, start_at: startAt, end_at: endAt } = timing;
-  if ((cron === undefined) === (everyMs === undefined)) throw invalidField('cron', 'exactly one of cron and every_ms is required');
-  return { cron, timeZone, everyMs, startAt, endAt };
-}
-
-export function toScheduleRequest(schedule: ScheduleRequestDto): ScheduleRequest {
-  const { missed, overlap, max_runs: maxRuns } = schedule;
-  return { ...toJobRequest(schedule), missed, overlap, maxRuns, ...toScheduleTiming(schedule) };
 }
 
 /** The query parameters of `GET /schedules`. */
@@ -227,39 +214,4 @@ export interface SchedulesDto {
   readonly schedules: readonly ListedScheduleDto[];
   /** Pass this as `cursor` to get the next page. The last page does not have it. */
   readonly next_cursor?: string;
-}
-
-export function toListedScheduleDto(schedule: Schedule): ListedScheduleDto {
-  return {
-    name: schedule.name,
-    source: schedule.source,
-    type: schedule.type,
-    queue: schedule.queue,
-    cron: schedule.cron,
-    time_zone: schedule.timeZone,
-    every_ms: schedule.everyMs,
-    start_at: schedule.startAt,
-    end_at: schedule.endAt,
-    missed: schedule.missed,
-    overlap: schedule.overlap,
-    max_runs: schedule.maxRuns,
-    run_count: schedule.runCount,
-    priority: schedule.priority,
-    max_attempts: schedule.maxAttempts,
-    max_requeues: schedule.maxRequeues,
-    timeout_ms: schedule.timeoutMs,
-    backoff: schedule.backoff && { base_ms: schedule.backoff.baseMs, cap_ms: schedule.backoff.capMs },
-    group: typeof schedule.group === 'object' ? toGroupDto(schedule.group) : schedule.group,
-    remove_on_done: schedule.removeOnDone,
-    remove_on_dead: schedule.removeOnDead,
-    paused: schedule.paused,
-    version: schedule.version,
-    next_at: schedule.nextAt,
-    last_at: schedule.lastAt,
-    last_job_id: schedule.lastJobId,
-    effective_queue: schedule.effectiveQueue,
-    overdue: schedule.overdue,
-    recent_runs: schedule.recentRuns?.map(({ at, state, jobId }) => ({ at, state, job_id: jobId })) ?? null,
-    warnings: schedule.warnings,
-  };
 }

@@ -1,17 +1,15 @@
 import { Delete, Get, Inject, Logger, Post, Put, Req, Res } from '@nestjs/common';
-import { QueueService, type Schedule } from '@orchd/queue';
+import { QueueService, type Schedule, type ScheduleRequest, type ScheduleTiming } from '@orchd/queue';
 import { LIMITS, OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
-import { toAcceptedJobDto, type AcceptedJobDto } from '../jobs/job.dto.js';
+import type { AcceptedJobDto } from '../jobs/job.dto.js';
 import {
   DeleteScheduleQueryDto,
   ListSchedulesQueryDto,
   ScheduleRequestDto,
   ScheduleTimingDto,
-  toListedScheduleDto,
-  toScheduleRequest,
-  toScheduleTiming,
+  type ListedScheduleDto,
   type NextRunsDto,
   type ScheduleDto,
   type SchedulesDto,
@@ -23,6 +21,8 @@ import { Operation } from '../http/operation.js';
 import { Redaction } from '../access/redaction.js';
 import { assertValid } from '../validation/check.js';
 import { readBody, readQuery } from '../validation/dto-check.js';
+import { toAcceptedJobDto } from '../jobs/job-responses.js';
+import { toGroupDto, toJobRequest } from '../jobs/job-request.dto.js';
 
 const SCHEDULE = { 200: 'The schedule.', 404: 'The schedule does not exist.' };
 const CHANGED = { 409: 'The schedule no longer has the version `if_version`.' };
@@ -125,4 +125,50 @@ export class SchedulesController {
     if (nextAt !== null && runs[0] !== nextAt && !schedule.overdue) runs.unshift(nextAt);
     return { ...toListedScheduleDto(schedule), payload, meta, next_runs: runs.slice(0, Math.min(3, maxRuns - runCount)) };
   }
+}
+
+function toScheduleTiming(timing: ScheduleTimingDto): ScheduleTiming {
+  const { cron, time_zone: timeZone, every_ms: everyMs, start_at: startAt, end_at: endAt } = timing;
+  if ((cron === undefined) === (everyMs === undefined)) throw invalidField('cron', 'exactly one of cron and every_ms is required');
+  return { cron, timeZone, everyMs, startAt, endAt };
+}
+
+function toScheduleRequest(schedule: ScheduleRequestDto): ScheduleRequest {
+  const { missed, overlap, max_runs: maxRuns } = schedule;
+  return { ...toJobRequest(schedule), missed, overlap, maxRuns, ...toScheduleTiming(schedule) };
+}
+
+function toListedScheduleDto(schedule: Schedule): ListedScheduleDto {
+  return {
+    name: schedule.name,
+    source: schedule.source,
+    type: schedule.type,
+    queue: schedule.queue,
+    cron: schedule.cron,
+    time_zone: schedule.timeZone,
+    every_ms: schedule.everyMs,
+    start_at: schedule.startAt,
+    end_at: schedule.endAt,
+    missed: schedule.missed,
+    overlap: schedule.overlap,
+    max_runs: schedule.maxRuns,
+    run_count: schedule.runCount,
+    priority: schedule.priority,
+    max_attempts: schedule.maxAttempts,
+    max_requeues: schedule.maxRequeues,
+    timeout_ms: schedule.timeoutMs,
+    backoff: schedule.backoff && { base_ms: schedule.backoff.baseMs, cap_ms: schedule.backoff.capMs },
+    group: typeof schedule.group === 'object' ? toGroupDto(schedule.group) : schedule.group,
+    remove_on_done: schedule.removeOnDone,
+    remove_on_dead: schedule.removeOnDead,
+    paused: schedule.paused,
+    version: schedule.version,
+    next_at: schedule.nextAt,
+    last_at: schedule.lastAt,
+    last_job_id: schedule.lastJobId,
+    effective_queue: schedule.effectiveQueue,
+    overdue: schedule.overdue,
+    recent_runs: schedule.recentRuns?.map(({ at, state, jobId }) => ({ at, state, job_id: jobId })) ?? null,
+    warnings: schedule.warnings,
+  };
 }

@@ -17,7 +17,6 @@ import {
 /** A class whose fields have class-validator decorators. */
 export type DtoClass<T extends object = object> = new () => T;
 
-/** What the decorators of one field declare. */
 export interface DtoField {
   schema: Schema;
   /** A field is optional unless it has `@IsDefined()`. `@IsOptional()` is not used, because it also accepts `null`. */
@@ -85,7 +84,6 @@ export function Satisfies(validate: (value: unknown) => boolean, schema: Schema)
   return ValidateBy({ name: 'satisfies', constraints: [schema], validator: { validate } });
 }
 
-/** Accepts an integer from `minimum` to `maximum`. */
 export function IsInteger(minimum: number, maximum: number = Number.MAX_SAFE_INTEGER): PropertyDecorator {
   const isInRange = (value: unknown): boolean => isInt(value) && min(value, minimum) && max(value, maximum);
   return Satisfies(isInRange, { type: 'integer', minimum, maximum });

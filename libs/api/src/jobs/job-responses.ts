@@ -1,0 +1,81 @@
+import type { Job, Timeline } from '@orchd/queue';
+import { toGroupDto } from './job-request.dto.js';
+import type { AcceptedJobDto, JobDto, ListedJobDto } from './job.dto.js';
+import type { TimelineDto } from './timeline.dto.js';
+
+export function toAcceptedJobDto({ id, state, queue, type }: AcceptedJobDto): AcceptedJobDto {
+  return { id, state, queue, type };
+}
+
+/** The fields are ordered for someone who reads the response in a terminal. */
+export function toJobDto(job: Job): JobDto {
+  const { payload, result, log, meta = {}, earlierErrors = [], childCounts } = job;
+  const { id, queue, type, state, priority, progress, error, meta: _meta, ...rest } = toListedJobDto(job);
+  return {
+    id,
+    queue,
+    type,
+    state,
+    priority,
+    payload,
+    ...rest,
+    progress,
+    log,
+    result,
+    error,
+    earlier_errors: earlierErrors,
+    meta,
+    ...(childCounts && { child_counts: childCounts }),
+  };
+}
+
+export function toListedJobDto(job: Job): ListedJobDto {
+  return {
+    id: job.id,
+    queue: job.queue,
+    type: job.type,
+    state: job.state,
+    priority: job.priority,
+    dedupe_key: job.dedupeKey,
+    attempts: job.attempts,
+    max_attempts: job.maxAttempts,
+    requeues: job.requeues,
+    max_requeues: job.maxRequeues,
+    releases: job.releases,
+    starts: job.starts,
+    epoch: job.epoch,
+    cancel_requested: job.cancelRequested,
+    created_at: job.createdAt,
+    run_at: job.runAt,
+    started_at: job.startedAt,
+    running_since: job.state === 'active' ? job.startedAt : null,
+    finished_at: job.finishedAt,
+    progress: job.progress,
+    error: job.error,
+    ...(job.waitsFor && { waits_for: job.waitsFor }),
+    ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),
+    ...(job.group && { group: toGroupDto(job.group) }),
+    ...(job.unique && { unique: job.unique }),
+    ...(job.parent && { parent: job.parent }),
+    ...(job.meta && { meta: job.meta }),
+    ...(job.removeOnDone && { remove_on_done: true }),
+    ...(job.removeOnDead && { remove_on_dead: true }),
+    ...(job.emptied && { emptied: true }),
+    ...(job.owner !== undefined && { owner: job.owner }),
+  };
+}
+
+/** @param mask redacts the value of a signal, which comes from outside like a payload */
+export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown, isRedacted: boolean): TimelineDto {
+  return {
+    entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
+      ...entry,
+      ...(entry.kind === 'signal' && { value: mask(entry.value) }),
+      // The reason of a schema can quote the value.
+      ...(entry.kind === 'received' && entry.error && isRedacted && { error: '[redacted]' }),
+      max_attempts: maxAttempts,
+      started_at: startedAt,
+      finished_at: finishedAt,
+    })),
+  };
+}
