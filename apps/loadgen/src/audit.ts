@@ -17,7 +17,6 @@ export interface Audit {
   unfinished: LedgerEntry[];
   /** Jobs that could not be read. */
   unchecked: LedgerEntry[];
-  /** The number of failed attempts that were retried. */
   retried: number;
   requeued: number;
   /** The first response that was neither a job nor a 404. */
@@ -57,7 +56,9 @@ export async function auditAll(plan: AuditPlan): Promise<Audit> {
   const readAll = async (): Promise<void> => {
     const client = new RetryingClient(options.targets, environment, giveUp.signal);
     for (const entry of queue) {
-      const delivery = await client.deliver(readRequest(entry), entry.target, { failed: () => (audit.broken = true) });
+      const path = `/jobs/${encodeURIComponent(entry.id ?? '')}`;
+      const request: Request = { method: 'GET', path, headers: null, body: null, timeoutMs: READ_TIMEOUT_MS };
+      const delivery = await client.deliver(request, entry.target, { failed: () => (audit.broken = true) });
       if (delivery) {
         answeredAt = environment.now();
         classify(audit, ledger, entry, delivery);
@@ -96,11 +97,6 @@ function classify(audit: Audit, ledger: Ledger, entry: LedgerEntry, { answer, ta
   else (wasFinal ? audit.undone : audit.unfinished).push(entry);
   audit.requeued += requeues;
   audit.retried += state === 'dead' && !diedOfRequeues(job) ? Math.max(0, attempts - 1) : attempts;
-}
-
-function readRequest(entry: LedgerEntry): Request {
-  const path = `/jobs/${encodeURIComponent(entry.id ?? '')}`;
-  return { method: 'GET', path, headers: null, body: null, timeoutMs: READ_TIMEOUT_MS };
 }
 
 function count(value: unknown): number {

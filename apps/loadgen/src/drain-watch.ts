@@ -32,7 +32,6 @@ interface Watched {
   readonly connection: Connection;
   /** The last count, if the current watch requested it. */
   count: number | undefined;
-  /** When the target last reported a count. */
   respondedAt: number;
 }
 
@@ -76,7 +75,6 @@ export class DrainWatch {
     });
   }
 
-  /** Closes the connections, and aborts the requests in flight. */
   close(): void {
     for (const { connection } of this.watched) connection.destroy();
   }

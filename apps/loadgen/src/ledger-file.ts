@@ -1,5 +1,5 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
-import type { LedgerEvent, LedgerSink } from './ledger.js';
+import type { LedgerSink } from './ledger.js';
 
 export interface LedgerFile {
   readonly append: LedgerSink;
@@ -15,9 +15,7 @@ export interface LedgerFile {
 export function openLedgerFile(path: string, wallClock: () => number): LedgerFile {
   const file = openSync(path, 'a');
   return {
-    append: (event: LedgerEvent) => {
-      writeSync(file, `${JSON.stringify({ at: wallClock(), ...event })}\n`);
-    },
+    append: (event) => writeSync(file, `${JSON.stringify({ at: wallClock(), ...event })}\n`),
     close: () => closeSync(file),
   };
 }

@@ -13,9 +13,7 @@ export interface LedgerEntry {
   standing: Standing;
   /** Whether a failed attempt may have stored the job. */
   doubtful: boolean;
-  /** The job id from the acknowledgement. */
   id: string | undefined;
-  /** The index of the target that acknowledged the job. */
   target: number;
   /** Whether the service has reported the job as done, dead or cancelled. After that, the job must stay finished. */
   final: boolean;
@@ -32,9 +30,7 @@ export interface LedgerEvent {
 
 export type LedgerSink = (event: LedgerEvent) => void;
 
-export type FinalState = 'done' | 'dead' | 'cancelled';
-
-export function isFinal(state: string): state is FinalState {
+export function isFinal(state: string): state is 'done' | 'dead' | 'cancelled' {
   return state === 'done' || state === 'dead' || state === 'cancelled';
 }
 

@@ -5,7 +5,6 @@ export interface Target {
   readonly origin: string;
   /** The path before `/jobs` and `/stats`, without a trailing slash. It may be empty. */
   readonly prefix: string;
-  /** The API token, if the service requires one. */
   readonly token?: string | undefined;
 }
 

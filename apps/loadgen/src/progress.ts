@@ -8,7 +8,6 @@ export interface Progress {
   stop(): void;
 }
 
-/** The stream that shows the progress, such as `process.stderr`. */
 export interface ProgressStream extends NodeJS.WritableStream {
   readonly isTTY?: boolean;
 }

@@ -3,7 +3,6 @@ import type { Audit } from './audit.js';
 import type { Ledger, LedgerEntry, Standing } from './ledger.js';
 import type { Options } from './options.js';
 
-/** Why the run stopped. */
 export type Ending = 'drained' | 'time-out' | 'interrupted' | 'refused';
 
 export interface Outcome {

@@ -90,7 +90,7 @@ export class RetryingClient {
       }
       return answer;
     } catch (error) {
-      const reason = failureReason(error);
+      const reason = isNativeError(error) ? ((error as NodeJS.ErrnoException).code ?? error.message) : String(error);
       observer.failed(target, NOT_SENT.has(reason) ? 'refused' : 'unknown', reason);
       return undefined;
     }
@@ -109,10 +109,4 @@ export class RetryingClient {
     }
     return best;
   }
-}
-
-function failureReason(error: unknown): string {
-  if (!isNativeError(error)) return String(error);
-  const { code } = error as NodeJS.ErrnoException;
-  return code ?? error.message;
 }

@@ -12,7 +12,6 @@ import { EXIT, exitCode, remarks, resultLine, type Ending } from './report.js';
 import { submitAll } from './submitter.js';
 import { sharedController, type Environment } from './environment.js';
 
-/** The parts of the process that a run uses. */
 export interface RunContext {
   readonly stdout: NodeJS.WritableStream;
   readonly stderr: ProgressStream;
@@ -100,7 +99,7 @@ class LoadRun {
     const { options, ledger, stop } = this;
     const submitted = sharedController();
     // These counts only update the progress display.
-    const observing = this.watchUntil(() => false, OBSERVE_EVERY_MS, submitted.signal);
+    const observing = this.watch.watch({ until: () => false, everyMs: OBSERVE_EVERY_MS, signal: submitted.signal, onView: this.show });
     try {
       return await submitAll({ options, ledger, stop, environment: this.context.environment });
     } finally {
@@ -114,31 +113,27 @@ class LoadRun {
    * may have requeued a job. An unfinished job is then not a failure, so draining starts again and the clock keeps running.
    */
   private async drainAndAudit(): Promise<{ audit: Audit; ending: Ending; totalMs: number }> {
+    const { options, ledger } = this;
+    const { environment, interrupt } = this.context;
     for (;;) {
-      const empty = await this.watchUntil((view) => view.empty, DRAIN_EVERY_MS, this.stop.signal);
+      const empty = await this.watch.watch({
+        until: (view) => view.empty,
+        everyMs: DRAIN_EVERY_MS,
+        signal: this.stop.signal,
+        onView: this.show,
+      });
       const ending: Ending = empty ? 'drained' : (this.stop.signal.reason as Ending);
       const totalMs = empty ? empty.at - this.startedAt : this.elapsedMs();
-      const audit = await this.audit();
+      const audit = await auditAll({ options, ledger, environment, interrupt, deadlineAt: this.startedAt + options.timeoutMs });
       const inDoubt = empty !== undefined && (empty.silent > 0 || audit.broken) && audit.unfinished.length > 0;
       if (!inDoubt || audit.lost.length > 0 || audit.undone.length > 0) return { audit, ending, totalMs };
     }
   }
 
-  private watchUntil(until: (view: View) => boolean, everyMs: number, signal: AbortSignal): Promise<View | undefined> {
-    return this.watch.watch({ everyMs, signal, until, onView: (view) => this.show(view) });
-  }
-
-  private audit(): Promise<Audit> {
-    const { options, ledger, startedAt } = this;
-    const { environment, interrupt } = this.context;
-    return auditAll({ options, ledger, environment, interrupt, deadlineAt: startedAt + options.timeoutMs });
-  }
-
-  private show(view: View): void {
+  private readonly show = ({ outstanding }: View): void => {
     const submitted = this.ledger.acked;
-    const finished = view.outstanding === undefined ? undefined : Math.max(0, submitted - view.outstanding);
-    this.progress.update(submitted, finished);
-  }
+    this.progress.update(submitted, outstanding === undefined ? undefined : Math.max(0, submitted - outstanding));
+  };
 
   private elapsedMs(): number {
     return this.context.environment.now() - this.startedAt;

@@ -18,7 +18,7 @@ export class AppModule {
       module: AppModule,
       imports: [
         StorageModule.forRoot({
-          ...storageFlags(settings),
+          ...Object.fromEntries(Object.entries(settings).filter(([name]) => Object.hasOwn(STORAGE_SETTINGS, name))),
           ...hooks,
           autoOpen: false,
           warnUnused: false, // Every setting is passed here, including defaults that the operator never set.
@@ -57,10 +57,6 @@ export class AppModule {
       ],
     };
   }
-}
-
-function storageFlags(settings: Settings): StorageSettings {
-  return Object.fromEntries(Object.entries(settings).filter(([name]) => Object.hasOwn(STORAGE_SETTINGS, name)));
 }
 
 function workerPool(settings: Settings): DynamicModule {

@@ -7,8 +7,6 @@ import { MIN_OPEN_FILES, openFilesLimit } from './life-cycle/open-files.js';
 import { onTerminationSignal } from './life-cycle/signals.js';
 import { createLogger } from './logging/logger.js';
 
-type Runnable = Extract<CommandLine, { kind: 'run' }>;
-
 /** How long the process waits for pending system calls before it exits. */
 const EXIT_WAIT_MS = 500;
 const POLL_MS = 10;
@@ -16,40 +14,27 @@ const POLL_MS = 10;
 /** Handles `orchd [flags]`: runs the service until it stops, or prints the help, the version or the invalid settings. */
 export async function runService(argv: readonly string[]): Promise<void> {
   const command = readSettings(argv, process.env);
-  switch (command.kind) {
-    case 'help':
-      await printHelp();
-      break;
-    case 'version':
-      process.stdout.write(`${VERSION}\n`);
-      break;
-    case 'problems':
-      for (const problem of command.problems) process.stderr.write(`orchd: ${problem}\n`);
-      process.exitCode = EXIT.badSetting;
-      break;
-    case 'run':
-      if (!checkOpenFilesLimit()) break;
-      await exit(await serve(command));
+  if (command.kind === 'help') {
+    const { createProgram } = await import('./cli/program.js');
+    const program = createProgram();
+    addServiceFlags(program);
+    await program.run(['--help']);
+  } else if (command.kind === 'version') process.stdout.write(`${VERSION}\n`);
+  else if (command.kind === 'problems') rejectSettings(command.problems);
+  else {
+    const limit = openFilesLimit() ?? Infinity;
+    if (limit >= MIN_OPEN_FILES) await exit(await serve(command));
+    else rejectSettings([`the limit on open files (ulimit -n) is ${limit}, but must be at least ${MIN_OPEN_FILES}`]);
   }
 }
 
-async function printHelp(): Promise<void> {
-  const { createProgram } = await import('./cli/program.js');
-  const program = createProgram();
-  addServiceFlags(program);
-  await program.run(['--help']);
-}
-
-function checkOpenFilesLimit(): boolean {
-  const limit = openFilesLimit();
-  if (limit === null || limit >= MIN_OPEN_FILES) return true;
-  process.stderr.write(`orchd: the limit on open files (ulimit -n) is ${limit}, but must be at least ${MIN_OPEN_FILES}\n`);
+function rejectSettings(problems: readonly string[]): void {
+  for (const problem of problems) process.stderr.write(`orchd: ${problem}\n`);
   process.exitCode = EXIT.badSetting;
-  return false;
 }
 
 /** Resolves with the exit code once the log output is flushed, or with null if only a signal can terminate the process. */
-async function serve({ settings, warnings }: Runnable): Promise<ExitCode | null> {
+async function serve({ settings, warnings }: Extract<CommandLine, { kind: 'run' }>): Promise<ExitCode | null> {
   const { log, end } = createLogger(process.stdout);
   for (const warning of warnings) log.warn(warning);
   process.on('uncaughtException', (error) => {

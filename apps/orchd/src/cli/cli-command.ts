@@ -54,7 +54,9 @@ export class CliCommand extends Command {
 
   override parseOptions(argv: string[]): ParseOptionsResult {
     this.#lineage()[0]!.#current = this;
-    for (const option of this.options) this.on(`option:${option.name()}`, (value?: string | null) => this.#record(option, value));
+    for (const option of this.options) {
+      this.on(`option:${option.name()}`, (value?: string | null) => this.flagUses.push({ option, value: value ?? undefined }));
+    }
     return super.parseOptions(argv);
   }
 
@@ -71,10 +73,6 @@ export class CliCommand extends Command {
         .replace(/\n\(Did you mean (.*)\?\)$/, '; did you mean $1?')
         .replace(/\.$/, ''),
     );
-  }
-
-  #record(option: Option, value: string | null | undefined): void {
-    this.flagUses.push({ option, value: value ?? undefined });
   }
 
   #lineage(): CliCommand[] {

@@ -17,12 +17,11 @@ export function checkArgumentEncoding(argv: readonly string[]): void {
 /** Decodes UTF-8, or the UTF-16 with a byte order mark that Windows PowerShell writes. Any other encoding would be a guess. */
 export function decodeText(bytes: Buffer, name: string): string {
   const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-  const problem = `${name} must be UTF-8; convert it first, for example with iconv -f WINDOWS-1252 -t UTF-8`;
   let text: string;
   try {
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
-    throw new UsageError(problem, { cause: error });
+    throw new UsageError(`${name} must be UTF-8; convert it first, for example with iconv -f WINDOWS-1252 -t UTF-8`, { cause: error });
   }
   if (text.includes('\0')) throw new UsageError(`${name} must be UTF-8, but contains NUL bytes; it may be UTF-16 or UTF-32`);
   return text;

@@ -1,4 +1,4 @@
-import { addAuditCommand, addReportCommands, addTopCommand } from '../client/report-commands.js';
+import { addReportCommands } from '../client/report-commands.js';
 import { addEnqueueCommand } from '../client/enqueue-command.js';
 import { addFleetCommands } from '../client/fleet-commands.js';
 import { addGroupCommands } from '../client/group-commands.js';
@@ -26,8 +26,6 @@ export function createProgram(): CliCommand {
   addScheduleCommands(program);
   addFleetCommands(program);
   addReportCommands(program);
-  addTopCommand(program);
-  addAuditCommand(program);
 
   program.commandsGroup('Other commands:');
   addBackupCommand(program);

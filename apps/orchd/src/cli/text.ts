@@ -37,10 +37,13 @@ export function counted(n: number, noun: string): string {
   return `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
 }
 
-/** Joins the first `max` items and counts the rest. */
 export function abbreviatedList(items: readonly string[], max: number): string {
   const rest = items.length - max;
   return `${items.slice(0, max).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+}
+
+export function metaPairs(meta: Readonly<Record<string, string>>): string[] {
+  return Object.entries(meta).map(([name, value]) => `${name}=${value}`);
 }
 
 /** Each column is as wide as its longest cell, and numbers are aligned to the right. */

@@ -21,7 +21,6 @@ const STILL_WAITING = {
 
 type Selection = JobFilter & Pick<BulkQueryDto, 'state' | 'older_than_ms'>;
 
-/** The flags that narrow `--all`. */
 export const SELECTION_FLAGS: RequestFlags<Selection> = {
   ...FILTER_FLAGS,
   state: ['--state <a,b>', 'only jobs in these states', (value, flag) => word(value, flag).split(',').map(stateName).join()],

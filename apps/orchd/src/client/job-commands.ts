@@ -1,14 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type {
-  AcceptedJobDto,
-  AcceptedSignalDto,
-  JobChangeDto,
-  JobDto,
-  JobPageDto,
-  JobResultDto,
-  ListedJobDto,
-  SavedPageDto,
-} from '@orchd/api';
+import type { AcceptedJobDto, AcceptedSignalDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, SavedPageDto } from '@orchd/api';
 import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
@@ -20,13 +11,15 @@ import { FILTER_FLAGS, listJobs, type JobFilter } from './job-selection.js';
 import { describeJob, FINAL_STATES, jobTable, stateName } from './job-text.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
 import { hintAtSavedWork } from './repair-hints.js';
-import { pathOf, ServiceRejection, type ServiceClient } from './service-client.js';
+import { pathOf, ServiceRejection, unless, type ServiceClient } from './service-client.js';
 import { addFlags, duration, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
 
 const DEFAULT_LIMIT = 50;
 const MAX_STEPS_SHOWN = 100;
 const STATES = ['delayed', 'ready', 'active', ...FINAL_STATES];
 const LONG_POLL_MS = 30_000;
+/** An older service has no such route, and a storage without steps rejects the request. */
+const UNSUPPORTED = [404, 400];
 
 const LIST_FLAGS: RequestFlags<JobFilter & { waits_for: string }> = {
   ...FILTER_FLAGS,
@@ -122,8 +115,7 @@ async function list({ flags, service, answer }: ClientContext<{ state?: string; 
   const { limit = DEFAULT_LIMIT, ...filter } = requestFields(LIST_FLAGS, flags);
   const { state, oldest } = flags;
   const order = oldest ? 'oldest' : FINAL_STATES.includes(state ?? '') ? 'ended' : 'newest';
-  const jobs: ListedJobDto[] = [];
-  for await (const job of listJobs(service, { ...filter, state, order, excerpt: flags.excerpt && 'true' }, limit)) jobs.push(job);
+  const jobs = await listJobs(service, { ...filter, state, order, excerpt: flags.excerpt && 'true' }, limit);
   answer(jobs, () => (jobs.length === 0 ? 'No jobs match.\n' : jobTable(jobs)));
 }
 
@@ -135,18 +127,10 @@ async function show({ service, answer, isJson }: ClientContext, id: string): Pro
 
 /** A service of version 0.3 has no timeline, but lists the saved values. */
 async function timelineOf(service: ServiceClient, job: string): Promise<readonly TimelineEntryDto[] | undefined> {
-  const timeline = await ifSupported(service.get<TimelineDto>(`${job}/timeline`));
+  const timeline = await unless(UNSUPPORTED, service.get<TimelineDto>(`${job}/timeline`));
   if (timeline !== undefined) return timeline.entries;
-  const steps = await ifSupported(service.get<SavedPageDto>(`${job}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN }));
+  const steps = await unless(UNSUPPORTED, service.get<SavedPageDto>(`${job}/saved`, { of: 'steps', limit: MAX_STEPS_SHOWN }));
   return steps?.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null }));
-}
-
-/** An older service has no such route, and a storage without steps rejects the request. */
-function ifSupported<T>(request: Promise<T>): Promise<T | undefined> {
-  return request.catch((error: unknown) => {
-    if (error instanceof ServiceRejection && (error.status === 404 || error.status === 400)) return undefined;
-    throw error;
-  });
 }
 
 async function find(context: ClientContext, type: string, key: string): Promise<void> {

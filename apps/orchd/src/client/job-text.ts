@@ -1,14 +1,12 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { lockedFailureText, maskJob } from '@orchd/api/safe-text';
+import { lockedFailureText, maskJob, NO_TIMEOUT_MS } from '@orchd/api/safe-text';
 import { bareText } from '@orchd/storage/settings';
-import { age, count, firstLine, plain, table } from '../cli/text.js';
+import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
 
 const ERROR_WIDTH = 60;
 const KEY_WIDTH = 30;
 const DATA_WIDTH = 60;
-/** A parent without a timeout is stored with one of 100 years. */
-const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
 export const FINAL_STATES: readonly string[] = ['done', 'dead', 'cancelled'];
 /** The tables and the dashboard use these words for the states. */
 const STATE_ALIASES = new Map(Object.entries({ scheduled: 'delayed', waiting: 'ready', running: 'active' }));
@@ -27,21 +25,10 @@ const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobD
   ['GROUP', ({ group }) => group && firstLine(group.key, KEY_WIDTH)],
   ['KEY', ({ unique }) => unique && firstLine(unique.key, KEY_WIDTH)],
   ['PARENT', ({ parent }) => parent && plain(parent)],
-  [
-    'META',
-    ({ meta }) =>
-      meta &&
-      firstLine(
-        Object.entries(meta)
-          .map((entry) => entry.join('='))
-          .join(),
-        DATA_WIDTH,
-      ),
-  ],
+  ['META', ({ meta }) => meta && firstLine(metaPairs(meta).join(), DATA_WIDTH)],
   ['PAYLOAD', ({ excerpt }) => excerpt && firstLine(excerpt, DATA_WIDTH)],
 ];
 
-/** The output of `jobs list`. */
 export function jobTable(jobs: readonly ListedJobDto[]): string {
   const now = Date.now();
   const columns = OPTIONAL_COLUMNS.filter(([, cell]) => jobs.some((job) => cell(job) !== undefined));
@@ -79,7 +66,7 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
     ['error', job.error && failure(job.error)],
     ['note', locked ? `${locked} Run: orchd jobs start-over ${job.parent ?? job.id}` : null],
     ...earlierErrors.toReversed().map((error) => ['before', failure(error)] as const),
-    ...Object.entries(meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
+    ...metaPairs(meta).map((pair) => ['meta', pair] as const),
     ['payload', job.emptied ? 'removed when the job finished' : JSON.stringify(job.payload)],
     ['result', job.result == null ? null : JSON.stringify(job.result)],
     ...log.map((line) => ['log', line] as const),

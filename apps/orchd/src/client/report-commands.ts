@@ -12,6 +12,9 @@ const ERROR_WIDTH = 100;
 
 export function addReportCommands(program: Command): void {
   clientCommand(program.command('errors').description('group dead jobs by error, most frequent in the last hour first'), showErrors);
+  clientCommand(program.command('top').description('watch jobs, queues and processes; prints once if the output is not a terminal'), top);
+  const audit = clientCommand(program.command('audit').description('show who changed what, newest first'), showAudit);
+  audit.option('--limit <n>', 'number of changes to show, up to 1000 (default: 100)');
 }
 
 async function showErrors({ service, answer, isJson }: ClientContext): Promise<void> {
@@ -29,10 +32,6 @@ function errorTable({ errors }: ErrorsDto): string {
 
 const REFRESH_MS = 1000;
 const CLEAR_SCREEN = '\u001b[H\u001b[J';
-
-export function addTopCommand(program: Command): void {
-  clientCommand(program.command('top').description('watch jobs, queues and processes; prints once if the output is not a terminal'), top);
-}
 
 async function top({ service, answer, isJson }: ClientContext): Promise<void> {
   const isLive = process.stdout.isTTY && !isJson;
@@ -66,11 +65,6 @@ function screen(stats: StatsDto, all: AllQueuesDto, activity: ActivityDto, proce
   const totals = table(['WAITING', 'DELAYED', 'RUNNING', 'DONE', 'DEAD'], [[waiting, delayed, active, done, dead]]);
   const parts = [totals, fleetSummary(processes), all.queues.length === 0 ? '' : queueTable(all), rateTable(activity), typeTable(activity)];
   return parts.filter((part) => part !== '').join('\n');
-}
-
-export function addAuditCommand(program: Command): void {
-  const command = program.command('audit').description('show who changed what, newest first');
-  clientCommand(command, showAudit).option('--limit <n>', 'number of changes to show, up to 1000 (default: 100)');
 }
 
 async function showAudit({ service, flags, answer }: ClientContext<{ limit?: string }>): Promise<void> {

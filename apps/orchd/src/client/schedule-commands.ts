@@ -7,8 +7,9 @@ import { clientCommand, type ClientContext } from './client-command.js';
 import { compose, COMPOSITION_FLAGS } from './composition-flags.js';
 import { PAYLOAD_HELP, readPayload } from './payload.js';
 import { describeSchedule, optionFlags, scheduleTable } from './schedule-text.js';
-import { pathOf, ServiceRejection, type ServiceClient } from './service-client.js';
+import { pathOf, unless, type ServiceClient } from './service-client.js';
 import { addFlags, duration, META_FLAG, positiveNumber, requestFields, wholeNumber, word, type RequestFlags } from './values.js';
+import { metaPairs } from '../cli/text.js';
 
 const SCHEDULE_FLAGS: RequestFlags<ScheduleRequestDto> = {
   cron: ['--cron <expression>', "cron expression in quotes, such as '30 3 * * MON-FRI'", word],
@@ -99,26 +100,22 @@ async function set({ flags, service, answer }: ClientContext, name: string, type
   const { group } = await compose({ type }, requestFields(GROUP_FLAGS, flags));
   const request: ScheduleRequestDto = { ...fields, group, type, payload: await readPayload(payload) };
   const path = pathOf('schedules', name);
-  const previous = await service.get<ScheduleDto>(path).catch((error: unknown) => {
-    if (error instanceof ServiceRejection && error.status === 404) return null;
-    throw error;
-  });
+  const previous = await unless([404], service.get<ScheduleDto>(path));
   const schedule = await service.put<ScheduleDto>(path, request);
   answer(schedule, () => describeSchedule(schedule));
 
-  const dropped = previous === null ? [] : droppedFields(previous, request, schedule);
+  const dropped = previous === undefined ? [] : droppedFields(previous, request, schedule);
   if (dropped.length > 0) warn(`set replaces the whole schedule, so these were dropped: ${dropped.join('; ')}`);
   if (schedule.paused) warn(`${name} is paused, so it adds no jobs until you run orchd schedules resume ${name}`);
 }
 
 /** Lists the values that were reset because the request left them out, as they would be written to restore them. */
 function droppedFields(previous: ScheduleDto, request: ScheduleRequestDto, current: ScheduleDto): string[] {
-  const meta = Object.entries(previous.meta).map(([name, value]) => `${name}=${value}`);
   const spellings = {
     time_zone: previous.time_zone !== 'UTC' && `--zone ${previous.time_zone}`,
     queue: `--queue ${previous.queue}`,
     missed: `--missed ${previous.missed}`,
-    meta: `--meta ${meta.join(',')}`,
+    meta: `--meta ${metaPairs(previous.meta).join(',')}`,
     payload: `the payload ${JSON.stringify(maskJob(previous).payload)}`,
   };
   const options = optionFlags(previous).flatMap(([field, flag]) => (current[field] === undefined ? [flag] : []));

@@ -1,8 +1,7 @@
 import type { ListedScheduleDto, ScheduleDto } from '@orchd/api';
 import { maskJob } from '@orchd/api/safe-text';
-import { age, plain, table } from '../cli/text.js';
+import { age, metaPairs, plain, table } from '../cli/text.js';
 
-/** The output of `schedules list`. Warnings follow the table. */
 export function scheduleTable(schedules: readonly ListedScheduleDto[]): string {
   const rows = schedules.map((schedule) => {
     const { name, source, type, effective_queue: queue } = schedule;
@@ -13,7 +12,6 @@ export function scheduleTable(schedules: readonly ListedScheduleDto[]): string {
   return warnings.length === 0 ? list : `${list}\nWarnings:\n${warnings.join('')}`;
 }
 
-/** The output of `schedules show`. */
 export function describeSchedule(schedule: ScheduleDto): string {
   const facts: readonly (readonly [string, string | number | null])[] = [
     ['name', schedule.name],
@@ -24,7 +22,7 @@ export function describeSchedule(schedule: ScheduleDto): string {
     ...optionFlags(schedule).map(([, flag]) => ['option', flag] as const),
     ['runs', schedule.max_runs === undefined ? null : `${schedule.run_count} of ${schedule.max_runs}`],
     ['payload', JSON.stringify(maskJob(schedule).payload)],
-    ...Object.entries(schedule.meta).map(([name, value]) => ['meta', `${name}=${value}`] as const),
+    ...metaPairs(schedule.meta).map((pair) => ['meta', pair] as const),
     ['version', schedule.version],
     ['last job', schedule.last_job_id],
     ...(schedule.recent_runs ?? []).map(({ at, state }) => ['run', `${new Date(at).toISOString()}, ${state}`] as const),
@@ -62,7 +60,6 @@ function timing({ cron, time_zone: zone, every_ms: everyMs }: ListedScheduleDto)
   return `every ${everyMs % 1000 === 0 ? age(everyMs) : `${everyMs} ms`}`;
 }
 
-/** Lists the outcomes of the last three runs, newest first. */
 function recentRuns({ recent_runs: runs }: ListedScheduleDto): string {
   if (!runs) return '-';
   const outcomes = runs.slice(0, 3).map(({ state }) => state);

@@ -13,12 +13,6 @@ const GATEWAY_STATUSES = [401, 403, 429, 502, 503, 504];
 
 export type Query = Readonly<Record<string, string | number | readonly string[] | undefined>>;
 
-export interface ServiceResponse<T> {
-  readonly status: number;
-  readonly headers: Headers;
-  readonly body: T;
-}
-
 export class ServiceRejection extends CommandError {
   constructor(
     readonly status: number,
@@ -62,7 +56,7 @@ export class ServiceClient {
     return (await this.request<T>('DELETE', path, {})).body;
   }
 
-  async request<T>(method: string, path: string, query: Query, body?: unknown, key?: string): Promise<ServiceResponse<T>> {
+  async request<T>(method: string, path: string, query: Query, body?: unknown, key?: string): Promise<{ status: number; body: T }> {
     const url = new URL(this.base + path);
     for (const [name, values = []] of Object.entries(query))
       for (const value of [values].flat()) url.searchParams.append(name, String(value));
@@ -81,7 +75,7 @@ export class ServiceClient {
       const text = await response.text().catch((error: unknown) => this.#unreachable(error));
       const answer = parseJson(text);
       if (response.ok && answer === undefined) throw this.#notOrchd('its response is not JSON');
-      if (response.ok) return { status, headers: response.headers, body: answer as T };
+      if (response.ok) return { status, body: answer as T };
       if ((status !== 503 && status !== 429) || tries === MAX_TRIES) throw this.#rejection(status, answer);
       await setTimeout(1000 * Math.min(Number(response.headers.get('retry-after')) || 1, MAX_RETRY_DELAY_S));
     }
@@ -126,7 +120,14 @@ export class ServiceClient {
   }
 }
 
-/** Returns undefined if the text is not JSON. */
+/** Resolves with undefined if the service rejects the request with one of these statuses. */
+export function unless<T>(statuses: readonly number[], request: Promise<T>): Promise<T | undefined> {
+  return request.catch((error: unknown) => {
+    if (error instanceof ServiceRejection && statuses.includes(error.status)) return undefined;
+    throw error;
+  });
+}
+
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

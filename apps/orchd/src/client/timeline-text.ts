@@ -3,7 +3,6 @@ import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/
 import { age, count, firstLine, plain, table } from '../cli/text.js';
 
 const BAR_WIDTH = 20;
-/** Errors and values are cut to this length. */
 const TEXT_WIDTH = 100;
 
 /** The timeline of `jobs show`. The entries must already be masked. */

@@ -16,7 +16,6 @@ export function addFlags<Request>(command: Command, table: RequestFlags<Request>
   return command;
 }
 
-/** Returns the request fields for the flags that were given. */
 export function requestFields<Request>(table: RequestFlags<Request>, flags: object): Partial<Request> {
   const fields: Partial<Request> = {};
   for (const [field, option] of optionsOf(table)) {

@@ -176,7 +176,6 @@ export const SETTING_TABLE = withFlags<Table<Settings>>({
   },
 });
 
-/** Adds the service's warnings and early checks to the library's table. */
 function storageSettings(): Table<StorageFlags> {
   const { dataDir, lockWaitMs, outageWaitMs, remoteUrl } = STORAGE_SETTINGS;
   const table = {

@@ -5,7 +5,6 @@ import type { Settings } from './settings.js';
 import { shadowedVariables } from './shadowed-variables.js';
 import { isServiceLink } from './unknown-variables.js';
 
-/** How a setting was specified. */
 export interface GivenSetting {
   readonly definition: ServiceSetting<unknown>;
   /** One value for each use of the flag. */

@@ -22,22 +22,16 @@ export interface HttpHost {
 export interface Settings extends StorageFlags {
   readonly port: number;
   readonly host: string;
-  /** Requests must send one of these tokens. If there are none, the API is open. */
   readonly apiTokens: readonly ApiToken[];
-  /** The payload paths that are masked for tokens without the scope `operate`. */
   readonly redact: readonly string[];
   readonly keepAliveMs: number;
   readonly role: (typeof ROLES)[number];
   readonly queues: readonly QueueSetting[];
-  /** The limit on active jobs across all processes, by queue name. */
   readonly maxActive: ReadonlyMap<string, number>;
-  /** The defaults and the retention by queue name. */
   readonly queueOptions: Readonly<Record<string, QueueRules>>;
   readonly workers: number;
   readonly prefetch: number;
-  /** The directory of handler modules, if there is one. */
   readonly handlers: string | null;
-  /** The job types that remote workers run. A type may end in `*`. */
   readonly remoteTypes: readonly string[];
   readonly httpAllow: readonly HttpHost[];
   /** If this or a retry delay is null, each job type uses its own default. */
@@ -45,18 +39,13 @@ export interface Settings extends StorageFlags {
   readonly maxRequeues: number;
   readonly retryBaseMs: number | null;
   readonly retryCapMs: number | null;
-  /** Applies only to `simulated` jobs. */
   readonly hbTimeoutMs: number;
   readonly healthCheck: boolean;
-  /** 0 means no limit. */
   readonly timeoutMs: number;
-  /** 0 means one per worker. */
   readonly threads: number;
   readonly leaseMs: number;
   readonly shutdownGraceMs: number;
-  /** Whether the service exits when no job is left to run. */
   readonly untilEmpty: boolean;
-  /** In the retention settings, 0 means no limit. */
   readonly keepFinishedMs: number;
   readonly keepFinished: number;
   readonly keepDeadMs: number;

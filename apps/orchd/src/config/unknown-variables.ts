@@ -17,7 +17,6 @@ const MAX_TYPOS = 2;
 
 export interface UnknownVariable {
   readonly name: string;
-  /** The setting with the most similar name. */
   readonly nearest: string;
   /** True if the name resembles a secret that is not set, which would leave something unprotected. */
   readonly isUnsafe: boolean;
@@ -28,20 +27,15 @@ export function isServiceLink(name: string, text: string): boolean {
   return SERVICE_LINK.test(name) || (name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(text));
 }
 
-/** Finds the variables that look like settings but are not. */
 export function unknownVariables(environment: NodeJS.ProcessEnv, isSet: (name: string) => boolean): UnknownVariable[] {
   return Object.entries(environment).flatMap(([name, text = '']) => {
     const normalized = name.toUpperCase().replaceAll('-', '_');
     const isOurs = normalized.startsWith('ORCHD_') || leven(normalized.replace(/_FILE$/, ''), TOKEN) === 1;
     if (!isOurs || KNOWN.includes(name) || isServiceLink(name, text)) return [];
     const isToken = TOKEN_BY_ANOTHER_NAME.test(normalized);
-    const nearest = isToken ? TOKEN : closestSetting(normalized);
+    const nearest = isToken ? TOKEN : KNOWN.reduce((best, known) => (leven(normalized, known) < leven(normalized, best) ? known : best));
     const secret = SECRETS.find((known) => nearest.startsWith(known));
     const isTypo = isToken || leven(normalized, nearest) <= MAX_TYPOS;
     return [{ name, nearest, isUnsafe: isTypo && secret !== undefined && !isSet(secret) }];
   });
-}
-
-function closestSetting(name: string): string {
-  return KNOWN.reduce((best, known) => (leven(name, known) < leven(name, best) ? known : best));
 }

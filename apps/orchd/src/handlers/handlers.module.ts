@@ -23,17 +23,12 @@ export class HandlersModule {
   /** The `--handlers` directory is read before the service listens, so that all types are known when the first job arrives. */
   static forRoot(settings: Settings): DynamicModule {
     const { handlers, httpAllow } = settings;
+    const userHandlers = (registry: HandlerRegistry) => handlers && registerUserHandlers(handlers, registry, new Logger('handlers'));
     const providers: Provider[] = [
       { provide: HTTP_ALLOW, useValue: httpAllow },
       { provide: SIMULATION_OPTIONS, useValue: simulationOptions(settings) },
+      { provide: USER_HANDLERS, inject: [HandlerRegistry], useFactory: userHandlers },
     ];
-    if (handlers !== null) {
-      providers.push({
-        provide: USER_HANDLERS,
-        inject: [HandlerRegistry],
-        useFactory: (registry: HandlerRegistry) => registerUserHandlers(handlers, registry, new Logger('handlers')),
-      });
-    }
     return { module: HandlersModule, providers };
   }
 }

@@ -63,28 +63,21 @@ const COMPANION = /[.](d[.][cm]?ts|map|json)$/i;
 const HIDDEN = /^[._]|^node_modules$/;
 
 export interface HandlerFolder {
-  /** The sorted names of the files to load. */
   readonly modules: readonly string[];
   /** The entries that look like handlers but are not loaded, each with the reason. */
   readonly skipped: readonly string[];
 }
 
-/** Finds the handler modules in the `--handlers` directory. */
 export async function readHandlerFolder(folder: string): Promise<HandlerFolder> {
-  const names = await namesIn(folder);
+  const entries = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+    const reason = error.code === 'ENOENT' ? 'it does not exist' : error.message;
+    throw new CommandError(EXIT.badSetting, `cannot read the directory ${folder} (--handlers): ${reason}`, { cause: error });
+  });
+  const names = entries.filter((name) => !HIDDEN.test(name)).sort();
   const modules = names.filter((name) => MODULE.test(name));
   const others = names.filter((name) => !MODULE.test(name) && !COMPANION.test(name));
   const reasons = await Promise.all(others.map((name) => skipReason(folder, name)));
   return { modules, skipped: others.flatMap((name, i) => (reasons[i] === null ? [] : [`${name} (${reasons[i]})`])) };
-}
-
-async function namesIn(folder: string): Promise<string[]> {
-  try {
-    return (await readdir(folder)).filter((name) => !HIDDEN.test(name)).sort();
-  } catch (error) {
-    const reason = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'it does not exist' : (error as Error).message;
-    throw new CommandError(EXIT.badSetting, `cannot read the directory ${folder} (--handlers): ${reason}`, { cause: error });
-  }
 }
 
 /** Returns null for an entry that is clearly not a handler, such as a README. */
@@ -100,7 +93,6 @@ export interface Declaration {
   readonly type: string;
   readonly options: HandlerOptions;
   readonly hasSchema: boolean;
-  /** Whether the module has a group function. */
   readonly hasGroup: boolean;
 }
 

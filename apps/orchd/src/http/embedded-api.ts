@@ -59,7 +59,6 @@ export const serveApi: ServeApi = async (parts, { path = '', identify, ...option
   return { node: bridge.node, fetch: bridge.fetch, close: () => (closing ??= app.close()) };
 };
 
-/** Returns null if the request has a valid token. */
 function tokenProblem(request: FastifyRequest, tokens: readonly ApiToken[]): HttpProblem | null {
   return tokens.length > 0 ? accessProblem(request, tokens) : new HttpProblem('forbidden', 'the application does not allow it');
 }

@@ -38,7 +38,6 @@ export const SERVER_OPTIONS = {
 export interface HttpSettings {
   /** Requests must send one of these tokens. If there are none, the API is open. */
   readonly apiTokens: readonly ApiToken[];
-  /** How long an idle connection stays open. */
   readonly keepAliveMs: number;
   /** The kind of storage. With `memory`, a shutdown rejects new jobs, because they would be lost. */
   readonly storage?: string;
@@ -151,7 +150,6 @@ function answerBrokenRequest(error: NodeJS.ErrnoException, socket: Socket): void
   );
 }
 
-/** Sends the response for an error, and closes the connection. */
 function answerOnSocket(socket: Socket, error: unknown): void {
   const { body } = errorAnswer(error);
   const text = JSON.stringify(body);

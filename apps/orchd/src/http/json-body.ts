@@ -66,7 +66,6 @@ interface Mistake {
   readonly column: number;
 }
 
-/** Common mistakes in JSON, recognized by how they start. */
 const COMMON_MISTAKES: readonly (readonly [pattern: RegExp, what: string])[] = [
   [/^-?(NaN|Infinity)\b/, 'NaN or Infinity, which JSON does not allow: send null or a string'],
   [/^(None|True|False|undefined)\b/, 'a Python or JavaScript literal: JSON uses null, true and false'],
@@ -104,7 +103,6 @@ function found(text: string, { code, offset }: Mistake): string {
   return code === 'EndOfFileExpected' ? `extra text after the JSON value: ${shown}` : shown;
 }
 
-/** Returns null if no mistake is found. */
 function firstMistake(text: string): Mistake | null {
   let first: Mistake | null = null;
   const stop = new Error('found');

@@ -18,7 +18,9 @@ export function prepareDataDir(dir: string): () => void {
     accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
     removeDirectories(created);
-    throw new CommandError(EXIT.storageFailed, `cannot use the data directory ${path} (--data-dir): ${reason(error)}`, { cause: error });
+    const { code = '', message } = error as NodeJS.ErrnoException;
+    const reason = REASONS[code] ?? message;
+    throw new CommandError(EXIT.storageFailed, `cannot use the data directory ${path} (--data-dir): ${reason}`, { cause: error });
   }
   return () => removeDirectories(created);
 }
@@ -53,8 +55,3 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'a directory cannot be created there',
   ENOSPC: 'the disk is full',
 };
-
-function reason(error: unknown): string {
-  const { code = '', message } = error as NodeJS.ErrnoException;
-  return REASONS[code] ?? message;
-}

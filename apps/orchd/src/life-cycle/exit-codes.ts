@@ -23,7 +23,6 @@ const BY_ERROR_CODE = new Map<string, ExitCode>([
   ['conflict', EXIT.badSetting],
 ]);
 
-/** Maps the code of a storage's `OrchdError` to an exit code. */
 export function exitCodeOf(errorCode: string): ExitCode {
   return BY_ERROR_CODE.get(errorCode) ?? EXIT.storageFailed;
 }

@@ -36,8 +36,8 @@ const LISTEN_BACKLOG = 65_535;
  */
 export class Service {
   readonly #phase = new ServicePhase();
-  readonly #exited: Promise<ExitCode>;
   #exit!: (code: ExitCode) => void;
+  readonly #exited = new Promise<ExitCode>((resolve) => (this.#exit = resolve));
   #app: NestFastifyApplication | null = null;
   /** The exit code, once a shutdown has started. */
   #code: ExitCode | null = null;
@@ -46,9 +46,7 @@ export class Service {
   constructor(
     private readonly settings: Settings,
     private readonly log: Logger,
-  ) {
-    this.#exited = new Promise((resolve) => (this.#exit = resolve));
-  }
+  ) {}
 
   /** Resolves with the exit code when the service has stopped. Rejects with a `CommandError` if it could not start. */
   run(): Promise<ExitCode> {
@@ -230,14 +228,12 @@ export class Service {
   }
 }
 
-/** Converts an error from creating or opening the storage. */
 function storageFailure(error: unknown): CommandError {
   if (error instanceof CommandError) return error;
   if (!(error instanceof OrchdError)) throw error;
   return new CommandError(exitCodeOf(error.code), error.message, { cause: error });
 }
 
-/** Converts an error from binding the port. */
 function listenFailure(error: NodeJS.ErrnoException, host: string, port: number): CommandError {
   const address = `${host}:${port}`;
   if (error.code === 'EADDRINUSE')

@@ -18,7 +18,7 @@ export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: num
   readonly end: () => Promise<void>;
 } {
   const stream: LogStream = stdout.isTTY
-    ? prettyStream()
+    ? pretty({ colorize: true, translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname', sync: true })
     : destination({ fd: stdout.fd, sync: false, maxLength: MAX_UNREAD, maxWrite: MAX_WRITE });
   // A closed pipe (`orchd | head`) or a full disk loses log lines, but must not stop the service.
   stream.on('error', () => undefined);
@@ -37,10 +37,6 @@ export function createLogger(stdout: { readonly isTTY: boolean; readonly fd: num
 }
 
 type LogStream = NodeJS.EventEmitter & DestinationStream & { end(): void; destroy(): void };
-
-function prettyStream(): LogStream {
-  return pretty({ colorize: true, translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname', sync: true });
-}
 
 /** Lines are written asynchronously so that a slow reader delays nothing, which means that they must be flushed before exit. */
 function flush(stream: LogStream): Promise<void> {

@@ -34,12 +34,9 @@ export class NestLogger implements LoggerService {
 
   #write(level: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal', message: unknown, rest: readonly unknown[], stack?: string): void {
     const err = message instanceof Error ? message : undefined;
-    this.logger[level]({ context: contextOf(rest) || undefined, job: jobOf(rest), err, stack }, err ? err.message : toText(message));
+    const text = err?.message ?? (typeof message === 'string' ? message : JSON.stringify(message));
+    this.logger[level]({ context: contextOf(rest) || undefined, job: jobOf(rest), err, stack }, text);
   }
-}
-
-function toText(message: unknown): string {
-  return typeof message === 'string' ? message : JSON.stringify(message);
 }
 
 /** Nest appends the name of the logging class as the last argument. */

@@ -17,7 +17,6 @@ const FILE_EXTENSION = /\.[a-z]{2,4}$/;
 
 export const ONE_COLUMN_ADVICE = 'If each line is one value, pass --delimiter none';
 
-/** Whether a value is of a kind that is rarely the name of a column. */
 export function looksLikeData(value: string): boolean {
   return kindOf(value) !== undefined;
 }

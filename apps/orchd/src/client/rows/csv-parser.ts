@@ -13,7 +13,6 @@ export interface Cell {
 }
 
 export interface CsvRecord {
-  /** The line on which the record starts. */
   readonly line: number;
   readonly cells: readonly Cell[];
   /** Only the last record of a file can lack a line break. */
@@ -26,7 +25,6 @@ export interface CsvRecord {
  */
 export class CsvParser {
   #cells: Cell[] = [];
-  /** The quoted cell whose closing quote has not been read yet. */
   #open: { text: string; spaced: boolean } | undefined;
   #length = 0;
   #startLine: number;

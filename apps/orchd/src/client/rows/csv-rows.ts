@@ -11,11 +11,16 @@ const SAMPLE_CHARACTERS = 2 ** 18;
 const SEP_LINE = /^"?sep=(.)"?[,;\s]*$/i;
 const EMPTY_ROW = /^[\s,;|]*$/;
 
-export interface CsvOptions extends TableOptions {
+export interface CsvOptions {
+  /** Its extension selects the default format and delimiter. */
   readonly file: string;
   readonly delimiter?: string;
   /** The lines before this one are skipped, and the header is not checked for plausibility. */
   readonly headerLine?: number;
+  /** The names of the columns, which replace those in the header. A column with an empty name is left out. */
+  readonly columns?: readonly string[];
+  /** What happens to the spaces around unquoted values. By default, they are trimmed if the file has spaces after its delimiters. */
+  readonly spaces?: 'keep' | 'trim';
 }
 
 /** Yields each row as an object of strings, whose keys are the names of the columns. Rows without any value are skipped. */
@@ -73,13 +78,6 @@ async function skipPreamble(
 const NOTE = /^(#\s|```|\(\d+ rows?\b)/;
 const TOTAL = /^(grand |sub)?totals?:?$/i;
 
-export interface TableOptions {
-  /** The names of the columns, which replace those in the header. A column with an empty name is left out. */
-  readonly columns?: readonly string[];
-  /** What happens to the spaces around unquoted values. By default, they are trimmed if the file has spaces after its delimiters. */
-  readonly spaces?: 'keep' | 'trim';
-}
-
 /**
  * Turns the records below a header into objects of strings. The values of a row depend only on that row and on the header, so that its
  * dedupe key stays the same when other rows are corrected.
@@ -87,14 +85,14 @@ export interface TableOptions {
 class CsvTable {
   readonly #names: readonly string[];
   readonly #width: number;
-  readonly #spaces: TableOptions['spaces'];
+  readonly #spaces: CsvOptions['spaces'];
   readonly #warned = new Set<string>();
   #previous: readonly string[] | undefined;
 
   /** Requires a header, or `options.columns`, or both. */
   constructor(
     private readonly header: CsvRecord | undefined,
-    private readonly options: TableOptions,
+    private readonly options: CsvOptions,
   ) {
     this.#names = options.columns ?? columnNames(header!);
     this.#width = this.#names.findLastIndex((name) => name !== '') + 1;

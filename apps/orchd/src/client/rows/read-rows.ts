@@ -8,8 +8,6 @@ const FORMATS: Readonly<Record<string, string>> = { '.csv': 'csv', '.tsv': 'csv'
 const CSV_FLAGS = { delimiter: '--delimiter', headerLine: '--header-line', columns: '--columns', spaces: '--spaces' } as const;
 
 export interface RowOptions extends CsvOptions {
-  /** Its extension selects the default format. */
-  readonly file: string;
   readonly format?: string;
   readonly encoding?: string;
 }

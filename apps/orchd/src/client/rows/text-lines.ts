@@ -3,7 +3,6 @@ import { CommandError, UsageError } from '../../cli/command-error.js';
 import { warn } from '../../cli/output.js';
 import { EXIT } from '../../life-cycle/exit-codes.js';
 
-/** One record of an input file. */
 export interface Row {
   /** The line on which the row starts, counting from 1. */
   readonly line: number;
@@ -15,7 +14,6 @@ export const MAX_ROW_LENGTH = 8 * 2 ** 20;
 const QUOTED_LENGTH = 60;
 const BYTE_ORDER_MARK = /^\ufeff/;
 
-/** A line of the input cannot be read or enqueued. */
 export class LineError extends CommandError {
   constructor(line: number, problem: string) {
     super(EXIT.badSetting, `line ${line}: ${problem}`);
@@ -26,7 +24,6 @@ export function warnAbout(line: number, problem: string): void {
   warn(`line ${line}: ${problem}`);
 }
 
-/** Quotes the start of a value for a message. */
 export function quote(value: string): string {
   return JSON.stringify(value.length > QUOTED_LENGTH ? `${value.slice(0, QUOTED_LENGTH)}...` : value);
 }

@@ -1,4 +1,3 @@
-/** The built-in job type for CPU-bound work. */
 export const CPU = 'cpu';
 
 /** This many rounds keep one core busy for a few minutes. */

@@ -1,6 +1,5 @@
 import { JobHandler } from '@orchd/queue';
 import { CPU } from './cpu-payload.js';
 
-/** Simulates CPU-bound work. */
 @JobHandler(CPU, { runIn: 'thread', cpuBound: true, module: new URL('./cpu.thread.js', import.meta.url) })
 export class CpuHandler {}

@@ -8,7 +8,6 @@ import { Sha256Chain } from './sha256-chain.js';
 
 /** This many rounds take about 0.5 ms, or about 10 ms before the code is compiled. */
 const ROUNDS_PER_BEAT = 2000;
-/** A long job reports its progress at this interval. */
 const PROGRESS_MS = 1000;
 
 const chain = new Sha256Chain();

@@ -19,24 +19,19 @@ interface ChainExports {
  * many rounds take a single call into WebAssembly, which allocates nothing. `npm run bench -- cpu --only ways` compares the two.
  */
 export class Sha256Chain {
-  readonly #advance: (rounds: number) => void;
+  /** Runs more rounds. `rounds` must be at least 1. */
+  readonly advance: (rounds: number) => void;
   readonly #words: DataView;
 
   constructor() {
     const { exports } = new WebAssembly.Instance(new WebAssembly.Module(chainModule()));
-    this.#advance = exports.advance;
+    this.advance = exports.advance;
     this.#words = new DataView(exports.memory.buffer);
   }
 
-  /** Runs the first round, which hashes the seed. */
   begin(seed: string): void {
     const digest = createHash('sha256').update(seed, 'utf8').digest();
     for (let i = 0; i < WORDS; i++) this.#words.setUint32(4 * i, digest.readUInt32BE(4 * i), true);
-  }
-
-  /** Runs more rounds. `rounds` must be at least 1. */
-  advance(rounds: number): void {
-    this.#advance(rounds);
   }
 
   digest(): string {

@@ -9,7 +9,6 @@ export interface HttpPayload extends Omit<OutboundRequest, 'body'> {
   readonly timeoutMs: number;
 }
 
-/** The built-in job type that sends an HTTP request. */
 export const HTTP = 'http';
 
 /** `field` is empty if the problem concerns the whole payload. */
@@ -42,7 +41,8 @@ export function readHttpPayload(payload: unknown): HttpPayload | PayloadProblem 
   const method = String(givenMethod).toUpperCase();
   if (typeof givenMethod !== 'string' || !METHODS.includes(method))
     return { field: 'method', problem: `must be one of ${METHODS.join(', ')}` };
-  if (typeof url !== 'string' || !isHttpUrl(url)) return { field: 'url', problem: 'must be an absolute http or https URL' };
+  const address = typeof url === 'string' && URL.canParse(url) ? new URL(url) : null;
+  if (address === null || !/^https?:$/.test(address.protocol)) return { field: 'url', problem: 'must be an absolute http or https URL' };
   if (!Number.isSafeInteger(timeoutMs) || (timeoutMs as number) < 1 || (timeoutMs as number) > LONGEST_TIMEOUT_MS) {
     return { field: 'timeout_ms', problem: `must be an integer 1..${LONGEST_TIMEOUT_MS}` };
   }
@@ -52,20 +52,9 @@ export function readHttpPayload(payload: unknown): HttpPayload | PayloadProblem 
   const defaults = { 'user-agent': `orchd/${VERSION}`, ...(!isText && { 'content-type': 'application/json' }) };
   const own = new Set(Object.keys(named).map((name) => name.toLowerCase()));
   const missing = Object.entries(defaults).filter(([name]) => !own.has(name));
-  return {
-    method,
-    url: new URL(url),
-    headers: { ...Object.fromEntries(missing), ...named },
-    body,
-    timeoutMs: timeoutMs as number,
-  };
+  return { method, url: address, headers: { ...Object.fromEntries(missing), ...named }, body, timeoutMs: timeoutMs as number };
 }
 
-function isHttpUrl(url: string): boolean {
-  return URL.canParse(url) && ['http:', 'https:'].includes(new URL(url).protocol);
-}
-
-/** Returns the headers, or a description of the problem. */
 function readHeaders(headers: unknown): Record<string, string> | string {
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) return 'must be an object of strings and numbers';
   const read: Record<string, string> = {};

@@ -48,7 +48,7 @@ export class HttpHandler implements Handler<unknown> {
       return await sendRequest({ ...payload, body: text }, this.allowed, signal);
     } catch (error) {
       if (error instanceof OutboundRefusal) throw new DiscardJob(error.message);
-      throw timeout.aborted ? timeoutError(payload) : error;
+      throw timeout.aborted ? new Error(`no complete response within ${payload.timeoutMs} ms`) : error;
     } finally {
       stopBeating();
     }
@@ -60,8 +60,4 @@ function isBusy({ status, headers }: OutboundResponse): boolean {
   if (status !== 403) return BUSY.has(status);
   const remaining = headers['x-ratelimit-remaining']?.flatMap((line) => line.split(/ *, */)) ?? [];
   return (headers['retry-after'] ?? headers['retry-after-ms']) !== undefined || remaining.includes('0');
-}
-
-function timeoutError({ timeoutMs }: HttpPayload): Error {
-  return new Error(`no complete response within ${timeoutMs} ms`);
 }
