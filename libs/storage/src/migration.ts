@@ -3,7 +3,9 @@
  * separate entry point, because `index.ts` loads Nest.
  */
 import path from 'node:path';
-import { assertApart, assertHoldsLog, readMarker, writeMarker } from './adapters/wal/wal-tools.js';
+import { readMarker, writeMarker } from './adapters/wal/log/disk/migrated-marker.js';
+import { nodeFileSystem } from './adapters/wal/log/disk/node-file-system.js';
+import { assertApart, assertHoldsLog } from './adapters/wal/wal-tools.js';
 import {
   checkJobSupported,
   hasCode,
@@ -78,7 +80,7 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
   const place = describeTarget(settings);
   try {
     await source.open();
-    const marked = await readMarker(from);
+    const marked = await readMarker(nodeFileSystem, from);
     if (marked !== null && marked.to !== place && !force)
       throw new OrchdError(
         'storage_migrated',
@@ -95,14 +97,14 @@ export async function migrate({ from, to, force = false, onProgress = () => unde
     if (marked?.to !== place) await held.pauseAll();
     // A finished migration stays marked as finished while it is checked again.
     const ended = marked?.to === place && marked.finishedAt !== null;
-    if (!ended) await writeMarker(from, { to: place, begunAt, finishedAt: null });
+    if (!ended) await writeMarker(nodeFileSystem, from, { to: place, begunAt, finishedAt: null });
     // The target's workers must know the limits of a queue and the holds of a group before the jobs arrive.
     if (!ended) await copySettings(source, target, warn);
     if (!ended) await copyGroupHolds(exported, target);
     const report = await copy(exported, target, held, onProgress);
     // After a finished migration, a schedule that was since deleted from the target must stay deleted.
     if (!ended) await copySchedules(schedules, target, warn);
-    if (!ended && report.taken.length === 0) await writeMarker(from, { to: place, begunAt, finishedAt: timestamp() });
+    if (!ended && report.taken.length === 0) await writeMarker(nodeFileSystem, from, { to: place, begunAt, finishedAt: timestamp() });
     return { to: place, durability: target.capabilities.durability, ...report };
   } finally {
     await target.close();
@@ -182,14 +184,10 @@ async function copy(
       if (!hasCode(error, 'outcome_unknown')) await held.resumeUnneeded(added, []).catch(() => undefined);
       throw error;
     });
-    await held.resumeUnneeded(
-      added,
-      step.filter((_, i) => outcomes[i] === 'imported'),
-    );
-    outcomes.forEach((outcome, i) => {
-      if (outcome === 'imported') imported++;
-      else if (outcome === 'taken') taken.push(step[i]!.id);
-    });
+    const moved = step.filter((_, i) => outcomes[i] === 'imported');
+    await held.resumeUnneeded(added, moved);
+    imported += moved.length;
+    taken.push(...step.filter((_, i) => outcomes[i] === 'taken').map(({ id }) => id));
     onProgress((done += step.length), total);
   }
   return { total, imported, present: total - imported - taken.length, taken };
@@ -261,7 +259,6 @@ async function openWithTimeout(target: StorageAdapter): Promise<void> {
   }
 }
 
-/** Describes the target, both for messages and for the marker. */
 function describeTarget({ storage, dataDir, redisUrl, redisPrefix, postgresUrl, postgresSchema }: ResolvedStorageSettings): string {
   if (storage === 'redis') return `${withoutPassword(redisUrl)} (prefix ${redisPrefix})`;
   if (storage === 'postgres') return withoutPassword(postgresUrl) + (postgresSchema === 'orchd' ? '' : ` (schema ${postgresSchema})`);

@@ -75,7 +75,6 @@ export class CommandBatcher<Op, Reply> {
     return this.#inFlight === 0 && this.#first === this.#waiting.length;
   }
 
-  /** Resolves when every op has received its reply. */
   idle(): Promise<void> {
     if (this.isIdle) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));
@@ -176,7 +175,6 @@ export class ConcurrencyLimiter {
     this.#admit();
   }
 
-  /** Makes one call as soon as the limit allows. */
   run<T>(call: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.enter(() =>

@@ -53,8 +53,8 @@ export type BroadcastListener = (text: string) => void;
 const KIND_PATTERN = /^[a-z][a-z-]{0,31}$/;
 
 /** Validates the kind of a record or the channel of a broadcast. */
-export function checkKind(field: 'kind' | 'channel', kind: string): void {
-  checkPattern(field, kind, KIND_PATTERN);
+export function checkKind(field: 'kind' | 'channel', kind: string): string {
+  return checkPattern(field, kind, KIND_PATTERN);
 }
 
 export function checkRecordQuery(query: RecordQuery): Required<RecordQuery> {

@@ -140,10 +140,7 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /** Returns the job, or null if it does not exist. It waits until the job's state is durable (R14), and rejects with `storage_slow` after 1 s. */
   get(id: string): Promise<JobRecord | null> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doGet(id);
-    });
+    return this.call(() => this.doGet(checkId('id', id)));
   }
 
   /** Returns a page of jobs. The last page can be empty. Like `get`, it returns only durable state. */
@@ -182,10 +179,7 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /** Lets a paused queue deliver jobs again. Resolves when that is durable, even if the queue was not paused. */
   resume(queue: string): Promise<void> {
-    return this.call(() => {
-      checkQueue(queue);
-      return this.doPause(queue, false);
-    });
+    return this.call(() => this.doPause(checkQueue(queue), false));
   }
 
   /**
@@ -193,10 +187,7 @@ export abstract class StorageAdapter extends StorageCoordination {
    * settled, and can be cancelled again in the meantime. Rejects with `not_found` or `already_finished`.
    */
   cancel(id: string): Promise<JobRecord> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doCancel(id);
-    });
+    return this.call(() => this.doCancel(checkId('id', id)));
   }
 
   /**
@@ -205,10 +196,7 @@ export abstract class StorageAdapter extends StorageCoordination {
    * `not_dead`, and with `conflict` if the job was emptied (R27).
    */
   redrive(id: string): Promise<JobRecord> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doRedrive(id);
-    });
+    return this.call(() => this.doRedrive(checkId('id', id)));
   }
 
   /**
@@ -216,10 +204,7 @@ export abstract class StorageAdapter extends StorageCoordination {
    * Rejects with `not_found` or `not_finished`.
    */
   forget(id: string): Promise<JobRecord> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doForget(id);
-    });
+    return this.call(() => this.doForget(checkId('id', id)));
   }
 
   /** Deletes up to 1,000 jobs that the policy does not keep, and resolves with their number. Call it again while the result is 1,000. */
@@ -245,10 +230,7 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */
   isPaused(queue: string): Promise<boolean> {
-    return this.call(() => {
-      checkQueue(queue);
-      return this.doIsPaused(queue);
-    });
+    return this.call(() => this.doIsPaused(checkQueue(queue)));
   }
 
   /** Returns the number of ready jobs by queue and type. It may count only the front of a long queue. It never waits for the disk. */
@@ -272,10 +254,7 @@ export abstract class StorageAdapter extends StorageCoordination {
    * with `invalid_argument` if the adapter lacks the `promotes` capability.
    */
   promote(id: string): Promise<JobRecord> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doPromote(id);
-    });
+    return this.call(() => this.doPromote(checkId('id', id)));
   }
 
   /**
@@ -283,10 +262,7 @@ export abstract class StorageAdapter extends StorageCoordination {
    * if the job does not exist. Rejects with `not_finished` if the job is active.
    */
   deleteJob(id: string, options: DeleteOptions = {}): Promise<boolean> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doDeleteJob(id, checkDelete(options));
-    });
+    return this.call(() => this.doDeleteJob(checkId('id', id), checkDelete(options)));
   }
 
   /**
@@ -295,20 +271,14 @@ export abstract class StorageAdapter extends StorageCoordination {
    * `already_finished` if it is done, or if it is dead or cancelled and the update has a `runAt`.
    */
   updateJob(id: string, update: JobUpdate): Promise<JobRecord> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doUpdateJob(id, checkUpdate(update));
-    });
+    return this.call(() => this.doUpdateJob(checkId('id', id), checkUpdate(update)));
   }
 
   // Level 3, composition: optional rules for groups, unique keys, children, steps and signals.
 
   /** Returns the job that holds a unique key, or null if the key is free. Like `get`, it returns only durable state. */
   getByKey(type: string, key: string): Promise<JobRecord | null> {
-    return this.call(() => {
-      checkPattern('type', type, TYPE_PATTERN);
-      return this.doGetByKey(type, checkKey('key', key));
-    });
+    return this.call(() => this.doGetByKey(checkPattern('type', type, TYPE_PATTERN), checkKey('key', key)));
   }
 
   /**
@@ -331,10 +301,7 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /** Returns a page of a job's steps, of its children's outcomes or of its open children. The page is empty if the job does not exist. */
   saved(id: string, query: SavedQuery): Promise<SavedPage> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doSaved(id, checkSavedQuery(query));
-    });
+    return this.call(() => this.doSaved(checkId('id', id), checkSavedQuery(query)));
   }
 
   /**
@@ -342,26 +309,19 @@ export abstract class StorageAdapter extends StorageCoordination {
    * shortens an existing hold, and resolves when the pause is durable. It requires the `groupHolds` capability.
    */
   pauseGroup(queue: string, key: string, { forMs = LIMITS.durationMs }: PauseOptions = {}): Promise<void> {
-    return this.call(() => {
-      checkQueue(queue);
-      return this.doPauseGroup(queue, checkKey('key', key), checkInteger('forMs', forMs, 1, LIMITS.durationMs));
-    });
+    return this.call(() => this.doPauseGroup(checkQueue(queue), checkKey('key', key), checkInteger('forMs', forMs, 1, LIMITS.durationMs)));
   }
 
   /** Clears the hold of a group, whatever its reason. Resolves when that is durable, even if the group was not held. */
   resumeGroup(queue: string, key: string): Promise<void> {
-    return this.call(() => {
-      checkQueue(queue);
-      return this.doPauseGroup(queue, checkKey('key', key), null);
-    });
+    return this.call(() => this.doPauseGroup(checkQueue(queue), checkKey('key', key), null));
   }
 
   /** Returns the groups of a queue that have the most waiting jobs. It may examine only part of a large queue, and never waits for the disk. */
   groups(queue: string, { limit = 20, key }: GroupQuery = {}): Promise<GroupList> {
-    return this.call(() => {
-      checkQueue(queue);
-      return this.doGroups(queue, checkLimit('limit', limit, LIMITS.groups), key === undefined ? undefined : checkKey('key', key));
-    });
+    return this.call(() =>
+      this.doGroups(checkQueue(queue), checkLimit('limit', limit, LIMITS.groups), key === undefined ? undefined : checkKey('key', key)),
+    );
   }
 
   /**
@@ -394,10 +354,7 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /** Returns the durable signals of a job in the order of their `seq`. The array is empty if the job does not exist. */
   signals(id: string, query: SignalQuery = {}): Promise<StoredSignal[]> {
-    return this.call(() => {
-      checkId('id', id);
-      return this.doSignals(id, checkSignalQuery(query)).then((signals) => signals.map(hideGeneratedKey));
-    });
+    return this.call(() => this.doSignals(checkId('id', id), checkSignalQuery(query)).then((signals) => signals.map(hideGeneratedKey)));
   }
 }
 

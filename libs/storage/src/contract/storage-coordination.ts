@@ -45,10 +45,7 @@ export abstract class StorageCoordination extends StorageBackend {
    * memory, and other processes do not see them.
    */
   listRecords(kind: string, query: RecordQuery = {}): Promise<SharedRecord[]> {
-    return this.call(() => {
-      checkKind('kind', kind);
-      return this.doListRecords(kind, checkRecordQuery(query));
-    });
+    return this.call(() => this.doListRecords(checkKind('kind', kind), checkRecordQuery(query)));
   }
 
   /** Writes or deletes a shared record atomically. Resolves with false if the stored text is not the `expected` one (R32). */
@@ -77,9 +74,6 @@ export abstract class StorageCoordination extends StorageBackend {
    * `health().missesBroadcasts` is true, messages of other processes do not arrive, and the listener should poll the stored state instead.
    */
   onBroadcast(channel: string, listener: BroadcastListener): Promise<() => void> {
-    return this.call(() => {
-      checkKind('channel', channel);
-      return this.doOnBroadcast(channel, listener);
-    });
+    return this.call(() => this.doOnBroadcast(checkKind('channel', channel), listener));
   }
 }

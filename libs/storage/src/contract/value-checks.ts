@@ -13,12 +13,12 @@ export const SCHEDULE_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,93}$/;
 /** The names of saved values and shared records are printable ASCII, so that every storage sorts them in the same order. */
 export const NAME_PATTERN = /^[ -~]{1,255}$/;
 
-export function checkId(field: string, id: string): void {
-  checkPattern(field, id, ID_PATTERN);
+export function checkId(field: string, id: string): string {
+  return checkPattern(field, id, ID_PATTERN);
 }
 
-export function checkQueue(queue: string): void {
-  checkPattern('queue', queue, QUEUE_PATTERN);
+export function checkQueue(queue: string): string {
+  return checkPattern('queue', queue, QUEUE_PATTERN);
 }
 
 export function checkLease(lease: Lease): void {
@@ -67,8 +67,9 @@ export function checkFlag(field: string, value: boolean | undefined): boolean {
   return value === true;
 }
 
-export function checkPattern(field: string, value: string, pattern: RegExp): void {
+export function checkPattern(field: string, value: string, pattern: RegExp): string {
   if (typeof value !== 'string' || !pattern.test(value)) throw new InvalidArgumentError(field, `must match ${pattern.source}`);
+  return value;
 }
 
 export function checkInteger(field: string, value: number, min: number, max: number = Number.MAX_SAFE_INTEGER): number {

@@ -112,7 +112,9 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
       ...shared,
       leases: this.#leases,
       clock: this.#clock,
-      release: (lease) => this.#releaseIfHeld(lease),
+      release: (lease) => {
+        if (this.#table.leaseState(lease) !== 'lost') this.#settle(lease, (now) => this.#table.release(lease, 0, now));
+      },
     });
     this.#enqueuer = new Enqueuer({
       ...shared,
@@ -383,10 +385,6 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     if (leases.length === 0 || !this.#journal.accepts('settle')) return 0;
     for (const lease of leases) this.#settle(lease, (now) => this.#table.reap(lease, now));
     return leases.length;
-  }
-
-  #releaseIfHeld(lease: Lease): void {
-    if (this.#table.leaseState(lease) !== 'lost') this.#settle(lease, (now) => this.#table.release(lease, 0, now));
   }
 
   #settle(lease: Lease, decide: (now: Now) => SettleEvent | null): Settled {

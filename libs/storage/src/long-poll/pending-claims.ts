@@ -26,7 +26,6 @@ export interface Sweep {
 
 /** Without a sweep, a waiting claim polls at least this often, in case a notification is lost. */
 const POLL_MS = 1000;
-/** The poll interval if there are no notifications. */
 const UNNOTIFIED_POLL_MS = 100;
 /** An announcement lasts this many intervals, so that announcements overlap. It lapses while a queue is busy, which saves notifications. */
 const ANNOUNCED_INTERVALS = 2.5;
@@ -71,7 +70,6 @@ export class PendingClaims {
     this.#open = true;
   }
 
-  /** Makes all waiting claims resolve with no jobs. */
   close(): void {
     this.#open = false;
     this.#announced.clear();

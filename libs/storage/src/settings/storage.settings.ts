@@ -162,7 +162,7 @@ export const STORAGE_SETTINGS = withFlags<{ readonly [K in keyof StorageFlags]: 
     force: { ...SWITCH, help: 'start on a data directory that is marked MIGRATED' },
   }),
   ...usedBy('redis', {
-    redisUrl: { value: 'URL', default: 'redis://127.0.0.1:6379', parse: anyText, secret: true, help: 'Redis server for --storage redis' },
+    redisUrl: { ...SECRET, value: 'URL', default: 'redis://127.0.0.1:6379', help: 'Redis server for --storage redis' },
     redisPrefix: { ...NAME, default: 'orchd', help: 'prefix of all Redis keys' },
     redisCa: { ...PEM_FILE, help: 'CA certificates for Redis over TLS, in PEM, instead of those of Node' },
     redisCert: { ...PEM_FILE, help: 'client certificate for Redis, in PEM' },
@@ -174,10 +174,9 @@ export const STORAGE_SETTINGS = withFlags<{ readonly [K in keyof StorageFlags]: 
   }),
   ...usedBy('postgres', {
     postgresUrl: {
+      ...SECRET,
       value: 'URL',
       default: 'postgres://orchd@127.0.0.1',
-      parse: anyText,
-      secret: true,
       help: 'database for --storage postgres, as postgres://user:password@host/database',
     },
     postgresSchema: { ...NAME, default: 'orchd', help: 'PostgreSQL schema that holds the jobs' },

@@ -14,7 +14,6 @@ export class Channel {
   onMessages: (messages: readonly Message[]) => void = () => undefined;
   /** Called for a line that is too long or malformed. All further input is discarded. */
   onProblem: (problem: string) => void = (problem) => this.socket.destroy(new Error(problem));
-  /** Resolves when the socket has closed. */
   readonly closed: Promise<void>;
   /** Why the socket closed, if it failed. */
   error: Error | null = null;

@@ -8,13 +8,13 @@ import { STREAM_PROTOCOL, type Hello, type Notice } from './protocol.js';
 export class Connection {
   /** Receives the responses and the notices, except those that this class handles. */
   onMessage: (message: Message) => void = () => undefined;
-  /** The server's latest health. */
   health: StorageHealth;
   /** Set if the server has confirmed that it did not execute the calls that have no response. */
   hasSaidBye = false;
   /** Set if the reason for the `bye` is an orderly shutdown. */
   hasShutDown = false;
-  #silentMs = 0;
+  /** How long the server has sent nothing, as counted by `tick`. */
+  silentMs = 0;
   #bytesRead = 0;
   #clockOffsetMs: number | undefined;
 
@@ -47,11 +47,6 @@ export class Connection {
     }).finally(() => signal.removeEventListener('abort', abort));
   }
 
-  /** How long the server has sent nothing, as counted by `tick`. */
-  get silentMs(): number {
-    return this.#silentMs;
-  }
-
   /** The storage's time, if the server reports it. It is never ahead, because the last report was already old when it arrived. */
   get serverTimeMs(): number | undefined {
     return this.#clockOffsetMs === undefined ? undefined : Math.floor(realClock.monoMs() + this.#clockOffsetMs) - 1;
@@ -64,7 +59,7 @@ export class Connection {
   /** Call this at regular intervals. Counting ticks ignores the time during which this process was blocked. */
   tick(elapsedMs: number): void {
     const { bytesRead } = this.channel.socket;
-    this.#silentMs = bytesRead === this.#bytesRead ? this.#silentMs + elapsedMs : 0;
+    this.silentMs = bytesRead === this.#bytesRead ? this.silentMs + elapsedMs : 0;
     this.#bytesRead = bytesRead;
   }
 
@@ -77,7 +72,7 @@ export class Connection {
   }
 
   #receive(messages: readonly Message[]): void {
-    this.#silentMs = 0;
+    this.silentMs = 0;
     for (const message of messages) {
       const notice = message[0] === 0 ? (message[1] as Notice | null) : null;
       if (notice?.type === 'health') {

@@ -14,7 +14,6 @@ interface Pending {
   readonly reject: (error: Error) => void;
   /** The call was sent on the current connection. */
   isSent: boolean;
-  /** The call was sent on an earlier connection, which broke without `bye`. */
   isInDoubt: boolean;
   isAborted: boolean;
   /** The server's time when an enqueue was first sent to a server that may have executed it. */
@@ -48,12 +47,10 @@ export class PendingCalls {
     return this.#calls.size;
   }
 
-  /** True if there are calls other than claims. */
   get isBusy(): boolean {
     return this.#calls.size > this.#claims;
   }
 
-  /** How long there has been no connection. */
   get outageMs(): number {
     return this.#outage?.ageMs ?? 0;
   }

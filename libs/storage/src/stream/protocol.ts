@@ -72,7 +72,6 @@ export const CALLS: Readonly<Record<CallName, CallTraits>> = {
   onBroadcast: {},
 };
 
-/** Calls a method of the contract by its name. */
 export function invoke(storage: StorageAdapter, name: CallName, args: readonly unknown[]): Promise<unknown> {
   const methods = storage as unknown as Record<CallName, (...args: readonly unknown[]) => Promise<unknown>>;
   return methods[name](...args);

@@ -29,6 +29,7 @@ const LINGER_MS = 1000;
 
 /** Serves the calls of one connection. They start in the order in which they were sent, and finish in any order. */
 export class Session {
+  readonly closed: Promise<void>;
   readonly #channel: Channel;
   readonly #claims = new Map<number, AbortController>();
   readonly #subscriptions = new Map<unknown, Promise<() => void>>();
@@ -45,6 +46,7 @@ export class Session {
     private readonly intercept: CallInterceptor,
   ) {
     this.#channel = new Channel(socket, MAX_LINE_BYTES);
+    this.closed = this.#channel.closed;
     this.#channel.onProblem = (problem) => void this.close(problem);
     this.#channel.onMessages = (messages) => {
       this.#waiting.push(...messages);
@@ -55,11 +57,6 @@ export class Session {
       this.#startWaiting();
     });
     void this.closed.then(() => this.#stopServing());
-  }
-
-  /** Resolves when the connection has closed. */
-  get closed(): Promise<void> {
-    return this.#channel.closed;
   }
 
   /** Notices may be lost, so they are not queued for a client that is not reading. */

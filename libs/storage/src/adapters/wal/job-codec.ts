@@ -1,7 +1,7 @@
 import { DEFAULT_BACKOFF, type GroupRate, type JobMeta, type JobState, type WaitReason } from '../../contract/index.js';
 import { JobEntry, keysOf, type JobDetail, type JobKeys, type JobOptions, type KnownOptions } from '../../job-table/job-entry.js';
 import { copyExtras, EXTRA_FIELDS, type JobExtras } from '../../job-table/job-fields.js';
-import { copied, IN_JSON, PAYLOAD_SEPARATOR, PLAIN, round, unreadable } from './record-line.js';
+import { copied, IN_JSON, PAYLOAD_SEPARATOR, PLAIN, unreadable } from './record-line.js';
 
 /** The fields that are newer than the `j` record. A `J` record stores them by name. */
 interface NamedFields extends Omit<JobExtras, 'meta'> {
@@ -112,7 +112,7 @@ function encodeHistory(entry: JobEntry): string {
   const { starts, attempts, requeues, releases } = detail;
   const counters = [epoch, starts, attempts, requeues, releases, turn];
   const { cancelRequested, startedAt, finishedAt, finishedMono, progress, log, error, mark, earlierErrors } = detail;
-  const rest = [cancelRequested, startedAt, finishedAt, round(finishedMono), progress, log, entry.result, error, mark];
+  const rest = [cancelRequested, startedAt, finishedAt, Math.round(finishedMono), progress, log, entry.result, error, mark];
   if (detail.holder !== null) return JSON.stringify([...counters, ...rest, earlierErrors, detail.holder, detail.owner]);
   return JSON.stringify(earlierErrors === null ? [...counters, ...rest] : [...counters, ...rest, earlierErrors]);
 }

@@ -3,11 +3,11 @@ import type { GroupHoldReason, JobErrorCode, JobProgress, JobState, Lease, Lease
 import { JobEntry, KnownOptions, type SettleVerb } from '../../job-table/job-entry.js';
 import type { GroupTimeEvent, JobEvent, SaveEvent, SettleEvent, SignalEvent, TimedPause } from '../../job-table/job-event.js';
 import { decodeJob, encodeJob } from './job-codec.js';
-import { fieldsOf, round, unreadable } from './record-line.js';
+import { fieldsOf, unreadable } from './record-line.js';
 
 /*
  * Each event is one line: a JSON array whose first element is a letter for its kind. FORMAT.md lists them all. This is the hot path, and
- * ids, queues and types need no escaping (R13), so most lines are built without JSON.stringify.
+ * ids, queues and types need no escaping (R13), so most lines are built without JSON.stringify. The log stores whole milliseconds.
  */
 
 export function encodeEvent(event: JobEvent): string {
@@ -21,7 +21,7 @@ export function encodeEvent(event: JobEvent): string {
     case 'promote':
       return `["d",${event.turn},${encodeLeases(event.leases)}]\n`;
     case 'cancel':
-      return `["x","${event.id}",${event.epoch},${event.at},${round(event.mono)}]\n`;
+      return `["x","${event.id}",${event.epoch},${event.at},${Math.round(event.mono)}]\n`;
     case 'redrive':
       return `["r","${event.id}",${event.epoch},${event.at},${event.turn}]\n`;
     case 'note':
@@ -43,7 +43,7 @@ export function encodeEvent(event: JobEvent): string {
     case 'schedule':
       return `${JSON.stringify(event.next === null ? ['k', event.name] : [event.isExtended ? 'K' : 'k', event.name, event.next.text, event.next.dueAt])}\n`;
     case 'clock':
-      return `["t",${round(event.mono)},${event.turn},${event.floor}]\n`;
+      return `["t",${Math.round(event.mono)},${event.turn},${event.floor}]\n`;
   }
 }
 
@@ -67,7 +67,7 @@ function encodeGroupTime({ queue, key, time }: GroupTimeEvent): string {
 
 function encodeSettle(event: SettleEvent): string {
   const { verb, id, epoch, nextEpoch, to, at, delayMs, result, error, digest, turn } = event;
-  const mono = round(event.mono);
+  const mono = Math.round(event.mono);
   if (verb === 'ack' && to === 'done') {
     return `["a","${id}",${epoch},${at},${mono},${digest}${result === null ? '' : `,${JSON.stringify(result)}`}]\n`;
   }

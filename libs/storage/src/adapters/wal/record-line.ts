@@ -34,8 +34,3 @@ export function copied(text: string): string {
 export function unreadable(problem: string, cause?: unknown): OrchdError {
   return new OrchdError('storage_damaged', `a record cannot be read: ${problem}`, { cause });
 }
-
-/** The log stores whole milliseconds. */
-export function round(mono: number): number {
-  return Math.round(mono);
-}

@@ -24,7 +24,6 @@ export class RecordsFile implements RecordStore {
   #unwritten: StoredRecord[] = [];
   /** The size of all lines, including the unwritten ones. */
   #bytes = 0;
-  /** The size of the lines that are current. */
   #liveBytes = 0;
   /** Where the next append starts. It is null if the file is missing, or may end in an incomplete line. */
   #end: number | null = null;
@@ -102,7 +101,6 @@ export class RecordsFile implements RecordStore {
     return this.#idle;
   }
 
-  /** Returns the size of the new line. */
   #add(record: StoredRecord): number {
     const bytes = CRC_DIGITS + Buffer.byteLength(jsonOf(record)) + 2;
     this.#unwritten.push(record);

@@ -4,7 +4,6 @@ import { InvalidArgumentError, systemClock } from '../../contract/index.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 import { errorCode, readFile, replaceFile } from './log/disk/file-system.js';
 import { FolderLock, lastSegmentIn, lockWritersOut } from './log/disk/folder-lock.js';
-import { readMarker as read, writeMarker as write, type MigratedMarker } from './log/disk/migrated-marker.js';
 import { nodeFileSystem } from './log/disk/node-file-system.js';
 import { copyLog } from './log/recovery/backup.js';
 import { LogDamagedError, unavailable } from './log/recovery/damage.js';
@@ -151,27 +150,15 @@ export async function assertHoldsLog(dir: string): Promise<void> {
 
 /** Rejects with `invalid_argument` if `to` is `dir` or is inside it. */
 export async function assertApart(dir: string, to: string): Promise<void> {
-  if (await isInside(dir, to)) throw new InvalidArgumentError('to', `${to} is inside ${dir}, which must not be changed`);
-}
-
-export function readMarker(dir: string): Promise<MigratedMarker | null> {
-  return read(nodeFileSystem, dir);
-}
-
-/** Resolves when the marker is durable. */
-export function writeMarker(dir: string, marker: MigratedMarker): Promise<void> {
-  return write(nodeFileSystem, dir, marker);
+  const relative = path.relative(await realpath(dir), await resolveRealPath(to));
+  if (relative === '..' || relative.startsWith(`..${path.sep}`)) return;
+  throw new InvalidArgumentError('to', `${to} is inside ${dir}, which must not be changed`);
 }
 
 /** Decodes each record too, because a start also fails on records that this version does not know. */
 function verdictOf(dir: string): Promise<LogVerdict> {
   const decoder = new RecordDecoder();
   return verifyLog(nodeFileSystem, dir, (record) => decoder.decode(record));
-}
-
-async function isInside(dir: string, to: string): Promise<boolean> {
-  const relative = path.relative(await realpath(dir), await resolveRealPath(to));
-  return relative !== '..' && !relative.startsWith(`..${path.sep}`);
 }
 
 /** Returns the real path of a directory that may not exist yet. */

@@ -4,7 +4,6 @@ import { closeClient, connectClient } from './client.js';
 import type { Database } from '../postgres-options.js';
 import { connectionError, isRejection, statementError } from './server-errors.js';
 
-/** What the server reports about itself and the connection. */
 export interface ServerFacts {
   readonly version: string;
   readonly number: number;

@@ -16,7 +16,6 @@ const ALTERNATIVES: readonly (readonly [parameter: RegExp, setting: string])[] =
   [/^(connection_limit|pool|pool_size|pool_max_conns|max)$/, 'ORCHD_POSTGRES_CONNECTIONS'],
 ];
 
-/** Returns a warning for each parameter of the URL that has no effect. */
 export function unusedParameterWarnings(url: string): string[] {
   return [...urlParameters(url)].flatMap(([name, value]) => {
     const unused = `The parameter ${/^\w{1,40}$/.test(name) ? name : 'with an invalid name'} in the PostgreSQL URL has no effect`;

@@ -100,7 +100,8 @@ export class ClaimCalls {
       await run(LOCK_RATE, [queue]);
       const [allowed] = rate ? await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, rate.jobs, rate.perMs]) : [];
       if (allowed !== undefined && allowed.room <= 0) return { jobs: [], lookAgainInMs: allowed.until_room };
-      const room = maxActive === undefined ? Infinity : Math.max(0, maxActive - (await this.#countActive(run, queue)));
+      const [active] = maxActive === undefined ? [] : await run<{ jobs: number }>(COUNT_ACTIVE, [queue, this.bookmarks.latest.active]);
+      const room = Math.max(0, (maxActive ?? Infinity) - (active?.jobs ?? 0));
       const reply = await this.#claimJobs(run, { ...request, limit: Math.min(request.limit, room, allowed?.room ?? Infinity) }, isPrepared);
       if (rate !== undefined && reply.jobs.length > 0)
         await run(RATE_USED, [queue, Math.max(...reply.jobs.map((job) => job.startedAt!)), reply.jobs.length, rate.perMs]);
@@ -108,10 +109,6 @@ export class ClaimCalls {
       this.#queuesAtLimit.add(queue);
       return { ...reply, lookAgainInMs: AT_LIMIT_MS };
     });
-  }
-
-  async #countActive(run: Run, queue: string): Promise<number> {
-    return (await run<{ jobs: number }>(COUNT_ACTIVE, [queue, this.bookmarks.latest.active]))[0]!.jobs;
   }
 
   async #claimJobs(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<Attempt> {

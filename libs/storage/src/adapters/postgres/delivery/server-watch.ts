@@ -77,7 +77,6 @@ SELECT ${QUEUES_TO_POLL}, EXISTS (
 FROM (${READ_FORMAT}) AS format, (${SNAPSHOTS}) AS snapshots`);
 
 const PROBE_MS = 1000;
-/** The poll interval of a process that receives no notifications. */
 const UNNOTIFIED_SWEEP_MS = 100;
 
 export interface Probe extends FormatRow, SnapshotRow {

@@ -5,7 +5,6 @@ import { activeJobs } from '../old-snapshots/bookmarks.sql.js';
 import { isComposed } from '../schema/composition-schema.sql.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
-/** How many characters of an earlier error's message are kept. */
 const EARLIER_MESSAGE_LENGTH = 300;
 
 /** An output column that is true if the change to `job` may have left a hint. */

@@ -7,8 +7,8 @@ import { hasSignalName } from '../schema/signal-functions.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 import type { Reconcile } from './reconciler.js';
 
-/** What the function `send_signal` returns. */
-export type SignalOutcome = 'stored' | 'repeated' | 'missing' | 'full' | 'busy' | JobState;
+export /** What the function `send_signal` returns. */
+type SignalOutcome = 'stored' | 'repeated' | 'missing' | 'full' | 'busy' | JobState;
 
 /** A signal as the statements take it. */
 export interface SignalCall extends NewSignal {
@@ -51,7 +51,6 @@ export function wasStored(id: string, outcome: SignalOutcome): boolean {
   throw jobTakesNoSignals({ id, state: outcome });
 }
 
-/** Sends and lists signals on the storage's own connections. */
 export class SignalCalls {
   constructor(
     private readonly run: Run,

@@ -6,7 +6,7 @@ import { ACK_WITHIN } from '../delivery/settle.sql.js';
 import { SEND_SIGNAL_WITHIN, type SignalCall, type SignalOutcome } from '../delivery/signal-calls.js';
 import { hasRate, insertedJobs, needOf, separateRequests, usesComposition } from '../schema/composed-rows.js';
 import type { ComposedRow, InsertedJob } from '../schema/composed-rows.js';
-import { newJobRow } from '../schema/row-codec.js';
+import { NEW_JOB_COLUMNS, rowOf } from '../schema/row-codec.js';
 import type { SchemaState } from '../schema/schema-state.js';
 import { encodeJson, encodeText } from '../schema/text-codec.js';
 import { enqueueOne, type EnqueueReply, type JobRows } from './enqueue-calls.js';
@@ -22,21 +22,22 @@ const latestCalls = new WeakMap<Transaction, Promise<unknown>>();
  * may be interleaved with these, so this class never rolls anything back.
  */
 export class ApplicationTransaction {
-  readonly #transaction: Transaction;
-  readonly #schema: SchemaState;
-
-  constructor(transaction: Transaction, schema: SchemaState) {
-    this.#transaction = transaction;
-    this.#schema = schema;
-  }
+  constructor(
+    private readonly transaction: Transaction,
+    private readonly schema: SchemaState,
+  ) {}
 
   /** `prepare` runs first, once the earlier calls in the transaction have finished. */
   enqueue(jobs: readonly CheckedJob[], prepare: () => Promise<void>): Promise<EnqueueReply> {
     const rows: JobRows = {
       insert: async (fresh, areNew) => {
         const kind = insertKind(fresh, areNew);
-        const sql = this.#schema.has(INSERT_FUNCTION) ? callInsert(fresh.length, kind, !areNew) : insertStatement(kind, areNew);
-        if (!usesComposition(fresh)) return this.#insert<InsertedJob>(sql, fresh.map(newJobRow));
+        const sql = this.schema.has(INSERT_FUNCTION) ? callInsert(fresh.length, kind, !areNew) : insertStatement(kind, areNew);
+        if (!usesComposition(fresh))
+          return this.#insert<InsertedJob>(
+            sql,
+            fresh.map((job) => rowOf(NEW_JOB_COLUMNS, job)),
+          );
         const inserted = await this.#insert<ComposedRow>(sql, separateRequests(fresh));
         return inserted.length === 0 ? [] : insertedJobs(fresh, inserted);
       },
@@ -73,11 +74,11 @@ export class ApplicationTransaction {
   #inOrder<T>(work: () => Promise<T>): Promise<T> {
     const run = async (): Promise<T> => {
       // This is checked for every call, because a pool returns the same client object again, with or without a transaction.
-      if (!isKnownToBeOpen(this.#transaction)) await this.#assertOpen();
+      if (!isKnownToBeOpen(this.transaction)) await this.#assertOpen();
       return work();
     };
-    const call = (latestCalls.get(this.#transaction) ?? Promise.resolve()).then(run, run);
-    latestCalls.set(this.#transaction, call);
+    const call = (latestCalls.get(this.transaction) ?? Promise.resolve()).then(run, run);
+    latestCalls.set(this.transaction, call);
     return call;
   }
 
@@ -101,9 +102,9 @@ export class ApplicationTransaction {
   }
 
   async #query(sql: string, values: unknown[]): Promise<unknown> {
-    const text = inSchema(forVersion(this.#schema.version, sql), this.#schema.name);
+    const text = inSchema(forVersion(this.schema.version, sql), this.schema.name);
     try {
-      return await this.#transaction.query(text, values);
+      return await this.transaction.query(text, values);
     } catch (error) {
       throw transactionError(error, text);
     }
@@ -130,7 +131,6 @@ function insertKind(jobs: readonly CheckedJob[], areNew: boolean): InsertKind {
   return areNew ? 'new' : 'plain';
 }
 
-/** The fallback for a schema without the function. */
 function insertStatement(kind: InsertKind, areNew: boolean): string {
   if (kind === 'composed' || kind === 'rated') return areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
   return areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;

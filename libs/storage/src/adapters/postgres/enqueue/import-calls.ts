@@ -80,18 +80,15 @@ export async function importJobs(run: Run, jobs: readonly MovedJob[], epochFloor
   await run(RAISE_FLOOR, [jobs.reduce((floor, { epoch, signals }) => Math.max(floor, epoch, signals?.at(-1)?.seq ?? 0), epochFloor)]);
   const inserted = await run<{ id: string }>(IMPORT, [encodeJson(jobs.map(movedJobRow))]);
   const imported = new Set(inserted.map(({ id }) => id));
-  const others = jobs.filter(({ id }) => !imported.has(id));
-  const createdAt = await creationTimes(run, others).catch((cause: unknown) => {
+  const others = jobs.map(({ id }) => id).filter((id) => !imported.has(id));
+  const finding = others.length === 0 ? Promise.resolve([]) : run<{ id: string; created_at: number }>(CREATED_AT, [others]);
+  const found = await finding.catch((cause: unknown) => {
     if (imported.size === 0) throw cause;
     throw new OrchdError('outcome_unknown', `jobs were imported, but the others could not be checked: ${messageOf(cause)}`, { cause });
   });
+  const createdAt = new Map(found.map((row) => [row.id, row.created_at]));
   return jobs.map((job) => {
     if (imported.has(job.id)) return 'imported';
     return createdAt.get(job.id) === job.createdAt ? 'present' : 'taken';
   });
-}
-
-async function creationTimes(run: Run, jobs: readonly MovedJob[]): Promise<Map<string, number>> {
-  const rows = jobs.length === 0 ? [] : await run<{ id: string; created_at: number }>(CREATED_AT, [jobs.map(({ id }) => id)]);
-  return new Map(rows.map((row) => [row.id, row.created_at]));
 }

@@ -1,6 +1,6 @@
 import type { GroupHoldReason, GroupList, GroupStatus, Lease, MovedGroupHold } from '../../../contract/index.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
-import { NOW, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { NOW, prepare, sinceVersion3 } from '../connection/statement.sql.js';
 import { LOCK_RATE } from '../delivery/claim.sql.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { countSlots, inGroup } from '../schema/composition-schema.sql.js';
@@ -8,57 +8,35 @@ import { LOCK_HOLDS } from '../schema/group-hold-functions.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 
 /** Holds group $2 of queue $1 for $3 ms with the reason $4, or resumes it if $3 is null. */
-const HOLD_GROUP: Statement = {
-  name: 'orchd_hold_group',
-  lane: 'write',
-  text: `SELECT orchd.hold_group($1, $2, until, $4, until) FROM (SELECT ${NOW} + $3::bigint AS until OFFSET 0) AS hold`,
-};
+const HOLD_GROUP = prepare('orchd_hold_group', 'write').as(`
+SELECT orchd.hold_group($1, $2, until, $4, until) FROM (SELECT ${NOW} + $3::bigint AS until OFFSET 0) AS hold`);
 
 /** If the reason is still `rate` after a hold, the time covers the hold too. The later expiry records that, and prevents a refund (R39). */
-const PROTECT_HOLD: Statement = {
-  name: 'orchd_protect_hold',
-  lane: 'write',
-  text: `UPDATE orchd.group_hold SET expires_at = expires_at + 1 WHERE queue = $1 AND grp = $2 AND reason = 'rate'`,
-};
+const PROTECT_HOLD = prepare('orchd_protect_hold', 'write').as(`
+UPDATE orchd.group_hold SET expires_at = expires_at + 1 WHERE queue = $1 AND grp = $2 AND reason = 'rate'`);
 
 /** Returns the job of a lease, unless the lease is lost. */
-const LEASED_JOB: Statement = {
-  name: 'orchd_leased_job',
-  lane: 'worker',
-  text: `
+const LEASED_JOB = prepare('orchd_leased_job', 'worker').as(`
 SELECT queue, started_at, cancel_requested${sinceVersion3(', grp, grp_rate[1] AS jobs, grp_rate[2] AS per_ms')}
-FROM orchd.job WHERE id = $1 AND epoch = $2 AND lease_until IS NOT NULL`,
-};
+FROM orchd.job WHERE id = $1 AND epoch = $2 AND lease_until IS NOT NULL`);
 
 /** Takes back one admission of group $2 of queue $1, whose rate is $3 jobs per $4 ms. */
-const REFUND_GROUP: Statement = {
-  name: 'orchd_refund_group',
-  lane: 'worker',
-  text: `
+const REFUND_GROUP = prepare('orchd_refund_group', 'worker').as(`
 WITH refund AS MATERIALIZED (SELECT trunc($4::int::numeric / $3::int, 9) AS ms, ${LOCK_HOLDS}::text AS locked),
 moved AS (
   UPDATE orchd.group_hold SET until = until - ms, expires_at = ceil(until - ms) + $4::int FROM refund
   WHERE queue = $1 AND grp = $2 AND reason = 'rate' AND expires_at = ceil(until) + $4::int RETURNING queue, grp
 )
-INSERT INTO orchd.hint SELECT 'group', queue, grp FROM moved`,
-};
+INSERT INTO orchd.hint SELECT 'group', queue, grp FROM moved`);
 
 /** Removes the start at time $2 from the rate of queue $1. A claim is logged with the time of its last job. */
-const REFUND_QUEUE: Statement = {
-  name: 'orchd_refund_queue',
-  lane: 'worker',
-  text: `
+const REFUND_QUEUE = prepare('orchd_refund_queue', 'worker').as(`
 UPDATE orchd.handed_out SET jobs = jobs - 1
-WHERE queue = $1 AND ctid = (SELECT ctid FROM orchd.handed_out WHERE queue = $1 AND at >= $2 AND jobs > 0 ORDER BY at LIMIT 1)`,
-};
+WHERE queue = $1 AND ctid = (SELECT ctid FROM orchd.handed_out WHERE queue = $1 AND at >= $2 AND jobs > 0 ORDER BY at LIMIT 1)`);
 
-const IMPORT_HOLDS: Statement = {
-  name: 'orchd_import_holds',
-  lane: 'write',
-  text: `
+const IMPORT_HOLDS = prepare('orchd_import_holds', 'write').as(`
 SELECT count(orchd.hold_group(queue, key, until, reason, ceil("expiresAt")::bigint))
-FROM json_to_recordset($1::text::json) AS moved (queue text, key text, until numeric, reason text, "expiresAt" numeric)`,
-};
+FROM json_to_recordset($1::text::json) AS moved (queue text, key text, until numeric, reason text, "expiresAt" numeric)`);
 
 /** A list examines at most this many groups and waiting jobs. A single group may use only part of that, so that it does not hide all others. */
 const EXAMINED = { groups: 5000, jobs: 100_000, jobsPerGroup: 20_000 };
@@ -73,10 +51,7 @@ holds AS MATERIALIZED (
 ),`;
 
 /** Lists the $2 largest groups of queue $1, or only group $3 unless that is null. It returns at least one row, which reports `is_partial`. */
-const LIST_GROUPS: Statement = {
-  name: 'orchd_list_groups',
-  lane: 'scan',
-  text: `
+const LIST_GROUPS = prepare('orchd_list_groups', 'scan').as(`
 WITH RECURSIVE walked (grp, waiting, next, groups, jobs) AS (
   SELECT NULL::text COLLATE "C", 0::bigint, coalesce($3::text, ${nextGroup(`grp >= ''`)}) COLLATE "C", 0, 0::bigint
   UNION ALL
@@ -101,8 +76,7 @@ SELECT is_partial, key, waiting, ${countSlots('$1', 'key')} AS slots,
   ${sinceVersion3('reason, ceil(until)::bigint AS until', 'NULL AS reason')}
 FROM search LEFT JOIN largest ON true
   ${sinceVersion3(`LEFT JOIN LATERAL (SELECT * FROM orchd.group_hold WHERE queue = $1 AND grp = key AND until > ${NOW} OFFSET 0) AS hold ON true`)}
-ORDER BY waiting DESC, key`,
-};
+ORDER BY waiting DESC, key`);
 
 interface GroupRow {
   readonly is_partial: boolean;

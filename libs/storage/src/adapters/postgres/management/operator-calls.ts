@@ -45,7 +45,6 @@ WITH resumed AS (DELETE FROM orchd.paused WHERE queue = $1 RETURNING queue),
 ${notifyWaiting('resumed')}
 SELECT ${NOTIFIED}, ${AWAIT_STANDBY}`);
 
-/** Looks up single jobs, and pauses queues. */
 export class OperatorCalls {
   constructor(
     private readonly run: Run,

@@ -30,7 +30,6 @@ SELECT EXISTS (TABLE inserted UNION ALL TABLE replaced UNION ALL TABLE deleted) 
 /** A process uses this share of the remaining room before it counts again, so even 100 processes stay within the limit. */
 const SHARE_OF_ROOM = 0.01;
 
-/** Reads and changes stored schedules. */
 export class ScheduleCalls {
   /** How many schedules this process may create before it has to count them again. */
   #allowance = 0;

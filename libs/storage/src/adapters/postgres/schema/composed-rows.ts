@@ -1,5 +1,5 @@
 import type { CheckedJob, JobState } from '../../../contract/index.js';
-import { composedJobRow } from './row-codec.js';
+import { COMPOSED_JOB_COLUMNS, rowOf } from './row-codec.js';
 import type { Need } from './schema-state.js';
 import { leaseLost } from '../connection/server-errors.js';
 import { encodeText } from './text-codec.js';
@@ -56,7 +56,7 @@ export function usesComposition(jobs: readonly CheckedJob[]): boolean {
 /** For the application's transaction, where each request for a unique key becomes a job. */
 export function separateRequests(jobs: readonly CheckedJob[]): object {
   const child = leasedChild(jobs);
-  return { jobs: jobs.map(composedJobRow), lease_id: child?.parent, lease_epoch: child?.parentEpoch };
+  return { jobs: jobs.map((job) => rowOf(COMPOSED_JOB_COLUMNS, job)), lease_id: child?.parent, lease_epoch: child?.parentEpoch };
 }
 
 /** Merges the requests for each unique key into the first of them, because a statement can change a row only once (R24, R25). */

@@ -113,14 +113,6 @@ export function newJobArrays(jobs: readonly CheckedJob[]): unknown[][] {
   return NEW_JOB_COLUMNS.map(({ encode }) => jobs.map(encode));
 }
 
-export function newJobRow(job: CheckedJob): JobRow {
-  return rowOf(NEW_JOB_COLUMNS, job);
-}
-
-export function composedJobRow(job: CheckedJob): JobRow {
-  return rowOf(COMPOSED_JOB_COLUMNS, job);
-}
-
 export function movedJobRow(job: MovedJob): JobRow {
   const saved = job.saved?.map((value) => ({ ...value, text: value.text && encodeText(value.text) }));
   const signals = job.signals?.map((signal) => ({ ...signal, key: signal.key && encodeText(signal.key), text: encodeText(signal.text) }));
@@ -129,6 +121,6 @@ export function movedJobRow(job: MovedJob): JobRow {
   return { ...rowOf(MOVED_JOB_COLUMNS, job), parent_created_at: job.parentCreatedAt, saved, signals, signals_seen: seen };
 }
 
-function rowOf<Job>(columns: readonly Column<Job>[], job: Job): JobRow {
+export function rowOf<Job>(columns: readonly Column<Job>[], job: Job): JobRow {
   return Object.fromEntries(columns.map(({ name, encode }) => [name, encode(job)]));
 }

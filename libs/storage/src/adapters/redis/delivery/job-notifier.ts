@@ -17,7 +17,6 @@ export interface NotifierOptions {
   readonly names: KeyNames;
   readonly clock: Clock;
   readonly onJobs: (queue: string) => void;
-  /** Called when any queue may have new jobs. */
   readonly onAnyQueue: () => void;
   readonly onCancelRequested: (lease: Lease) => void;
 }

@@ -44,14 +44,10 @@ export interface ReaperParts {
  */
 export class Reaper {
   #lastReading: ClockReading | null = null;
-  #nextExpiryMs = 0;
+  /** The time from the last call until the earliest lease expires. It is 0 if that call failed. */
+  nextExpiryMs = 0;
 
   constructor(private readonly parts: ReaperParts) {}
-
-  /** The time from the last call until the earliest lease expires. It is 0 if that call failed. */
-  get nextExpiryMs(): number {
-    return this.#nextExpiryMs;
-  }
 
   /** Reads the Redis clock without requeueing anything, so that a jump before the first `reap` is detected too. */
   async observeClock(): Promise<void> {
@@ -74,13 +70,13 @@ export class Reaper {
   async #step(limit: number, leaseMs: number): Promise<{ reaped: number; expiredLeases: number; died: JobReply[] }> {
     const { runner, clock, random, onClockJump } = this.parts;
     const sentAtMs = clock.monoMs();
-    this.#nextExpiryMs = 0;
+    this.nextExpiryMs = 0;
     const args = [...this.#expected(sentAtMs), leaseMs, limit, ...Array.from({ length: limit }, random)].map(String);
     const [reaped, expiredLeases, at, jumps, jump, nextExpiryAt, died] = (await runner.run(reap, args)) as ReapReply;
     const repliedAtMs = clock.monoMs();
     const redisMs = Number(at);
     const jumpMs = Number(jump);
-    this.#nextExpiryMs = Math.max(0, Number(nextExpiryAt || Infinity) - redisMs);
+    this.nextExpiryMs = Math.max(0, Number(nextExpiryAt || Infinity) - redisMs);
     this.#lastReading = { redisMs, jumps, sentAtMs, repliedAtMs };
     // To the script, a slow call is indistinguishable from a forward jump.
     if (jumpMs < 0 || jumpMs > repliedAtMs - sentAtMs) onClockJump(jumpMs);

@@ -2,7 +2,7 @@ import { OrchdError, type CheckedJob, type EnqueueOutcome, type JobState } from 
 import { leaseLost } from '../delivery/delivery-ops.js';
 import { weightOf, type ScriptRunner } from '../lua/script.js';
 import { encodeOptions } from '../schema/format.js';
-import { hasOnlyPlainFields, writeRequestFields } from '../schema/job-fields.js';
+import { hasOnlyPlainFields, REQUEST_ENTRIES, writeFields } from '../schema/job-fields.js';
 import { enqueue, enqueuePlain } from './enqueue.lua.js';
 
 /** The jobs of one enqueue call. Either all of them are accepted or none is. */
@@ -83,7 +83,7 @@ function encodeJob(job: CheckedJob, headerNumbers: Map<string, string>, args: st
   const timing = job.runAt !== null ? 'run_at' : job.delayMs > 0 ? 'delay' : 'now';
   if (timing !== 'now') args.push(String(job.runAt ?? job.delayMs));
   let header = `${encodeOptions(job)}|${job.hasNewId ? 1 : 0}|${timing}|`;
-  writeRequestFields(job, (name, value) => {
+  writeFields(REQUEST_ENTRIES, job, (name, value) => {
     header += ` ${name}`;
     args.push(value);
   });

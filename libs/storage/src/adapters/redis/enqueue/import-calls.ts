@@ -2,7 +2,7 @@ import { InvalidArgumentError, type ImportOutcome, type MovedGroupHold, type Mov
 import type { ScriptRunner } from '../lua/script.js';
 import { importHolds } from '../management/groups.lua.js';
 import { encodeOptions } from '../schema/format.js';
-import { writeAllFields } from '../schema/job-fields.js';
+import { ALL_ENTRIES, writeFields } from '../schema/job-fields.js';
 import { encodeSaved } from '../schema/record-codec.js';
 import { importJobs, stageSaved } from './import.lua.js';
 
@@ -35,7 +35,7 @@ function encodeImport(jobs: readonly MovedJob[], epochFloor: number): string[] {
     const { id, createdAt, state, runAt, delayMs, finishedForMs, log } = job;
     if (state === 'active') throw new InvalidArgumentError('state', `job ${id} is active: its lease cannot be moved`);
     const fields: string[] = [];
-    writeAllFields(job, (name, value) => fields.push(name, value));
+    writeFields(ALL_ENTRIES, job, (name, value) => fields.push(name, value));
     args.push(id, String(createdAt), state, String(runAt), rounded(delayMs), rounded(finishedForMs), encodeOptions(job));
     args.push((job.saved ?? job.signals) === undefined ? '0' : '1');
     for (const list of [fields, log]) args.push(String(list.length), ...list);

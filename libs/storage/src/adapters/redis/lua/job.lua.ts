@@ -49,7 +49,6 @@ local function put_text(fields, size, id, name, names, value)
 end
 `;
 
-/** Encodes the fields of a job's hash. */
 export const FIELDS = `${LONG_VALUES}
 local PIECES = { ${TEXT_FIELDS.map((name) => `${name} = ${piecesOf(name)}`).join(', ')} }
 
@@ -88,7 +87,6 @@ local function put_field(fields, id, name, value, size)
 end
 `;
 
-/** Reads a job. */
 export const READ_JOB = `
 -- Returns the options and the origin in the field "new". Returns nil if the field was deleted. Callers skip such a job, so that it cannot
 -- block other jobs.

@@ -59,7 +59,6 @@ local function reconcile()
 end
 `;
 
-/** Failed and lost deliveries. */
 export const FAILURES = lazyModule(
   'failures',
   ['record_error', 'increment', 'requeue'],

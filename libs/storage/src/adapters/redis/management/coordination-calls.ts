@@ -16,7 +16,8 @@ export async function findSchedules(runner: ScriptRunner, query: ScheduleQuery):
   const records: ScheduleRecord[] = [];
   let after = query.after ?? '';
   do {
-    const [found, next] = query.name === undefined ? await findNames(runner, query.dueBy, after) : [[query.name], ''];
+    const reply = query.name === undefined ? await runner.run(scheduleNames, [String(query.dueBy ?? ''), after]) : [[query.name], ''];
+    const [found, next] = reply as [names: string[], next: string];
     // Names are ASCII, so JavaScript sorts them in the same way as Redis.
     const names = found.filter((name) => name > after).sort();
     while (names.length > 0 && records.length < limit) {
@@ -27,10 +28,6 @@ export async function findSchedules(runner: ScriptRunner, query: ScheduleQuery):
     after = next;
   } while (after !== '' && records.length < limit);
   return records;
-}
-
-async function findNames(runner: ScriptRunner, dueBy: number | undefined, after: string): Promise<[names: string[], next: string]> {
-  return (await runner.run(scheduleNames, [String(dueBy ?? ''), after])) as [string[], string];
 }
 
 export async function applyScheduleChange(runner: ScriptRunner, change: ScheduleChange): Promise<boolean> {

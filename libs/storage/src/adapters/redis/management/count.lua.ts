@@ -3,7 +3,6 @@ import { CLOCK, NAMES, NAMESPACE } from '../lua/prelude.lua.js';
 import { script } from '../lua/script.js';
 import { COUNT_ENTRIES } from './read.lua.js';
 
-/** How many jobs one call of `recount` examines. */
 export const RECOUNT_STEP = 1000;
 
 /** A process probes within a second of a write. This long after the last probe of an older version, its changes are assumed to be over. */

@@ -27,7 +27,6 @@ interface Action {
 /** The job, its state if that state does not allow the action, or another outcome. */
 type ActionReply = JobReply | JobState | 'missing' | 'emptied' | 'waits_for_slot' | 'deleted' | 'stored' | 'repeated' | 'too_many';
 
-/** The number of jobs that one script call prunes. */
 const PRUNE_STEP = 250;
 /** A process with other rules, or of an older version, can keep invalidating the sets of the rules. The next call then tries again. */
 const MAX_RESTARTS = 2;
@@ -99,7 +98,6 @@ export class JobActions {
   }
 }
 
-/** Deletes up to `LIMITS.prune` jobs in short steps. */
 export async function pruneJobs(runner: ScriptRunner, policy: PrunePolicy): Promise<number> {
   const rules = retentionRules(policy).flatMap((rule) => [rule.queue, ...limitsOf(rule)]);
   let total = 0;

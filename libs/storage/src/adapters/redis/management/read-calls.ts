@@ -30,7 +30,6 @@ export interface ListStep extends Omit<ListQuery, 'cursor' | 'limit' | 'patience
   readonly budget: number;
 }
 
-/** Typed wrappers for the scripts that only read. */
 export class ReadCalls {
   constructor(private readonly runner: ScriptRunner) {}
 
@@ -87,7 +86,6 @@ export class ReadCalls {
     return { jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)), nextCursor: nextCursor || null };
   }
 
-  /** Resolves with the id of the job that has the key, if there is one. */
   async idsWithDedupeKey(key: string): Promise<string[]> {
     const id = (await this.runner.run(idOfDedupeKey, [key])) as string | null;
     return id === null ? [] : [id];

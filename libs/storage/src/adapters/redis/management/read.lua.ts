@@ -285,5 +285,4 @@ return reply('', '')
 `,
 );
 
-/** Replies with the storage's time in epoch ms. */
 export const wallTime = script('wall-time', 'read', [CLOCK], 'return NOW');

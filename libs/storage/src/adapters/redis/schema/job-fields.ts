@@ -16,14 +16,12 @@ import { decodeOwner, PIECE_BYTES, type JobOptions } from './format.js';
 export const TEXT_FIELDS = ['p', 'r', 'e', 'n', 'k', 'm', 'group', 'unique', 'parent'] as const;
 export type TextField = (typeof TEXT_FIELDS)[number];
 
-/** Read access to a stored job. */
 export interface JobHash {
   get(name: string): string | undefined;
   text(name: TextField): string | undefined;
   logLines(): readonly string[] | undefined;
 }
 
-/** Adds one field to a job's hash. */
 export type PutField = (name: string, value: string) => void;
 
 interface Writer<Value> {
@@ -132,8 +130,8 @@ const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof Checked
 };
 
 type Entries<Entry> = readonly (readonly [name: string, entry: Entry])[];
-const REQUEST_ENTRIES: Entries<Writer<unknown>> = Object.entries(REQUEST_FIELDS);
-const ALL_ENTRIES: Entries<Writer<unknown>> = [...REQUEST_ENTRIES, ...Object.entries(HISTORY_FIELDS)];
+export const REQUEST_ENTRIES: Entries<Writer<unknown>> = Object.entries(REQUEST_FIELDS);
+export const ALL_ENTRIES: Entries<Writer<unknown>> = [...REQUEST_ENTRIES, ...Object.entries(HISTORY_FIELDS)];
 const READABLE_ENTRIES = ALL_ENTRIES.filter((entry): entry is [string, Codec<unknown>] => 'read' in entry[1]);
 const OPTIONAL_REQUEST_NAMES = Object.keys(REQUEST_FIELDS).filter((name) => name !== 'payload' && name !== 'meta') as (keyof CheckedJob)[];
 
@@ -141,14 +139,6 @@ const OPTIONAL_REQUEST_NAMES = Object.keys(REQUEST_FIELDS).filter((name) => name
 export function hasOnlyPlainFields(job: CheckedJob): boolean {
   for (const name of OPTIONAL_REQUEST_NAMES) if (job[name] != null) return false;
   return true;
-}
-
-export function writeRequestFields(job: CheckedJob, put: PutField): void {
-  writeFields(REQUEST_ENTRIES, job, put);
-}
-
-export function writeAllFields(job: MovedJob, put: PutField): void {
-  writeFields(ALL_ENTRIES, job, put);
 }
 
 /** Overwrites the fields of a new job's record with those that are stored. */
@@ -160,7 +150,7 @@ export function readFields(hash: JobHash, record: JobRecord): JobRecord {
   return record;
 }
 
-function writeFields(entries: Entries<Writer<unknown>>, job: object, put: PutField): void {
+export function writeFields(entries: Entries<Writer<unknown>>, job: object, put: PutField): void {
   for (const [name, writer] of entries) {
     const value = (job as Record<string, unknown>)[name];
     if (value != null) writer.write(value, put);

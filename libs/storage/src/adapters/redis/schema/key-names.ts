@@ -36,7 +36,6 @@ export class KeyNames {
     return `${this.#ns}${db}:`;
   }
 
-  /** Extracts the job id from the key of a job's hash. */
   idOf(jobKey: string): string {
     return jobKey.slice(this.#ns.length + 2);
   }

@@ -40,7 +40,6 @@ export interface LogOptions {
   maxWaitingBytes?: number;
 }
 
-/** The size and position of the log. */
 export interface LogExtent {
   state: LogState;
   /** The bytes in use in all segments. */

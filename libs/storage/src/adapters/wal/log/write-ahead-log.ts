@@ -99,7 +99,10 @@ export class WriteAheadLog {
     };
     this.#queue = new BatchQueue(limits, syncs, { hurry: () => this.#commit.hurry(), askForSync: () => this.#commit.askForSync() });
     this.#spares = new SpareSegments(fs, dir, fileBytes, clock, {
-      onRoom: () => this.#onRoom(),
+      onRoom: () => {
+        this.#allocator.unblock();
+        this.#commit.schedule();
+      },
       onStateChange: (state, cause) => {
         options.onStateChange(state, cause);
         // The flush rejects waiting enqueues that do not fit.
@@ -164,7 +167,6 @@ export class WriteAheadLog {
     return batch;
   }
 
-  /** Runs `appends`, and puts all of its records into one batch. */
   atomically<T>(appends: () => T): T {
     return this.#queue.atomically(appends);
   }
@@ -323,7 +325,8 @@ export class WriteAheadLog {
   }
 
   async #remove(segment: number): Promise<void> {
-    const cleaned = this.#appendOwn(BatchKind.cleaned, `${segment}\n`);
+    const cleaned = this.#queue.appendOwn(BatchKind.cleaned, `${segment}\n`);
+    this.#commit.schedule();
     this.#last.set('compactor', cleaned);
     await cleaned.written();
     await this.#commit.syncAll();
@@ -349,17 +352,6 @@ export class WriteAheadLog {
     await this.#commit.rest();
     // All waiting callers have received the failure, and `close` rejects with it.
     await this.#commit.syncAll().catch(() => undefined);
-  }
-
-  #appendOwn(kind: BatchKind, text: string): PendingBatch {
-    const batch = this.#queue.appendOwn(kind, text);
-    this.#commit.schedule();
-    return batch;
-  }
-
-  #onRoom(): void {
-    this.#allocator.unblock();
-    this.#commit.schedule();
   }
 
   async #watchFolder(): Promise<void> {

@@ -58,7 +58,6 @@ export class DirectorySockets {
     }
   }
 
-  /** Deletes the socket immediately. Its connections stay open. */
   stopListening(name: string): void {
     this.#listeners.get(name)?.server.close();
     this.#listeners.delete(name);

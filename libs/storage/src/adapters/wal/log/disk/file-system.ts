@@ -100,7 +100,6 @@ export async function writeChunks(file: OpenFile, chunks: Iterable<Buffer>, posi
   return end;
 }
 
-/** Opens a file, and closes it when `use` has succeeded or failed. */
 export async function withFile<T>(
   fs: FileSystem,
   filePath: string,

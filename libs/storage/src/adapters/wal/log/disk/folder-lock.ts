@@ -24,7 +24,6 @@ interface LockText extends LastSegment {
   holder: { pid: number; host?: string } | undefined;
 }
 
-/** Reports that a data directory is in use. */
 export class FolderLockedError extends OrchdError {
   constructor(
     /** The process that holds the lock, such as `pid 12`, or `pid unknown`. */

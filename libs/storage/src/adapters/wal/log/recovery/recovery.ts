@@ -86,7 +86,8 @@ export class Recovery {
       const end = await this.#readBatches(image);
       if (image.endOfContent(end) > end) await this.#classifyDamage(image, end, segments[segments.indexOf(segment) + 1]);
       this.#result.segments.push({ segment, usedBytes: end, fileBytes: image.fileBytes });
-      this.#keepUnproven(image, end);
+      const offset = this.#unproven[0]?.offset;
+      this.#result.unproven = offset === undefined ? undefined : { segment, offset, bytes: image.bytes.subarray(offset, end) };
       await this.#yield(image.fileBytes);
       if (this.#result.torn) break;
     }
@@ -183,11 +184,6 @@ export class Recovery {
     }
     const bytes = image.bytes.subarray(offset, image.endOfContent(offset));
     this.#result.torn = { segment: image.segment, offset, bytes, validBatchesDropped: dropped };
-  }
-
-  #keepUnproven(image: SegmentImage, end: number): void {
-    const offset = this.#unproven[0]?.offset;
-    this.#result.unproven = offset === undefined ? undefined : { segment: image.segment, offset, bytes: image.bytes.subarray(offset, end) };
   }
 
   async #fileBytes(segment: number): Promise<number> {

@@ -35,7 +35,6 @@ export interface DecodedBatch extends BatchFrame {
   end: number;
 }
 
-/** Returns the size in a segment of a batch with a body of this size. */
 export function batchBytes(bodyBytes: number): number {
   return align(FRAME_BYTES + bodyBytes);
 }

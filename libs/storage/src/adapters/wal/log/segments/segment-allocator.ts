@@ -59,7 +59,6 @@ export class SegmentAllocator {
     return this.#hasSpaceHere(batchBytes(0), false);
   }
 
-  /** Returns the first records of the current segment, only once. */
   takeOpening(): Opening {
     const opening = this.#opening;
     this.#opening = NOTHING;
@@ -141,7 +140,6 @@ export class SegmentAllocator {
     return { text, bytes: this.#openingBytes };
   }
 
-  /** Returns a spare that is large enough, creating one if necessary. */
   async #spareFor(bytes: number): Promise<Spare> {
     const spare = bytes <= this.spares.fileBytes ? this.spares.take() : undefined;
     if (spare && spare.fileBytes >= bytes) return spare;

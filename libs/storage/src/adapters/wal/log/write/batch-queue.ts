@@ -15,7 +15,6 @@ export class BatchQueue {
     private readonly commit: { hurry(): void; askForSync(): void },
   ) {}
 
-  /** The total body size of the waiting batches. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -56,7 +55,6 @@ export class BatchQueue {
     return batch;
   }
 
-  /** Runs `appends`, and puts all of its records into one batch. */
   atomically<T>(appends: () => T): T {
     const outer = this.#unit;
     this.#unit ??= {};

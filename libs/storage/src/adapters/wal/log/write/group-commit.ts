@@ -171,7 +171,6 @@ export class GroupCommit {
     this.#afterFlush();
   }
 
-  /** Schedules the next flush, or notifies the callers of `rest`. */
   #afterFlush(): void {
     if (this.#hasWork()) this.schedule();
     else if (this.isResting) for (const waiter of this.#restWaiters.splice(0)) waiter.resolve();
@@ -218,7 +217,8 @@ export class GroupCommit {
     const { chain, queue, allocator } = this.parts;
     const { current } = chain;
     const opening = allocator.takeOpening();
-    const buffer = this.#bufferFor(first.bytes + batchBytes(opening.bytes));
+    const needed = first.bytes + batchBytes(opening.bytes);
+    const buffer = needed <= this.#buffer.length ? this.#buffer : Buffer.allocUnsafeSlow(needed);
     let last = this.#lastWritten;
     let end = 0;
     const encode = (kind: BatchKind, count: number, body: readonly string[], bytes: number) => {
@@ -323,13 +323,9 @@ export class GroupCommit {
     this.parts.times.add(this.parts.clock.monoMs() - this.#syncStartedMs);
     const durable = this.#inSync;
     this.#inSync = [];
-    this.#settleSynced(durable, upTo);
-    for (const waiter of this.#syncWaiters.splice(0, waiters)) waiter.resolve();
-  }
-
-  #settleSynced(durable: readonly PendingBatch[], upTo: number): void {
     this.#lastSynced = upTo;
     for (const batch of durable) batch.nowDurable();
+    for (const waiter of this.#syncWaiters.splice(0, waiters)) waiter.resolve();
   }
 
   #mustSync(): boolean {
@@ -352,9 +348,5 @@ export class GroupCommit {
 
   #hasFailed(): boolean {
     return this.#state === 'failed';
-  }
-
-  #bufferFor(bytes: number): Buffer {
-    return bytes <= this.#buffer.length ? this.#buffer : Buffer.allocUnsafeSlow(bytes);
   }
 }
