@@ -66,7 +66,7 @@ const LABELLED = {
   unserved: ['orchd_unserved_jobs', 'Ready jobs for which this process has no handler or no workers.', ['queue', 'type', 'reason']],
   unservedAge: ['orchd_unserved_oldest_seconds', 'How long the oldest unserved job has waited.', ['queue', 'type', 'reason']],
   processes: ['orchd_processes', 'Processes with workers, by state: alive, draining or missing.', ['state']],
-  overdue: ['orchd_schedules_overdue', 'Stored schedules whose run is over a minute late, by job type.', ['type']],
+  overdue: ['orchd_schedules_overdue', 'Stored schedules whose run is more than a minute late, by job type.', ['type']],
 } as const;
 
 /** Serves the figures of `/stats`, of deliveries and of the Node.js process to Prometheus. */

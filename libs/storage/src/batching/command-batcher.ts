@@ -13,8 +13,8 @@ export interface BatcherOptions<Op, Reply> {
   /** Returns how many of the waiting ops, at least one, form the first of two concurrent batches. Default: half of them. */
   readonly firstHalf?: (ops: readonly Op[]) => number;
   /**
-   * Sends an op at once if the batcher is idle and its last op was alone, because a sequential caller has nobody to share with. Do not set
-   * this for acks and claims, which must wait for each other (ADR 0061).
+   * Sends an op at once if the batcher is idle and its last op was alone, because a sequential caller has no calls to share with. Do not
+   * set this for acks and claims, which must wait for each other (ADR 0061).
    */
   readonly isEager?: boolean;
   /** A lighter batch is not split in two, because that would cost more than it gains. Default: 8. */

@@ -208,7 +208,7 @@ export class JobEntry {
     if (this.detail !== null) this.detail.result = this.result;
   }
 
-  /** Estimates the job's memory use, in bytes. Texts on disk count too, so that the memory limit also bounds the size of the log. */
+  /** Estimates the job's memory use, in bytes. Values on disk count too, so that the memory limit also bounds the size of the log. */
   measure(): number {
     const { heldPayload, keys, detail } = this;
     let bytes = JOB_BYTES + sizeOf(heldPayload);

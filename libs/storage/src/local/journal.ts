@@ -35,7 +35,7 @@ export interface RecordStore {
   /** Like `delete`, it resolves when the change is durable. Concurrent changes share one write. */
   put(record: StoredRecord): Promise<void>;
   delete(kind: string, name: string): Promise<void>;
-  /** Drops the records that are not live, and erases the texts of all records that were dropped, replaced or deleted. */
+  /** Drops the records that are not live, and erases the contents of all records that were dropped, replaced or deleted. */
   purge(isLive: (record: StoredRecord) => boolean): Promise<void>;
 }
 

@@ -42,7 +42,7 @@ export class StorageServer {
   }
 
   /**
-   * Answers the running calls, and tells the clients that the others were not executed, so that they can repeat all of them on the next server.
+   * Answers the running calls, and notifies the clients that the others were not executed, so that they can repeat all of them on the next server.
    *
    * @param whenAnswered Called when the storage is no longer needed, which can be a second before the last client has disconnected.
    */

@@ -53,7 +53,7 @@ export class SegmentFiles {
     private readonly warn: Warn,
   ) {}
 
-  /** Checks whether a text of this length is worth keeping on disk, and could be read back. */
+  /** Checks whether a payload or result of this length is worth keeping on disk, and could be read back. */
   keeps(chars: number): boolean {
     return chars >= MIN_STORED_CHARS && this.fs.readNow !== undefined;
   }

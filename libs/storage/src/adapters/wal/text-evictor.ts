@@ -19,7 +19,7 @@ export function keepsResultInMemory({ keys }: JobEntry): boolean {
  *
  * A location is never in a deleted segment, for these reasons:
  * 1. It is in the segment of the job's latest full record, or in a later one, and segments are deleted oldest first.
- * 2. That segment is deleted only after the job has a new full record. Writing one brings both texts back into memory.
+ * 2. That segment is deleted only after the job has a new full record. Writing one brings the payload and the result back into memory.
  * 3. No text is evicted while a full record of its job is being written.
  */
 export class TextEvictor {

@@ -51,7 +51,7 @@ end
  * Reads a page of a job's signals.
  *
  * - Arguments: the job id, the name and the sequence number (empty for any), the number to continue after, the page size, 1 to omit the
- *   texts, and the sequence numbers to leave out.
+ *   values, and the sequence numbers to leave out.
  * - Reads: the job and its signals.
  * - Reply: the number, time, name, key and text of each signal, and 1 if the page was cut short because the values are large.
  */

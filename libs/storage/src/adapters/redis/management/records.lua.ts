@@ -56,7 +56,7 @@ return { page, '' }
 /**
  * Writes or deletes a shared record (R32). It also runs on a full Redis, so that processes keep sending heartbeats.
  *
- * - Arguments: the kind, the name, the expected text (empty for any), the new text, and the time to live (empty for none). A text is `=`
+ * - Arguments: the kind, the name, the expected text (empty for any), the new text, and the time to live (empty for none). Each string is `=`
  *   followed by its content, or `-` for no record.
  * - Reads and writes: the keys of the kind.
  * - Reply: 1, or 0 if the stored text is not the expected one.
