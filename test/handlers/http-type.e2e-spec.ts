@@ -66,6 +66,17 @@ describe('a job of type http', () => {
     expect(await run(service, { url: forbidden.url }, 'dead')).toMatchObject({ releases: 0 });
   });
 
+  it('treats a 403 that lists several quotas as a rate limit only if one of them is exhausted', async () => {
+    const listing = (remaining: string) =>
+      target((n, response) =>
+        response.writeHead(n === 1 ? 403 : 200, { 'x-ratelimit-remaining': remaining, 'x-ratelimit-reset': '3600, 1' }).end(),
+      );
+    const [limited, forbidden] = [await listing('10, 0'), await listing('10, 20')];
+    const service = await orchd.start({ flags: ['--http-allow', `${limited.host},${forbidden.host}`] });
+    expect(await run(service, { url: limited.url })).toMatchObject({ attempts: 0, releases: 1 });
+    expect(await run(service, { url: forbidden.url }, 'dead')).toMatchObject({ releases: 0 });
+  });
+
   it('counts an unreadable Retry-After as a failed attempt, and waits one second if it asks for no wait', async () => {
     const said = (retryAfter: string, status: (n: number) => number) =>
       target((n, response) => response.writeHead(status(n), { 'retry-after': retryAfter }).end());

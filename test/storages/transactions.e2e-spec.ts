@@ -142,6 +142,28 @@ describePostgres('the transactions of database libraries', () => {
     }
   });
 
+  it.each(Object.keys(libraries))('store all jobs of enqueueMany at the commit, or none (%s)', async (name) => {
+    const queue = await createQueue({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `many_${name.toLowerCase()}` });
+    const enqueue =
+      (payload: string): Work =>
+      async (transaction) => {
+        await queue.enqueueMany(
+          [
+            { type: 'noop', payload },
+            { type: 'noop', payload, dedupeKey: 'key' },
+          ],
+          { transaction },
+        );
+      };
+    try {
+      await rollBack(name, enqueue('rolled back'));
+      await libraries[name]!(enqueue('committed'));
+      expect((await queue.list()).jobs.map(({ payload }) => payload)).toEqual(['committed', 'committed']);
+    } finally {
+      await queue.close();
+    }
+  });
+
   it.each(Object.keys(libraries))('are accepted by the test queue (%s)', async (name) => {
     const queue = await createTestQueue({ handlers: { noop: () => undefined } });
     await libraries[name]!(async (transaction) => {
