@@ -43,7 +43,7 @@ describe('defineJob', () => {
   it.each([
     [() => defineJob('no spaces'), 'type: must match'],
     [() => defineJob('a', null as never), 'options: must be an object'],
-    [() => defineJob('a', { attempts: 3 } as never), "attempts: of 'a' is not an option of defineJob"],
+    [() => defineJob('a', { attempts: 3 } as never), "attempts: is not an option of defineJob('a'), which takes"],
     [() => defineJob('a', { priority: 10 }), "priority: of 'a' must be an integer"],
     [() => defineJob('a', { payload: { parse: ignore } as never }), "payload: of 'a' must be a Standard Schema"],
     [() => defineJob('a', { atMostOnce: true, maxAttempts: 2 }), 'cannot be combined with atMostOnce'],

@@ -99,7 +99,8 @@ export function defineJob(type: string, options: JobDefinitionOptions = {}): Job
   checkObject('options', options);
   const known: readonly string[] = [...Object.keys(REQUEST_DEFAULTS), ...WORKER_OPTIONS, 'group'];
   const [unknown] = Object.keys(membersOf(options, (name) => !known.includes(name)));
-  if (unknown !== undefined) throw new InvalidArgumentError(unknown, `of '${type}' is not an option of defineJob`);
+  if (unknown !== undefined)
+    throw new InvalidArgumentError(unknown, `is not an option of defineJob('${type}'), which takes ${known.join(', ')}`);
   const own: HandlerOptions = Object.freeze(membersOf(options, (name) => known.includes(name)));
   checkHandlerOptions(type, own);
   const defaults = defaultsOf(own);

@@ -24,7 +24,8 @@ export interface WorkflowContext extends HandlerContext {
   readonly waitForSignal: DefinedSignalWait & HandlerContext['waitForSignal'];
   /**
    * Marks a change of the handler's code. It resolves with `version - 1` for a job that older code has taken past this point, and with `version`
-   * for any other job. The answer is saved. Give each change its own integer. Rejects with `invalid_argument` while a step or a wait is pending.
+   * for any other job. A step that was running when its process was killed has left no record, so it does not count. The answer is saved. Give
+   * each change its own integer. Rejects with `invalid_argument` while a step or a wait is pending.
    */
   version(this: void, version: number): Promise<number>;
   /** Enqueues children and waits for them, like {@link DurableContext.children}. */

@@ -90,7 +90,7 @@ export function stepText(name: string, json: string): string {
   return PLAIN_NAME.test(name) ? json : `${stringify(name)}\n${json}`;
 }
 
-/** Starts the key of a value whose note records when a step last failed an attempt of its job. */
+/** Starts the key of a value whose note records when a step last failed an attempt of its job, or was interrupted by a shutdown. */
 export const CULPRIT_PREFIX = 'failure#culprit:';
 
 /** The value has the form of a forgotten failure, which every version ignores. */

@@ -1,5 +1,8 @@
 import { jest } from '@jest/globals';
+import { once } from 'node:events';
 import type { WorkflowContext } from '../../handler/durable-context.js';
+import type { StepOptions } from '../../handler/step-options.js';
+import { createQueue } from '../../standalone/create-queue.js';
 import { turns, until } from '../pool.fixture.js';
 import { HOUR, latch, Workflow } from './workflow.fixture.js';
 
@@ -156,6 +159,43 @@ describe('ctx.version', () => {
     await (await w.start(ship)).settled();
     w.handler = async (ctx) => [await ctx.version(5), await ship(ctx)];
     expect((await w.finish()).result).toEqual([4, 'ship']);
+  });
+
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
+    ['a step', (ctx) => ctx.step('charge', w.work('charge', 1))],
+    ['a nested step', (ctx) => ctx.step('pay', () => ctx.step('charge', w.work('charge', 1)))],
+  ])('counts %s that has failed an attempt of the job', async (_, charge) => {
+    await (await w.start((ctx) => ctx.step('reserve', () => 1).then(() => charge(ctx)))).settled();
+    w.handler = async (ctx) => [await ctx.step('reserve', () => 1), await ctx.version(2), await charge(ctx)];
+    expect((await w.finish()).result).toEqual([1, 1, 'charge']);
+  });
+
+  it.each([false, true])('ignores a failed step inside a step that has since succeeded (in an earlier delivery: %p)', async (sleeps) => {
+    await w.start(async (ctx) => {
+      await ctx.step('pay', () => ctx.step(`try-${w.ran.length}`, w.work('charge', 1)));
+      if (sleeps) await ctx.sleep('nap', HOUR);
+      return ctx.version(2);
+    });
+    expect([(await w.finish()).result, w.ran]).toEqual([2, ['charge', 'charge']]);
+  });
+
+  it.each<[string, (shutdown: AbortSignal) => Promise<unknown>, StepOptions | undefined]>([
+    ['outlasts the grace period', () => new Promise(() => {}), undefined],
+    ['fails', (shutdown) => once(shutdown, 'abort').then(() => Promise.reject(new Error('the pool is closed'))), undefined],
+    ['stops early', (shutdown) => once(shutdown, 'abort').then(() => shutdown.throwIfAborted()), { maxAttempts: 3 }],
+  ])('counts a step that %s during a shutdown', async (how, charge, options) => {
+    const started = latch();
+    const run = (shutdown: AbortSignal): Promise<unknown> => {
+      started.open();
+      return charge(shutdown);
+    };
+    await w.start((ctx) => ctx.step('charge', () => run(ctx.shutdown!), options));
+    await started.promise;
+    const stopped = w.f.pool.finish();
+    if (how.startsWith('outlasts')) w.f.pool.hurry();
+    await stopped;
+    const next = await createQueue({ adapter: w.f.storage, handlers: { main: (_, ctx) => ctx.version(2) } });
+    expect(await next.result(w.id).finally(() => next.close())).toBe(1);
   });
 
   it.each<[RegExp, (ctx: WorkflowContext) => Promise<unknown>]>([

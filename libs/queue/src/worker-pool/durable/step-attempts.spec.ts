@@ -66,6 +66,14 @@ describe('a step with its own attempts', () => {
     expect([await w.skipWait(), w.warnings(/backoff.delayMs failed.*NaN/).length]).toEqual([10, 1]);
   });
 
+  it('repeats a refund that has finally failed when the job is retried, but not the step before it', async () => {
+    const once = { maxAttempts: 1 };
+    await w.start((ctx) => ctx.step('ship', w.work('ship', 1), once).catch(() => ctx.step('refund', w.work('refund', 1), once)));
+    expect((await w.finish()).state).toBe('dead');
+    await w.f.queue.retry(w.id);
+    expect([(await w.finish()).result, w.ran]).toEqual(['refund', ['ship', 'refund', 'refund']]);
+  });
+
   it('makes the job dead after a final failure, which a retry replays once the refund has started', async () => {
     await w.start(order(w.work('ship', 3)), STEPS);
     const error = { code: 'discarded', message: "step 'ship' failed after 3 attempts: ship is down" };

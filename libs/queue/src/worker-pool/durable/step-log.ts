@@ -1,6 +1,15 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
-import { readStep, stepKey, stepText, withoutReserved, type Step, type StepKind, type StoredKind } from '../../saved/step-format.js';
+import {
+  CULPRIT_PREFIX,
+  readStep,
+  stepKey,
+  stepText,
+  withoutReserved,
+  type Step,
+  type StepKind,
+  type StoredKind,
+} from '../../saved/step-format.js';
 import { readNote, type StepPlace } from '../../saved/step-note.js';
 import { RETRIED_CHILDREN, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
 import { runningStep, type Scheduler } from './scheduler.js';
@@ -10,6 +19,11 @@ const MAX_NAME_LENGTH = 255;
 /** This is `LIMITS.savedBytes`, which a sandbox cannot import. */
 const MAX_BYTES = 64 * 1024;
 const NAMED_KINDS: readonly StoredKind[] = ['step', 'sleep', 'children', 'signal'];
+
+/** Whether the value shows that a step or a wait was called. A forgotten failure does not. */
+function isCall({ kind, json }: Pick<Step, 'kind' | 'json'>): boolean {
+  return kind === 'failure' || kind === 'attempts' ? json !== '' : NAMED_KINDS.includes(kind);
+}
 
 /** The saved values of one delivery, on the handler's side. The synchronous methods can be used once `load` has resolved. */
 export class StepLog {
@@ -26,6 +40,10 @@ export class StepLog {
   readonly #usedNames = new Set<string>();
   /** The keys that count toward the limit, whether they are saved yet or not. */
   readonly #keys = new Set<string>();
+  /** When the steps started that failed an attempt of the job or were interrupted, by name. */
+  readonly #culprits = new Map<string, number>();
+  /** When the last outcome of a top-level call was saved. An older culprit may have been nested in that call. */
+  #progressedAt = 0;
   #lastTurn = 0;
 
   constructor(
@@ -79,10 +97,11 @@ export class StepLog {
 
   /** Whether an earlier delivery got as far as a step or a wait that is not among these names. */
   hasBeyond(names: ReadonlySet<string>): boolean {
-    return [...this.#saved.values()].some(({ kind, name, json }) => {
-      const isCall = kind === 'failure' || kind === 'attempts' ? json !== '' : NAMED_KINDS.includes(kind);
-      return isCall && !names.has(name) && name !== RETRIED_CHILDREN && !this.places.get(name)?.isNested;
-    });
+    const isBeyond = (name: string): boolean => !names.has(name) && name !== RETRIED_CHILDREN;
+    return (
+      [...this.#saved.values()].some((step) => isCall(step) && isBeyond(step.name) && !this.places.get(step.name)?.isNested) ||
+      [...this.#culprits].some(([name, startedAt]) => startedAt >= this.#progressedAt && isBeyond(name))
+    );
   }
 
   /** Gives a step the next turn, after those of all earlier deliveries. */
@@ -118,6 +137,7 @@ export class StepLog {
     const place = kind === 'step' || kind === 'failure' ? this.places.get(name) : undefined;
     await this.port.call('saveStep', { key, text, transaction, place });
     if (transaction === undefined) this.#saved.set(key, { kind, name, json });
+    if (isCall({ kind, json })) this.#culprits.clear();
     return json;
   }
 
@@ -136,7 +156,9 @@ export class StepLog {
         const step = readStep(key, text ?? '');
         this.#saved.set(key, step);
         if (NAMED_KINDS.includes(step.kind)) this.#keys.add(key);
-        const place = readNote(note)?.place;
+        const { place, startedAt = 0, savedAt = 0 } = readNote(note) ?? {};
+        if (key.startsWith(CULPRIT_PREFIX)) this.#culprits.set(step.name, startedAt);
+        else if (isCall(step) && !place?.isNested) this.#progressedAt = Math.max(this.#progressedAt, savedAt);
         if (place && (step.kind === 'step' || !this.places.has(step.name))) this.places.set(step.name, place);
         this.#lastTurn = Math.max(this.#lastTurn, place?.turn ?? 0);
       }

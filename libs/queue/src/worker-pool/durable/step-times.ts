@@ -70,10 +70,10 @@ export class StepTimes {
     return [...this.#unsaved.values()].filter(({ failedAt }) => failedAt === undefined);
   }
 
-  /** The values that record which steps have failed the attempt. If the handler was interrupted, these are the steps that were running. */
-  culprits(wasInterrupted: boolean): { key: string; text: string; note: string }[] {
+  /** The values that record which steps have stopped the delivery: the one that has thrown, those that are running, or all unsaved ones. */
+  culprits(which: 'thrown' | 'running' | 'unsaved'): { key: string; text: string; note: string }[] {
     return [...this.#unsaved]
-      .filter(([, { name, failedAt }]) => (wasInterrupted ? failedAt === undefined : name === this.culprit))
+      .filter(([, { name, failedAt }]) => which === 'unsaved' || (which === 'running' ? failedAt === undefined : name === this.culprit))
       .map(([, { name }]) => ({ ...culpritValue(name), note: this.note(stepKey('failure', name)) }));
   }
 

@@ -177,9 +177,9 @@ export class Settler {
   }
 
   #abandoned(delivery: Delivery, reason: DeliveryEndReason, releaseAfter?: Promise<unknown>): void {
-    const { job, cancelRequested } = delivery;
+    const { job } = delivery;
     if (reason === 'shutdown')
-      return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.release(job, 0, cancelRequested, releaseAfter);
+      return this.#isSpent(delivery) ? this.#fail(delivery, INTERRUPTED) : this.#handBack(delivery, 0, releaseAfter);
     if (reason === 'cancelled') {
       // A crash of the storage can lose the cancellation, and a released job would then start again.
       if (this.#isSpent(delivery)) this.#send(this.#nack(delivery, CANCELLED, { dead: true }, true));
@@ -235,7 +235,7 @@ export class Settler {
     }
     this.#saveProgress(delivery);
     // Every refusal is a release, so a job without one has no streak.
-    this.release(job, inMs, delivery.cancelRequested, job.releases > 0 ? this.#refusals.clear(job) : undefined);
+    this.#handBack(delivery, inMs, job.releases > 0 ? this.#refusals.clear(job) : undefined);
     this.#delivered(delivery, 'snoozed');
   }
 
@@ -288,7 +288,7 @@ export class Settler {
     if (!isDiscarded && !this.#isSpent(delivery) && delivery.signals.isDraining && !cancelRequested) {
       // Applications close their connections during a shutdown, so this failure says nothing about the job.
       this.#saveProgress(delivery);
-      this.release(job);
+      this.#handBack(delivery, 0);
       const problem = `failed during shutdown and will run again without using an attempt: ${error.code}: ${error.message}`;
       return jobLog(this.settings.log, job).warn(`${jobLabel(job)} ${problem}`);
     }
@@ -305,12 +305,22 @@ export class Settler {
     this.#delivered(delivery, error.code, thrown);
   }
 
-  /** Saves which steps have failed the attempt, while the lease lasts. Only the timeline reads that, so the settle is sent in any case. */
-  #withFailedSteps({ job, steps }: Delivery, code: JobError['code'], settle: Settle): Settle {
-    const failed = steps?.culprits(code !== 'failed' && code !== 'discarded') ?? [];
-    if (failed.length === 0) return settle;
-    const saving = Promise.allSettled(failed.map(({ key, text, note }) => this.storage.save(job, key, text, { note })));
-    return { ...settle, send: () => saving.then(settle.send) };
+  /** Releases a job whose handler has run. After a shutdown new code may continue it, and `ctx.version` must know how far it got. */
+  #handBack(delivery: Delivery, inMs: number, after?: Promise<unknown>): void {
+    const saving = delivery.signals.isDraining ? this.#saveCulprits(delivery, 'unsaved') : undefined;
+    this.release(delivery.job, inMs, delivery.cancelRequested, saving ? Promise.all([saving, after]) : after);
+  }
+
+  #withFailedSteps(delivery: Delivery, code: JobError['code'], settle: Settle): Settle {
+    const saving = this.#saveCulprits(delivery, code === 'failed' || code === 'discarded' ? 'thrown' : 'running');
+    return saving ? { ...settle, send: () => saving.then(settle.send) } : settle;
+  }
+
+  /** Saves which steps have stopped the delivery, while the lease lasts. It never rejects, because the job must be settled in any case. */
+  #saveCulprits({ job, steps }: Delivery, which: 'thrown' | 'running' | 'unsaved'): Promise<unknown> | undefined {
+    const culprits = steps?.culprits(which) ?? [];
+    if (culprits.length === 0) return undefined;
+    return Promise.allSettled(culprits.map(({ key, text, note }) => this.storage.save(job, key, text, { note })));
   }
 
   /** If the handler's backoff function fails, the job's own backoff applies, and the error message reports both failures. */
