@@ -27,7 +27,7 @@ export default defineConfig(
   },
   {
     files: ['.dependency-cruiser.cjs', 'apps/orchd/launch/*.js'],
-    languageOptions: { globals: globals.commonjs },
+    languageOptions: { globals: { ...globals.commonjs, __dirname: 'readonly' } },
   },
   {
     files: ['**/*.ts'],

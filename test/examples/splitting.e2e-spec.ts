@@ -240,7 +240,7 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
     expect(await billing.get(id)).toBeNull();
     const prefixes = await Promise.all(servers.map(async (server) => ((await server.do('keys', '*:fmt')) as string[]).join(' ')));
     expect(prefixes.map((keys) => keys.match(/tenants-/g)?.length)).toEqual([4, 4, 4]);
-    expect(prefixes.map((keys) => keys.match(/mail|billing/)?.[0])).toEqual(['mail', undefined, 'billing']);
+    expect(prefixes.map((keys) => /mail|billing/.exec(keys)?.[0])).toEqual(['mail', undefined, 'billing']);
     expect(await runCommand('KEYSLOT')).toMatch(new RegExp(`^58\n.*${await idOf(servers[0]!)} [^\n]* 0-5460\n`, 's'));
   });
 

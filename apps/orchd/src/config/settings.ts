@@ -39,13 +39,17 @@ export interface Settings extends StorageFlags {
   readonly maxRequeues: number;
   readonly retryBaseMs: number | null;
   readonly retryCapMs: number | null;
+  /** Applies only to `simulated` jobs. */
   readonly hbTimeoutMs: number;
   readonly healthCheck: boolean;
+  /** 0 means no limit. */
   readonly timeoutMs: number;
+  /** 0 means one per worker. */
   readonly threads: number;
   readonly leaseMs: number;
   readonly shutdownGraceMs: number;
   readonly untilEmpty: boolean;
+  /** In the retention settings, 0 means no limit. */
   readonly keepFinishedMs: number;
   readonly keepFinished: number;
   readonly keepDeadMs: number;

@@ -38,6 +38,7 @@ export class InputGuard implements CanActivate {
     return true;
   }
 
+  /** Returns the warning, and logs it the first time. */
   #warn({ id }: OperationOptions, problem: string, fields: readonly string[]): string {
     // The names come from the client, so they are encoded before they reach a header or the log.
     const names = fields.slice(0, MAX_NAMES_SHOWN).map((name) => encodeURIComponent(name.slice(0, MAX_NAME_LENGTH).toWellFormed()));

@@ -78,6 +78,7 @@ export class PendingClaims {
     this.#wakeIn(Math.min(duration, instant === Infinity ? Infinity : Math.min(instant, WALL_CLOCK_POLL_MS)));
   }
 
+  /** Resolves all waiting claims with no jobs. */
   close(): void {
     this.#stopTimer();
     for (const claims of this.#queues.values()) for (const claim of claims) claim.end([]);
@@ -95,6 +96,7 @@ export class PendingClaims {
     return (journal.flushed() ?? Promise.resolve()).then(() => jobs.filter((job) => table.leaseState(job) !== 'lost'));
   }
 
+  /** Returns null if there is currently nothing for this claim. */
   #take(request: ClaimRequest): Promise<JobRecord[]> | null {
     const { table, journal } = this.options;
     // No job is started on a full disk.

@@ -70,6 +70,7 @@ export class PendingClaims {
     this.#open = true;
   }
 
+  /** Makes all waiting claims resolve with no jobs. */
   close(): void {
     this.#open = false;
     this.#announced.clear();

@@ -175,6 +175,7 @@ export class OutageGate {
     if (this.#phase !== 'up' && this.#runningOrdered === 0) this.#advance();
   }
 
+  /** Rejects or sends the waiting calls, as far as the phase allows. */
   #advance(): void {
     if (this.#phase === 'down' && !this.#isWaitingForServer) for (const { reject } of this.#waiting.splice(0)) reject(this.#reason);
     if (this.#phase === 'back') this.#startReplay();

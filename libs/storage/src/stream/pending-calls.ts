@@ -14,6 +14,7 @@ interface Pending {
   readonly reject: (error: Error) => void;
   /** The call was sent on the current connection. */
   isSent: boolean;
+  /** The call was sent on an earlier connection, which broke without `bye`. */
   isInDoubt: boolean;
   isAborted: boolean;
   /** The server's time when an enqueue was first sent to a server that may have executed it. */
@@ -47,6 +48,7 @@ export class PendingCalls {
     return this.#calls.size;
   }
 
+  /** True if there are calls other than claims. */
   get isBusy(): boolean {
     return this.#calls.size > this.#claims;
   }

@@ -25,6 +25,7 @@ export interface CsvRecord {
  */
 export class CsvParser {
   #cells: Cell[] = [];
+  /** The quoted cell whose closing quote has not been read yet. */
   #open: { text: string; spaced: boolean } | undefined;
   #length = 0;
   #startLine: number;

@@ -180,7 +180,7 @@ describe('ctx.version', () => {
   });
 
   it.each<[string, (shutdown: AbortSignal) => Promise<unknown>, StepOptions | undefined]>([
-    ['outlasts the grace period', () => new Promise(() => {}), undefined],
+    ['outlasts the grace period', () => latch().promise, undefined],
     ['fails', (shutdown) => once(shutdown, 'abort').then(() => Promise.reject(new Error('the pool is closed'))), undefined],
     ['stops early', (shutdown) => once(shutdown, 'abort').then(() => shutdown.throwIfAborted()), { maxAttempts: 3 }],
   ])('counts a step that %s during a shutdown', async (how, charge, options) => {

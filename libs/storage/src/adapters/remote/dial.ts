@@ -23,6 +23,7 @@ export class RejectedError extends OrchdError {}
 /** Something other than orchd has responded with 404. Either the URL is wrong, or a proxy has no route yet to a service that is starting. */
 export class NoRouteError extends RejectedError {}
 
+/** Makes one attempt to connect. Rejects with `storage_unavailable`. */
 export async function dial(target: Target, closed: AbortSignal): Promise<Connection> {
   const stop = new AbortController();
   const abort = (): void => stop.abort();

@@ -101,6 +101,7 @@ export class RecordsFile implements RecordStore {
     return this.#idle;
   }
 
+  /** Returns the size of the new line. */
   #add(record: StoredRecord): number {
     const bytes = CRC_DIGITS + Buffer.byteLength(jsonOf(record)) + 2;
     this.#unwritten.push(record);

@@ -63,6 +63,7 @@ export class TextEvictor {
     if (appended.batch.segment >= entry.segment && !keepsResultInMemory(entry)) this.#evictResult(entry, appended);
   }
 
+  /** A payload is the last part of its record, before the line feed. */
   #evictPayload(entry: JobEntry): void {
     const { heldPayload: payload, segment, recordEnd } = entry;
     if (recordEnd === 0 || !this.#isLarge(payload)) return;

@@ -43,6 +43,7 @@ const REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
   [/^timeout expired$/, 'if the server is slow to accept connections, add connect_timeout=SECONDS to the URL'],
 ];
 
+/** Returns the SQLSTATE of an error response, or '' for any other error. */
 export function sqlState(error: unknown): string {
   if (!(error instanceof Error && 'code' in error && 'severity' in error)) return '';
   return typeof error.code === 'string' && /^[0-9A-Z]{5}$/.test(error.code) ? error.code : '';

@@ -218,6 +218,7 @@ export class DeliveryCalls {
   }
 }
 
+/** Describes a nack. */
 export function failure(lease: Lease, error: JobError, disposition: NackDisposition): Settle {
   const how = 'dead' in disposition ? { dead: true } : { delayMs: disposition.retryInMs };
   return { lease, verb: 'nack', error, ...how, sameCall: [error.code, error.message, how] };

@@ -7,8 +7,8 @@ import { hasSignalName } from '../schema/signal-functions.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 import type { Reconcile } from './reconciler.js';
 
-export /** What the function `send_signal` returns. */
-type SignalOutcome = 'stored' | 'repeated' | 'missing' | 'full' | 'busy' | JobState;
+/** What the function `send_signal` returns. */
+export type SignalOutcome = 'stored' | 'repeated' | 'missing' | 'full' | 'busy' | JobState;
 
 /** A signal as the statements take it. */
 export interface SignalCall extends NewSignal {

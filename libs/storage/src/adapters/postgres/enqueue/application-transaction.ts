@@ -6,7 +6,7 @@ import { ACK_WITHIN } from '../delivery/settle.sql.js';
 import { SEND_SIGNAL_WITHIN, type SignalCall, type SignalOutcome } from '../delivery/signal-calls.js';
 import { hasRate, insertedJobs, needOf, separateRequests, usesComposition } from '../schema/composed-rows.js';
 import type { ComposedRow, InsertedJob } from '../schema/composed-rows.js';
-import { NEW_JOB_COLUMNS, rowOf } from '../schema/row-codec.js';
+import { newJobRow } from '../schema/row-codec.js';
 import type { SchemaState } from '../schema/schema-state.js';
 import { encodeJson, encodeText } from '../schema/text-codec.js';
 import { enqueueOne, type EnqueueReply, type JobRows } from './enqueue-calls.js';
@@ -33,11 +33,7 @@ export class ApplicationTransaction {
       insert: async (fresh, areNew) => {
         const kind = insertKind(fresh, areNew);
         const sql = this.schema.has(INSERT_FUNCTION) ? callInsert(fresh.length, kind, !areNew) : insertStatement(kind, areNew);
-        if (!usesComposition(fresh))
-          return this.#insert<InsertedJob>(
-            sql,
-            fresh.map((job) => rowOf(NEW_JOB_COLUMNS, job)),
-          );
+        if (!usesComposition(fresh)) return this.#insert<InsertedJob>(sql, fresh.map(newJobRow));
         const inserted = await this.#insert<ComposedRow>(sql, separateRequests(fresh));
         return inserted.length === 0 ? [] : insertedJobs(fresh, inserted);
       },
@@ -131,6 +127,7 @@ function insertKind(jobs: readonly CheckedJob[], areNew: boolean): InsertKind {
   return areNew ? 'new' : 'plain';
 }
 
+/** The fallback for a schema without the function. */
 function insertStatement(kind: InsertKind, areNew: boolean): string {
   if (kind === 'composed' || kind === 'rated') return areNew ? ENQUEUE_COMPOSED_NEW_WITHIN : ENQUEUE_COMPOSED_WITHIN;
   return areNew ? ENQUEUE_NEW_WITHIN : ENQUEUE_WITHIN;

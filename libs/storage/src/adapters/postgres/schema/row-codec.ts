@@ -113,6 +113,10 @@ export function newJobArrays(jobs: readonly CheckedJob[]): unknown[][] {
   return NEW_JOB_COLUMNS.map(({ encode }) => jobs.map(encode));
 }
 
+export function newJobRow(job: CheckedJob): JobRow {
+  return rowOf(NEW_JOB_COLUMNS, job);
+}
+
 export function movedJobRow(job: MovedJob): JobRow {
   const saved = job.saved?.map((value) => ({ ...value, text: value.text && encodeText(value.text) }));
   const signals = job.signals?.map((signal) => ({ ...signal, key: signal.key && encodeText(signal.key), text: encodeText(signal.text) }));

@@ -98,6 +98,7 @@ export class JobActions {
   }
 }
 
+/** Deletes up to `LIMITS.prune` jobs in short steps. */
 export async function pruneJobs(runner: ScriptRunner, policy: PrunePolicy): Promise<number> {
   const rules = retentionRules(policy).flatMap((rule) => [rule.queue, ...limitsOf(rule)]);
   let total = 0;

@@ -167,6 +167,7 @@ export class WriteAheadLog {
     return batch;
   }
 
+  /** Runs `appends`, and puts all of its records into one batch. */
   atomically<T>(appends: () => T): T {
     return this.#queue.atomically(appends);
   }

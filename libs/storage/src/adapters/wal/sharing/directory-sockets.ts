@@ -58,6 +58,7 @@ export class DirectorySockets {
     }
   }
 
+  /** Deletes the socket immediately. Its connections stay open. */
   stopListening(name: string): void {
     this.#listeners.get(name)?.server.close();
     this.#listeners.delete(name);

@@ -59,6 +59,7 @@ export class SegmentAllocator {
     return this.#hasSpaceHere(batchBytes(0), false);
   }
 
+  /** Returns the first records of the current segment, only once. */
   takeOpening(): Opening {
     const opening = this.#opening;
     this.#opening = NOTHING;

@@ -163,6 +163,7 @@ export class SpareSegments {
     this.events.onStateChange('full', new OrchdError('storage_full', message, { cause }));
   }
 
+  /** Stops preparing spares and emitting events. */
   halt(): void {
     this.#stopped = true;
     this.#cancelRetry?.();

@@ -55,6 +55,7 @@ export class BatchQueue {
     return batch;
   }
 
+  /** Runs `appends`, and puts all of its records into one batch. */
   atomically<T>(appends: () => T): T {
     const outer = this.#unit;
     this.#unit ??= {};

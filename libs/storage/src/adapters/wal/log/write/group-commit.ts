@@ -171,6 +171,7 @@ export class GroupCommit {
     this.#afterFlush();
   }
 
+  /** Schedules the next flush, or notifies the callers of `rest`. */
   #afterFlush(): void {
     if (this.#hasWork()) this.schedule();
     else if (this.isResting) for (const waiter of this.#restWaiters.splice(0)) waiter.resolve();

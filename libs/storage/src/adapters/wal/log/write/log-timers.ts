@@ -67,6 +67,7 @@ export class LogTimers {
     else this.#setTimer('idle', restMs, () => this.#whenIdle());
   }
 
+  /** Does nothing if a timer with this name is already set. */
   #setTimer(name: 'idle' | 'sync' | 'folder', ms: number, callback: () => void): void {
     if (this.#stopped || this.#timers.has(name)) return;
     const cancel = this.parts.clock.setTimer(ms, () => {

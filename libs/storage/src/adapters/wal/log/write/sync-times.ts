@@ -11,6 +11,7 @@ const SUSPICIOUS_MS = 0.02;
 const QUICK_MS = 1;
 const PAGE = Buffer.alloc(4096);
 
+/** The durations of recent syncs, in ms. */
 export class SyncTimes {
   readonly #times: number[] = [];
   #next = 0;
