@@ -186,7 +186,11 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
   async function runCommand(word: string, variables: Record<string, string> = {}): Promise<string> {
     const block = blocks('sh').find((each) => each.includes(word))!;
     const env = { PATH: process.env.PATH, NODE: address(servers[1]!), ...variables };
-    return (await promisify(execFile)('sh', ['-ec', block], { env })).stdout;
+    // redis-cli prints its errors to stdout, which the message of a failed command omits.
+    const { stdout } = await promisify(execFile)('sh', ['-ec', block], { env }).catch((error: Error & { stdout: string }) => {
+      throw new Error(error.message + error.stdout);
+    });
+    return stdout;
   }
 
   /** How often the server has replied with this error. */
@@ -207,11 +211,26 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
 
   /** A new node has none of orchd's scripts. */
   async function addNode(): Promise<RedisServer> {
+    await untilNodesAgree();
     const server = await RedisServer.start('--cluster-enabled', 'yes', ...PERSISTENT);
     servers.push(server);
     await runCommand('add-node', { NEW_NODE: address(server) });
     await untilNodesAgree();
     return server;
+  }
+
+  const migrate = (from: RedisServer, to: RedisServer, keys: string[]) =>
+    from.do('migrate', '127.0.0.1', to.port, '', 0, PATIENCE_MS, 'KEYS', ...keys);
+
+  /** Starts to move the prefix's slot, and returns all of its keys. */
+  async function moveHalf(prefix: string, from: RedisServer, to: RedisServer): Promise<string[]> {
+    await to.do('cluster', 'setslot', await slotOf(prefix), 'importing', await idOf(from));
+    await from.do('cluster', 'setslot', await slotOf(prefix), 'migrating', await idOf(to));
+    const keys = (await keysOf(from, prefix)).toSorted();
+    // The declared key stays for now, so only the guard in `Connection` stops scripts from running on half of the data.
+    const half = keys.filter((key, i) => i % 2 === 0 && !key.endsWith(':fmt'));
+    await migrate(from, to, half);
+    return keys;
   }
 
   async function expectMoved(prefix: string, from: RedisServer, to: RedisServer): Promise<void> {
@@ -265,19 +284,14 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
     const load = await Load.start(onRedis(url), [moving, staying]);
     await load.progress(moving, staying);
 
-    const migrate = (keys: string[]) => from.do('migrate', '127.0.0.1', to.port, '', 0, PATIENCE_MS, 'KEYS', ...keys);
     const untilRejected = async (code: string): Promise<void> => {
       const before = await errors(from, code);
       await eventually(`replies with ${code}`, async () => (await errors(from, code)) >= before + 10);
     };
-    await to.do('cluster', 'setslot', slot, 'importing', await idOf(from));
-    await from.do('cluster', 'setslot', slot, 'migrating', await idOf(to));
-    const keys = (await keysOf(from, 'tenants-2')).toSorted();
-    // The declared key stays for now, so only the guard in `Connection` stops scripts from running on half of the data.
-    await migrate(keys.filter((key, i) => i % 2 === 0 && !key.endsWith(':fmt')));
+    const keys = await moveHalf('tenants-2', from, to);
     await untilRejected('TRYAGAIN');
     const rounds = load.rounds(moving);
-    await migrate(['{tenants-2}:fmt']);
+    await migrate(from, to, ['{tenants-2}:fmt']);
     await untilRejected('ASK');
     await load.progress(staying);
     expect(load.rounds(moving)).toBe(rounds);
@@ -285,10 +299,29 @@ describeRedis('docs/storages/splitting.md on a Redis Cluster', () => {
     expect(halves.map(({ length }) => length > 10)).toEqual([true, true]);
     expect(halves.flat().toSorted()).toEqual(keys);
 
-    await runCommand('fix');
+    await migrate(from, to, await keysOf(from, 'tenants-2'));
+    for (const server of [to, from]) await server.do('cluster', 'setslot', slot, 'node', await idOf(to));
     await load.progress(moving, staying);
     await expectMoved('tenants-2', from, to);
     await load.verify();
+  });
+
+  it('runs every job after an interrupted move was fixed while no process used the prefix', async () => {
+    await untilNodesAgree();
+    const { mail, billing } = await openDomains(url);
+    const payloads = Array.from({ length: 200 }, (_, i) => i);
+    await billing.enqueueMany(payloads.map((payload) => ({ type: 'invoice', payload })));
+    await Promise.all([mail.close(), billing.close()]);
+    await moveHalf('billing', servers[2]!, servers[1]!);
+    await runCommand('fix');
+    await untilNodesAgree();
+
+    const ran: number[] = [];
+    const handlers = { invoice: ({ payload }: orchd.Job<number>) => ran.push(payload) };
+    const queue = await orchd.createQueue({ storage: 'redis', redisUrl: url, redisPrefix: 'billing', handlers });
+    opened.push(queue);
+    await queue.untilEmpty();
+    expect(ran.toSorted((a, b) => a - b)).toEqual(payloads);
   });
 });
 
