@@ -105,7 +105,7 @@ export class JobNotifier {
         // The connection is lost or stuck, or a watched key is not a stream. Claims register their streams again when they next poll.
         this.#watched.clear();
         // Redis rejected the command, as it does while a slot migrates. An immediate reconnect would get the same reply.
-        if (connection.isUsable) await this.#sleep.wait(RETRY_MS);
+        if (connection.isUsable && this.#running) await this.#sleep.wait(RETRY_MS);
         connection.drop();
         await connection.ended;
       }
@@ -114,7 +114,8 @@ export class JobNotifier {
 
   /** The next XREAD should include the queues of the notified claims. It also yields to the calls that their replies cause, which are urgent. */
   async #letClaimsReturn(): Promise<void> {
-    await this.#sleep.wait(SETTLE_MS);
+    // A reply can arrive after `stop` has woken the sleep.
+    if (this.#running) await this.#sleep.wait(SETTLE_MS);
     await nextTurn();
   }
 
