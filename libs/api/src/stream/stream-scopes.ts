@@ -7,6 +7,7 @@ import type {
   PauseOptions,
   RecordChange,
   RecordQuery,
+  SignalQuery,
 } from '@orchd/storage/core';
 import { SCOPES, type Scope } from '../access/caller.js';
 
@@ -35,6 +36,14 @@ const CHANNEL_SCOPES = new Map<unknown, Allowed>([
   ['jobs-finished', WORK],
 ]);
 
+/** This signal marks a dead job that a bulk retry skips. */
+const NO_RETRY = 'orchd:no-retry';
+/** The scopes of the reserved signals. `orchd:wait` stops or moves a job's wait. */
+const SIGNAL_SCOPES = new Map<unknown, Allowed>([
+  ['orchd:wait', OPERATE],
+  [NO_RETRY, ['work', 'operate']],
+]);
+
 /** The arguments have not been validated yet. */
 const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[]) => Allowed)>> = {
   enqueue: ([jobs, options]) => (areChildren(jobs as NewJob[], options as EnqueueOptions | undefined) ? ['enqueue', 'work'] : ['enqueue']),
@@ -47,9 +56,8 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   refund: WORK,
   save: WORK,
   saved: READ_OR_WORK,
-  // The reserved signal stops or moves a job's wait.
-  signal: ([, name]) => (name === 'orchd:wait' ? OPERATE : ['enqueue']),
-  signals: READ_OR_WORK,
+  signal: ([, name]) => SIGNAL_SCOPES.get(name) ?? ['enqueue'],
+  signals: ([, query]) => ((query as SignalQuery | undefined)?.name === NO_RETRY ? ['read', 'work', 'operate'] : READ_OR_WORK),
   // A worker checks whether the group of a waiting job has been paused.
   groups: ([, query]) => ((query as GroupQuery | undefined)?.key === undefined ? READ : READ_OR_WORK),
   pauseGroup: OPERATE,

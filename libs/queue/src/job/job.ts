@@ -84,6 +84,7 @@ export function jobWith<P>(record: JobRecord, payload: P, result = record.result
     removeOnDead: record.removeOnDead,
     emptied: record.emptied,
     owner: record.owner,
+    cleanUp: record.cleanUp,
   };
   for (const field in optional) {
     const value = optional[field as OptionalJobField];

@@ -96,23 +96,25 @@ function shortenLocation(location: string): string {
   return line.slice(0, new TextEncoder().encodeInto(line, new Uint8Array(LIMITS.placeBytes)).read);
 }
 
-export function checkSave(name: string, text: string): void {
+export function checkSave({ largeSaves }: StorageCapabilities, name: string, text: string): void {
   checkPattern('name', name, NAME_PATTERN);
   checkText('text', text);
-  if (!fitsSavedValue(text)) throw new InvalidArgumentError('text', `must not exceed ${LIMITS.savedBytes} bytes as UTF-8`);
+  const maxBytes = largeSaves ? LIMITS.largeSavedBytes : LIMITS.savedBytes;
+  if (!fitsUtf8(text, maxBytes)) throw new InvalidArgumentError('text', `must not exceed ${maxBytes} bytes as UTF-8`);
 }
 
-/** Returns true if the string is small enough for a step's value or a child's outcome. */
+/** Returns true if the string is small enough for a child's outcome, and for a step's value on every adapter. */
 export function fitsSavedValue(text: string): boolean {
   return fitsUtf8(text, LIMITS.savedBytes);
 }
 
 export function checkSavedQuery(query: SavedQuery): Required<SavedQuery> {
   checkObject('query', query);
-  const { of, prefix = '', cursor = '', limit = 100 } = query;
+  const { of, prefix = '', cursor = '', limit = 100, maxBytes = LIMITS.largeSavedBytes } = query;
+  checkInteger('maxBytes', maxBytes, 4096);
   if (prefix !== '') checkPattern('prefix', prefix, NAME_PATTERN);
   if (cursor !== '') checkPattern('cursor', cursor, NAME_PATTERN);
-  return { of: checkChoice('of', of, SAVED_KINDS), prefix, cursor, limit: checkLimit('limit', limit, LIMITS.list) };
+  return { of: checkChoice('of', of, SAVED_KINDS), prefix, cursor, limit: checkLimit('limit', limit, LIMITS.list), maxBytes };
 }
 
 export function checkList({ lastEndedFirst }: StorageCapabilities, query: ListQuery): void {

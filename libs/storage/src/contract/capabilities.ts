@@ -42,6 +42,7 @@ const MISSING = {
   unique: 'does not support unique keys',
   children: 'does not support children',
   steps: 'does not support steps',
+  cleanUps: 'cannot run the clean-up of a cancelled job',
   retention: 'cannot remove a job when it finishes, or limit the number of dead jobs',
   queueRetention: 'cannot keep the finished jobs of one queue by separate limits',
   edits: 'cannot change a stored job',

@@ -20,6 +20,11 @@ export interface JobUpdate {
   readonly runAt?: number;
 }
 
+export interface CancelOptions {
+  /** Cancels the job without its clean-up, or stops a clean-up that has started (R41). It has no effect on other jobs. */
+  readonly force?: boolean;
+}
+
 export interface DeleteOptions {
   /** Deletes the job only if it is in one of these states. Otherwise the call resolves with false, even for an active job. */
   readonly states?: readonly JobState[];

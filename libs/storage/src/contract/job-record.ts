@@ -104,8 +104,17 @@ export interface JobRecord extends Lease {
   /** The time limit of one delivery, or 0 to use the handler's limit. The worker pool enforces it. */
   readonly timeoutMs: number;
   readonly backoff: BackoffBounds;
-  /** True if the job was cancelled while it was active. */
+  /** True if the job was cancelled while it was active, or has a `cleanUp`. */
   readonly cancelRequested: boolean;
+  /**
+   * The progress of the clean-up of a job that was cancelled (R41). Absent if the job needs none.
+   *
+   * - `requested`: the delivery that was cancelled is still running.
+   * - `started`: the job's deliveries now run the clean-up.
+   * - `done`: the clean-up has finished, and the job is `cancelled`.
+   * - `skipped`: the job was cancelled with `force` before its clean-up had finished.
+   */
+  readonly cleanUp?: 'requested' | 'started' | 'done' | 'skipped';
   readonly createdAt: number;
   /** When the job becomes due, or when it became due. For a job that waits for its children or a signal, this is when the wait times out. */
   readonly runAt: number;
@@ -171,6 +180,8 @@ export const LIMITS = {
   maxActive: 100_000,
   /** The size of a saved value or a signal, as UTF-8. */
   savedBytes: 64 * 1024,
+  /** The size of a saved value on an adapter with the `largeSaves` capability, as UTF-8. */
+  largeSavedBytes: 1024 * 1024 + 2048,
   /** The size of a shared record, as UTF-8. */
   recordBytes: 64 * 1024,
   /** The size of a broadcast message, as UTF-8. PostgreSQL allows 8,000 bytes. */

@@ -6,7 +6,7 @@ import { requireCapability } from './capabilities.js';
 import type { GroupList, GroupQuery } from './composition.js';
 import type { Backlog, QueueStates } from './counts.js';
 import { hasCode } from './errors.js';
-import { hasFilters, matchesFilters, type DeleteOptions, type JobUpdate, type RemoveOption } from './job-management.js';
+import { hasFilters, matchesFilters, type CancelOptions, type DeleteOptions, type JobUpdate, type RemoveOption } from './job-management.js';
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
 import { checkEnqueue } from './new-job.js';
 import { scanPending, type PendingJobs } from './pending-jobs.js';
@@ -185,15 +185,17 @@ export abstract class StorageAdapter extends StorageCoordination {
   /**
    * Cancels a job, and resolves with it when the change is durable. An active job stays active with `cancelRequested` until its delivery is
    * settled, and can be cancelled again in the meantime. Rejects with `not_found` or `already_finished`.
+   *
+   * A job that has asked to clean up stays unfinished until it has done so, unless `force` is set (R41).
    */
-  cancel(id: string): Promise<JobRecord> {
-    return this.call(() => this.doCancel(checkId('id', id)));
+  cancel(id: string, options?: CancelOptions): Promise<JobRecord> {
+    return this.call(() => this.doCancel(checkId('id', id), checkFlag('force', options?.force)));
   }
 
   /**
    * Makes a dead job ready and resets its counters. With the `edits` capability, it also accepts a cancelled job. A parent that has not
    * started goes back to waiting for its open children (R28). Resolves with the job when that is durable. Rejects with `not_found` or
-   * `not_dead`, and with `conflict` if the job was emptied (R27).
+   * `not_dead`, and with `conflict` if the job was emptied (R27), or is cancelled and has a `cleanUp` (R41).
    */
   redrive(id: string): Promise<JobRecord> {
     return this.call(() => this.doRedrive(checkId('id', id)));
@@ -283,7 +285,8 @@ export abstract class StorageAdapter extends StorageCoordination {
 
   /**
    * Saves a value on an active job, replacing an earlier value with the same name (R26). The name has 1 to 255 printable ASCII characters, and
-   * the value has at most 64 KiB. Resolves when the value is durable. Rejects with `lease_lost`.
+   * the value has at most 64 KiB, or `LIMITS.largeSavedBytes` with the `largeSaves` capability. Resolves when the value is durable.
+   * Rejects with `lease_lost`.
    *
    * With a `transaction`, the value exists once the transaction commits, and no other process can claim the job in the meantime.
    */
@@ -293,7 +296,7 @@ export abstract class StorageAdapter extends StorageCoordination {
       requireCapability(this.capabilities, 'steps', 'name');
       checkTransaction(this.capabilities, transaction);
       checkLease(lease);
-      checkSave(name, text);
+      checkSave(this.capabilities, name, text);
       if (note !== undefined) checkPattern('note', note, NOTE_PATTERN);
       return this.doSave(lease, name, text, transaction, note);
     }, transaction);

@@ -98,7 +98,8 @@ export abstract class StorageBackend {
   protected abstract doQueues(): Promise<QueueCounts[]>;
   /** Implements both `pause` and `resume`. */
   protected abstract doPause(queue: string, paused: boolean): Promise<void>;
-  protected abstract doCancel(id: string): Promise<JobRecord>;
+  /** An adapter without the `cleanUps` capability can ignore `force`. */
+  protected abstract doCancel(id: string, force?: boolean): Promise<JobRecord>;
   protected abstract doRedrive(id: string): Promise<JobRecord>;
   protected abstract doForget(id: string): Promise<JobRecord>;
   protected abstract doPrune(policy: PrunePolicy): Promise<number>;
@@ -138,7 +139,7 @@ export abstract class StorageBackend {
     if (job === null || !states.includes(job.state)) return false;
     if (job.state === 'active') throw jobIsRunning(id);
     try {
-      if (job.finishedAt === null) await this.doCancel(id);
+      if (job.finishedAt === null) await this.doCancel(id, true);
       await this.doForget(id);
       return true;
     } catch (error) {

@@ -56,6 +56,12 @@ export interface StorageCapabilities {
   readonly steps?: boolean;
   /** A saved value keeps its `note`. */
   readonly savedNotes?: boolean;
+  /** A saved value can have `LIMITS.largeSavedBytes`, and `saved` applies `maxBytes` (R26). */
+  readonly largeSaves?: boolean;
+  /** `redrive` records the retry among the saved values of a job that has any (R40). */
+  readonly retryMarks?: boolean;
+  /** A job can ask for further deliveries after it is cancelled, in which it cleans up (R41). */
+  readonly cleanUps?: boolean;
   /** A group can have a rate, and can be held, paused and listed (R36). */
   readonly groupHolds?: boolean;
   /** A claimed job that will not run can return its start to the rates of its group and its queue (R39). */

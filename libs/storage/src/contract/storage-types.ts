@@ -298,6 +298,11 @@ export interface SavedQuery {
   readonly cursor?: string;
   /** Defaults to 100, and is at most 1,000. */
   readonly limit?: number;
+  /**
+   * Returns only the start of a step's value that is larger than this, as UTF-8. It is at least 4,096. An adapter without the `largeSaves`
+   * capability may ignore it.
+   */
+  readonly maxBytes?: number;
 }
 
 /** A step, the outcome of a finished child, or an open child. */
@@ -308,8 +313,13 @@ export interface SavedValue {
   readonly state: JobState | null;
   /** The value of a step, the result of a done child or the error message of a dead child. It is null otherwise. */
   readonly text: string | null;
-  /** True if `text` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  /**
+   * For a child, `text` is null because its result exceeds 64 KiB. Read the result from the child instead. For a step, the value exceeds
+   * `maxBytes`, and `text` holds only its start, which has at least 2,000 characters if the value has that many.
+   */
   readonly omitted?: true;
+  /** The size of a step's whole value, as UTF-8. It is present only with `omitted`. */
+  readonly bytes?: number;
   /** The note that a step was saved with. */
   readonly note?: string;
 }

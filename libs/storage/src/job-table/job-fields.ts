@@ -60,6 +60,7 @@ const JOB_FIELDS = {
   saved: 'derived',
   finishedForMs: 'derived',
   owner: 'derived',
+  cleanUp: 'derived',
 } as const satisfies Record<keyof CheckedJob | keyof JobRecord | keyof MovedJob, Part>;
 
 type Part = 'entry' | 'options' | 'keys' | 'extra' | 'detail' | 'derived';

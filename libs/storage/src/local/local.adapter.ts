@@ -294,7 +294,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#table.jobs.states.pending(this.now(), withinMs);
   }
 
-  protected override doCancel(id: string): Promise<JobRecord> {
+  protected override doCancel(id: string, _force?: boolean): Promise<JobRecord> {
     return this.#operator.cancel(id);
   }
 

@@ -70,7 +70,7 @@ const OPTIONAL_FIELDS = Object.entries({
   owner: STATE_FIELDS.owner,
   earlierErrors: STATE_FIELDS.earlierErrors,
   ...VERSION_2_FIELDS,
-} satisfies Record<Exclude<OptionalName, 'children'>, unknown>);
+} satisfies Record<Exclude<OptionalName, 'children' | 'cleanUp'>, unknown>);
 
 /** The required fields are written out, because V8 builds a literal several times faster than an object that is filled key by key. */
 export function decodeJob(row: JobRow): JobRecord {
