@@ -5,6 +5,7 @@ import { fingerprintOf, payloadText } from '../job/job-request.js';
 import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
 import { firstSaved } from '../saved/saved-values.js';
 import { idPrefix } from '../saved/child-ids.js';
+import { copyKey, markTree } from '../saved/no-retry.js';
 
 /** Validates a job's new payload, passes it through the enqueue middleware, and calls `write` with the result and any new group. */
 type Prepare = (job: JobRecord, write: (payload: unknown, group?: JobGroup) => Promise<JobRecord>) => Promise<unknown>;
@@ -65,15 +66,19 @@ async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: str
     group: job.group,
     removeOnDone: job.removeOnDone ?? removedWhen.includes('done'),
     removeOnDead: job.removeOnDead ?? removedWhen.includes('dead'),
-    // Each death gets at most one copy, so a repeated call or a second operator cannot run the work twice.
-    dedupeKey: `start-over:${job.id}:${job.finishedAt}`,
+    dedupeKey: copyKey(job),
     fingerprint,
   };
-  try {
-    return (await storage.enqueue([copy]))[0]!;
-  } catch (error) {
+  const [outcome] = await storage.enqueue([copy]).catch((error: unknown) => {
     if (!hasCode(error, 'conflict')) throw error;
     const message = `job ${job.id} has already been started over with another payload. That copy has the dedupe key ${copy.dedupeKey}`;
     throw new OrchdError('conflict', message, { cause: error });
-  }
+  });
+  await markTree(storage, job, { reason: 'started_over', copy: outcome!.id }).catch((cause: unknown) => {
+    // The storage's own error may promise that nothing was done.
+    throw new OrchdError('outcome_unknown', `the copy ${outcome!.id} exists, but job ${job.id} may not link to it; repeat the call`, {
+      cause,
+    });
+  });
+  return outcome!;
 }

@@ -2,6 +2,7 @@
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
+import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
 import { readSaved, StepEntries, type Saved } from './step-entries.js';
@@ -55,7 +56,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...gapEntries(history, known),
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
-    ...signals.filter(({ name }) => name !== WAIT_CHANGE_SIGNAL).map((signal) => receivedEntry(signal, saved)),
+    ...signals.filter(({ name }) => name !== WAIT_CHANGE_SIGNAL && name !== NO_RETRY_SIGNAL).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job)),
   ];

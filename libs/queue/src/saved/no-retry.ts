@@ -1,0 +1,89 @@
+// Records that the work of a job was started over or undone, so that a bulk retry does not repeat it (rule W4).
+import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { parseStored } from '../job/job.js';
+import { idPrefix } from './child-ids.js';
+import { firstSaved, savedValues } from './saved-values.js';
+
+/** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
+export const NO_RETRY_SIGNAL = 'orchd:no-retry';
+/** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */
+const NO_SIGNAL = ['already_finished', 'not_found', 'conflict', 'invalid_argument', 'forbidden'] as const;
+
+/** Why a bulk retry skips a job. */
+export interface NoRetry {
+  /** See `SkipReason`. */
+  readonly reason: 'started_over' | 'parent_acted' | 'cleaned_up';
+  /** With `started_over`, the id of the copy of the job or of its ancestor. The copy may have been pruned since. */
+  readonly copy?: string;
+}
+
+/** Each death gets at most one copy, so a repeated call or a second operator cannot run the work twice. */
+export function copyKey({ id, finishedAt }: JobRecord): string {
+  return `start-over:${id}:${finishedAt}`;
+}
+
+/**
+ * Records that a running parent has acted on the failures among its children. It can be repeated, and then costs one read.
+ *
+ * @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with
+ */
+export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRecord, name: string | null): Promise<void> {
+  const prefix = name === null ? '' : idPrefix(parent, name);
+  const key = actedOnKey(parent, prefix);
+  if (await isSaved(storage, parent, key)) return;
+  await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, (id) => actedOnKey(parent, id) === key);
+  // This value comes last, so that an interrupted call is repeated. It also covers the children that could not take the signal.
+  if (storage.capabilities.steps) await storage.save(parent, key, '');
+}
+
+/** Marks a job, which must come from `get`, and its descendants that are not done. */
+export async function markTree(storage: StorageAdapter, job: JobRecord, fact: NoRetry): Promise<void> {
+  await storage.signal(job.id, NO_RETRY_SIGNAL, JSON.stringify(fact), { key: fact.copy ?? fact.reason }).catch((error: unknown) => {
+    if (!NO_SIGNAL.some((code) => hasCode(error, code))) throw error;
+  });
+  if (job.children) await markChildren(storage, job, fact, '', () => true);
+}
+
+async function markChildren(
+  storage: StorageAdapter,
+  { id }: JobRecord,
+  fact: NoRetry,
+  prefix: string,
+  selects: (id: string) => boolean,
+): Promise<void> {
+  // In this order, a child that finishes between the two reads appears in both instead of in neither.
+  for (const kind of ['open', 'outcomes'] as const) {
+    for await (const page of savedValues(storage, id, { of: kind, prefix })) {
+      const found = await Promise.all(
+        page.filter(({ name, state }) => state !== 'done' && selects(name)).map(({ name }) => storage.get(name)),
+      );
+      // An unrelated job may have reused the id of a deleted child.
+      const children = found.filter((child): child is JobRecord => child?.parent === id);
+      await Promise.all(children.filter((child) => !child.children).map((child) => markTree(storage, child, fact)));
+      // Subtrees take turns, which bounds the number of concurrent calls.
+      for (const child of children) if (child.children) await markTree(storage, child, fact);
+    }
+  }
+}
+
+/** Resolves with the facts about the job itself, newest first. The copy's key and the parent's value stand in for a missing signal. */
+export async function readNoRetry(storage: StorageAdapter, job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
+  const { signals, filters } = storage.capabilities;
+  const marks = signals ? await storage.signals(job.id, { name: NO_RETRY_SIGNAL, limit: LIMITS.signals }) : [];
+  if (marks.length > 0) return marks.map(({ text }) => Object(parseStored(text)) as NoRetry).reverse();
+  if (job.state === 'done') return [];
+  if (parent) return (await isSaved(storage, parent, actedOnKey(parent, job.id))) ? [{ reason: 'parent_acted' }] : [];
+  // Without `filters`, each lookup would have to read all jobs.
+  if (!filters || job.finishedAt === null) return [];
+  const { jobs } = await storage.list({ dedupeKey: copyKey(job), limit: 1, brief: true });
+  return jobs.map(({ id }) => ({ reason: 'started_over', copy: id }));
+}
+
+/** The name of the parent's value for the call that created this child. */
+function actedOnKey(parent: JobRecord, childId: string): string {
+  return `orchd:acted-on:${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
+}
+
+async function isSaved(storage: StorageAdapter, { id }: JobRecord, key: string): Promise<boolean> {
+  return storage.capabilities.steps === true && (await firstSaved(storage, id, { of: 'steps', prefix: key })) !== undefined;
+}
