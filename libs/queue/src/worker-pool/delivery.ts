@@ -102,6 +102,11 @@ export class Delivery implements ContextPort {
     return this.#startedAtMs === null || this.awaitsBatch;
   }
 
+  /** Whether the handler has declared steps, or has called a step or a wait. */
+  get isWorkflow(): boolean {
+    return this.steps !== null || this.exit !== null || this.handler.options.steps !== undefined;
+  }
+
   /** Call this as the handler starts. Both time limits count from here. */
   start(): void {
     this.#state = 'running';

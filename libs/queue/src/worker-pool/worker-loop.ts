@@ -340,15 +340,15 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 
   /**
-   * Handles a handler that finishes after its delivery was abandoned. A result is still sent to the storage, which rejects it once the lease is
-   * lost. An error is not recorded, because it is usually caused by `ctx.signal` firing.
+   * Handles a handler that finishes after its delivery was abandoned. The result of a plain job is still sent to the storage, which rejects it
+   * once the lease is lost. An error is usually caused by `ctx.signal` firing, and a workflow may have caught that error, so both are ignored (W1).
    */
   #settleLate(delivery: Delivery, outcome: Outcome): void {
     this.counters.zombies--;
-    if (delivery.awaitsBatch) return;
-    if (outcome.kind === 'returned') {
-      if (outcome.value !== TERMINATED) this.settler.settle(delivery, outcome);
-    } else if (!delivery.cancelRequested) this.counters.staleRejected++;
+    if (delivery.awaitsBatch || (outcome.kind === 'returned' && outcome.value === TERMINATED)) return;
+    // After `ctx.complete`, settling only reads whether the transaction was committed.
+    if (outcome.kind === 'returned' && (!delivery.isWorkflow || delivery.isCompleted)) this.settler.settle(delivery, outcome);
+    else if (!delivery.cancelRequested) this.counters.staleRejected++;
   }
 }
 
@@ -364,8 +364,8 @@ function contextCalls(settler: Settler, { deliveryEvents, log }: PoolSettings, d
       deliveryEvents.emit({ kind: 'warning', job, topic, message: `${jobLabel(job)}: ${message}`, once: true }),
     reportLoss: async ({ job }, { loss }) => deliveryEvents.emitLoss(job, loss),
     complete: async (delivery, completion) => {
-      // The release of a waiting job may still be on its way, so the storage could accept this call.
-      if (delivery.state === 'suspended') assertActive(delivery);
+      // The release of a waiting or interrupted job may still be on its way, so the storage could accept this call.
+      if (delivery.isWorkflow) assertActive(delivery);
       await settler.complete(delivery, completion);
     },
   };

@@ -86,12 +86,13 @@ export class DurableCallHandler {
 
   async #listSteps(delivery: Delivery, cursor: string): Promise<DurableCalls['listSteps']['result']> {
     requireCapability(this.storage.capabilities, 'steps', 'step');
+    const { times } = delivery;
     // Even a job with one start may have steps, because a retry resets its counters.
     const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
     // The page is empty if another worker has finished and removed the job in the meantime.
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
-    delivery.times.load(page.values);
+    times.load(page.values);
     const { steps } = delivery.handler.options;
     return { page, facts: { now: delivery.times.now(), starts: delivery.job.starts, steps: steps && { timeoutMs: steps.timeoutMs } } };
   }
