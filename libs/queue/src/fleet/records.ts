@@ -1,7 +1,8 @@
 import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
+import { PROCESS_RECORDS } from '../saved/reserved.js';
 
 /** The kinds of shared records that describe and direct the processes of a storage. They hold JSON, whose fields are only ever added. */
-export const KINDS = { process: 'process', orders: 'process-orders', settings: 'queue-settings', figures: 'figures' } as const;
+export const KINDS = { process: PROCESS_RECORDS, orders: 'process-orders', settings: 'queue-settings', figures: 'figures' } as const;
 
 /** A message on this channel makes the processes read their orders again. */
 export const ORDERS_CHANNEL = 'fleet';

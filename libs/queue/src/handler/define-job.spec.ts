@@ -194,7 +194,7 @@ describe.each<[string, Schema<Order, { at: Date; tag: string }>]>([
   it('makes a job dead if its stored payload stays invalid, and runs it after an update and a retry', async () => {
     const queue = await open({ handlers });
     const job = await hurried(queue, (await queue.enqueue(order.request(bad), { validate: false })).id);
-    expect(job).toMatchObject({ state: 'dead', starts: 7, error: { code: 'discarded' } });
+    expect(job).toMatchObject({ state: 'dead', starts: 1, error: { code: 'discarded' } });
     expect(job.error!.message).toMatch(/^payload\.items\[1\]\.count is invalid: .*number/);
     await queue.update(job.id, { payload: good });
     await queue.retry(job.id);
@@ -307,7 +307,7 @@ describe('A module that exports a plain function', () => {
     const { module, options } = greet.handler(sandbox.module('export const handle = (job) => job.payload.name;'));
     sandbox.registry.register('greet', module!, options);
     const bad = await sandbox.queue.enqueue({ type: 'greet', payload: 5 }, { validate: false });
-    expect(await hurried(sandbox.queue, bad.id)).toMatchObject({ starts: 7, error: { code: 'discarded' } });
+    expect(await hurried(sandbox.queue, bad.id)).toMatchObject({ starts: 1, error: { code: 'discarded' } });
     expect(await sandbox.done(await sandbox.enqueue('greet', greet.request({})))).toMatchObject({ result: '"world"' });
   });
 });

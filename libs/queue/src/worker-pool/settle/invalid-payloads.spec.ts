@@ -15,6 +15,7 @@ const payload = z.unknown().refine(() => isValid, 'unknown channel');
 
 beforeEach(async () => {
   w = await Workflow.create();
+  w.f.storage.share();
   isValid = false;
 });
 afterEach(() => w.f.close());
@@ -42,6 +43,17 @@ describe('A job whose stored payload is invalid', () => {
     await w.f.queue.retry(w.id);
     expect(await delaysUntilFinished()).toEqual(DELAYS_MS);
     expect(w.ran).toEqual([]);
+  });
+
+  it.each([
+    [[], []],
+    [['service', 'remote-worker'], [2000]],
+  ])('is delivered again on an unshared storage only if another worker uses it (%j)', async (processes, delays) => {
+    w.f.storage.capabilities = { ...w.f.storage.capabilities, shared: false };
+    for (const name of processes) await w.f.storage.changeRecord({ kind: 'process', name, text: '{}', ttlMs: 1000 });
+    await start();
+    expect(await delaysUntilFinished()).toEqual(delays);
+    expect((await w.settled()).state).toBe('dead');
   });
 
   it.each(variants)('runs with all of its attempts once a schema accepts it (%j)', async (options) => {
@@ -118,6 +130,7 @@ describe('A payload schema', () => {
 
 it.each(['thread', 'process'] as const)('delays an invalid payload and reports an unstable schema in a %s', async (runIn) => {
   const f = await SandboxFixture.create({}, runIn);
+  for (const name of ['this', 'other']) await f.storage.changeRecord({ kind: 'process', name, text: '{}' });
   try {
     const source = `const validate = (value) => (value === 'new' ? { value: Math.random() } : { issues: [{ message: 'too old' }] });
       export default { options: { payload: { '~standard': { validate } } }, handle: () => 1 };`;

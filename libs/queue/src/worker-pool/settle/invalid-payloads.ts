@@ -1,5 +1,6 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../../backoff/storage-retry.js';
+import { PROCESS_RECORDS } from '../../saved/reserved.js';
 import { savedValues } from '../../saved/saved-values.js';
 import { withoutReserved } from '../../saved/step-format.js';
 import { POLICY } from '../policy.js';
@@ -18,7 +19,9 @@ export interface InvalidPayloadPlan {
  * count is saved with the job, because `releases` also counts a workflow's waits. The call can be repeated after a failure.
  */
 export async function planInvalidPayload(storage: StorageAdapter, job: JobRecord, expireAfterMs = Infinity): Promise<InvalidPayloadPlan> {
-  const delaysMs: readonly number[] = POLICY.invalidPayloadDelaysMs;
+  // A service shares even its own log with remote workers, which appear in the records.
+  const isAlone = !storage.capabilities.shared && (await storage.listRecords(PROCESS_RECORDS)).length <= 1;
+  const delaysMs: readonly number[] = isAlone ? [] : POLICY.invalidPayloadDelaysMs;
   let earlier = job.releases;
   let hasSteps = false;
   try {

@@ -1,0 +1,2 @@
+/** The kind of shared record that each process with workers keeps alive. */
+export const PROCESS_RECORDS = 'process';
