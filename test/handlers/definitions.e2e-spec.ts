@@ -45,7 +45,7 @@ describe.each(['thread', 'process'])('Definitions in the --handlers directory th
 
     // This payload stops the thread of the schema, so the next one is validated only when its job runs.
     expect(await run('fragile', 'exit', 'dead')).toMatchObject({ error: { code: 'crashed' } });
-    expect((await run('fragile', 5, 'delayed')).log?.[0]).toContain('payload is invalid');
+    expect((await run('fragile', 5, 'dead')).error!.message).toContain('payload is invalid');
     expect(await service.stop()).toEqual({ code: 0, signal: null });
   });
 });

@@ -25,16 +25,6 @@ async function finished(queue: Queue, request: JobRequest, options?: { validate:
   return (await queue.waitFor((await queue.enqueue(request, options)).id, { timeoutMs: 100_000 }))!;
 }
 
-/** Skips the delays between the deliveries of a job with an invalid payload. */
-async function hurried(queue: Pick<Queue, 'get' | 'runNow'>, id: string) {
-  for (;;) {
-    const job = (await queue.get(id))!;
-    if (job.finishedAt !== null) return job;
-    if (job.state === 'delayed') await queue.runNow(id);
-    await setImmediate();
-  }
-}
-
 const invalid = (field: string) => ({ code: 'invalid_argument', field });
 const mail = defineJob('mail', { payload: z.object({ to: z.string() }) });
 const badMail = () => mail.request({ to: 5 as never });
@@ -193,7 +183,7 @@ describe.each<[string, Schema<Order, { at: Date; tag: string }>]>([
 
   it('makes a job dead if its stored payload stays invalid, and runs it after an update and a retry', async () => {
     const queue = await open({ handlers });
-    const job = await hurried(queue, (await queue.enqueue(order.request(bad), { validate: false })).id);
+    const job = await queue.waitFor((await queue.enqueue(order.request(bad), { validate: false })).id);
     expect(job).toMatchObject({ state: 'dead', starts: 1, error: { code: 'discarded' } });
     expect(job.error!.message).toMatch(/^payload\.items\[1\]\.count is invalid: .*number/);
     await queue.update(job.id, { payload: good });
@@ -273,7 +263,7 @@ describe('A payload schema', () => {
     const { type, handle, options } = defineJob('mail', { payload: z.object({ to: z.email() }) }).handler(() => 1);
     queue.registry.register(type, handle!, options);
     while ((await queue.list()).jobs.length === 0) await setImmediate();
-    expect(await hurried(queue, (await queue.list()).jobs[0]!.id)).toMatchObject({ state: 'dead', error: { code: 'discarded' } });
+    expect(await queue.waitFor((await queue.list()).jobs[0]!.id)).toMatchObject({ state: 'dead', error: { code: 'discarded' } });
   });
 });
 
@@ -307,7 +297,7 @@ describe('A module that exports a plain function', () => {
     const { module, options } = greet.handler(sandbox.module('export const handle = (job) => job.payload.name;'));
     sandbox.registry.register('greet', module!, options);
     const bad = await sandbox.queue.enqueue({ type: 'greet', payload: 5 }, { validate: false });
-    expect(await hurried(sandbox.queue, bad.id)).toMatchObject({ starts: 1, error: { code: 'discarded' } });
+    expect(await sandbox.queue.waitFor(bad.id)).toMatchObject({ starts: 1, error: { code: 'discarded' } });
     expect(await sandbox.done(await sandbox.enqueue('greet', greet.request({})))).toMatchObject({ result: '"world"' });
   });
 });
