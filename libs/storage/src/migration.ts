@@ -117,6 +117,7 @@ function assertSupported({ jobs, groupHolds = [] }: JobExport, capabilities: Sto
   for (const job of jobs) {
     checkJobSupported(capabilities, { ...job, forChildren: job.waitsFor === 'children' });
     if (job.emptied) requireCapability(capabilities, 'retention', 'emptied');
+    if (job.cleanUp !== undefined) requireCapability(capabilities, 'cleanUps', 'cleanUp');
     if (job.signals !== undefined || job.waitsFor === 'signal') requireCapability(capabilities, 'signals', 'signals');
     for (const { state, note } of job.saved ?? []) {
       const feature = state === null ? 'steps' : 'children';

@@ -100,7 +100,7 @@ export class StorageStream {
       if (!readsJobs && (name === 'promote' || name === 'updateJob')) return audit.run(name, args, () => this.#changeWait(name, args, run));
       const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
       if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
-      const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string) : held.track(connection, name, args, run);
+      const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string, run) : held.track(connection, name, args, run);
       return isMasked ? result.then((value) => this.#masked(request, name, args, value)) : result;
     };
   }
@@ -118,8 +118,8 @@ export class StorageStream {
     await this.storage.pause(queue, { forMs: forMs > MAX_WORKER_PAUSE_MS ? MAX_WORKER_PAUSE_MS : forMs });
   }
 
-  async #cancelAsWorker(held: HeldJobs, id: string): Promise<JobRecord> {
-    if (await held.holds(id)) return this.storage.cancel(id);
+  async #cancelAsWorker(held: HeldJobs, id: string, run: () => Promise<unknown>): Promise<unknown> {
+    if (await held.holds(id)) return run();
     throw new OrchdError(
       'forbidden',
       "cancel: the scope 'work' can cancel only a job that its token holds. Other jobs need the scope 'operate'",

@@ -71,7 +71,8 @@ export abstract class StorageAdapter extends StorageCoordination {
   }
 
   /**
-   * Marks the job as done, and resolves when that is durable. Repeating the same call succeeds (R4). Rejects with `lease_lost`.
+   * Marks the job as done, and resolves when that is durable. Repeating the same call succeeds (R4). Rejects with `lease_lost`,
+   * also if the job was cancelled during this delivery. The job is then cancelled, or released for its clean-up (R41).
    *
    * With a `transaction`, the job is done once the transaction commits, and no other process can claim it in the meantime. After a rollback,
    * the lease still holds the job.

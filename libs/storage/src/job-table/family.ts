@@ -47,6 +47,10 @@ export class Family implements ParentLink {
     readonly createdAt: number,
   ) {}
 
+  get hasSteps(): boolean {
+    return !this.#steps.isEmpty;
+  }
+
   get hasOpenChildren(): boolean {
     return !this.#open.isEmpty;
   }

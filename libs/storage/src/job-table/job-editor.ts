@@ -1,4 +1,5 @@
 import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, OrchdError, type JobUpdate } from '../contract/index.js';
+import { jobWasCleanedUp } from '../contract/reserved-values.js';
 import { KnownOptions, type JobEntry } from './job-entry.js';
 import type { Now, PutEvent, RedriveEvent } from './job-event.js';
 import type { JobStore } from './job-store.js';
@@ -14,11 +15,12 @@ export class JobEditor {
     private readonly reconciler: Reconciler,
   ) {}
 
-  /** Throws `not_dead`, or `conflict` if the job was emptied. */
+  /** Throws `not_dead`, or `conflict` if the job was emptied or cleaned up. */
   redrive(entry: JobEntry, now: Now): RedriveEvent | PutEvent {
     const { id, state, epoch } = entry;
     if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead`);
     if (entry.keys?.emptied) throw jobIsEmptied(id);
+    if (state === 'cancelled' && entry.keys?.cleanUp !== undefined) throw jobWasCleanedUp(id);
     entry.loadTexts();
     const event: RedriveEvent = { kind: 'redrive', id, epoch, at: now.wall, turn: this.jobs.states.lastTurn + 1 };
     const { runAt } = entry;

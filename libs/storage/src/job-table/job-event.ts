@@ -72,7 +72,7 @@ export interface SettleEvent {
   /** The epoch of the lease. `nextEpoch` is the job's epoch from now on, which a requeue raises. */
   readonly epoch: number;
   readonly nextEpoch: number;
-  /** This is `cancelled` for every verb if cancellation was requested. An ack is then rejected. */
+  /** This is `cancelled` for every verb if cancellation was requested, unless the job has to clean up (R41). */
   readonly to: JobState;
   readonly at: number;
   readonly mono: number;
@@ -80,7 +80,7 @@ export interface SettleEvent {
   readonly delayMs: number;
   readonly result: string | null;
   readonly error: JobError | null;
-  /** A digest of the arguments, to recognize a repeated call (R4). It is null if no worker made the call. */
+  /** A digest of the arguments, to recognize a repeated call (R4). It is null if no worker made the call, or if an ack is rejected. */
   readonly digest: number | null;
   /** The job's position in the ready queue, or 0 unless `to` is `ready`. */
   readonly turn: number;

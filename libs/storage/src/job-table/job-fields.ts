@@ -34,6 +34,7 @@ const JOB_FIELDS = {
   removeOnDone: 'extra',
   removeOnDead: 'extra',
   emptied: 'extra',
+  cleanUp: 'extra',
 
   starts: 'detail',
   attempts: 'detail',
@@ -60,7 +61,6 @@ const JOB_FIELDS = {
   saved: 'derived',
   finishedForMs: 'derived',
   owner: 'derived',
-  cleanUp: 'derived',
 } as const satisfies Record<keyof CheckedJob | keyof JobRecord | keyof MovedJob, Part>;
 
 type Part = 'entry' | 'options' | 'keys' | 'extra' | 'detail' | 'derived';

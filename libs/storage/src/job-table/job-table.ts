@@ -2,6 +2,7 @@ import { backoffDelayMs, jobTakesNoSignals, LIMITS, OrchdError, tooManySignals }
 import type { NewSignal, SignalWait } from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
 import type { JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../contract/index.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/reserved-values.js';
 import { REQUEUE_MESSAGES } from '../contract/retries.js';
 import { EnqueuePlanner, type EnqueuePlan } from './enqueue-plan.js';
 import { argumentDigest } from './idempotency.js';
@@ -12,7 +13,17 @@ import type * as Events from './job-event.js';
 import { JobStore } from './job-store.js';
 import { needsSlot, Reconciler } from './reconciler.js';
 import { Retention } from './retention.js';
-import { applyStart, isFinal, isPrunable, isWaiting, mergeLog, restartDelay, waiting } from './transitions.js';
+import {
+  applyCleanUpRequest,
+  applyStart,
+  isFinal,
+  isPrunable,
+  isWaiting,
+  mergeLog,
+  owesCleanUp,
+  restartDelay,
+  waiting,
+} from './transitions.js';
 
 /**
  * All jobs of one storage, and the rules that change them. R4, R6 and so on refer to the numbered rules in docs/reference/semantics.md.
@@ -109,10 +120,11 @@ export class JobTable {
 
   // Settling. These methods throw `lease_lost`, and return null if the same call was made before (R4).
 
-  /** If cancellation was requested, the job becomes `cancelled`, and the caller must reject the ack. */
+  /** If the job was cancelled during this delivery, the event has no digest, and the caller must reject the ack. */
   ack(lease: Lease, result: string | null, now: Now): SettleEvent | null {
     const digest = argumentDigest(result);
     const entry = this.#leased(lease, 'ack', digest);
+    if (entry?.keys?.cleanUp === 'started') return this.#settle(entry, 'ack', 'cancelled', now, { digest });
     if (entry?.detail!.cancelRequested) return this.#settle(entry, 'ack', 'cancelled', now, { digest: null });
     return entry && this.#settle(entry, 'ack', 'done', now, { digest, result });
   }
@@ -174,7 +186,7 @@ export class JobTable {
   leaseState(lease: Lease): ExtendOutcome {
     const entry = this.jobs.get(lease.id);
     if (entry?.state !== 'active' || entry.epoch !== lease.epoch) return 'lost';
-    return entry.detail!.cancelRequested ? 'cancel_requested' : 'held';
+    return entry.detail!.cancelRequested && entry.keys?.cleanUp !== 'started' ? 'cancel_requested' : 'held';
   }
 
   /** Adds progress and log lines to an active job. */
@@ -213,11 +225,16 @@ export class JobTable {
 
   // Operators -----------------------------------------------------------------------------------------------------------------------
 
-  /** Returns null if the job is active and its cancellation was already requested. Throws `not_found` or `already_finished`. */
-  cancel(id: string, now: Now): Events.CancelEvent | null {
+  /**
+   * Returns null if the cancellation was already requested. A job that has to clean up is stored as a copy, which 0.5.0 fails to read, and
+   * the caller must then promote it (R41). Throws `not_found` or `already_finished`.
+   */
+  cancel(id: string, now: Now, force = false): Events.CancelEvent | Events.PutEvent | null {
     const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
-    if (entry.detail?.cancelRequested) return null;
+    if (entry.detail?.cancelRequested && !(force && owesCleanUp(entry))) return null;
+    const isArmed = this.jobs.families.find(entry)?.find({ name: CLEAN_UP_VALUE, state: null, text: '' }) !== undefined;
+    if (isArmed && !force) return this.jobs.rewrite(entry, () => applyCleanUpRequest(entry));
     return this.jobs.decided(entry, { kind: 'cancel', id, epoch: entry.epoch, at: now.wall, mono: now.mono });
   }
 
@@ -242,6 +259,14 @@ export class JobTable {
   /** Throws `not_found`, `not_dead` or `conflict`. */
   redrive(id: string, now: Now): Events.RedriveEvent | Events.PutEvent {
     return this.#editor.redrive(this.#existing(id), now);
+  }
+
+  /** Records a retry among the steps of a job (R40). Returns null if the job has no steps. */
+  markRetry(id: string, now: Now): Events.SaveEvent | null {
+    const entry = this.#existing(id);
+    if (!this.jobs.families.find(entry)?.hasSteps) return null;
+    const value = { name: RETRIED_VALUE, state: null, text: `${entry.epoch} ${now.wall}` };
+    return this.jobs.save({ kind: 'save', id, createdAt: entry.createdAt, value });
   }
 
   /** Throws `not_found`, `not_finished`, `already_finished` or `conflict`. */
@@ -358,7 +383,13 @@ export class JobTable {
   }
 
   #settle(entry: JobEntry, verb: SettleVerb, wanted: JobState, now: Now, rest: SettleArguments): SettleEvent {
-    const to = entry.detail!.cancelRequested ? 'cancelled' : wanted;
+    // Nothing that the cancelled handler asks for may delay or prevent its clean-up (R41).
+    if (entry.keys?.cleanUp === 'requested' && verb !== 'requeue')
+      return this.#settleAs(entry, verb, 'ready', now, { digest: rest.digest });
+    return this.#settleAs(entry, verb, entry.detail!.cancelRequested && !owesCleanUp(entry) ? 'cancelled' : wanted, now, rest);
+  }
+
+  #settleAs(entry: JobEntry, verb: SettleVerb, to: JobState, now: Now, rest: SettleArguments): SettleEvent {
     const event: SettleEvent = {
       kind: 'settle',
       verb,

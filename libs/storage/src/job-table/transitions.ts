@@ -18,17 +18,20 @@ export function applyStart(entry: JobEntry, epoch: number, { at, holder, owner }
   detail.mark = null;
 }
 
-/** A delivery that ends as `cancelled` counts only as a start (R2). */
+/** A delivery that ends as `cancelled` counts only as a start (R2). One that gives way to a clean-up uses no attempt (R41). */
 export function applySettle(entry: JobEntry, event: SettleEvent): void {
   const detail = entry.ensureDetail();
   detail.mark = event.digest === null ? null : { epoch: event.epoch, verb: event.verb, digest: event.digest };
   detail.holder = detail.owner = null;
   entry.epoch = event.nextEpoch;
+  const cleanUp = entry.keys?.cleanUp;
   if (event.to !== 'cancelled') {
-    if (event.verb === 'nack') detail.attempts++;
-    else if (event.verb === 'requeue') detail.requeues++;
-    else if (event.verb === 'release') detail.releases++;
+    if (event.verb === 'requeue') detail.requeues++;
+    else if (event.verb === 'release' || cleanUp === 'requested') detail.releases++;
+    else if (event.verb === 'nack') detail.attempts++;
   }
+  if (cleanUp === 'requested') entry.keys!.cleanUp = 'started';
+  else if (cleanUp === 'started' && event.to === 'cancelled') entry.keys!.cleanUp = 'done';
   if (event.error !== null && detail.error !== null) detail.earlierErrors = withEarlier(detail.earlierErrors ?? [], detail.error);
   if (event.error !== null) detail.error = { ...event.error, at: event.at };
   detail.result = event.result;
@@ -42,8 +45,20 @@ export function applySettle(entry: JobEntry, event: SettleEvent): void {
 export function applyCancel(entry: JobEntry, event: CancelEvent): void {
   const detail = entry.ensureDetail();
   detail.mark = null;
+  if (entry.keys?.cleanUp !== undefined) entry.keys.cleanUp = 'skipped';
   if (entry.state === 'active') detail.cancelRequested = true;
   else applyFinish(entry, event);
+}
+
+export function applyCleanUpRequest(entry: JobEntry): void {
+  Object.assign(entry.ensureDetail(), { mark: null, cancelRequested: true });
+  entry.keys ??= { dedupeKey: null, fingerprint: null };
+  entry.keys.cleanUp = entry.state === 'active' ? 'requested' : 'started';
+}
+
+/** Checks whether the job has been cancelled, and still has to clean up (R41). */
+export function owesCleanUp({ keys }: JobEntry): boolean {
+  return keys?.cleanUp === 'requested' || keys?.cleanUp === 'started';
 }
 
 export function applyRedrive(entry: JobEntry): void {
@@ -51,7 +66,7 @@ export function applyRedrive(entry: JobEntry): void {
   detail.starts = detail.attempts = detail.requeues = detail.releases = 0;
   detail.mark = null;
   detail.finishedAt = null;
-  detail.cancelRequested = false;
+  detail.cancelRequested = owesCleanUp(entry);
 }
 
 /** A result that is too large for a child's outcome stays, because the parent reads it from the child (R27). */
@@ -66,7 +81,7 @@ export function applyEmptying(entry: JobEntry): void {
 
 /** Checks whether the job has reached the state in which its options remove it, and has not been emptied yet (R27). */
 export function awaitsRemoval({ state, keys }: JobEntry): boolean {
-  if (keys === null || keys.emptied) return false;
+  if (keys === null || keys.emptied || keys.cleanUp !== undefined) return false;
   return state === 'done' ? keys.removeOnDone === true : state === 'dead' && keys.removeOnDead === true;
 }
 

@@ -294,8 +294,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#table.jobs.states.pending(this.now(), withinMs);
   }
 
-  protected override doCancel(id: string, _force?: boolean): Promise<JobRecord> {
-    return this.#operator.cancel(id);
+  protected override doCancel(id: string, force?: boolean): Promise<JobRecord> {
+    return this.#operator.cancel(id, force);
   }
 
   protected override doPromote(id: string): Promise<JobRecord> {
@@ -403,7 +403,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     else if (event.to === 'delayed') this.#claims.wakeWhenDue();
     else this.emit({ type: 'ended', id: lease.id });
     if (wasStored && event.verb !== 'ack') return { durable: () => receipt.durable(), handedBack: () => receipt.written() };
-    if (event.verb !== 'ack' || event.to !== 'cancelled') return receipt;
+    if (event.verb !== 'ack' || event.digest !== null) return receipt;
     const reject = (): never => {
       throw new OrchdError('lease_lost', `job ${lease.id} was cancelled while it was running`);
     };
@@ -415,7 +415,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     const { jobs } = this.#table;
     const decideAndRemove = (now: Now): SettleEvent | null => {
       const event = decide(now);
-      if (event?.to === 'done' || event?.to === 'dead') jobs.toRemove.add(jobs.get(lease.id)!);
+      const entry = jobs.get(lease.id)!;
+      if ((event?.to === 'done' || event?.to === 'dead') && entry.keys?.cleanUp === undefined) jobs.toRemove.add(entry);
       return event;
     };
     return this.#journal.atomically(() => this.#settle(lease, decideAndRemove)).durable();

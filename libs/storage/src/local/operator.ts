@@ -31,12 +31,19 @@ export interface OperatorOptions {
 export class Operator {
   constructor(private readonly options: OperatorOptions) {}
 
-  async cancel(id: string): Promise<JobRecord> {
+  async cancel(id: string, force?: boolean): Promise<JobRecord> {
     const { table, journal, now, whenDurable, emit } = this.options;
     journal.assertAccepts('settle');
-    const event = table.cancel(id, now());
+    const event = table.cancel(id, now(), force);
     const record = table.jobs.get(id)!.toRecord();
     if (event === null) return whenDurable(record);
+    if (record.cleanUp === 'started') {
+      const receipt = journal.atomically(() => {
+        const requested = journal.append(event);
+        return this.#promote(id) ?? requested;
+      });
+      return this.#changed(id, receipt);
+    }
     const durable = this.#append(event).durable();
     emit(record.state === 'active' ? { type: 'cancel_requested', lease: { id, epoch: record.epoch } } : { type: 'ended', id });
     await durable;
@@ -44,17 +51,21 @@ export class Operator {
   }
 
   async promote(id: string): Promise<JobRecord> {
-    const { table, journal, now, reconcile, whenDurable } = this.options;
+    const { table, journal, whenDurable } = this.options;
     journal.assertAccepts('settle');
-    const event = table.promoteOne(id, now());
-    const receipt = event === null ? reconcile() : this.#append(event);
+    const receipt = this.#promote(id);
     return receipt === null ? whenDurable(table.jobs.get(id)!.toRecord()) : this.#changed(id, receipt);
   }
 
   async redrive(id: string): Promise<JobRecord> {
     const { table, journal, now } = this.options;
     journal.assertAccepts('enqueue');
-    return this.#changed(id, this.#append(table.redrive(id, now())));
+    const receipt = journal.atomically(() => {
+      const retried = this.#append(table.redrive(id, now()));
+      const mark = table.markRetry(id, now());
+      return mark === null ? retried : journal.append(mark);
+    });
+    return this.#changed(id, receipt);
   }
 
   async update(id: string, update: JobUpdate): Promise<JobRecord> {
@@ -82,7 +93,7 @@ export class Operator {
     if (entry === undefined || !states.includes(entry.state)) return whenDurable(false);
     if (entry.state === 'active') throw jobIsRunning(id);
     const receipt = journal.atomically(() => {
-      if (entry.state === 'ready' || entry.state === 'delayed') this.#append(table.cancel(id, now())!);
+      if (entry.state === 'ready' || entry.state === 'delayed') this.#append(table.cancel(id, now(), true)!);
       return journal.append(table.forget(id));
     });
     emit({ type: 'ended', id });
@@ -151,6 +162,12 @@ export class Operator {
     const event = table.jobs.schedules.change(change);
     if (event !== null) await journal.append(event).durable();
     return event !== null;
+  }
+
+  /** Returns null if nothing has changed. */
+  #promote(id: string): WriteReceipt | null {
+    const event = this.options.table.promoteOne(id, this.options.now());
+    return event === null ? this.options.reconcile() : this.#append(event);
   }
 
   /** Appends an event and its consequences. The receipt covers all of them. */

@@ -1,6 +1,13 @@
 import assert from './assert.js';
 import { DEBOUNCE_GROUP_PREFIX, type JobGroup, type JobRecord } from '../contract/index.js';
 
+const CLEAN_UP_STATES = {
+  requested: ['active'],
+  started: ['delayed', 'ready', 'active', 'dead'],
+  done: ['cancelled'],
+  skipped: ['active', 'cancelled'],
+};
+
 /** Asserts the invariants of a single job: R2, R3 and the meaning of the six states. */
 export function assertSound(job: JobRecord): void {
   const of = `job ${job.id} (${job.state})`;
@@ -14,7 +21,10 @@ export function assertSound(job: JobRecord): void {
   const final = job.state === 'done' || job.state === 'dead' || job.state === 'cancelled';
   assert.equal(job.finishedAt !== null, final, `${of}: finishedAt is set if and only if the job has finished`);
   if (job.starts > 0) assert.ok(job.startedAt !== null, `${of}: a started job has startedAt`);
-  if (job.cancelRequested)
+  if (job.cleanUp !== undefined) {
+    assert.ok(job.cancelRequested, `${of}: a job with a clean-up has cancelRequested`);
+    assert.ok(CLEAN_UP_STATES[job.cleanUp].includes(job.state), `${of}: its clean-up cannot be ${job.cleanUp} (R41)`);
+  } else if (job.cancelRequested)
     assert.ok(job.state === 'active' || job.state === 'cancelled', `${of}: only an active or cancelled job has cancelRequested`);
   if (job.state !== 'done') assert.equal(job.result, null, `${of}: only ack sets a result`);
   if (job.waitsFor !== undefined) assert.equal(job.state, 'delayed', `${of}: only a delayed job has waitsFor`);

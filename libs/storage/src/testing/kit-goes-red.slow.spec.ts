@@ -6,10 +6,11 @@ import assert from './assert.js';
 import { badArguments } from './chapters/arguments.js';
 import { chapters } from './chapters/index.js';
 import { limits } from './chapters/limits.js';
-import { composedWalk, heldWalk, managedWalk, walk, WALKS } from './chapters/walk.js';
+import { cleanUpWalk, composedWalk, heldWalk, managedWalk, walk, WALKS } from './chapters/walk.js';
 import { turns } from './expectations.js';
 import { runCase, type KitCase, type KitChapter } from './kit-case.js';
 import { ManualClock } from './manual-clock.js';
+import { cleanUpMutations } from './mutations/clean-up-mutations.fixture.js';
 import { compositionMutations } from './mutations/composition-mutations.fixture.js';
 import { enqueueMutations } from './mutations/enqueue-mutations.fixture.js';
 import { heldMutations } from './mutations/held-mutations.fixture.js';
@@ -126,7 +127,7 @@ describe('The conformance kit', () => {
     for (const kitCase of chapter.cases) await runCase(kitCase, { create: () => inMemory(chapter === badArguments ? [] : HARMLESS) });
   });
 
-  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations, ...heldMutations]))(
+  it.each(named([...MUTATIONS, ...compositionMutations, ...managementMutations, ...heldMutations, ...cleanUpMutations]))(
     'fails when %s',
     async (_, mutation) => {
       await expectRuleFails(mutation, () => inMemory([mutation.fault]));
@@ -155,5 +156,9 @@ describe('The conformance kit', () => {
 
   it.each(named(heldMutations))('fails in a random walk with holds when %s', async (_, mutation) => {
     await expectWalkFails(heldWalk, mutation);
+  });
+
+  it.each(named(seenByWalk(cleanUpMutations)))('fails in a random walk with clean-ups when %s', async (_, mutation) => {
+    await expectWalkFails(cleanUpWalk, mutation);
   });
 });

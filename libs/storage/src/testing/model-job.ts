@@ -43,6 +43,7 @@ export interface ModelJob {
   requeues: number;
   releases: number;
   cancelRequested: boolean;
+  cleanUp?: JobRecord['cleanUp'];
   /** Null if the rules do not specify it, as for a job that became ready again without a delay. */
   runAt: number | null;
   due: Due | null;
@@ -170,6 +171,7 @@ function expected(job: ModelJob, record: JobRecord): JobRecord {
     ...(request.removeOnDone && { removeOnDone: true }),
     ...(request.removeOnDead && { removeOnDead: true }),
     ...(job.emptied && { emptied: true }),
+    ...(job.cleanUp && { cleanUp: job.cleanUp }),
     ...(job.unique && { unique: job.unique }),
     ...(job.waitsFor && { waitsFor: job.waitsFor }),
     ...(job.waitsFor === 'signal' && { awaitedSignal: job.awaitedSignal }),

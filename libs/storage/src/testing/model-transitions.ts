@@ -86,6 +86,7 @@ export class ModelTransitions {
     job.finishedAt = this.wall;
     job.finished = { latest: this.mono, earliest: this.mono };
     saveOutcome(this.jobs, job);
+    if (job.cleanUp !== undefined) return;
     const { removeOnDone, removeOnDead } = job.request;
     if (remove || (state === 'done' && removeOnDone) || (state === 'dead' && removeOnDead)) this.#remove(job);
   }

@@ -1,6 +1,15 @@
 import { LIMITS } from '../contract/index.js';
 import type { ClaimRequest, EnqueueOutcome, ErrorCode, JobError, JobRecord, JobState, JobUpdate, Lease } from '../contract/index.js';
-import type { NackDisposition, NewSignal, PrunePolicy, QueueCounts, RequeueReason, SignalWait } from '../contract/index.js';
+import type {
+  NackDisposition,
+  NewSignal,
+  PrunePolicy,
+  QueueCounts,
+  RequeueReason,
+  SignalWait,
+  StorageCapabilities,
+} from '../contract/index.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/reserved-values.js';
 import assert from './assert.js';
 import { inSameGroup, keyHolder, openChildren } from './model-composition.js';
 import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';
@@ -86,15 +95,16 @@ export class Model extends ModelTransitions {
   extend(lease: Lease): 'held' | 'lost' | 'cancel_requested' {
     const job = this.find(lease.id);
     if (job?.state !== 'active' || job.epoch !== lease.epoch) return 'lost';
-    return job.cancelRequested ? 'cancel_requested' : 'held';
+    return job.cancelRequested && job.cleanUp !== 'started' ? 'cancel_requested' : 'held';
   }
 
   ack(lease: Lease, result: string | null, remove = false): Answer<void> {
     if (remove && this.find(lease.id) === undefined) return DONE;
     const cancelled = this.extend(lease) === 'cancel_requested';
     const answer = this.#settle(lease, JSON.stringify(['ack', result]), (job) => {
-      job.result = result;
-      this.finish(job, 'done', remove);
+      if (job.cleanUp === undefined) job.result = result;
+      else job.cleanUp = 'done';
+      this.finish(job, job.cleanUp === undefined ? 'done' : 'cancelled', remove);
     });
     if (!cancelled) return answer;
     this.find(lease.id)!.lastSettle = null;
@@ -184,10 +194,19 @@ export class Model extends ModelTransitions {
     return DONE;
   }
 
-  cancel(id: string): Answer<void> {
+  /** R41. */
+  cancel(id: string, force = false): Answer<void> {
     const job = this.find(id);
     if (job === undefined) return { rejected: 'not_found' };
     if (isFinal(job.state)) return { rejected: 'already_finished' };
+    if (job.cancelRequested && !force) return DONE;
+    if (job.cleanUp !== undefined) job.cleanUp = 'skipped';
+    if (job.steps.has(CLEAN_UP_VALUE) && !force) {
+      job.cancelRequested = true;
+      job.cleanUp = job.state === 'active' ? 'requested' : 'started';
+      job.lastSettle = null;
+      return this.promote(id);
+    }
     if (job.state === 'active') {
       job.cancelRequested = true;
     } else {
@@ -208,16 +227,18 @@ export class Model extends ModelTransitions {
   }
 
   /**
-   * R28.
+   * R28, R40, R41.
    *
    * @param futureRunAt The job's `runAt` if the storage reports one in the future. The model does not always know it.
    */
-  redrive(id: string, acceptsCancelled = false, futureRunAt?: number): Answer<void> {
+  redrive(id: string, { edits, retryMarks }: StorageCapabilities, futureRunAt?: number): Answer<void> {
     const job = this.find(id);
     if (job === undefined) return { rejected: 'not_found' };
-    if (job.state !== 'dead' && !(acceptsCancelled && job.state === 'cancelled')) return { rejected: 'not_dead' };
-    if (job.emptied) return { rejected: 'conflict' };
-    job.cancelRequested = false;
+    if (job.state !== 'dead' && !(edits && job.state === 'cancelled')) return { rejected: 'not_dead' };
+    if (job.emptied || (job.state === 'cancelled' && job.cleanUp !== undefined)) return { rejected: 'conflict' };
+    const mark = { name: RETRIED_VALUE, state: null, text: `${job.epoch} ${this.exact ? this.wall : ''}` };
+    if (retryMarks && job.steps.size > 0) job.steps = new Map(job.steps).set(RETRIED_VALUE, mark);
+    job.cancelRequested = job.cleanUp !== undefined;
     job.starts = job.attempts = job.requeues = job.releases = 0;
     job.finishedAt = job.finished = job.lastSettle = null;
     job.unique = undefined;
@@ -245,7 +266,7 @@ export class Model extends ModelTransitions {
     const job = this.find(id);
     if (job === undefined) return { value: false };
     if (job.state === 'active') return { rejected: 'not_finished' };
-    this.cancel(id);
+    this.cancel(id, true);
     this.forget(id);
     return { value: true };
   }
@@ -384,9 +405,14 @@ export class Model extends ModelTransitions {
   }
 
   #endDelivery(job: ModelJob, effect: (job: ModelJob) => void, error: ModelJob['error'] | undefined, raisesEpoch: boolean): void {
-    if (error !== undefined) job.error = error;
+    const isReleased = job.cleanUp === 'requested' && !raisesEpoch;
+    if (job.cleanUp === 'requested') job.cleanUp = 'started';
+    if (error !== undefined && !isReleased) job.error = error;
     job.unknown = raisesEpoch ? { epochAbove: job.epoch, message: true } : {};
-    if (job.cancelRequested) this.finish(job, 'cancelled');
+    if (isReleased) {
+      job.releases++;
+      this.makeDue(job);
+    } else if (job.cancelRequested && job.cleanUp !== 'started') this.finish(job, 'cancelled');
     else effect(job);
   }
 

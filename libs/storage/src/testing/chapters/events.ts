@@ -4,7 +4,7 @@ import { turns, within } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 
 /** Collects the leases that a subscriber is notified about, and provides a promise that resolves when there are `count` of them. */
-class Listener {
+export class Listener {
   readonly told: string[] = [];
   readonly stop: () => void;
   #notify = (): void => undefined;

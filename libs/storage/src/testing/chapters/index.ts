@@ -5,6 +5,7 @@ import { broadcasts } from './broadcasts.js';
 import { cancel } from './cancel.js';
 import { children } from './children.js';
 import { claim } from './claim.js';
+import { cleanUps } from './clean-ups.js';
 import { clocks } from './clocks.js';
 import { dedupe } from './dedupe.js';
 import { delayed } from './delayed.js';
@@ -51,7 +52,7 @@ import { timedPause } from './timed-pause.js';
 import { twoClients } from './two-clients.js';
 import { types } from './types.js';
 import { unique } from './unique.js';
-import { composedWalk, heldWalk, managedWalk, walk } from './walk.js';
+import { cleanUpWalk, composedWalk, heldWalk, managedWalk, walk } from './walk.js';
 
 /** The chapters of the kit, in the order in which an adapter is usually written. */
 export const chapters: readonly KitChapter[] = [
@@ -113,4 +114,6 @@ export const chapters: readonly KitChapter[] = [
   broadcasts,
   managedWalk,
   heldWalk,
+  cleanUps,
+  cleanUpWalk,
 ];

@@ -1,4 +1,5 @@
 import { LIMITS, type SavedQuery, type SavedValue } from '../../contract/index.js';
+import { RETRIED_VALUE } from '../../contract/reserved-values.js';
 import assert from '../assert.js';
 import { rejects, rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
@@ -74,7 +75,31 @@ export const steps: KitChapter = {
         await bench.fail(second);
         await bench.adapter.redrive(id);
         await bench.adapter.ack(await bench.take());
-        assert.deepEqual(await stepsOf(bench, id), [step('one', '1'), step('two', '2')]);
+        const own = (await stepsOf(bench, id)).filter(({ name }) => name !== RETRIED_VALUE);
+        assert.deepEqual(own, [step('one', '1'), step('two', '2')]);
+      },
+    },
+    {
+      title: 'record the epoch and the time of the latest retry, if the job has any (R40)',
+      only: ['retryMarks'],
+      async run(bench) {
+        const id = await bench.add();
+        await bench.fail(await bench.take());
+        await bench.adapter.redrive(id);
+        assert.deepEqual(await stepsOf(bench, id), []);
+        let job = await bench.take();
+        await bench.adapter.save(job, 'step', '1');
+        await rejects(bench.adapter.redrive(id), 'not_dead');
+        assert.deepEqual(await stepsOf(bench, id), [step('step', '1')]);
+        for (const isCancelled of [false, bench.capabilities.edits]) {
+          if (isCancelled) await bench.adapter.cancel(id);
+          await bench.fail(job);
+          await bench.advance(2);
+          const { runAt } = await bench.adapter.redrive(id);
+          if (bench.capabilities.persistent) await bench.crash();
+          assert.deepEqual(await stepsOf(bench, id), [step(RETRIED_VALUE, `${job.epoch} ${runAt}`), step('step', '1')]);
+          job = await bench.take();
+        }
       },
     },
     {

@@ -1,4 +1,5 @@
 import type { KitCase, KitChapter } from '../kit-case.js';
+import { CLEAN_UP_STEPS, CLEAN_UP_WEIGHTS } from '../walk/clean-up-steps.js';
 import { COMPOSED_STEPS, COMPOSED_WEIGHTS } from '../walk/composed-steps.js';
 import { HELD_STEPS, HELD_WEIGHTS } from '../walk/held-steps.js';
 import { MANAGED_STEPS, MANAGED_WEIGHTS } from '../walk/managed-steps.js';
@@ -55,4 +56,13 @@ export const heldWalk: KitChapter = {
   })),
 };
 
-export const WALKS: readonly KitChapter[] = [walk, composedWalk, managedWalk, heldWalk];
+export const cleanUpWalk: KitChapter = {
+  title: 'a random walk with clean-ups',
+  cases: seeds(1, 2).map((seed): KitCase => ({
+    title: `matches the reference model (seed ${seed})`,
+    only: [...heldWalk.cases[0]!.only!, 'cleanUps'],
+    run: (bench) => new Walk(bench, seed, true, true, true).run(stepCount(bench, 500), CLEAN_UP_STEPS, CLEAN_UP_WEIGHTS),
+  })),
+};
+
+export const WALKS: readonly KitChapter[] = [walk, composedWalk, managedWalk, heldWalk, cleanUpWalk];

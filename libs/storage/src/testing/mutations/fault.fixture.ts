@@ -58,7 +58,7 @@ export function shows(change: (job: JobRecord) => Partial<JobRecord>): Fault {
     claim: (request) => sound.claim(request).then((jobs) => jobs.map(changed)),
     get: (id) => sound.get(id).then((job) => job && changed(job)),
     list: (query) => sound.list(query).then((page) => ({ ...page, jobs: page.jobs.map(changed) })),
-    cancel: (id) => sound.cancel(id).then(changed),
+    cancel: (id, options) => sound.cancel(id, options).then(changed),
     redrive: (id) => sound.redrive(id).then(changed),
     forget: (id) => sound.forget(id).then(changed),
   });

@@ -1,5 +1,6 @@
 // The steps of a walk that mixes groups, unique keys, children and saved steps with everything else.
 import { SAVED_KINDS, type Lease, type NewJob, type SavedValue } from '../../contract/index.js';
+import { RETRIED_VALUE } from '../../contract/reserved-values.js';
 import assert from '../assert.js';
 import { childCounts, keyHolder, savedValues } from '../model-composition.js';
 import type { ModelRequest } from '../model-job.js';
@@ -131,7 +132,11 @@ const readSaved: Step = async (walk) => {
     const expected = job === undefined ? [] : savedValues(model.jobs, job, of);
     const hasOwnMessage = (i: number): boolean => expected[i]?.state === 'dead' && expected[i].text === '';
     const actual = await bench.saved(id, { of, limit: random.between(1, 4) });
-    const comparable = actual.map((value, i): SavedValue => (hasOwnMessage(i) && value.text ? { ...value, text: '' } : value));
+    const comparable = actual.map((value, i): SavedValue => {
+      // The model does not know the time of a retry on a storage with its own clock.
+      if (value.name === RETRIED_VALUE && !walk.exact) return { ...value, text: value.text!.replace(/\d+$/, '') };
+      return hasOwnMessage(i) && value.text ? { ...value, text: '' } : value;
+    });
     assert.deepEqual(comparable, expected, `saved(${id}, ${of})`);
   }
   assert.deepEqual((await bench.adapter.get(id))?.children, job && childCounts(model.jobs, job), `the counts of the children of ${id}`);

@@ -53,15 +53,16 @@ const extend: Step = async (walk) => {
   return leases.map(({ id, epoch }, i) => `${id}@${epoch} ${value[i]}`).join(', ');
 };
 
-const cancel: Step = async (walk) => {
-  const id = anyJob(walk);
+const cancel: Step = (walk) => cancelJob(walk, anyJob(walk), false);
+
+export async function cancelJob(walk: Walk, id: string, force: boolean): Promise<string> {
   const before = walk.model.find(id);
   const unchanged = before === undefined || before.cancelRequested;
-  const expected = walk.model.cancel(id);
-  await walk.same(walk.bench.adapter.cancel(id).then(seen(walk)), expected);
+  const expected = walk.model.cancel(id, force);
+  await walk.same(walk.bench.adapter.cancel(id, { force }).then(seen(walk)), expected);
   if ('value' in expected && !unchanged) walk.markDurable();
-  return `${id} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
-};
+  return `${id}${force ? ' with force' : ''} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
+}
 
 const promote: Step = async (walk) => {
   if (!walk.bench.adapter.capabilities.promotes) return 'not supported';
@@ -78,7 +79,7 @@ const redrive: Step = async (walk) => {
   const { adapter, capabilities } = walk.bench;
   const stored = walk.model.find(id)?.state === 'cancelled' ? await adapter.get(id) : null;
   const futureRunAt = stored !== null && stored.runAt > (await adapter.wallTime()) ? stored.runAt : undefined;
-  const expected = walk.model.redrive(id, capabilities.edits, futureRunAt);
+  const expected = walk.model.redrive(id, capabilities, futureRunAt);
   await walk.same(adapter.redrive(id).then(seen(walk)), expected);
   if ('value' in expected) walk.markDurable();
   return `${id} -> ${'value' in expected ? 'ready' : expected.rejected}`;

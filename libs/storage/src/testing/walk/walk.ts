@@ -208,7 +208,17 @@ export class Walk {
 /** Returns the fields by which a reader can distinguish two states of a job. */
 function summary(job: Readonly<ModelJob> | undefined): string {
   if (job === undefined) return 'nothing';
-  return [job.state, job.waitsFor, job.epoch, job.starts, job.attempts, job.requeues, job.releases, job.cancelRequested].join();
+  return [
+    job.state,
+    job.waitsFor,
+    job.epoch,
+    job.starts,
+    job.attempts,
+    job.requeues,
+    job.releases,
+    job.cancelRequested,
+    job.cleanUp,
+  ].join();
 }
 
 /** Counts jobs by queue and type. */
