@@ -183,7 +183,7 @@ describe.each<[string, Schema<Order, { at: Date; tag: string }>]>([
 
   it('makes a job dead if its stored payload stays invalid, and runs it after an update and a retry', async () => {
     const queue = await open({ handlers });
-    const job = await queue.waitFor((await queue.enqueue(order.request(bad), { validate: false })).id);
+    const job = (await queue.waitFor((await queue.enqueue(order.request(bad), { validate: false })).id))!;
     expect(job).toMatchObject({ state: 'dead', starts: 1, error: { code: 'discarded' } });
     expect(job.error!.message).toMatch(/^payload\.items\[1\]\.count is invalid: .*number/);
     await queue.update(job.id, { payload: good });
