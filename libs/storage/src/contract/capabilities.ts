@@ -13,6 +13,8 @@ export const BUILT_IN_CAPABILITIES = {
   schedules: true,
   steps: true,
   savedNotes: true,
+  retryMarks: true,
+  cleanUps: true,
   signals: true,
   groups: true,
   groupHolds: true,

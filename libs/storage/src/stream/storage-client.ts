@@ -119,7 +119,8 @@ export class StorageClient {
     const leaseMs = this.options.capabilities().leasesExpire ? request.leaseMs : 0;
     const holder = request.holder ?? [`${this.options.id}:${number}`, leaseMs];
     if (signal?.aborted) return Promise.resolve([]);
-    const response = this.#send('claim', [{ ...request, holder }]) as Promise<JobRecord[]>;
+    const knowsCleanUps = true;
+    const response = this.#send('claim', [{ ...request, holder }, knowsCleanUps]) as Promise<JobRecord[]>;
     return new Promise((resolve, reject) => {
       const forget = (): boolean => {
         signal?.removeEventListener('abort', stop);

@@ -42,6 +42,7 @@ import { RECORD_TABLE } from './schema/additions.sql.js';
 import { needOf } from './schema/composed-rows.js';
 import { prepareSchema, type PreparedServer } from './schema/migrations.js';
 import { SchemaState, type Need } from './schema/schema-state.js';
+import { CLEAN_UP_VERSION } from './schema/schema.sql.js';
 
 const CAPABILITIES = { kind: 'postgres', shared: true, persistent: true, transactions: true, ...BUILT_IN_CAPABILITIES };
 
@@ -217,6 +218,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.call(async () => {
       const need = needOfMoved(jobs);
       await this.#prepareFor(need);
+      if (jobs.some(({ cleanUp }) => cleanUp)) await this.#schema.recordUse(CLEAN_UP_VERSION, this.#connections.run);
       const outcomes = await importJobs(this.#connections.run, jobs, epochFloor);
       if (need !== undefined) await this.#reconciler.reconcile();
       this.#pruner.reset();
@@ -448,8 +450,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#outage.inOrder(() => this.#prepareFor(['forMs', 2]).then(() => this.#operator.pause(queue, forMs)));
   }
 
-  protected override async doCancel(id: string): Promise<JobRecord> {
-    const job = await this.#outage.inOrder(() => this.#changes.cancel(id));
+  protected override async doCancel(id: string, force = false): Promise<JobRecord> {
+    const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force));
+    // This can follow the write, because an older process cannot claim the job.
+    if (job.cleanUp !== undefined) await this.#schema.recordUse(CLEAN_UP_VERSION, this.#connections.run);
     this.emit({ type: 'ended', id });
     return job;
   }

@@ -161,8 +161,8 @@ export const cleanUps: KitChapter = {
       async run(bench) {
         const job = await armed(bench);
         await bench.adapter.cancel(job.id);
-        await bench.adapter.extend([{ lease: job }], 1);
         await bench.crash();
+        await bench.adapter.extend([{ lease: job }], 1);
         await bench.advance(5);
         await bench.adapter.reap(10);
         const next = await bench.take();

@@ -1,6 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
+import { CLEAN_UP_OWED } from '../schema/clean-up-marks.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
 import { ackPlain, IS_COMPOSED } from './settle.sql.js';
 
@@ -85,8 +86,8 @@ const FOUND_HEADS = `, CASE row_number() OVER () WHEN 1 THEN (
 
 const IS_PAUSED = `EXISTS (SELECT FROM orchd.paused WHERE queue = $1 AND ${PAUSE_LASTS})`;
 const ACKED = ', ARRAY(SELECT id FROM acked) AS acked';
-const START_JOBS = `UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = starts + 1, started_at = ${NOW},
-    lease_until = ${NOW} + $3::bigint, holder = $4, progress = NULL, settle = NULL`;
+const START_JOBS = `UPDATE orchd.job SET state = 'active', epoch = nextval('orchd.tick'), starts = least(starts, ${CLEAN_UP_OWED - 1}) + 1,
+    started_at = ${NOW}, lease_until = ${NOW} + $3::bigint, holder = $4, progress = NULL, settle = NULL`;
 
 function claim(pick: string, columns = ''): string {
   return `

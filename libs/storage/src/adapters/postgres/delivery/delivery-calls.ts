@@ -21,6 +21,8 @@ interface BatchedAck extends Ack {
   readonly remove: boolean;
 }
 
+type AckOutcome = 'acked' | 'cancelled' | 'skipped';
+
 interface AckDetails extends Pick<Ack, 'notification'> {
   readonly remove?: boolean;
   readonly isPlain?: boolean | undefined;
@@ -89,9 +91,11 @@ export class DeliveryCalls {
     await this.#pendingNotes.get(lease.id);
     if (remove && (await this.#deletions.push(ack))) return true;
     if (isPlain && !remove && (await this.sharedAcks.offer(ack))) return true;
-    const isDone = await this.#acks.push(ack);
+    const outcome = await this.#acks.push(ack);
     if (this.#hinted.delete(lease.id)) await this.reconcile();
-    return isDone;
+    // If the lease is still held, the job was skipped because it has to clean up (R41).
+    if (outcome === 'skipped') await this.settle({ lease, verb: 'release', sameCall: ['ack'] });
+    return outcome === 'acked';
   }
 
   async settle(settle: Settle): Promise<boolean> {
@@ -151,14 +155,14 @@ export class DeliveryCalls {
     return acks.map(({ lease }) => deleted.has(lease.id));
   }
 
-  async #ackAll(acks: readonly BatchedAck[]): Promise<(boolean | Error)[]> {
+  async #ackAll(acks: readonly BatchedAck[]): Promise<(AckOutcome | Error)[]> {
     const values = [...ackColumns(acks), acks.map(({ remove }) => remove)];
-    const rows = await this.#end(runAcks<EndedRow & { state: string }>(this.run, ACK, values, acks));
-    const states = new Map(rows.map(({ id, state }) => [id, state]));
-    const others = acks.filter(({ lease }) => !states.has(lease.id));
+    const rows = await this.#end(runAcks<EndedRow & { cancel_requested: boolean }>(this.run, ACK, values, acks));
+    const outcomes = new Map<string, AckOutcome>(rows.map((row) => [row.id, row.cancel_requested ? 'cancelled' : 'acked']));
+    const others = acks.filter(({ lease }) => !outcomes.has(lease.id));
     const { rows: repeated, error } = await this.#followUp<{ id: string }>(REPEATED_ACKS, ackColumns(others));
-    for (const { id } of repeated) states.set(id, 'done');
-    return acks.map(({ lease }) => (states.has(lease.id) ? states.get(lease.id) === 'done' : (error ?? false)));
+    for (const { id } of repeated) outcomes.set(id, 'acked');
+    return acks.map(({ lease }) => outcomes.get(lease.id) ?? error ?? 'skipped');
   }
 
   /** Looks up the jobs that a batch skipped. An error is returned instead of thrown, because the rest of the batch is already committed (R15). */

@@ -1,9 +1,10 @@
 import { CommandBatcher } from '../../../batching/command-batcher.js';
 import type { JobState, Lease, SavedKind, SavedPage, SavedQuery, SavedValue } from '../../../contract/index.js';
+import { CLEAN_UP_VALUE } from '../../../contract/reserved-values.js';
 import { BRIEF_WAIT, type LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { isLocked } from '../connection/server-errors.js';
-import { asOpaqueResult, holdingLease, prepare, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import { asOpaqueResult, holdingLease, matches, prepare, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 
 /** Notes are dropped until the schema has been upgraded. */
@@ -21,9 +22,18 @@ stored AS (
 )`;
 }
 
+const SAVE_STEPS = saveSteps(`(SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, `);
+
 /** Saves the steps in $1 (JSON), and returns the leases that were held. $2 is how long to wait for a transaction that saved the same step. */
-export const SAVE = prepare('orchd_save', 'worker').as(`
-${saveSteps(`(SELECT set_config('lock_timeout', $2, true) OFFSET 0) AS timeout, `)} SELECT id, epoch FROM held`);
+export const SAVE = prepare('orchd_save', 'worker').as(`${SAVE_STEPS} SELECT id, epoch FROM held`);
+
+/**
+ * Like {@link SAVE}, but also writes the row of a job that asks for a clean-up. A concurrent cancellation then either commits first, and
+ * the next renewal reports it, or finds that the row has changed and starts again (R41).
+ */
+export const SAVE_AND_ARM = prepare('orchd_save_and_arm', 'worker').as(`${SAVE_STEPS},
+armed AS (UPDATE orchd.job SET holder = holder FROM held WHERE ${matches('job.id', 'held.id')} AND name = '${CLEAN_UP_VALUE}')
+SELECT id, epoch FROM held`);
 
 /** Like {@link SAVE}, in the application's transaction. */
 export const SAVE_WITHIN = `${saveSteps('')} ${asOpaqueResult('SELECT id, epoch FROM held')}`;
@@ -104,7 +114,8 @@ export class SavedCalls {
   }
 
   async #saveAll(steps: readonly StepRow[], lockTimeout: string): Promise<boolean[]> {
-    const rows = await this.run<Lease>(SAVE, [encodeJson(steps), lockTimeout]);
+    const statement = steps.some(({ name }) => name === CLEAN_UP_VALUE) ? SAVE_AND_ARM : SAVE;
+    const rows = await this.run<Lease>(statement, [encodeJson(steps), lockTimeout]);
     const epochs = new Map(rows.map(({ id, epoch }) => [id, epoch]));
     return steps.map(({ id, epoch }) => epochs.get(id) === epoch);
   }

@@ -2,6 +2,7 @@ import { LIMITS } from '../../../contract/index.js';
 import { asOpaqueResult, AWAIT_STANDBY, hasState, matches, NOTIFIED, notifyWaiting, NOW, prepare } from '../connection/statement.sql.js';
 import { sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
 import { activeJobs } from '../old-snapshots/bookmarks.sql.js';
+import { CLEAN_UP_DONE, CLEAN_UP_OWED, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
 import { isComposed } from '../schema/composition-schema.sql.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
@@ -16,17 +17,25 @@ function notifyAcked(parameter: string, condition = 'true'): string {
   return `CASE WHEN ${notification} IS NOT NULL AND ${condition} THEN pg_notify(${notification} ->> 0, ${notification} ->> 1) END AS notified`;
 }
 
-/** Takes one array per argument. A job is missing from the result if it is not held with this epoch. Its state is `done` or `cancelled`. */
+const AWAITS_CLEAN_UP = `(job.cancel_requested AND ${OWES_CLEAN_UP})`;
+const IS_CANCELLED = `(job.cancel_requested OR ${OWES_CLEAN_UP})`;
+/** A clean-up has no result, so this identifies a repeat of its ack (R4). */
+const RESULT_DIGEST = 'hashtextextended(call.result, 0)::text';
+
+const APPLY_ACK = `UPDATE orchd.job SET
+  state = CASE WHEN ${IS_CANCELLED} THEN 'cancelled' ELSE 'done' END,
+  result = CASE WHEN ${IS_CANCELLED} THEN NULL ELSE call.result END,
+  ${sinceVersion2(`emptied = CASE WHEN remove AND NOT ${IS_CANCELLED} THEN true END,`)}
+  starts = least(starts, ${CLEAN_UP_DONE}), settle = CASE WHEN ${OWES_CLEAN_UP} THEN ${RESULT_DIGEST} END,
+  finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL`;
+
+/** Takes one array per argument. A job is missing from the result if it is not held with this epoch, or must be released to clean up. */
 export const ACK = prepare('orchd_ack', 'worker').as(`
-UPDATE orchd.job SET
-  state = CASE WHEN cancel_requested THEN 'cancelled' ELSE 'done' END,
-  result = CASE WHEN cancel_requested THEN NULL ELSE call.result END,
-  ${sinceVersion2('emptied = CASE WHEN remove AND NOT cancel_requested THEN true END,')}
-  finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
+${APPLY_ACK}
 FROM unnest($1::text[], $2::bigint[], $3::text[], $4::boolean[]) AS call (id, epoch, result, remove)
 -- Testing the state instead of lease_until would use the index of active jobs, which is full of jobs that have just finished.
-WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-RETURNING job.id, job.state, ${IS_COMPOSED}, ${notifyAcked('$5', `job.state = 'done'`)}`);
+WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL AND NOT ${AWAITS_CLEAN_UP}
+RETURNING job.id, job.cancel_requested, ${IS_COMPOSED}, ${notifyAcked('$5', 'NOT job.cancel_requested')}`);
 
 /**
  * The part of a claim that acks jobs, if `condition` holds. Their ids, epochs, results and notifications are the four parameters from
@@ -39,7 +48,7 @@ acked AS (
   FROM (
     SELECT call.id, call.result FROM unnest($${first}::text[], $${first + 1}::bigint[], $${first + 2}::text[]) AS call (id, epoch, result)
     JOIN orchd.job AS held ON ${matches('held.id', 'call.id')} AND held.epoch = call.epoch AND held.lease_until IS NOT NULL
-    WHERE ${condition} AND NOT held.cancel_requested
+    WHERE ${condition} AND NOT held.cancel_requested AND held.starts <> ${CLEAN_UP_OWED}
       ${sinceVersion2(`AND NOT ${isComposed('held')} AND coalesce(held.emptied, held.remove_on_done) IS NOT TRUE`)}
     FOR NO KEY UPDATE OF held SKIP LOCKED
   ) AS call
@@ -50,7 +59,7 @@ acked AS (
 export const ACK_AND_DELETE = prepare('orchd_ack_and_delete', 'worker').as(`
 DELETE FROM orchd.job USING unnest($1::text[], $2::bigint[]) AS call (id, epoch)
 WHERE ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND job.lease_until IS NOT NULL
-  AND NOT job.cancel_requested AND job.dedupe_key IS NULL${sinceVersion2(` AND NOT ${isComposed('job')}`)}
+  AND NOT ${IS_CANCELLED} AND job.dedupe_key IS NULL${sinceVersion2(` AND NOT ${isComposed('job')}`)}
 RETURNING job.id, ${notifyAcked('$3')}`);
 
 /**
@@ -61,8 +70,7 @@ RETURNING job.id, ${notifyAcked('$3')}`);
 export const ACK_WITHIN = `
 WITH call AS MATERIALIZED (SELECT * FROM json_to_record($1::text::json) AS call (id text, epoch bigint, result text, remove boolean)),
 done AS (
-  UPDATE orchd.job SET state = 'done', result = call.result, finished_at = ${NOW}, turn = nextval('orchd.tick'), lease_until = NULL
-    ${sinceVersion2(', emptied = nullif(remove, false)')}
+  ${APPLY_ACK}
   FROM call WHERE job.id = call.id AND job.epoch = call.epoch AND job.lease_until IS NOT NULL AND NOT job.cancel_requested
   RETURNING job.id, job.queue, ${IS_COMPOSED}
 ),
@@ -72,8 +80,14 @@ ${asOpaqueResult(`SELECT id, ${NOTIFIED} FROM done`)}`;
 /** Returns the acks that were already applied (R4). */
 export const REPEATED_ACKS = prepare('orchd_repeated_acks', 'worker').as(`
 SELECT job.id, ${AWAIT_STANDBY} FROM unnest($1::text[], $2::bigint[], $3::text[]) AS call (id, epoch, result)
-JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND ${hasState('done')}
-  AND (job.result IS NOT DISTINCT FROM call.result${sinceVersion2(' OR job.emptied')})`);
+JOIN orchd.job ON ${matches('job.id', 'call.id')} AND job.epoch = call.epoch AND CASE job.starts
+  WHEN ${CLEAN_UP_DONE} THEN job.settle IS NOT DISTINCT FROM ${RESULT_DIGEST}
+  ELSE ${hasState('done')} AND (job.result IS NOT DISTINCT FROM call.result${sinceVersion2(' OR job.emptied')}) END`);
+
+/** A nack or a release that precedes a clean-up acts as a release without a delay (R41). */
+function unlessReleased(column: string, otherwise = 'NULL'): string {
+  return `CASE WHEN ${AWAITS_CLEAN_UP} AND verb <> 'requeue' THEN ${otherwise} ELSE ${column} END AS ${column}`;
+}
 
 /**
  * Ends deliveries that did not succeed. `calls` selects id, epoch, verb, dead, delay, code, message, failed_in, settle, waits, remove,
@@ -83,7 +97,10 @@ function endDeliveries(calls: string, onLocked: 'SKIP LOCKED' | '' = '', from = 
   return `
 WITH calls AS MATERIALIZED (${calls}),
 held AS MATERIALIZED (
-  SELECT calls.*, job.cancel_requested, job.attempts, job.max_attempts, job.requeues, job.max_requeues, job.backoff_base, job.backoff_cap
+  SELECT calls.id, calls.settle, message, failed_in, seen, place, ${unlessReleased('verb', `'release'`)},
+    ${['dead', 'delay', 'code', 'waits', 'signal'].map((column) => unlessReleased(column)).join(', ')},
+    remove AND NOT ${OWES_CLEAN_UP} AS remove, job.cancel_requested AND NOT ${OWES_CLEAN_UP} AS cancel_requested,
+    job.attempts, job.max_attempts, job.requeues, job.max_requeues, job.backoff_base, job.backoff_cap
   FROM calls JOIN orchd.job ON ${matches('job.id', 'calls.id')} AND job.epoch = calls.epoch AND job.lease_until IS NOT NULL
   ORDER BY place FOR UPDATE OF job ${onLocked}
 ),
@@ -106,7 +123,7 @@ decided AS MATERIALIZED (
 ),
 ended AS (
   UPDATE orchd.job SET
-    state = next, turn = decided.turn, lease_until = NULL, settle = decided.settle,
+    state = next, turn = decided.turn, lease_until = NULL, settle = decided.settle, cancel_requested = decided.cancel_requested,
     ${sinceVersion2(`waits_for = CASE
       WHEN waits = 'children' AND next = 'delayed' THEN waits
       WHEN waits = 'hold' AND next <> 'cancelled' AND grp IS NOT NULL THEN waits

@@ -1,6 +1,8 @@
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/reserved-values.js';
 import { AWAIT_STANDBY, matches, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
 import type { Statement } from '../connection/statement.sql.js';
 import { IS_COMPOSED } from '../delivery/settle.sql.js';
+import { CLEAN_UP_OWED, CLEAN_UP_SKIPPED, HAS_CLEAN_UP, OWES_CLEAN_UP } from '../schema/clean-up-marks.js';
 import { JOB_COLUMNS } from '../schema/row-codec.js';
 
 /** An operator's action on the jobs whose ids are in $1. Each job must be in one of its states in $2. Other jobs return no row. */
@@ -24,7 +26,7 @@ const IS_HELD = matches('job.id', 'held.id');
 function changeJobs(name: string, { change, lock = 'NO KEY UPDATE', where = 'true' }: ChangeOptions): JobChange {
   const text = (timeout: string, onLocked: string): string => `
 WITH locked AS MATERIALIZED (
-  SELECT job.id, job.epoch, job.state, job.cancel_requested
+  SELECT job.id, job.epoch, job.state, job.cancel_requested, job.starts, job.created_at, job.xmin AS version
   FROM ${timeout}unnest($1::text[], $2::text[]) WITH ORDINALITY AS call (id, states, place)
   JOIN orchd.job ON ${matches('job.id', 'call.id')} AND strpos(call.states, job.state) > 0 AND ${where}
   ORDER BY place FOR ${lock} OF job ${onLocked}
@@ -39,19 +41,33 @@ SELECT ${JOB_COLUMNS}, ${IS_COMPOSED}, ${NOTIFIED} FROM job`;
   };
 }
 
-/** The holder of a lease is notified once. */
-export const CANCEL = changeJobs('cancel', {
-  change: `
+const STEPS = `orchd.saved WHERE job_id = held.id AND job_created_at = held.created_at AND kind = 'steps'`;
+const IS_ARMED = `epoch > 0 AND NOT cancel_requested AND (SELECT true FROM ${STEPS} AND name = '${CLEAN_UP_VALUE}') IS TRUE`;
+
+/**
+ * Cancels the jobs, or requests a clean-up if `cleansUp` holds (R41). The holder of a lease is notified once, and again if its clean-up is
+ * skipped. A job that has changed since the statement's snapshot is left to a repeat, because it may just have asked for a clean-up.
+ */
+const cancelJobs = (cleansUp: string): string => `
+plan AS MATERIALIZED (SELECT *, ${cleansUp} AS cleans_up FROM held),
 job AS (
   UPDATE orchd.job SET
     cancel_requested = job.state = 'active',
-    state = CASE job.state WHEN 'active' THEN 'active' ELSE 'cancelled' END,
-    finished_at = CASE job.state WHEN 'active' THEN NULL ELSE now END,
-    turn = held.turn, settle = NULL
-  FROM held WHERE ${IS_HELD} RETURNING job.*
+    state = CASE WHEN job.state = 'active' THEN 'active' WHEN cleans_up THEN 'ready' ELSE 'cancelled' END,
+    finished_at = CASE WHEN job.state = 'active' OR cleans_up THEN NULL ELSE now END,
+    starts = CASE WHEN cleans_up THEN ${CLEAN_UP_OWED} ELSE least(job.starts, ${CLEAN_UP_SKIPPED}) END,
+    ${sinceVersion2('remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,')}
+    turn = CASE WHEN cleans_up AND job.state = 'ready' THEN job.turn ELSE plan.turn END, settle = NULL
+  FROM plan WHERE ${matches('job.id', 'plan.id')} AND ${matches('job.xmin', 'version')}
+  RETURNING job.*, plan.cancel_requested AND plan.starts = job.starts AS is_repeat
 ),
-notified AS (SELECT pg_notify('orchd.jobs', 'cancel ' || id || ' ' || epoch) FROM held WHERE state = 'active' AND NOT cancel_requested)`,
-});
+notified AS (
+  SELECT pg_notify('orchd.jobs', CASE state WHEN 'active' THEN 'cancel ' || id || ' ' || epoch ELSE 'queue ' || queue END)
+  FROM job WHERE state <> 'cancelled' AND NOT is_repeat
+)`;
+
+export const CANCEL = changeJobs('cancel', { where: `NOT ${HAS_CLEAN_UP}`, change: cancelJobs(sinceVersion2(IS_ARMED, 'false')) });
+export const FORCE_CANCEL = changeJobs('force_cancel', { change: cancelJobs('false') });
 
 export const PROMOTE_EARLY = changeJobs('promote', {
   change: `
@@ -65,10 +81,18 @@ const WAITS_UNTIL = `CASE WHEN job.started_at IS NULL AND coalesce(job.real_run_
     WHERE child.parent = job.id AND child.parent_created_at = job.created_at AND child.finished_at IS NULL ORDER BY child.id DESC LIMIT 1
   ) THEN coalesce(job.real_run_at, job.run_at) END`;
 
+/** Records the retry among the steps of the jobs that have any (R40). */
+const MARK_RETRIES = `
+marked AS (
+  INSERT INTO orchd.saved SELECT id, created_at, 'steps', '${RETRIED_VALUE}', NULL, epoch || ' ' || now FROM held
+  WHERE (SELECT true FROM ${STEPS} LIMIT 1)
+  ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text
+),`;
+
 /** A cancelled job still has the columns of its last wait, and would take its unique key back if it never started. */
 export const REDRIVE = changeJobs('redrive', {
-  where: IS_NOT_EMPTIED,
-  change: `
+  where: `${IS_NOT_EMPTIED} AND NOT (job.state = 'cancelled' AND ${HAS_CLEAN_UP})`,
+  change: `${sinceVersion2(MARK_RETRIES)}
 plan AS MATERIALIZED (
   SELECT held.id, held.turn, now, ${sinceVersion2(WAITS_UNTIL, 'NULL::bigint')} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
 ),
@@ -76,7 +100,7 @@ job AS (
   UPDATE orchd.job SET state = CASE WHEN waits_until IS NULL THEN 'ready' ELSE 'delayed' END, run_at = coalesce(waits_until, now),
     turn = plan.turn, finished_at = NULL, finished_since = NULL, settle = NULL,
     ${sinceVersion2(`waits_for = CASE WHEN waits_until IS NOT NULL THEN 'children' END, real_run_at = NULL, unique_key = NULL,`)}
-    cancel_requested = false, starts = 0, attempts = 0, requeues = 0, releases = 0
+    cancel_requested = false, starts = CASE WHEN ${OWES_CLEAN_UP} THEN starts ELSE 0 END, attempts = 0, requeues = 0, releases = 0
   FROM plan WHERE ${matches('job.id', 'plan.id')} RETURNING job.*
 ),
 ${notifyWaiting('job')}`,

@@ -1,6 +1,7 @@
 import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, OrchdError } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate } from '../../../contract/index.js';
+import { jobWasCleanedUp } from '../../../contract/reserved-values.js';
 import type { LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import type { Statement } from '../connection/statement.sql.js';
@@ -8,7 +9,7 @@ import type { Reconcile } from '../delivery/reconciler.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
-import { CANCEL, DELETE, GET_REPLICATED, PROMOTE_EARLY, REDRIVE, UPDATE, type JobChange } from './job-changes.sql.js';
+import { CANCEL, DELETE, FORCE_CANCEL, GET_REPLICATED, PROMOTE_EARLY, REDRIVE, UPDATE, type JobChange } from './job-changes.sql.js';
 
 interface Call {
   readonly id: string;
@@ -35,9 +36,11 @@ export class JobChanges {
     private readonly reconcile: Reconcile,
   ) {}
 
-  async cancel(id: string): Promise<JobRecord> {
-    const { isChanged, job } = await this.#change(CANCEL, { id, states: ['delayed', 'ready', 'active'] });
+  async cancel(id: string, force: boolean): Promise<JobRecord> {
+    const call: Call = { id, states: ['delayed', 'ready', 'active'], isExempt: ({ cleanUp }) => !force && cleanUp !== undefined };
+    const { isChanged, job } = await this.#change(force ? FORCE_CANCEL : CANCEL, call);
     if (isChanged) return job;
+    if (job?.finishedAt === null) return job;
     throw alreadyFinished(existing(id, job));
   }
 
@@ -48,8 +51,10 @@ export class JobChanges {
   }
 
   async redrive(id: string): Promise<JobRecord> {
-    const { isChanged, job } = await this.#change(REDRIVE, { id, states: ['dead', 'cancelled'], isExempt: isEmptied });
+    const isExempt = (job: JobRecord): boolean => isEmptied(job) || wasCleanedUp(job);
+    const { isChanged, job } = await this.#change(REDRIVE, { id, states: ['dead', 'cancelled'], isExempt });
     if (isChanged) return job;
+    if (job !== null && wasCleanedUp(job)) throw jobWasCleanedUp(id);
     const { state, emptied } = existing(id, job);
     throw emptied && state !== 'done' ? jobIsEmptied(id) : new OrchdError('not_dead', `job ${id} is ${state}, not dead`);
   }
@@ -133,6 +138,10 @@ export class JobChanges {
 
 function isEmptied({ emptied }: JobRecord): boolean {
   return emptied === true;
+}
+
+function wasCleanedUp({ state, cleanUp }: JobRecord): boolean {
+  return state === 'cancelled' && cleanUp !== undefined;
 }
 
 function waitsAgainForOnlySlot({ waitsFor, group, startedAt }: JobRecord): boolean {

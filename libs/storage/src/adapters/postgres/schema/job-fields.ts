@@ -25,7 +25,10 @@ export interface Field<T> {
 
 type Fields<Job, Key extends keyof Job> = { readonly [K in Key]-?: Field<Job[K]> };
 
-/** These fields are in no table below. `children` is counted on request, and an import stores `saved` and `signals` separately. */
+/**
+ * These fields are in no table below. `children` is counted on request, an import stores `saved` and `signals` separately, and
+ * clean-up-marks.ts encodes `cleanUp`.
+ */
 type Unlisted = 'forChildren' | 'parentEpoch' | 'parentCreatedAt' | 'children' | 'saved' | 'signals' | 'cleanUp';
 /** The fields that need version 2 or 3 of the schema. */
 type Version2 = keyof typeof COMPOSED_FIELDS | keyof typeof REMOVAL_FIELDS | keyof typeof VERSION_2_STATE | Unlisted;

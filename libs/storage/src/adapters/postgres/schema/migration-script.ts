@@ -4,7 +4,7 @@ import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { COMPOSITION_INDEXES, SET_VERSION_2 } from './composition-schema.sql.js';
 import { grants, LOCK_SCHEMAS } from './migrations.js';
 import { copyPrivileges } from './objects.sql.js';
-import { READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
+import { CLEAN_UP_VERSION, READ_FORMAT, SCHEMA_VERSION, START_UPGRADE_TO_2, UPGRADE_TO_3, VERSION_1 } from './schema.sql.js';
 
 const when = (condition: string, ...statements: string[]): string =>
   `IF ${condition} THEN EXECUTE $step$\n${statements.join(';\n').trim()}\n$step$; END IF;`;
@@ -27,7 +27,7 @@ export function migrationScript(schema: string, grantTo?: string): string {
     `PERFORM pg_advisory_xact_lock(hashtextextended('orchd.upgrade', 0));`,
     when(`to_regnamespace(${name}) IS NULL`, `CREATE SCHEMA ${schema}`),
     when(`NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = ${name}::regnamespace)`, VERSION_1),
-    `IF (SELECT version > ${SCHEMA_VERSION} FROM orchd.format) THEN RAISE 'the schema ${schema} was written by a newer orchd'; END IF;`,
+    `IF (SELECT version > ${CLEAN_UP_VERSION} FROM orchd.format) THEN RAISE 'the schema ${schema} was written by a newer orchd'; END IF;`,
     ...ADDITIONS.map((added) =>
       when(
         `NOT EXISTS (SELECT FROM ${objects} WHERE kind = '${added.kind}' AND name = '${added.name}')`,

@@ -8,7 +8,7 @@ import { DEFAULT_SCHEMA, type CheckedOptions, type Database, type SchemaMigratio
 import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
 import { upgradeSchema } from './schema-upgrade.js';
-import { CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import { CLEAN_UP_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
 
 export interface PreparedServer {
   readonly durability: Durability;
@@ -172,6 +172,6 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
     if (!VERSION_1_RELATIONS.every((name) => relations.has(name))) throw setupError(notOurs);
     await client.query(inSchema('INSERT INTO orchd.format VALUES (1) ON CONFLICT DO NOTHING', schema));
   }
-  if ((version ?? 1) <= SCHEMA_VERSION) return (await readFormat(client, schema)).schema_version;
-  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${SCHEMA_VERSION}`);
+  if ((version ?? 1) <= CLEAN_UP_VERSION) return (await readFormat(client, schema)).schema_version;
+  throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${CLEAN_UP_VERSION}`);
 }

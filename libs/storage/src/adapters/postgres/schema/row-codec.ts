@@ -1,4 +1,5 @@
 import type { CheckedJob, JobRecord, MovedJob } from '../../../contract/index.js';
+import { CLEAN_UP_SKIPPED, cleanUpColumns, withCleanUp } from './clean-up-marks.js';
 import { COMPOSED_FIELDS, HIDDEN_OPTIONS, MOVED_FIELDS, OPTION_FIELDS, STATE_FIELDS, TIMING_FIELDS } from './job-fields.js';
 import { REMOVAL_FIELDS, VERSION_2_STATE, VERSION_3_COLUMNS } from './job-fields.js';
 import type { Column, Field, JobRow } from './job-fields.js';
@@ -105,7 +106,7 @@ export function decodeJob(row: JobRow): JobRecord {
     const value = decode(row);
     if (value !== undefined) job[key] = value;
   }
-  return job as JobRecord;
+  return (row.starts as number) >= CLEAN_UP_SKIPPED ? withCleanUp(job as JobRecord, row) : (job as JobRecord);
 }
 
 /** Returns one array for each of {@link NEW_JOB_COLUMNS}. */
@@ -122,7 +123,8 @@ export function movedJobRow(job: MovedJob): JobRow {
   const signals = job.signals?.map((signal) => ({ ...signal, key: signal.key && encodeText(signal.key), text: encodeText(signal.text) }));
   // A job that is still waiting has seen all signals of that name.
   const seen = job.awaitedSignal && (job.signals ?? []).filter(({ name }) => name === job.awaitedSignal).length;
-  return { ...rowOf(MOVED_JOB_COLUMNS, job), parent_created_at: job.parentCreatedAt, saved, signals, signals_seen: seen };
+  const row = { ...rowOf(MOVED_JOB_COLUMNS, job), ...(job.cleanUp && cleanUpColumns(job)) };
+  return { ...row, parent_created_at: job.parentCreatedAt, saved, signals, signals_seen: seen };
 }
 
 export function rowOf<Job>(columns: readonly Column<Job>[], job: Job): JobRow {

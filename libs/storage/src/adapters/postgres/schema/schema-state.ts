@@ -100,7 +100,7 @@ export class SchemaState {
 
   /** Call this before storing a `field` that needs `version`. From then on, an orchd that lacks that version does not start on the schema. */
   async prepareFor([field, version]: Need, run: Run, isInTransaction = false): Promise<void> {
-    if (this.#format.version >= version) return;
+    if (Math.min(this.#format.version, this.version) >= version) return;
     await this.require([field, version], run);
     if (isInTransaction) return this.recordUse(version, run);
     this.#usedVersion = Math.max(version, this.#usedVersion);

@@ -7,6 +7,8 @@ import { RECONCILE_FUNCTIONS } from './reconcile-functions.sql.js';
 import { SIGNAL_FUNCTIONS } from './signal-functions.sql.js';
 
 export const SCHEMA_VERSION = 3;
+/** The version of the data once a job has a clean-up (R41). It is the highest one, and needs no change to the schema. */
+export const CLEAN_UP_VERSION = 4;
 
 export interface FormatRow {
   /** The version that a process must support to use the stored data. It is raised when a feature of that version is first used. */

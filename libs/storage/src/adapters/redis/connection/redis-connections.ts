@@ -9,7 +9,7 @@ import type { Script } from '../lua/script.js';
 import { handshake } from '../lua/session.lua.js';
 import { commandTimeout, DEFAULT_URL, type RedisStorageOptions } from '../redis-options.js';
 import { running } from '../repair/repair.lua.js';
-import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
+import { CLEAN_UP_FORMAT_VERSION, COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
 import type { KeyNames } from '../schema/key-names.js';
 import { Broadcaster } from './broadcaster.js';
 import type { Connection } from './connection.js';
@@ -213,10 +213,10 @@ export class RedisConnections {
 
   #check({ version, wasEmpty, lastControlEntry, repairIsDue }: NamespaceStatus): void {
     const { warn, repair } = this.parts;
-    if (![FORMAT_VERSION, COMPOSED_FORMAT_VERSION, HOLDS_FORMAT_VERSION].includes(version)) {
+    if (![FORMAT_VERSION, COMPOSED_FORMAT_VERSION, HOLDS_FORMAT_VERSION, CLEAN_UP_FORMAT_VERSION].includes(version)) {
       throw new OrchdError(
         'storage_damaged',
-        `Redis holds jobs in format ${version}, but this version of orchd reads formats ${FORMAT_VERSION} to ${HOLDS_FORMAT_VERSION}`,
+        `Redis holds jobs in format ${version}, but this version of orchd reads formats ${FORMAT_VERSION} to ${CLEAN_UP_FORMAT_VERSION}`,
       );
     }
     this.parts.onControlPosition(lastControlEntry);

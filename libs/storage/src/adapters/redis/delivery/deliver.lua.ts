@@ -41,11 +41,21 @@ local function read_leased(id, epoch)
   return job and job.is == 'active' and job.epoch == epoch and job.options and job
 end
 
+local function must_stop(job) return job.cancel and job.clean ~= 'started' end
+
+-- Nothing that the cancelled handler asks for may delay or prevent its clean-up (R41).
+local function release_for_clean_up(job, fields)
+  put(fields, 'clean', 'started')
+  failures().increment(job, fields, 'releases')
+  make_due(job, fields)
+end
+
 local function settle(kind, id, epoch, digest, change)
   local job = read_leased(id, epoch)
   if not job then return reply_to_repeat(kind, id, epoch, digest) end
   local fields = { 'mark', mark_of(kind, epoch, digest) }
-  change(job, fields)
+  if kind ~= REQUEUED then end_delivery(id, job.options, job.entry) end
+  if kind ~= REQUEUED and job.clean == 'requested' then release_for_clean_up(job, fields) else change(job, fields) end
   write_job(job.key, fields)
   return HELD
 end
@@ -56,7 +66,10 @@ local function ack(id, epoch, digest, result, remove)
   end_delivery(id, job.options, job.entry)
   local fields = {}
   job.rm_done = job.rm_done or remove
-  if job.cancel then
+  if job.clean == 'requested' then
+    release_for_clean_up(job, fields)
+  elseif job.cancel then
+    if job.clean == 'started' then fields = { 'clean', 'done', 'mark', ACKED .. digest } end
     finish(job, fields, 'cancelled')
   else
     put(fields, 'mark', ACKED .. digest)
@@ -64,7 +77,7 @@ local function ack(id, epoch, digest, result, remove)
     finish(job, fields, 'done', result)
   end
   write_job(job.key, fields)
-  return job.cancel and LOST or HELD
+  return must_stop(job) and LOST or HELD
 end
 
 local operations = {}
@@ -94,9 +107,8 @@ local function nack(id, epoch, remove)
   local digest, retry_in_ms, code, location, message = next_arg(), next_arg(), next_arg(), next_arg(), next_arg()
   return settle(NACKED, id, epoch, digest, function(job, fields)
     job.rm_dead = job.rm_dead or remove
-    end_delivery(id, job.options, job.entry)
     failures().record_error(job, fields, code, message, location)
-    if job.cancel then return finish(job, fields, 'cancelled') end
+    if must_stop(job) then return finish(job, fields, 'cancelled') end
     local attempts = failures().increment(job, fields, 'tries')
     if retry_in_ms == 'dead' or attempts >= job.options.max_attempts then return finish(job, fields, 'dead', message) end
     run_again(job, fields, tonumber(retry_in_ms))
@@ -110,8 +122,7 @@ function operations.nack_remove(id, epoch) return nack(id, epoch, true) end
 local function release(id, epoch, reschedule)
   local digest, delay_ms = next_arg(), tonumber(next_arg())
   return settle(RELEASED, id, epoch, digest, function(job, fields)
-    end_delivery(id, job.options, job.entry)
-    if job.cancel then return finish(job, fields, 'cancelled') end
+    if must_stop(job) then return finish(job, fields, 'cancelled') end
     failures().increment(job, fields, 'releases')
     reschedule(job, fields, delay_ms)
   end)
@@ -151,8 +162,8 @@ end
 
 function operations.extend(id, epoch)
   local lease_ms = next_arg()
-  local found = redis.call('HMGET', JOB .. id, 'is', 'epoch', 'cancel')
-  local state, job_epoch, cancel_requested = found[1], found[2], found[3]
+  local found = redis.call('HMGET', JOB .. id, 'is', 'epoch', 'cancel', 'clean')
+  local state, job_epoch, cancel_requested = found[1], found[2], found[3] and found[4] ~= 'started'
   if state ~= 'active' or job_epoch ~= epoch then return LOST end
   put(extended_leases, int(now + lease_ms), id)
   return cancel_requested and CANCEL_REQUESTED or HELD

@@ -1,5 +1,5 @@
 import { piecesOf } from '../lua/job.lua.js';
-import { HOLDS_FORMAT_VERSION, IMPLIED } from '../schema/format.js';
+import { CLEAN_UP_FORMAT_VERSION, IMPLIED } from '../schema/format.js';
 import { DeliveryReply } from './delivery-ops.js';
 
 /** The total size of the values with their own keys that the plain path returns. Beyond it, the general code budgets the reply. */
@@ -72,7 +72,7 @@ end
 -- Returns false if the claim was handed over. Otherwise it returns the priorities of the queue.
 local function take_plain_jobs(jobs, leases, queue, limit, lease_ms, owner, types)
   local priorities, is_wanted, payload_pieces, meta_pieces = call('HGET', NS .. 'lanes', queue) or '', {}, ${piecesOf('p')}, ${piecesOf('m')}
-  local tab, digest = find(owner, '\\t', 1, true), types ~= '' and redis.sha1hex('${HOLDS_FORMAT_VERSION}' .. types)
+  local tab, digest = find(owner, '\\t', 1, true), types ~= '' and redis.sha1hex('${CLEAN_UP_FORMAT_VERSION}' .. types)
   local run, expires_at = NOW .. ' ' .. PROCESS .. ' ' .. sub(owner, 1, tab or -1), nil
   for digit = 1, #priorities do
     local lane = queue .. ':' .. sub(priorities, digit, digit)

@@ -1,4 +1,4 @@
-import { HOLDS_FORMAT_VERSION } from '../schema/format.js';
+import { CLEAN_UP_FORMAT_VERSION } from '../schema/format.js';
 
 /** The most stale entries that one call removes. Only damage produces more than a few. */
 const MAX_STALE = 1000;
@@ -26,7 +26,7 @@ local types, types_digest, wanted_by_options = nil, nil, {}
 local function select_types(names)
   if names == types then return end
   -- Older versions scan past jobs that are hidden from them, so their positions must not be shared.
-  types, types_digest, wanted_by_options = names, names and redis.sha1hex('${HOLDS_FORMAT_VERSION}' .. names), {}
+  types, types_digest, wanted_by_options = names, names and redis.sha1hex('${CLEAN_UP_FORMAT_VERSION}' .. names), {}
 end
 
 local function is_wanted(options)

@@ -61,7 +61,7 @@ local function create(request, may_skip_wait_queue)
   end
   if request.unique then redis.call('SET', unique_keys().unique_index_of(request), id) end
   if request.k then redis.call('SET', DEDUPE .. request.k, id) end
-  if needs_format_5(request) then raise_format(header.options.needs_format_6) end
+  if needs_format_5(request) then raise_format(header.options.format) end
   local names, size = header.stored_names, #fields
   for index = 1, #names do size = put_field(fields, id, names[index], request[names[index]], size) end
   write_job(JOB .. id, fields)

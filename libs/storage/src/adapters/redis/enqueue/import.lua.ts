@@ -73,7 +73,7 @@ local function import_job(job)
     redis.call('UNLINK', saved_keys(owner_of(job)))
     return 'taken'
   end
-  if needs_format_5(job) then raise_format(job.options.needs_format_6) end
+  if needs_format_5(job) then raise_format(job.options.format) end
   if job.has_saved then
     for _, key in ipairs({ saved_keys(owner_of(job)) }) do redis.call('PERSIST', key) end
   end

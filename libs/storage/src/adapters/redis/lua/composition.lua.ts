@@ -1,4 +1,4 @@
-import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
+import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../schema/format.js';
 import { lazyModule } from './script.js';
 
 /** The keys of groups, unique keys, children and saved values, which KEYS.md describes. */
@@ -21,8 +21,8 @@ end
 /** Raises the format version, which stops older processes. A script must do this before it stores anything that they would misread. */
 export const RAISE_FORMAT = `
 local raised_to = ${FORMAT_VERSION}
-local function raise_format(needs_format_6)
-  local version = needs_format_6 and ${HOLDS_FORMAT_VERSION} or ${COMPOSED_FORMAT_VERSION}
+local function raise_format(version)
+  version = version or ${COMPOSED_FORMAT_VERSION}
   if raised_to >= version then return end
   raised_to = version
   local format = redis.call('HMGET', FORMAT, 'version', 'probed')
@@ -33,7 +33,7 @@ end
 
 local function needs_format_5(job)
   return job.limit or job.parent_at or job.unique_until or job.waits or job.rm_done or job.rm_dead or job.emptied
-    or job.options.needs_format_6
+    or job.options.format
 end
 `;
 

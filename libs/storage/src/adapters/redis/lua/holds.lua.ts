@@ -22,7 +22,7 @@ local function held_until(hold) return hold.ahead_ms > ${ROUNDING_MS} and now + 
  * wait queue from taking a slot. Claims sleep until the earliest timer, so a held group costs nothing before then.
  */
 export const HOLDS = `${READ_HOLD}
-local may_have_holds = redis.call('HGET', FORMAT, 'version') == '${HOLDS_FORMAT_VERSION}'
+local may_have_holds = (tonumber(redis.call('HGET', FORMAT, 'version')) or 0) >= ${HOLDS_FORMAT_VERSION}
 -- Both are keyed by the name of the group. A timer of false is removed.
 local unsaved_holds, timer_changes = {}, {}
 
@@ -36,7 +36,7 @@ local function is_held(group) return may_have_holds and held_until(hold_of(group
 -- Never moves the time back. The time is kept for keep_ms after it has passed, because a rate continues from it.
 local function move_time(group, ahead_ms, reason, keep_ms)
   local hold = hold_of(group)
-  raise_format(true)
+  raise_format(${HOLDS_FORMAT_VERSION})
   hold.keep_ms = math.max(hold.keep_ms, keep_ms)
   if ahead_ms > hold.ahead_ms then
     hold.ahead_ms, hold.reason = ahead_ms, reason

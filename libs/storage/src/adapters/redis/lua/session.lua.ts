@@ -1,4 +1,4 @@
-import { COMPOSED_FORMAT_VERSION, FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
+import { CLEAN_UP_FORMAT_VERSION, COMPOSED_FORMAT_VERSION, FORMAT_VERSION } from '../schema/format.js';
 import { script } from './script.js';
 import { CLOCK, NAMES } from './prelude.lua.js';
 
@@ -45,7 +45,8 @@ export const probe = script(
 local format = redis.call('HMGET', FORMAT, 'version', 'probed', 'probed5', 'counting')
 -- Versions before 0.5.0 do not write "counting", and do not keep the counters either.
 if format[2] and format[2] ~= format[4] then redis.call('HSET', FORMAT, 'uncounted', format[2]) end
-if format[1] == '${COMPOSED_FORMAT_VERSION}' or format[1] == '${HOLDS_FORMAT_VERSION}' then
+local version = tonumber(format[1]) or 0
+if version >= ${COMPOSED_FORMAT_VERSION} and version <= ${CLEAN_UP_FORMAT_VERSION} then
   -- An older process writes only "probed". It stops after that probe, but may have changed jobs without updating their groups or parents.
   if (format[2] or '') ~= format[3] then redis.call('HDEL', FORMAT, 'audited') end
   redis.call('HSET', FORMAT, 'probed5', NOW)

@@ -1,3 +1,4 @@
+import { CLEAN_UP_FORMAT_VERSION, HOLDS_FORMAT_VERSION } from '../schema/format.js';
 import { COMPOSED_KEYS } from './composition.lua.js';
 import { FIELDS, READ_JOB, REPLY_BUDGET } from './job.lua.js';
 import { ARGUMENTS, NAMES } from './prelude.lua.js';
@@ -30,19 +31,20 @@ local function count_named(received, name)
 end
 
 local function store_signal(owner, signal, text)
-  raise_format(true)
+  raise_format(${HOLDS_FORMAT_VERSION})
   redis.call('HSET', composed_key('signals', owner), signal.seq, text)
   redis.call('ZADD', composed_key('signal-heads', owner), signal.seq, table.concat({ signal.seq, signal.at, signal.name, signal.key }, ' '))
 end
 
--- Prefixes the job's type with "++" (see encodeOptions in format.ts).
+-- Raises the format, and gives the job's type the prefix of that format (see encodeOptions in format.ts).
 local function hide_from_older_workers(job, fields)
-  raise_format(true)
-  if job.options.needs_format_6 then return end
+  local format = job.clean and ${CLEAN_UP_FORMAT_VERSION} or ${HOLDS_FORMAT_VERSION}
+  raise_format(format)
+  if job.options.format == format then return end
   local new = ''
   for _, piece in ipairs(NEW_PIECES) do new = new .. (job[piece] or '') end
-  local queue, rest = string.match(new, '^%S+ (%S+) %+?(.*)$')
-  put_new(fields, job.origin, queue .. ' ++' .. rest, #fields)
+  local queue, rest = string.match(new, '^%S+ (%S+) %+*(.*)$')
+  put_new(fields, job.origin, queue .. (job.clean and ' ++!' or ' ++') .. rest, #fields)
 end
 `,
 );

@@ -14,7 +14,7 @@ export const TRANSITIONS = `
 local function finish(job, fields, state, text)
   put(fields, 'is', state)
   put(fields, 'ended', NOW)
-  local is_removed = state == 'done' and job.rm_done or state == 'dead' and job.rm_dead
+  local is_removed = state == 'done' and job.rm_done or state == 'dead' and job.rm_dead and not job.clean
   if is_removed then removals[#removals + 1] = job.id else change_set(state, job.id, job.options, NOW_US) end
   if job.limit then
     groups().release_slot(job, fields)
@@ -108,13 +108,14 @@ local REQUEUE_MESSAGES = {
   lease_expired = '${REQUEUE_MESSAGES.lease_expired}',
 }
 
--- Takes a job from its worker (R6). If its cancellation was requested, the job is cancelled and the requeue is not counted.
+-- Takes a job from its worker (R6). If it is being cancelled and needs no clean-up, the requeue is not counted.
 local function requeue(job, fields, reason, random, message, location)
   end_delivery(job.id, job.options, job.entry)
   put(fields, 'epoch', next_epoch(job.epoch))
   message = message ~= '' and message or REQUEUE_MESSAGES[reason]
   record_error(job, fields, reason, message, location)
-  if job.cancel then return finish(job, fields, 'cancelled') end
+  if job.clean == 'requested' then change_field(job, fields, 'clean', 'started') end
+  if job.cancel and job.clean ~= 'started' then return finish(job, fields, 'cancelled') end
   local requeues = increment(job, fields, 'requeues')
   if requeues > job.options.max_requeues then return finish(job, fields, 'dead', message) end
   run_again(job, fields, requeues < ${FIRST_DELAYED_REQUEUE} and 0 or backoff(job.options, requeues, random))

@@ -9,6 +9,7 @@ import {
   tooManySignals,
 } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, NewSignal, PrunePolicy } from '../../../contract/index.js';
+import { jobWasCleanedUp } from '../../../contract/reserved-values.js';
 import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
@@ -24,8 +25,9 @@ interface Action {
   readonly args: readonly string[];
 }
 
+type Rejection = 'missing' | 'emptied' | 'cleaned_up' | 'waits_for_slot' | 'too_many';
 /** The job, its state if that state does not allow the action, or another outcome. */
-type ActionReply = JobReply | JobState | 'missing' | 'emptied' | 'waits_for_slot' | 'deleted' | 'stored' | 'repeated' | 'too_many';
+type ActionReply = JobReply | JobState | Rejection | 'deleted' | 'stored' | 'repeated';
 
 const PRUNE_STEP = 250;
 /** A process with other rules, or of an older version, can keep invalidating the sets of the rules. The next call then tries again. */
@@ -61,6 +63,7 @@ export class JobActions {
     if (typeof reply === 'object') return decodeRecord(reply);
     if (reply === 'missing') throw new OrchdError('not_found', `there is no job ${id}`);
     if (reply === 'emptied') throw jobIsEmptied(id);
+    if (reply === 'cleaned_up') throw jobWasCleanedUp(id);
     if (reply === 'waits_for_slot') throw jobWaitsForSlot(id);
     if (name === 'redrive') throw new OrchdError('not_dead', `job ${id} is ${reply}, not dead`);
     if (name === 'forget') throw new OrchdError('not_finished', `job ${id} is ${reply}`);

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../../contract/index.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/reserved-values.js';
 import { IMPLIED } from '../schema/format.js';
 import { script } from '../lua/script.js';
 import { REPLY_BUDGET } from '../lua/job.lua.js';
@@ -8,7 +9,7 @@ import { REMOVALS } from '../lua/removal.lua.js';
 import { SIGNALS } from '../lua/signals.lua.js';
 import { LEAVE_FINISHED } from './prune.lua.js';
 
-const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED];
+const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED, SIGNALS];
 
 /**
  * Builds a script from the functions of the table `actions`. Each action is written completely before the next one starts, because two
@@ -32,6 +33,15 @@ end
 local function leave_queue(job)
   if job.is == 'delayed' then remove_delayed(job) else redis.call('XDEL', job.options.stream, job.entry) end
 end
+
+local function run_now(job, fields)
+  if job.is == 'delayed' and job.waits ~= 'group' then
+    remove_delayed(job)
+    if job.waits == 'children' or job.waits == 'signal' then put(fields, 'due', NOW) end
+    make_due(job, fields)
+  end
+  commit(job, fields)
+end
 ${actions}
 local replies = {}
 for name in next_arg do
@@ -47,6 +57,7 @@ return replies
  * Cancels and deletes jobs. For an active job, `cancel` records the request and notifies all processes, one of which runs the job.
  *
  * - Arguments: for each action, its name, the job id and a list of arguments. Those of `delete` are the states in which it applies.
+ *   `cancel` has one if it skips the clean-up.
  * - Reads: the jobs.
  * - Writes: the jobs' keys, all indexes, `ctl`, the epoch floor in `fmt`, and the jobs' groups and parents.
  * - Reply: an `ActionReply` for each action. If the jobs are large, only the first actions run, but always at least one.
@@ -71,14 +82,27 @@ local function delete_finished(job)
   if children_loaded then children_loaded.forget_parent(owner_of(job)) end
 end
 
-function actions.cancel(job, fields)
+local function request_clean_up(job, fields)
+  if job.mark then redis.call('HDEL', job.key, 'mark') end
+  put(fields, 'cancel', '1')
+  change_field(job, fields, 'clean', job.is == 'active' and 'requested' or 'started')
+  signals().hide_from_older_workers(job, fields)
+  run_now(job, fields)
+end
+
+function actions.cancel(job, fields, args)
+  local force = args[1]
   if is_finished(job.is) then return job.is end
-  if job.is ~= 'active' then
+  if job.cancel and not (force and job.clean and job.clean ~= 'skipped') then return reply_with(job) end
+  if job.clean then put(fields, 'clean', 'skipped') end
+  if job.run and not force and redis.call('HEXISTS', composed_key('steps', owner_of(job)), '${CLEAN_UP_VALUE}') == 1 then
+    request_clean_up(job, fields)
+  elseif job.is == 'active' then
+    write_job(job.key, { 'cancel', '1', unpack(fields) })
+  else
     cancel_waiting(job, fields)
-  elseif not job.cancel then
-    write_job(job.key, { 'cancel', '1' })
-    notify('cancel', job.id, 'epoch', job.epoch)
   end
+  if job.is == 'active' then notify('cancel', job.id, 'epoch', job.epoch) end
   return reply_with(job)
 end
 
@@ -110,25 +134,25 @@ end`),
 export const revise = script(
   'revise',
   'write',
-  [...PARTS, SIGNALS],
+  PARTS,
   forEachAction(`
 function actions.promote(job, fields)
   if is_finished(job.is) then return job.is end
-  if job.is == 'delayed' and job.waits ~= 'group' then
-    remove_delayed(job)
-    if job.waits == 'children' or job.waits == 'signal' then put(fields, 'due', NOW) end
-    make_due(job, fields)
-    commit(job, fields)
-  end
+  run_now(job, fields)
   return reply_with(job)
 end
 
--- Resets the job's counters and removes its unique key (R24).
+-- Resets the job's counters, removes its unique key (R24) and records the retry (R40).
 function actions.redrive(job, fields)
   if job.is ~= 'dead' and job.is ~= 'cancelled' then return job.is end
   if job.emptied then return 'emptied' end
+  if job.clean and job.is == 'cancelled' then return 'cleaned_up' end
   leave_finished(job)
   redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark', 'cancel')
+  if job.clean then put(fields, 'cancel', '1') end
+  if job.epoch and redis.call('EXISTS', composed_key('steps', owner_of(job))) == 1 then
+    children().save_value('steps', owner_of(job), '${RETRIED_VALUE}', job.epoch .. ' ' .. NOW)
+  end
   if job.unique_until then
     deletions().unique_keys().unindex_unique_key(job)
     clear_text(job, 'unique')

@@ -36,7 +36,7 @@ local function repair_child(job)
 end
 
 local function repair_composed(job)
-  raise_format(job.options.needs_format_6)
+  raise_format(job.options.format)
   local fields = {}
   if job.limit then repair_group(job, fields) end
   if #fields > 0 then write_job(job.key, fields) end

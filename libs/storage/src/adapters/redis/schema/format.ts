@@ -6,6 +6,8 @@ export const FORMAT_VERSION = '4';
 export const COMPOSED_FORMAT_VERSION = '5';
 /** The format from the first use of a feature that version 0.3.0 would misread: the time of a group, or a signal. */
 export const HOLDS_FORMAT_VERSION = '6';
+/** The format from the first cancellation that needs a clean-up, which version 0.5.0 would skip. */
+export const CLEAN_UP_FORMAT_VERSION = '7';
 
 /** The scores in the tally of a job's finished children. */
 export const OUTCOME_SCORES = { done: 1, dead: 2, cancelled: 3 } as const;
@@ -46,12 +48,14 @@ const cache = new Map<string, JobOptions>();
  * Returns the queue and the type, followed by all six numbers unless they are all implied. Queues and types cannot contain spaces.
  *
  * The type of a job with a group or a parent is prefixed with `+`. Workers of older versions never ask for such a type, so they cannot run
- * the job in the second before they notice format 5. For format 6, `++` does the same for a job with a rate or with signals.
+ * the job in the second before they notice format 5. For format 6, `++` does the same for a job with a rate or with signals. For
+ * format 7, `++!` does it for a job with a clean-up.
  */
-export function encodeOptions(job: JobOptions & Pick<MovedJob, 'group' | 'parent' | 'signals' | 'awaitedSignal'>): string {
+export function encodeOptions(job: JobOptions & Pick<MovedJob, 'group' | 'parent' | 'signals' | 'awaitedSignal' | 'cleanUp'>): string {
   const { queue, priority, maxAttempts, maxRequeues, timeoutMs, backoff } = job;
   let { type } = job;
-  if ((job.group?.rate ?? job.signals ?? job.awaitedSignal) !== undefined) type = `++${type}`;
+  if (job.cleanUp !== undefined) type = `++!${type}`;
+  else if ((job.group?.rate ?? job.signals ?? job.awaitedSignal) !== undefined) type = `++${type}`;
   else if ((job.group ?? job.parent) !== undefined) type = `+${type}`;
   const numbers = `${priority} ${maxAttempts} ${maxRequeues} ${timeoutMs} ${backoff.baseMs} ${backoff.capMs}`;
   return numbers === IMPLIED_TEXT ? `${queue} ${type}` : `${queue} ${type} ${numbers}`;
@@ -61,7 +65,7 @@ export function decodeOptions(text: string): JobOptions {
   let options = cache.get(text);
   if (options !== undefined) return options;
   const [queue = '', storedType = '', ...numbers] = text.split(' ');
-  const type = storedType.replace(/^\++/, '');
+  const type = storedType.replace(/^[+!]+/, '');
   const [priority, maxAttempts, maxRequeues, timeoutMs, baseMs, capMs] =
     numbers.length === 0 ? Object.values(IMPLIED) : numbers.map(Number);
   const backoff = numbers.length === 0 ? IMPLIED_BACKOFF : Object.freeze({ baseMs: baseMs!, capMs: capMs! });

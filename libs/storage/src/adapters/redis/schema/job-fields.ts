@@ -43,7 +43,7 @@ type FieldTable<Job, Name extends keyof Job> = {
 type Placement = keyof JobOptions | 'id' | 'hasNewId' | 'state' | 'createdAt' | 'runAt' | 'delayMs' | 'finishedForMs';
 
 /** The fields that are stored outside of the hash, in the keys of signals, children and saved values. */
-type OwnKeys = 'signals' | 'children' | 'saved' | 'cleanUp';
+type OwnKeys = 'signals' | 'children' | 'saved';
 
 /**
  * The fields that a job is enqueued with. Enqueue, import and reading all use this table, so a new job option needs only an entry here.
@@ -112,6 +112,7 @@ const HISTORY_FIELDS: FieldTable<MovedJob, Exclude<keyof MovedJob, keyof Checked
     },
     read: (hash) => hash.get('cancel') !== undefined,
   },
+  cleanUp: { write: (phase, put) => put('clean', phase), read: (hash) => hash.get('clean') as JobRecord['cleanUp'] },
   progress: {
     write({ percent, note }, put) {
       put('percent', String(percent));
