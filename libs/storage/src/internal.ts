@@ -3,7 +3,7 @@ export { checkUpdate } from './contract/arguments.js';
 export { leaveLoadingContext } from './contract/clean-context.js';
 export { problemOf, rephrased } from './contract/errors.js';
 export { withQuery } from './contract/orm-transactions.js';
-export { CLEAN_UP_VALUE, RETRIED_VALUE } from './contract/reserved-values.js';
+export { CLEAN_UP_VALUE, RETRIED_VALUE } from './contract/saved-values.js';
 export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
 export type { OptionChecks } from './contract/value-checks.js';
 export { createStorageFor } from './storage.factory.js';

@@ -19,6 +19,7 @@ import {
   systemClock,
   type Durability,
 } from './contract/index.js';
+import { fitsSavedValue } from './contract/arguments.js';
 import type { JobExport, JobImporter, MovedJob, ScheduleChange, StorageAdapter, StorageCapabilities } from './contract/index.js';
 import { createStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './settings/storage.settings.js';
@@ -119,9 +120,10 @@ function assertSupported({ jobs, groupHolds = [] }: JobExport, capabilities: Sto
     if (job.emptied) requireCapability(capabilities, 'retention', 'emptied');
     if (job.cleanUp !== undefined) requireCapability(capabilities, 'cleanUps', 'cleanUp');
     if (job.signals !== undefined || job.waitsFor === 'signal') requireCapability(capabilities, 'signals', 'signals');
-    for (const { state, note } of job.saved ?? []) {
+    for (const { state, text, note } of job.saved ?? []) {
       const feature = state === null ? 'steps' : 'children';
       requireCapability(capabilities, feature, feature);
+      if (!fitsSavedValue(text ?? '')) requireCapability(capabilities, 'largeSaves', feature);
       if (note !== undefined) requireCapability(capabilities, 'savedNotes', 'note');
     }
   }

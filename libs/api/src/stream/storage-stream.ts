@@ -172,10 +172,10 @@ export class StorageStream {
     }
   }
 
-  /** The JSON of a step is its last line. */
+  /** The JSON of a step is its last line. The start of a JSON text cannot be masked, so it is dropped. */
   #maskedStep(request: HttpRequest, step: SavedValue): SavedValue {
     if (step.state !== null || !/^signal[:#]/.test(step.name)) return step;
-    const mask = (json: string): string => JSON.stringify(this.redaction.maskSignalStep(request, JSON.parse(json)));
+    const mask = (json: string): string => (step.omitted ? '' : JSON.stringify(this.redaction.maskSignalStep(request, JSON.parse(json))));
     return { ...step, text: step.text!.replace(/[^\n]+$/, mask) };
   }
 

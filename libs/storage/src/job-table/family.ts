@@ -1,22 +1,28 @@
 import type { ChildCounts, SavedPage, SavedQuery, SavedValue, StoredSignal } from '../contract/index.js';
+import { SAVED_PAGE_BYTES, startOfStep } from '../contract/saved-values.js';
 import { IdIndex } from './id-index.js';
 import { sizeOf, type JobEntry, type ParentLink } from './job-entry.js';
 import type { SaveEvent, StandaloneEntry } from './job-event.js';
 import { SignalBox, SignalEntry } from './signal-box.js';
+import type { StoredText } from './stored-text.js';
 import { isFinal } from './transitions.js';
 
 /** The approximate size of a saved value without its strings, and of a family that has saved values. */
 const VALUE_BYTES = 200;
 const FAMILY_BYTES = 700;
+/** A value on disk counts with this share of its size, so that the memory limit still bounds the size of the log. */
+const STORED_SHARE = 1 / 16;
 
 /** One saved value. The same object represents it until its job is deleted, even if it is overwritten. */
-class SavedEntry implements StandaloneEntry {
+export class SavedEntry implements StandaloneEntry {
   segment = 0;
   recordBytes = 0;
   isDeleted = false;
+  /** Set if the value of a step is on disk. `value` then has only its start. */
+  stored: StoredText | undefined;
 
   constructor(
-    private readonly owner: ParentLink,
+    readonly owner: ParentLink,
     public value: SavedValue,
   ) {}
 
@@ -24,8 +30,15 @@ class SavedEntry implements StandaloneEntry {
     return this.value.name;
   }
 
+  /** Returns a copy of the value, or of the start of a step that exceeds `maxBytes`. Reading a value from disk can throw. */
+  read(maxBytes = Infinity): SavedValue {
+    if (this.value.state !== null) return { ...this.value };
+    const { omitted: _, bytes = Buffer.byteLength(this.value.text ?? ''), ...step } = this.value;
+    return bytes > maxBytes ? startOfStep(step, bytes) : { ...step, text: this.stored?.read(this.owner.id) ?? step.text };
+  }
+
   toEvent(): SaveEvent {
-    return { kind: 'save', id: this.owner.id, createdAt: this.owner.createdAt, value: this.value };
+    return { kind: 'save', id: this.owner.id, createdAt: this.owner.createdAt, value: this.read() };
   }
 }
 
@@ -74,15 +87,15 @@ export class Family implements ParentLink {
     return (state === null ? this.#steps : this.#outcomes).get(name);
   }
 
-  /** Saves a step if the value has no state, and an outcome otherwise. */
-  save(value: SavedValue): void {
+  /** Saves a step if the value has no state, and an outcome otherwise. With `stored`, the value is the start of an existing step. */
+  save(value: SavedValue, stored?: StoredText): void {
     const isOutcome = value.state !== null;
     const entry = this.find(value);
     if (this.bytes === 0) this.bytes = FAMILY_BYTES;
     this.bytes += sizeOfValue(value) - (entry === undefined ? 0 : sizeOfValue(entry.value));
     if (isOutcome) this.#countOutcome(value.name, -1);
     if (entry === undefined) (isOutcome ? this.#outcomes : this.#steps).add(new SavedEntry(this, value));
-    else entry.value = value;
+    else Object.assign(entry, { value, stored });
     if (isOutcome) this.#countOutcome(value.name, 1);
   }
 
@@ -107,18 +120,20 @@ export class Family implements ParentLink {
     return entries;
   }
 
-  page({ of, prefix, cursor, limit }: Required<SavedQuery>): SavedPage {
+  page({ of, prefix, cursor, limit, maxBytes }: Required<SavedQuery>): SavedPage {
     const values: SavedValue[] = [];
     let nextCursor: string | null = null;
-    const visit = (value: SavedValue): boolean => {
-      if (!value.name.startsWith(prefix)) return false;
-      if (values.length < limit) values.push(value);
+    let bytes = 0;
+    const visit = (name: string, read: () => SavedValue): boolean => {
+      if (!name.startsWith(prefix)) return false;
+      if (values.length < limit && bytes < SAVED_PAGE_BYTES) values.push(read());
       else nextCursor = values.at(-1)!.name;
+      bytes += Buffer.byteLength(values.at(-1)!.text ?? '');
       return nextCursor === null;
     };
     const after = cursor >= prefix ? cursor : justBefore(prefix);
-    if (of === 'open') this.#open.walk(after, ({ id, state }) => visit({ name: id, state, text: null }));
-    else (of === 'steps' ? this.#steps : this.#outcomes).walk(after, ({ value }) => visit({ ...value }));
+    if (of === 'open') this.#open.walk(after, ({ id, state }) => visit(id, () => ({ name: id, state, text: null })));
+    else (of === 'steps' ? this.#steps : this.#outcomes).walk(after, (entry) => visit(entry.id, () => entry.read(maxBytes)));
     return { values, nextCursor };
   }
 
@@ -147,8 +162,8 @@ export class Family implements ParentLink {
   }
 }
 
-function sizeOfValue({ name, text, note }: SavedValue): number {
-  return VALUE_BYTES + name.length + sizeOf(text) + sizeOf(note);
+function sizeOfValue({ name, text, note, bytes = 0 }: SavedValue): number {
+  return VALUE_BYTES + name.length + sizeOf(text) + sizeOf(note) + Math.ceil(bytes * STORED_SHARE);
 }
 
 /** Returns a string that sorts below `prefix` and above every lower name. Names are printable ASCII, which is below 0x7f. */

@@ -1,4 +1,5 @@
 export { outcomesOf, type EnqueuePlan } from './enqueue-plan.js';
+export { SavedEntry } from './family.js';
 export { JobEntry } from './job-entry.js';
 export type { JobEvent, Now, SettleEvent, StandaloneEntry } from './job-event.js';
 export { scanJobs } from './job-scan.js';

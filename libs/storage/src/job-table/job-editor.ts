@@ -1,5 +1,5 @@
 import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, OrchdError, type JobUpdate } from '../contract/index.js';
-import { jobWasCleanedUp } from '../contract/reserved-values.js';
+import { jobWasCleanedUp } from '../contract/saved-values.js';
 import { KnownOptions, type JobEntry } from './job-entry.js';
 import type { Now, PutEvent, RedriveEvent } from './job-event.js';
 import type { JobStore } from './job-store.js';

@@ -1,5 +1,6 @@
 import type { Lease } from '../contract/index.js';
-import { FamilyIndex } from './family.js';
+import { startOfStep } from '../contract/saved-values.js';
+import { FamilyIndex, type SavedEntry } from './family.js';
 import { IdIndex } from './id-index.js';
 import { IdempotencyIndex } from './idempotency.js';
 import type { JobEntry, ParentLink } from './job-entry.js';
@@ -7,6 +8,7 @@ import type { ClaimEvent, EventOfJob, JobEvent, PutEvent, RedriveEvent, SaveEven
 import { PauseTable } from './pause-table.js';
 import { ScheduleTable } from './schedule-table.js';
 import { StateIndex } from './state-index.js';
+import type { StoredText } from './stored-text.js';
 import { applyCancel, applyProgress, applyRedrive, applySettle, applyStart } from './transitions.js';
 import { awaitsRemoval, isFinal, isPrunable, isWaiting } from './transitions.js';
 
@@ -124,15 +126,20 @@ export class JobStore {
   }
 
   /** Applies the event and returns it. Saved values and signals count toward the memory of their job. */
-  save<T extends SaveEvent | SignalEvent>(event: T): T {
+  save<T extends SaveEvent | SignalEvent>(event: T, stored?: StoredText): T {
     const family = this.families.ensure(event);
-    if (event.kind === 'save') family.save(event.value);
+    if (event.kind === 'save') family.save(event.value, stored);
     else family.addSignal(event.signal);
     const owner = this.find(event);
     if (owner === undefined) return event;
     if (isPrunable(owner)) this.#finishedBytes -= owner.memoryBytes;
     this.#remeasure(owner);
     return event;
+  }
+
+  /** Replaces the value of a step in memory with its start and its location on disk. */
+  evictStep({ owner: { id, createdAt }, value }: SavedEntry, stored: StoredText): void {
+    this.save({ kind: 'save', id, createdAt, value: startOfStep(value, value.bytes ?? Buffer.byteLength(value.text!)) }, stored);
   }
 
   /** Deletes a job. It raises the epoch floor, so that a new job with the same id never repeats an epoch. */

@@ -2,7 +2,7 @@ import { backoffDelayMs, jobTakesNoSignals, LIMITS, OrchdError, tooManySignals }
 import type { NewSignal, SignalWait } from '../contract/index.js';
 import type { CheckedJob, ClaimRequest, ExtendOutcome, JobCounts, JobError, JobProgress, JobRecord, JobState } from '../contract/index.js';
 import type { JobUpdate, Lease, NackDisposition, PrunePolicy, QueueCounts, QueueStates, RequeueReason } from '../contract/index.js';
-import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/reserved-values.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/saved-values.js';
 import { REQUEUE_MESSAGES } from '../contract/retries.js';
 import { EnqueuePlanner, type EnqueuePlan } from './enqueue-plan.js';
 import { argumentDigest } from './idempotency.js';

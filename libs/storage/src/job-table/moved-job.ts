@@ -56,7 +56,7 @@ function toMovedJob(entry: JobEntry, jobs: JobStore, now: Now): MovedJob {
     finishedForMs: detail?.finishedAt == null ? null : now.mono - detail.finishedMono,
     // A job that has reused the id of a deleted parent can have been created in the same millisecond, and must not adopt its children.
     parentCreatedAt: keys?.parentLink?.isDeleted ? 0 : keys?.parentLink?.createdAt,
-    saved: values.length === 0 ? undefined : values.map(({ value }) => ({ ...value })),
+    saved: values.length === 0 ? undefined : values.map((value) => value.read()),
     signals: family?.signals?.entries.map(({ signal }) => ({ ...signal })),
   } satisfies Record<Exclude<keyof MovedJob, keyof JobRecord>, unknown>;
   return {

@@ -1,4 +1,4 @@
-/** A payload or result that the journal keeps on disk instead of in memory. Only finished jobs have one once the replay has ended. */
+/** A step's value, or the payload or result of a finished job, that the journal keeps on disk instead of in memory. */
 export interface StoredText {
   /** The size on disk. */
   readonly bytes: number;

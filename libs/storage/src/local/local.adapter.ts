@@ -25,7 +25,7 @@ export interface LocalStorageOptions {
   /**
    * How much memory the jobs may use. Above the limit, the oldest finished jobs are deleted. If that is not enough, enqueues are rejected
    * with `storage_full`. Default: a third of V8's heap limit, which leaves room to replay a log that also holds deleted jobs.
-   * Payloads and results that the write-ahead log keeps on disk count too.
+   * Payloads and results that the write-ahead log keeps on disk count too, and so does a sixteenth of its large steps.
    */
   readonly maxMemoryBytes?: number;
   /** @internal Returns true if the caller requeues the jobs of dead processes. Otherwise `open` requeues all leases that never expire. */
@@ -245,9 +245,9 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   protected override async doSave(lease: Lease, name: string, text: string, _transaction?: Transaction, note?: string): Promise<void> {
     // Like a result, a step records work that has been done, so it may use the last space on a disk.
     this.#journal.assertAccepts('settle');
-    const receipt = this.#journal.append(this.#table.save(lease, name, text, note));
-    this.#enqueuer.shrinkTo();
-    await receipt.durable();
+    await this.#journal.append(this.#table.save(lease, name, text, note)).durable();
+    // A large value has left memory by now, so it does not displace finished jobs.
+    if (this.lifecycle === 'open' && this.#journal.accepts('settle')) this.#enqueuer.shrinkTo();
   }
 
   protected override doSaved(id: string, query: Required<SavedQuery>): Promise<SavedPage> {

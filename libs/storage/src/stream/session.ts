@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { InvalidArgumentError, OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
 import { clearTimeout, setTimeout } from '../contract/real-time.js';
+import { SAVED_PAGE_BYTES } from '../contract/saved-values.js';
 import { Channel, type Message } from './channel.js';
 import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
 import type { RepeatableClaims } from './repeatable-claims.js';
@@ -18,6 +19,8 @@ export interface SessionHost {
 
 /** While this many calls are running, the session reads no more. Claims do not count, because they can wait for long. */
 const MAX_RUNNING = 2000;
+/** A call counts once more for each time that its saved values can have this size. */
+const BYTES_PER_CALL = 32 * 1024;
 const MAX_CLAIMS = 10_000;
 const MAX_CHANNELS = 100;
 /** A client that does not read is disconnected when this much is waiting for it, or after this many health notices. */
@@ -124,7 +127,8 @@ export class Session {
 
   async #answer(number: number, name: unknown, args: unknown): Promise<void> {
     const stop = name === 'claim' && !this.#claims.has(number) ? new AbortController() : null;
-    if (stop === null) this.#running++;
+    const weight = weightOf(name, args);
+    if (stop === null) this.#running += weight;
     else this.#claims.set(number, stop);
     let response: string;
     try {
@@ -132,7 +136,7 @@ export class Session {
     } catch (error) {
       response = JSON.stringify([number, null, toWireError(error)]);
     }
-    if (stop === null) this.#running--;
+    if (stop === null) this.#running -= weight;
     else this.#claims.delete(number);
     this.#channel.send(response);
     if (this.socket.writableLength > MAX_UNSENT + response.length) this.socket.destroy();
@@ -193,4 +197,11 @@ export class Session {
     );
     this.#subscriptions.delete(channel);
   }
+}
+
+/** The arguments have not been validated yet. */
+function weightOf(name: unknown, args: unknown): number {
+  const text: unknown = name === 'save' && Array.isArray(args) ? args[2] : undefined;
+  const bytes = name === 'saved' ? SAVED_PAGE_BYTES : typeof text === 'string' ? text.length : 0;
+  return 1 + Math.floor(bytes / BYTES_PER_CALL);
 }

@@ -9,7 +9,7 @@ import type {
   SignalWait,
   StorageCapabilities,
 } from '../contract/index.js';
-import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/reserved-values.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../contract/saved-values.js';
 import assert from './assert.js';
 import { inSameGroup, keyHolder, openChildren } from './model-composition.js';
 import { isFinal, newModelJob, observe, type ModelJob, type ModelRequest } from './model-job.js';

@@ -116,7 +116,7 @@ export class FolderJournal implements Journal {
     if (log.extent().oldestSegment > 1) deletions.forgetBeforeReplay();
     await this.records.load((this.options.clock ?? systemClock).wallMs(), warn);
     table.jobs.raiseEpochFloor(log.epochFloor);
-    this.#evictor = new TextEvictor(files);
+    this.#evictor = new TextEvictor(files, table);
     const compactor = new Compactor(table, log, this.#evictor);
     const { jobs } = table;
     const { groups } = jobs.states;
@@ -155,7 +155,7 @@ export class FolderJournal implements Journal {
     }
     const entry = wholeEntryOf(this.#table, event);
     if (entry === undefined) return batch;
-    const evict = entry instanceof JobEntry ? this.#evictor.rewriting(entry, appended) : undefined;
+    const evict = entry instanceof JobEntry ? this.#evictor.rewriting(entry, appended) : this.#evictor.saving(entry, appended);
     const register = (): void => {
       this.#register(entry, batch.segment, Buffer.byteLength(record));
       evict?.();
@@ -176,7 +176,7 @@ export class FolderJournal implements Journal {
     const records: string[] = [];
     const fresh: JobEntry[] = [];
     const others: [entry: JobEntry | StandaloneEntry, recordBytes: number][] = [];
-    const located: { entry: JobEntry; isFresh: boolean; record: string; end: number }[] = [];
+    const located: { entry: JobEntry | StandaloneEntry; isFresh: boolean; record: string; end: number }[] = [];
     let bytes = 0;
     for (const entry of entries) {
       const record = encodeJob(entry);
@@ -197,18 +197,20 @@ export class FolderJournal implements Journal {
         records.push(valueRecord);
         others.push([value, size]);
         bytes += size;
+        located.push({ entry: value, isFresh, record: valueRecord, end: bytes });
       }
     }
     // A replacement is applied immediately, so a full disk must not reject it later.
     const batch = this.#open.append(records, fresh.length === entries.length ? 'enqueue' : 'settle', bytes);
     const evictions = located.map(({ entry, isFresh, record, end }) => {
       const appended = { record, batch, end: batch.bodyBytes - bytes + end };
+      if (!(entry instanceof JobEntry)) return this.#evictor.saving(entry, appended);
       return isFresh ? () => this.#evictor.stored(entry, appended) : this.#evictor.rewriting(entry, appended);
     });
     return afterDurable(batch, () => {
       for (const entry of fresh) this.#compactor!.add(entry, batch.segment, entry.recordBytes);
       for (const [entry, size] of others) this.#register(entry, batch.segment, size);
-      for (const evict of evictions) evict();
+      for (const evict of evictions) evict?.();
     });
   }
 

@@ -7,6 +7,8 @@ export const PAYLOAD_SEPARATOR = '\t';
 export const PLAIN = 0;
 export const IN_JSON = 1;
 export const PAYLOAD_AT = 4;
+/** The position of the text in a `v` record. */
+export const SAVED_TEXT_AT = 5;
 
 /** Parses a record into its array, with the payload in place. Throws `storage_damaged`. */
 export function fieldsOf(line: string): unknown[] {

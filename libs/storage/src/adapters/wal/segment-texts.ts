@@ -1,14 +1,17 @@
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { OrchdError } from '../../contract/index.js';
-import type { StoredText } from '../../job-table/index.js';
+import { SavedEntry, type StoredText } from '../../job-table/index.js';
 import type { FileSystem } from './log/disk/file-system.js';
 import { unavailable } from './log/recovery/damage.js';
 import type { Warn } from './log/recovery/repair.js';
 import { segmentName } from './log/segments/file-names.js';
+import { fieldsOf, SAVED_TEXT_AT } from './record-line.js';
 
 /** A shorter text stays in memory, because its location would take a quarter as much space. */
 const MIN_STORED_CHARS = 256;
+/** A shorter step stays in memory, because its start would take a quarter as much space. */
+const MIN_STORED_STEP_CHARS = 8192;
 
 /** The location and checksum of a payload or result. */
 export class SegmentText implements StoredText {
@@ -37,6 +40,13 @@ export class SegmentText implements StoredText {
   }
 }
 
+/** The location and checksum of the whole record of a step. */
+export class SegmentStep extends SegmentText {
+  override read(id: string): string {
+    return fieldsOf(super.read(id))[SAVED_TEXT_AT] as string;
+  }
+}
+
 /** V8 stores a signed 32-bit integer without allocating a number. */
 function checksum(content: string | Buffer): number {
   return crc32(content) | 0;
@@ -56,6 +66,12 @@ export class SegmentFiles {
   /** Checks whether a payload or result of this length is worth keeping on disk, and could be read back. */
   keeps(chars: number): boolean {
     return chars >= MIN_STORED_CHARS && this.fs.readNow !== undefined;
+  }
+
+  /** Like `keeps`, for the value of a step. */
+  keepsStep(entry: unknown): entry is SavedEntry {
+    if (!(entry instanceof SavedEntry) || entry.value.state !== null || this.fs.readNow === undefined) return false;
+    return entry.stored !== undefined || (entry.value.text ?? '').length >= MIN_STORED_STEP_CHARS;
   }
 
   readNow({ segment, offset, bytes }: SegmentText, id: string): Buffer {
@@ -78,7 +94,7 @@ export class SegmentFiles {
   }
 
   damaged({ segment, offset }: SegmentText, id: string): OrchdError {
-    const message = `the payload or result of job ${id} is damaged in ${segmentName(segment)} at offset ${offset}`;
+    const message = `a payload, result or step of job ${id} is damaged in ${segmentName(segment)} at offset ${offset}`;
     return this.#report(new OrchdError('storage_damaged', message));
   }
 

@@ -163,4 +163,47 @@ describe('the payloads and results of finished jobs', () => {
     await compactFirstSegment();
     expect(await fixture.adapter.get('a')).toMatchObject(jobOf('a'));
   });
+
+  describe('and the large steps of any job', () => {
+    const stepOf = (label: string): string => textOf(label, 'ž\n"'.padEnd(30, 'x'));
+    const texts = async (maxBytes?: number): Promise<unknown[]> =>
+      (await fixture.adapter.saved('a', { of: 'steps', maxBytes })).values.map(({ text }) => text);
+    let lease: JobRecord;
+
+    beforeEach(async () => {
+      await fixture.adapter.enqueue([jobOf('a')]);
+      [lease] = (await fixture.adapter.claim(CLAIM)) as [JobRecord];
+      await fixture.adapter.save(lease, 'step', stepOf('step'));
+    });
+
+    it('are read from disk after a compaction, a start and an import, unless only their start is needed', async () => {
+      const importAgain = async (): Promise<void> => {
+        const jobs = [...fixture.adapter.exportJobs().jobs];
+        await fixture.adapter.deleteJob('a');
+        await fixture.adapter.importJobs(jobs, 0);
+      };
+      for (const change of [() => setImmediate(), compactFirstSegment, () => fixture.crash(), importAgain]) {
+        await change();
+        const before = reads();
+        const pages = Promise.all([texts(), texts(4096)]);
+        expect(reads() - before).toBe(1);
+        expect(await pages).toEqual([[stepOf('step')], [stepOf('step').slice(0, 2001)]]);
+      }
+    });
+
+    it('keep the latest value if saves overlap with each other and with compactions', async () => {
+      for (let round = 0; round < 60; round++) {
+        const values = [stepOf(`first ${round}`), round % 3 === 0 ? 'small' : stepOf(`second ${round}`)];
+        await Promise.all(values.map((text) => fixture.adapter.save(lease, 'step', text)));
+        for (let turn = 0; turn < round % 20; turn++) await churn();
+        expect(await texts()).toEqual([values[1]]);
+      }
+      expect([hasFirstSegment(), fixture.warnings]).toEqual([false, []]);
+    });
+
+    it('are not returned if a byte has flipped', async () => {
+      flipByteOf('step');
+      await expect(texts()).rejects.toMatchObject(DAMAGED);
+    });
+  });
 });

@@ -1,6 +1,6 @@
-import { isFinal, isStored, type JobEntry } from '../../job-table/index.js';
+import { isFinal, isStored, type JobEntry, type JobTable, type StandaloneEntry } from '../../job-table/index.js';
 import type { WriteReceipt } from './log/write-ahead-log.js';
-import { SegmentText, type SegmentFiles } from './segment-texts.js';
+import { SegmentStep, SegmentText, type SegmentFiles } from './segment-texts.js';
 
 /** A record in a batch. `end` is the offset in the batch's body at which it ends. */
 interface AppendedRecord {
@@ -21,12 +21,28 @@ export function keepsResultInMemory({ keys }: JobEntry): boolean {
  * 1. It is in the segment of the job's latest full record, or in a later one, and segments are deleted oldest first.
  * 2. That segment is deleted only after the job has a new full record. Writing one brings the payload and the result back into memory.
  * 3. No text is evicted while a full record of its job is being written.
+ *
+ * The large steps of any job are evicted too. Their location is their own latest record, and follows it when the compactor copies it.
  */
 export class TextEvictor {
   /** The jobs whose full records are being written. Records that overlap can become durable in any order, so none of them is used. */
   readonly #rewrites = new Map<JobEntry, { pending: number; overlaps: boolean }>();
 
-  constructor(private readonly files: SegmentFiles) {}
+  constructor(
+    private readonly files: SegmentFiles,
+    private readonly table: JobTable,
+  ) {}
+
+  /** Call this when an entry gets a new record. Call the result, if any, once that record is durable and the compactor knows it. */
+  saving(entry: StandaloneEntry, { record, batch, end }: AppendedRecord): (() => void) | undefined {
+    if (!this.files.keepsStep(entry)) return undefined;
+    const { value } = entry;
+    return () => {
+      if (entry.isDeleted || entry.value !== value) return;
+      const bytes = Buffer.byteLength(record);
+      this.table.jobs.evictStep(entry, new SegmentStep(this.files, batch.segment, batch.bodyAt + end - bytes, bytes, record, false));
+    };
+  }
 
   hasLargeText({ heldPayload, detail }: JobEntry): boolean {
     return this.#isLarge(heldPayload) || this.#isLarge(detail?.result);

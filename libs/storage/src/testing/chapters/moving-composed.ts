@@ -1,4 +1,4 @@
-import { DEBOUNCE_GROUP_PREFIX, isJobImporter, type MovedGroupHold, type MovedJob } from '../../contract/index.js';
+import { DEBOUNCE_GROUP_PREFIX, isJobImporter, LIMITS, type MovedGroupHold, type MovedJob } from '../../contract/index.js';
 import assert from '../assert.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
@@ -91,6 +91,15 @@ export const movingComposed: KitChapter = {
       async run(bench) {
         const saved = [{ name: 'step', state: null, text: '1', note: 'note' }];
         await importEach(bench, [await movedJob(bench, { id: 'a', saved })]);
+        assert.deepEqual(await bench.saved('a', { of: 'steps' }), saved);
+      },
+    },
+    {
+      title: 'keep their large steps',
+      only: ['importer', 'largeSaves'],
+      async run(bench) {
+        const saved = ['a', 'b'].map((name) => ({ name, state: null, text: name.repeat(LIMITS.largeSavedBytes) }));
+        await importJobs(bench, [await movedJob(bench, { id: 'a', saved })]);
         assert.deepEqual(await bench.saved('a', { of: 'steps' }), saved);
       },
     },

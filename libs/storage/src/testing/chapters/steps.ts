@@ -1,11 +1,12 @@
 import { LIMITS, type SavedQuery, type SavedValue } from '../../contract/index.js';
-import { RETRIED_VALUE } from '../../contract/reserved-values.js';
+import { RETRIED_VALUE } from '../../contract/saved-values.js';
 import assert from '../assert.js';
 import { rejects, rejectsField } from '../expectations.js';
 import type { KitChapter } from '../kit-case.js';
 import type { Workbench } from '../workbench.js';
 
 const LARGEST = 'é'.repeat(LIMITS.savedBytes / 2);
+const MEBIBYTE = 'é'.repeat(LIMITS.largeSavedBytes / 2);
 
 const step = (name: string, text: string): SavedValue => ({ name, state: null, text });
 const stepsOf = (bench: Workbench, id: string): Promise<SavedValue[]> => bench.saved(id, { of: 'steps' });
@@ -166,13 +167,47 @@ export const steps: KitChapter = {
       },
     },
     {
+      title: 'can have 1 MiB each, and then come in short pages',
+      only: ['largeSaves'],
+      async run(bench) {
+        const id = await bench.add();
+        const job = await bench.take();
+        const values = [step('a', MEBIBYTE), step('b', `${MEBIBYTE.slice(2)}\0\n\t"`), step('c', MEBIBYTE), step('d', '')];
+        await Promise.all(values.map(({ name, text }) => bench.adapter.save(job, name, text!)));
+        assert.ok((await bench.adapter.saved(id, { of: 'steps' })).values.length < 3, 'a page has at most about 2 MiB');
+        if (bench.capabilities.persistent) await bench.crash();
+        assert.deepEqual(await stepsOf(bench, id), values);
+      },
+    },
+    {
+      title: 'are cut to their start if they exceed maxBytes',
+      only: ['largeSaves', 'savedNotes'],
+      async run(bench) {
+        const id = await bench.add();
+        const job = await bench.take();
+        const texts = ['x'.repeat(4097), '€'.repeat(9000), '🙂'.repeat(9000), `x${'🙂'.repeat(9000)}`];
+        for (const [i, text] of texts.entries()) await bench.adapter.save(job, `long ${i}`, text, { note: 'note' });
+        await bench.adapter.save(job, 'fits', 'é'.repeat(2048));
+        const [fits, ...cut] = await bench.saved(id, { of: 'steps', maxBytes: 4096 });
+        assert.deepEqual(fits, step('fits', 'é'.repeat(2048)));
+        for (const [i, whole] of texts.entries()) {
+          const { text, ...rest } = cut[i]!;
+          assert.deepEqual(rest, { name: `long ${i}`, state: null, note: 'note', omitted: true, bytes: Buffer.byteLength(whole) });
+          assert.ok(whole.startsWith(text!) && text!.isWellFormed(), `long ${i} has the start of its value`);
+          assert.ok(text!.length >= 2000 && text!.length <= 4096, `the start of long ${i} has ${text!.length} characters`);
+        }
+        await rejectsField(bench.adapter.saved(id, { of: 'steps', maxBytes: 4095 }), 'maxBytes');
+      },
+    },
+    {
       title: 'are rejected by name if they are invalid, or if the storage does not support them',
       async run(bench) {
         await bench.add();
         const job = await bench.take();
         if (!bench.capabilities.steps) return rejectsField(bench.adapter.save(job, 'step', ''), 'name');
         for (const name of ['', 'é', 'a\n', 'x'.repeat(LIMITS.key + 1)]) await rejectsField(bench.adapter.save(job, name, ''), 'name');
-        for (const text of [`${LARGEST}x`, '\ud800']) await rejectsField(bench.adapter.save(job, 'step', text), 'text');
+        const tooLarge = `${bench.capabilities.largeSaves ? MEBIBYTE : LARGEST}x`;
+        for (const text of [tooLarge, '\ud800']) await rejectsField(bench.adapter.save(job, 'step', text), 'text');
         for (const note of ['', 'é', 'x'.repeat(LIMITS.savedNote + 1)])
           await rejectsField(bench.adapter.save(job, 'step', '', { note }), 'note');
         await rejectsField(bench.adapter.saved(job.id, { of: 'other' as 'steps' }), 'of');

@@ -1,4 +1,4 @@
-import { RETRIED_VALUE } from '../../contract/reserved-values.js';
+import { RETRIED_VALUE } from '../../contract/saved-values.js';
 import { cleanUps } from '../chapters/clean-ups.js';
 import { steps } from '../chapters/steps.js';
 import type { Mutation } from './fault.fixture.js';
@@ -35,6 +35,13 @@ export const cleanUpMutations: readonly Mutation[] = [
         if (isRequested && options?.inMs) await sound.updateJob(lease.id, { runAt: clock.wallMs() + options.inMs });
       },
     }),
+  },
+  {
+    name: 'a page of steps ignores maxBytes',
+    noticedBy: steps,
+    rule: 'are cut to their start',
+    walk: false,
+    fault: (sound) => ({ saved: (id, query) => sound.saved(id, { ...query, maxBytes: undefined }) }),
   },
   {
     name: 'a retry leaves no mark',

@@ -1,6 +1,6 @@
 // The steps of a walk that mixes groups, unique keys, children and saved steps with everything else.
 import { SAVED_KINDS, type Lease, type NewJob, type SavedValue } from '../../contract/index.js';
-import { RETRIED_VALUE } from '../../contract/reserved-values.js';
+import { RETRIED_VALUE } from '../../contract/saved-values.js';
 import assert from '../assert.js';
 import { childCounts, keyHolder, savedValues } from '../model-composition.js';
 import type { ModelRequest } from '../model-job.js';
@@ -115,8 +115,10 @@ const reuseId: Step = async (walk) => {
 const save: Step = async (walk) => {
   const lease = walk.anyLease();
   if (lease === undefined) return 'no lease yet';
-  const [name, text] = [walk.random.pick(['a', 'b', 'cursor']), String(walk.nextNumber())];
-  const note = walk.holds && walk.random.chance(0.5) ? `note ${text}` : undefined;
+  const [name, number] = [walk.random.pick(['a', 'b', 'cursor']), walk.nextNumber()];
+  // A storage may keep long values in another way.
+  const text = String(number).padEnd(number % 3 === 0 ? 9000 : 0, '.');
+  const note = walk.holds && walk.random.chance(0.5) ? `note ${number}` : undefined;
   const expected = walk.model.save(lease, name, text, note);
   await walk.same(walk.bench.adapter.save(lease, name, text, { note }), expected);
   if ('value' in expected) walk.markDurable();

@@ -1,6 +1,7 @@
 import { CommandBatcher } from '../../../batching/command-batcher.js';
+import { LIMITS } from '../../../contract/index.js';
 import type { JobState, Lease, SavedKind, SavedPage, SavedQuery, SavedValue } from '../../../contract/index.js';
-import { CLEAN_UP_VALUE } from '../../../contract/reserved-values.js';
+import { CLEAN_UP_VALUE, SAVED_PAGE_BYTES, SAVED_START_CHARS, startOfStep } from '../../../contract/saved-values.js';
 import { BRIEF_WAIT, type LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { isLocked } from '../connection/server-errors.js';
@@ -43,9 +44,19 @@ const page = (name: string): string =>
   `${name} >= greatest($2::text COLLATE "C", $3::text) AND ${name} <> $3 AND ${name} < $2 || chr(127) ORDER BY ${name} LIMIT $4`;
 const CREATED_AT = '(SELECT created_at FROM orchd.job WHERE id = $1)';
 
+/** An escaped character is stored as two. */
+const START_CHARS = 2 * (SAVED_START_CHARS + 1);
+
+/** Returns only the start of a value of more than $5 bytes. Neither `octet_length` nor `substr` loads the rest of a value. */
 const savedValues = (kind: SavedKind): Statement =>
   prepare(`orchd_saved_${kind}`, 'read').as(`
-SELECT name, state, text, omitted${NOTE} FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}`);
+SELECT name, state, omitted${NOTE}, bytes, page_bytes, CASE WHEN bytes IS NULL THEN text ELSE substr(text, 1, ${START_CHARS}) END AS text FROM (
+  SELECT *, sum(weight) OVER (ORDER BY name ROWS UNBOUNDED PRECEDING) AS page_bytes FROM (
+    SELECT *, CASE WHEN octet_length(text) > $5::int THEN octet_length(text) END AS bytes,
+      CASE WHEN octet_length(text) > $5 THEN ${START_CHARS} ELSE coalesce(octet_length(text), 0) END AS weight
+    FROM orchd.saved WHERE job_id = $1 AND job_created_at = ${CREATED_AT} AND kind = '${kind}' AND ${page('name')}
+  ) AS found
+) AS weighed WHERE page_bytes - weight < ${SAVED_PAGE_BYTES} ORDER BY name`);
 
 /* For job $1, each of these lists up to $4 values whose names start with $2 and follow $3. */
 export const SAVED_STEPS = savedValues('steps');
@@ -67,9 +78,15 @@ interface SavedRow {
   readonly text: string | null;
   readonly omitted: boolean;
   readonly note?: string | null;
+  /** Set if `text` is only the start of the value. */
+  readonly bytes?: number | null;
+  /** The size of the page, up to and including this row. */
+  readonly page_bytes?: number;
 }
 
 const STEPS_PER_STATEMENT = 200;
+/** A value counts as one more step for each time it has this length, which limits a statement to about 3 MB. */
+const CHARS_PER_STEP = 16_384;
 const LISTS: Readonly<Record<SavedKind, Statement>> = { steps: SAVED_STEPS, outcomes: SAVED_OUTCOMES, open: OPEN_CHILDREN };
 
 export function stepRow({ id, epoch }: Lease, name: string, text: string, note?: string): StepRow {
@@ -81,6 +98,7 @@ export class SavedCalls {
   readonly #steps = new CommandBatcher<StepRow, boolean>({
     send: (steps) => this.#saveAll(steps, BRIEF_WAIT),
     limit: STEPS_PER_STATEMENT,
+    weigh: ({ text }) => 1 + Math.floor(text.length / CHARS_PER_STEP),
     keyOf: ({ id, name }) => `${id} ${name}`,
   });
 
@@ -101,12 +119,16 @@ export class SavedCalls {
     return isHeld!;
   }
 
-  async list(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
-    const rows = await this.run<SavedRow>(LISTS[of], [id, prefix, cursor, limit]);
-    const values = rows.map(({ name, state, text, omitted, note }): SavedValue => {
-      return { name, state, text: text && decodeText(text), ...(omitted && { omitted }), ...(note && { note }) };
+  async list(id: string, { of, prefix, cursor, limit, maxBytes }: Required<SavedQuery>): Promise<SavedPage> {
+    // Escapes can make a stored value exceed the limit, and it must still be returned whole.
+    const cutAbove = of === 'steps' && maxBytes < LIMITS.largeSavedBytes ? maxBytes : null;
+    const rows = await this.run<SavedRow>(LISTS[of], [id, prefix, cursor, limit, ...(of === 'open' ? [] : [cutAbove])]);
+    const values = rows.map(({ name, state, text, omitted, note, bytes }): SavedValue => {
+      const value = { name, state, text: text && decodeText(text), ...(omitted && { omitted }), ...(note && { note }) };
+      return bytes ? startOfStep(value, bytes) : value;
     });
-    return { values, nextCursor: rows.length < limit ? null : rows.at(-1)!.name };
+    const isFull = rows.length === limit || (rows.at(-1)?.page_bytes ?? 0) >= SAVED_PAGE_BYTES;
+    return { values, nextCursor: isFull ? rows.at(-1)!.name : null };
   }
 
   idle(): Promise<void> {

@@ -1,4 +1,4 @@
-import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/reserved-values.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../../contract/saved-values.js';
 import { AWAIT_STANDBY, matches, NOTIFIED, notifyWaiting, NOW, prepare, sinceVersion2 } from '../connection/statement.sql.js';
 import type { Statement } from '../connection/statement.sql.js';
 import { IS_COMPOSED } from '../delivery/settle.sql.js';

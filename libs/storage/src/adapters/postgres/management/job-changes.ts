@@ -1,7 +1,7 @@
 import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { jobIsEmptied, jobIsRunning, jobWaitsForSlot, OrchdError } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate } from '../../../contract/index.js';
-import { jobWasCleanedUp } from '../../../contract/reserved-values.js';
+import { jobWasCleanedUp } from '../../../contract/saved-values.js';
 import type { LockWaits } from '../connection/lock-waits.js';
 import type { Run } from '../connection/postgres-connections.js';
 import type { Statement } from '../connection/statement.sql.js';

@@ -1,3 +1,4 @@
+import { SAVED_START_CHARS } from '../../../contract/saved-values.js';
 import { OUTCOME_SCORES } from '../schema/format.js';
 import { script } from './script.js';
 import { COMPOSED_KEYS, UNIQUE_KEYS } from './composition.lua.js';
@@ -49,9 +50,10 @@ return holder and job_reply(holder.id)
 /**
  * Reads a page of a job's steps, outcomes or open children.
  *
- * - Arguments: the job id, the kind (`steps`, `outcomes` or `open`), the range of names as for ZRANGEBYLEX, and the page size.
+ * - Arguments: the job id, the kind (`steps`, `outcomes` or `open`), the range of names as for ZRANGEBYLEX, the page size and `maxBytes`.
  * - Reads: the job and its saved values, or its open children and their hashes.
- * - Reply: each name with its encoded value and its note, and 1 if there may be more. The page is shorter if the values are large.
+ * - Reply: each name with its encoded value, its note and, if only its start is returned, its size. A 1 follows if there may be more. The
+ *   page is shorter if the values are large.
  */
 export const saved = script(
   'saved',
@@ -73,7 +75,13 @@ local page = {}
 for index, name in ipairs(redis.call('ZRANGEBYLEX', names_key, min_name, max_name, 'LIMIT', 0, limit + 1)) do
   if index > limit or reply_bytes_left <= 0 then return { page, 1 } end
   local value, note = value_of(name), kind == 'steps' and redis.call('HGET', key, '\\n' .. name) or ''
-  if value then page[#page + 1] = charge_reply({ name, value, note }) end
+  if value and kind == 'steps' and #value > tonumber(ARGV[6]) then
+    -- A hash cannot return part of a value, so the rest takes time too, although much less than sending it.
+    reply_bytes_left = reply_bytes_left - #value / 16
+    page[#page + 1] = charge_reply({ name, string.sub(value, 1, ${4 * SAVED_START_CHARS}), note, tostring(#value) })
+  elseif value then
+    page[#page + 1] = charge_reply({ name, value, note })
+  end
 end
 return { page, 0 }
 `,

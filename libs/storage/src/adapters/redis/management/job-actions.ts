@@ -9,7 +9,7 @@ import {
   tooManySignals,
 } from '../../../contract/index.js';
 import type { JobRecord, JobState, JobUpdate, NewSignal, PrunePolicy } from '../../../contract/index.js';
-import { jobWasCleanedUp } from '../../../contract/reserved-values.js';
+import { jobWasCleanedUp } from '../../../contract/saved-values.js';
 import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';

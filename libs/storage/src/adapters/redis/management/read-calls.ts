@@ -2,6 +2,7 @@ import { hasCode, matchesFilters, sumBacklogs, sumPending, sumQueueStates } from
 import type { Backlog, Clock, JobCounts, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
 import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery } from '../../../contract/index.js';
 import type { CheckedSignalQuery, GroupHoldReason, GroupList, StoredSignal } from '../../../contract/index.js';
+import { startOfStep } from '../../../contract/saved-values.js';
 import { getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { readSignals } from '../lua/signals.lua.js';
@@ -19,6 +20,7 @@ const PENDING_JOBS = 2000;
 
 type BacklogPart = readonly [type: string, ready: number, oldestAt: string];
 type GroupReply = readonly [key: string, waiting: number, slots: number, oldestAt: number | null, until: number | null, GroupHoldReason];
+type SavedReply = readonly [name: string, stored: string, note: string, bytes?: string];
 type SignalReply = readonly [seq: string, at: string, name: string, key: string, text: string];
 type CountersReply = readonly [counts: [queue: string, JobState, jobs: number][], uncounted: number, partial: JobState[]];
 type QueuesReply = readonly [used: [string, number, number][], paused: [string, number?][], parked: [string, number][]];
@@ -53,10 +55,13 @@ export class ReadCalls {
     return reply && decodeRecord(reply);
   }
 
-  async saved(id: string, { of, prefix, cursor, limit }: Required<SavedQuery>): Promise<SavedPage> {
-    const args = [id, of, ...nameRange(prefix, cursor), String(limit)];
-    const [page, hasMore] = (await this.runner.run(saved, args)) as [[name: string, stored: string, note: string][], number];
-    const values = page.map(([name, stored, note]) => decodeSaved(of, name, stored, note));
+  async saved(id: string, { of, prefix, cursor, limit, maxBytes }: Required<SavedQuery>): Promise<SavedPage> {
+    const args = [id, of, ...nameRange(prefix, cursor), String(limit), String(maxBytes)];
+    const [page, hasMore] = (await this.runner.run(saved, args)) as [SavedReply[], number];
+    const values = page.map(([name, stored, note, bytes]) => {
+      const value = decodeSaved(of, name, stored, note);
+      return bytes === undefined ? value : startOfStep(value, Number(bytes));
+    });
     return { values, nextCursor: hasMore === 1 ? (values.at(-1)?.name ?? null) : null };
   }
 

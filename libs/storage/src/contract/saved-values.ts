@@ -1,0 +1,26 @@
+// What the storages share about saved values. The rules are R26, R40 and R41 in docs/reference/semantics.md.
+import { OrchdError } from './errors.js';
+import type { SavedValue } from './storage-types.js';
+
+/** A page takes no further value once it has this size. */
+export const SAVED_PAGE_BYTES = 1024 * 1024;
+/** How much of a value `saved` returns if the value exceeds `maxBytes`. */
+export const SAVED_START_CHARS = 2000;
+
+/** `redrive` saves this value on a job that has saved values. Its text is `<epoch> <wallMs>` (R40). */
+export const RETRIED_VALUE = 'orchd:retried';
+
+/** A worker saves this value, with an empty text, on a job that has to clean up if it is cancelled (R41). */
+export const CLEAN_UP_VALUE = 'orchd:cleanup';
+
+/** Shortens a step whose whole value has this size, without splitting a surrogate pair. */
+export function startOfStep(step: SavedValue, bytes: number): SavedValue {
+  const start = step.text!.slice(0, SAVED_START_CHARS + 1);
+  // A slice would keep the whole value in memory.
+  return { ...step, text: structuredClone(start.isWellFormed() ? start : start.slice(0, -1)), omitted: true, bytes };
+}
+
+/** Creates the error with which `redrive` rejects a cancelled job that has a `cleanUp`. */
+export function jobWasCleanedUp(id: string): OrchdError {
+  return new OrchdError('conflict', `job ${id} cannot be retried, because its clean-up may have undone its steps. Start it over instead`);
+}
