@@ -28,9 +28,9 @@ export type { DefinedHandler, DefinedRequest, JobDefinition, JobDefinitionOption
 export { defineSignal, type SignalArguments, type SignalOptions } from './handler/define-signal.js';
 export * from './handler/durable-context.js';
 export type { StepOptions } from './handler/step-options.js';
-export { DeliveryEnded } from './handler/handler.js';
+export { DeliveryEnded } from './handler/job-context.js';
 export type { BatchOptions, Handler, HandlerModuleExports, HandlerOptions, HandlerResourceLimits, RunIn } from './handler/handler.js';
-export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } from './handler/handler.js';
+export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } from './handler/job-context.js';
 export type { HandlerClass, RemoteHandler } from './handler/handler-metadata.js';
 export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';

@@ -35,10 +35,11 @@ else {
 }
 
 function declare(): void {
-  // Schemas cannot be sent. The handler's own threads apply them, and any other value is sent so that the registry rejects it.
+  // Schemas and functions cannot be sent, so threads apply them. Any other value is sent so that the registry rejects it.
   const schemas = (['payload', 'result'] as const).filter((name) => options[name]?.['~standard']);
   const hasGroup = typeof options.group === 'function';
-  const plain = [...schemas, ...(hasGroup ? ['group'] : [])].reduce((rest, name) => ({ ...rest, [name]: undefined }), options);
+  const functions = (['group', 'onCancel'] as const).filter((name) => typeof options[name] === 'function');
+  const plain = [...schemas, ...functions].reduce((rest, name) => ({ ...rest, [name]: undefined }), options);
   const hasSchema = schemas.includes('payload');
   try {
     parentPort!.postMessage({ type: memberOf('type'), options: plain, groupLimit: memberOf('groupLimit'), handles, hasSchema, hasGroup });

@@ -1,6 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import type { Job } from '../job/job.js';
-import type { Handler, JobContext } from './handler.js';
+import type { Handler } from './handler.js';
+import type { JobContext } from './job-context.js';
 import { DiscardJob } from './thrown-outcomes.js';
 
 /** The context of one call of a batch handler. */

@@ -32,3 +32,8 @@ export function strictJson(value: unknown, field: string, fail = invalidArgument
 export function savedError(fields: SavedFailure['error']): Error {
   return Object.assign(new Error(fields.message), fields);
 }
+
+/** Makes the handler start again without using an attempt, after a step's failure has been forgotten. */
+export function runAgain(step: string): Error {
+  return Object.assign(new Error(`step '${step}' runs again`), { [HANDLER_OUTCOME]: { verb: 'snooze', inMs: 0 } satisfies HandlerOutcome });
+}

@@ -5,7 +5,7 @@ import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import type { BatchHandler } from './batch-handler.js';
-import type { DefinedWorkflowContext } from './durable-context.js';
+import type { CancelHandler, DefinedWorkflowContext } from './durable-context.js';
 import { checkHandlerOptions, REQUEST_DEFAULTS } from './handler-options.js';
 import type { BatchOptions, Handler, HandlerOptions } from './handler.js';
 import { carrying } from './payload-rules.js';
@@ -76,7 +76,7 @@ export interface JobDefinition<Input = unknown, Returned = unknown, Payload = Js
   handler(
     this: void,
     handle: ((job: Job<Payload>, ctx: DefinedWorkflowContext) => Returned | Promise<Returned>) | URL,
-    options?: Omit<HandlerOptions, 'payload' | 'result' | 'batch'>,
+    options?: Omit<HandlerOptions, 'payload' | 'result' | 'batch' | 'onCancel'> & { readonly onCancel?: CancelHandler<Payload> },
   ): DefinedHandler;
   /** Like {@link handler}, but for a function that runs several jobs at a time. The schemas validate each job and each result separately. */
   batchHandler(

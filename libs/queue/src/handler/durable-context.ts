@@ -3,7 +3,7 @@ import type { JobRequest } from '../job/job-request.js';
 import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
-import type { JobContext, TransactionalContext } from './handler.js';
+import type { JobContext, TransactionalContext } from './job-context.js';
 import type { StepOptions } from './step-options.js';
 
 /**
@@ -25,7 +25,8 @@ export interface WorkflowContext extends HandlerContext {
   /**
    * Marks a change of the handler's code. It resolves with `version - 1` for a job that older code has taken past this point, and with `version`
    * for any other job. A step that was running when its process was killed has left no record, so it does not count. The answer is saved. Give
-   * each change its own integer. Rejects with `invalid_argument` while a step or a wait is pending.
+   * each change its own integer, and declare the highest as the handler's option `version`. Rejects with `invalid_argument` above that
+   * number, and while a step or a wait is pending.
    */
   version(this: void, version: number): Promise<number>;
   /** Enqueues children and waits for them, like {@link DurableContext.children}. */
@@ -38,6 +39,18 @@ export interface WorkflowContext extends HandlerContext {
   /** The outcomes of the children that this job was enqueued with. See {@link DurableContext.outcomes}. */
   outcomes<R = unknown>(this: void): WorkflowOutcomes<R>;
 }
+
+/** The second argument of `onCancel`. It shares the handler's saved steps, so a step that the handler has finished does not run again. */
+export interface CancelContext extends Omit<WorkflowContext, 'complete'> {
+  /**
+   * Resolves with the saved value of a step, or with `true` if the step has finished without returning one. `undefined` does not prove that the
+   * step has had no effect, because a failed attempt and a killed process save nothing.
+   */
+  stepValue<T = unknown>(this: void, name: string): Promise<T | undefined>;
+}
+
+/** The option `onCancel` of a handler. */
+export type CancelHandler<P = unknown> = { onCancel(job: Job<P>, ctx: CancelContext): unknown }['onCancel'];
 
 /** The forms of `ctx.waitForSignal` that take a definition. */
 export interface DefinedSignalWait {
@@ -107,16 +120,17 @@ export interface DefinitionContext extends HandlerContext {
 export interface DurableContext extends JobContext {
   /**
    * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
-   * that is not JSON or exceeds 64 KiB makes the job dead.
+   * that is not JSON or exceeds 1 MiB makes the job dead.
    *
-   * With `options`, or the handler's option `steps`, the step has its own attempts, and rejects only when its failure is final. Otherwise it
-   * rejects with whatever `run` throws. An invalid option rejects with `invalid_argument`.
+   * With `options`, or the option `steps` of the handler or the pool, the step has its own attempts, and rejects only when its failure is
+   * final. Otherwise it rejects with whatever `run` throws. An invalid argument rejects with `invalid_argument`, but with `steps` it fails the
+   * job's attempt instead.
    *
    * The step runs again if the process dies before the value is saved. {@link StepContext.complete} closes that gap on PostgreSQL.
    */
   step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
-   * Saves how far the job has come, as a JSON value of up to 64 KiB, and resolves when it is durable. It replaces the previous cursor.
+   * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.
    *
    * @param options.transaction an open PostgreSQL transaction of an inline handler. The cursor is saved only if it commits.
    */
@@ -163,7 +177,7 @@ export type HandlerFunction<P = unknown, R = unknown, Context = DurableContext &
 
 /** The argument of a step's function. */
 export interface StepAttempt extends StepContext {
-  /** Fires when the step's `timeoutMs` has passed, or when `ctx.signal` fires. */
+  /** Fires when the step's `timeoutMs` has passed, or when `ctx.signal` fires. With `onCancel`, only a forced cancellation fires it. */
   readonly signal: AbortSignal;
   /** The number of this attempt, starting at 1. For a step without attempts of its own, it is `ctx.attempt`. */
   readonly attempt: number;

@@ -10,6 +10,7 @@ import type { JobEventFilter, JobEventName } from './job-events.js';
 export const JOB_HANDLER_METADATA = 'orchd:job-handler';
 export const JOB_METHOD_METADATA = 'orchd:job-methods';
 export const JOB_EVENT_METADATA = 'orchd:job-events';
+export const JOB_CANCEL_METADATA = 'orchd:job-cancel';
 
 /** A class with the `@JobHandler` decorator. */
 export type HandlerClass = new (...args: never[]) => unknown;
@@ -50,6 +51,11 @@ function methodsOf(provider: unknown): readonly JobHandlerMetadata[] {
 export function optionsOf({ type, options, defined }: JobHandlerMetadata, computed: JobHandlerOptions = {}): JobHandlerOptions {
   const { module, ...added } = { ...options, ...computed };
   return { ...(defined ? combinedOptions({ type, options: defined }, added) : added), ...(module && { module }) };
+}
+
+/** Returns the methods with `@OnJobCancel`, those of a subclass first. A method without a type belongs to all handlers of its class. */
+export function cleanUpsOf(provider: unknown): readonly { readonly type?: string; readonly method: string | symbol }[] {
+  return metadataOf(JOB_CANCEL_METADATA, provider) ?? [];
 }
 
 export function listenersOf(provider: unknown): readonly JobEventMetadata[] {

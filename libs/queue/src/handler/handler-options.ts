@@ -44,6 +44,8 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
   schedules: checkSchedules,
   batch: checkBatch,
   steps: checkSteps,
+  version: is.integer(1),
+  onCancel: checkOnCancel,
 };
 
 /** Throws `invalid_argument` for the first option that is invalid or unknown. */
@@ -53,6 +55,7 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
   rephrased(() => checkOptions('a handler', options, HANDLER_OPTIONS, { queue: 'default', backoff: {} }), invalid);
   if (atMostOnce && maxAttempts > 1) throw invalid('maxAttempts', 'cannot be combined with atMostOnce');
   if (options.steps && options.batch) throw invalid('steps', 'cannot be combined with batch');
+  if (options.onCancel) checkCleanUp(type, options);
   if (options.group && !options.groupLimit) throw invalid('group', 'requires groupLimit');
   for (const [name, schedule] of Object.entries(schedules)) {
     const { job } = new Recurrence(type, name, schedule, options);
@@ -61,6 +64,16 @@ export function checkHandlerOptions(type: string, options: HandlerOptions): void
     // An asynchronous schema answers too late for this check. It rejects the payload when the job runs.
     Promise.resolve(checked).catch(() => undefined);
   }
+}
+
+/** Throws `invalid_argument` unless a handler with these options can have `onCancel`. A clean-up must be able to run again. */
+export function checkCleanUp(type: string, options: HandlerOptions): void {
+  const other = (['atMostOnce', 'removeOnDead', 'batch'] as const).find((name) => options[name]);
+  if (other) throw new InvalidArgumentError('onCancel', `of '${type}' cannot be combined with ${other}`);
+}
+
+function checkOnCancel(field: string, onCancel: unknown): void {
+  if (typeof onCancel !== 'function') throw new InvalidArgumentError(field, `must be a function, not ${shownValue(onCancel)}`);
 }
 
 export function checkSchema(field: string, schema: Schema): void {
@@ -84,7 +97,7 @@ function checkBackoff(field: string, { delayMs, baseMs, capMs, jitter = 0 }: Bac
   }
 }
 
-function checkSteps(field: string, steps: StepOptions): void {
+export function checkSteps(field: string, steps: StepOptions): void {
   checkObject(field, steps);
   const [unknown] = checkStepOptions(steps, `${field}.`);
   if (unknown !== undefined) throw new InvalidArgumentError(`${field}.${unknown}`, 'is not an option of a step');

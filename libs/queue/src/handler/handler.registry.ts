@@ -68,7 +68,7 @@ export class HandlerRegistry {
     const target: Handler | URL = typeof single === 'function' ? { handle: single } : single;
     const inModule = isUrl(target);
     const { runIn = inModule ? 'thread' : 'inline' } = options;
-    if (inModule) checkModule(type, target, runIn);
+    if (inModule) checkModule(type, target, { ...options, runIn });
     else checkObject(type, target, runIn);
     const registered = { type, target: inModule ? target : withSchemas(target, options), runIn, options, batchHandler };
     this.#handlers.set(type, registered);
@@ -107,7 +107,9 @@ function isUrl(target: unknown): target is URL {
   return typeof target === 'object' && target !== null && typeof (target as URL).href === 'string' && 'protocol' in target;
 }
 
-function checkModule(type: string, { protocol }: URL, runIn: RunIn): void {
+function checkModule(type: string, { protocol }: URL, { runIn, onCancel }: HandlerOptions): void {
+  if (onCancel)
+    throw new InvalidArgumentError('onCancel', `of '${type}' must be in its module: export default job.handler(fn, { onCancel })`);
   if (protocol !== 'file:') throw new InvalidArgumentError('module', `of '${type}' must be a file: URL`);
   if (runIn === 'inline')
     throw new InvalidArgumentError('runIn', `of '${type}' must be 'thread' or 'process', because its handler is a module file`);

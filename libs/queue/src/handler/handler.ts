@@ -1,8 +1,10 @@
-import type { AnyTransaction, GroupRate, Transaction } from '@orchd/storage/core';
+import type { GroupRate } from '@orchd/storage/core';
 import type { BackoffOptions } from '../backoff/retry-delay.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import type { JobSchedules } from '../recurrence/job-schedule.js';
+import type { CancelHandler } from './durable-context.js';
+import type { JobContext } from './job-context.js';
 import type { StepOptions } from './step-options.js';
 
 /** Runs the jobs of one type. */
@@ -106,6 +108,17 @@ export interface HandlerOptions {
   readonly recycleAfter?: number;
   /** Gives every step of this handler its own attempts. The options of a `ctx.step` call take precedence. */
   readonly steps?: StepOptions;
+  /**
+   * The highest number that the handler passes to `ctx.version`. A job saves it before its first step, and then takes the new path at every
+   * change up to that number.
+   */
+  readonly version?: number;
+  /**
+   * Undoes the work of a job that is cancelled after it has started. The running steps finish, this function runs with the job's saved steps,
+   * and then the job is `cancelled`. If it fails for good, the job is dead, and a retry continues it. For a thread or a process, set it in the
+   * module. It cannot be combined with `atMostOnce`, `removeOnDead` or `batch`.
+   */
+  readonly onCancel?: CancelHandler;
   /** Passes several jobs at a time to the handler's `handleBatch`. Such a handler can only run `inline`. */
   readonly batch?: BatchOptions;
 }
@@ -126,64 +139,4 @@ export interface JobHandlerOptions extends HandlerOptions {
 export interface HandlerModuleExports<P = unknown, R = unknown> extends Handler<P, R> {
   /** Called before an unneeded thread or process exits. It has one second to finish. */
   close?(): unknown;
-}
-
-/** The basic part of `HandlerContext`. Middleware receives this type, and it is small enough for a test to build by hand. */
-export interface JobContext {
-  /**
-   * Fires when the handler should stop: the job was cancelled, timed out, hung or lost its lease, or the shutdown grace period has expired.
-   * Its `reason` is a {@link DeliveryEnded}.
-   */
-  readonly signal: AbortSignal;
-  /**
-   * Fires when a shutdown starts. The handler may continue for the grace period, or stop at a safe point with
-   * `ctx.shutdown?.throwIfAborted()`, which releases the job without using an attempt. It is optional only so that tests can build a
-   * context without it.
-   */
-  readonly shutdown?: AbortSignal;
-  /** The fencing token of this delivery. It increases with every delivery, so your database can use it to reject stale writes. */
-  readonly epoch: number;
-  /** The number of this attempt, starting at 1. Deliveries that were requeued or released do not count. */
-  readonly attempt: number;
-  /**
-   * Shows that the handler is alive. This is cheap, and required only with a `heartbeatTimeoutMs`. In a thread it also updates `signal` and
-   * `shutdown`, which a loop that never awaits would otherwise not see.
-   */
-  heartbeat(this: void): void;
-  /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second, with up to 500 characters of the note. */
-  progress(this: void, percent: number, note?: string): void;
-  /** Appends a line to the job's log and counts as a heartbeat. The last 20 lines are kept, each up to 500 characters. */
-  log(this: void, line: string): void;
-}
-
-/** The argument of {@link TransactionalContext.complete}. */
-export interface Completion<T = Transaction> {
-  /** The open transaction that contains the handler's writes. */
-  readonly transaction: T;
-  /** The job's result. The handler's return value is ignored. */
-  readonly result?: unknown;
-}
-
-/** The part of `HandlerContext` that adds `complete` to {@link JobContext}. */
-export interface TransactionalContext extends JobContext {
-  /**
-   * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and
-   * return after the commit. If the transaction is not committed, the attempt fails. It is available only to inline handlers, on a storage
-   * that supports transactions, such as PostgreSQL.
-   *
-   * Rejects with `lease_lost` if the job was cancelled or taken from this worker. Roll back in that case.
-   */
-  complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
-}
-
-/** Why `ctx.signal` fired. */
-export type DeliveryEndReason = 'cancelled' | 'timeout' | 'hung' | 'lease_lost' | 'shutdown';
-
-/** The `reason` of `ctx.signal`. */
-export class DeliveryEnded extends Error {
-  override readonly name = 'DeliveryEnded';
-
-  constructor(readonly reason: DeliveryEndReason) {
-    super(`the delivery was aborted: ${reason}`);
-  }
 }

@@ -5,7 +5,7 @@ import { invalidArgument } from './context-errors.js';
 
 /** Gives a step its own attempts. Between them, the job waits without a worker and without using one of its own attempts. */
 export interface StepOptions {
-  /** How many attempts may fail before the failure is final. Defaults to the job's `maxAttempts`. */
+  /** How many attempts may fail before the failure is final. Defaults to the job's `maxAttempts`, or to 1 with `atMostOnce`. */
   readonly maxAttempts?: number;
   /** The delay between attempts. Defaults to the job's backoff. */
   readonly backoff?: BackoffOptions;
@@ -29,6 +29,13 @@ export function checkStepOptions({ maxAttempts, timeoutMs, backoff, ...others }:
   checkInteger(`${prefix}maxAttempts`, maxAttempts, 1, MAX_ATTEMPTS);
   checkInteger(`${prefix}timeoutMs`, timeoutMs, 0, MAX_TIMEOUT_MS);
   return [...Object.keys(others), ...(backoff === undefined ? [] : checkBackoff(`${prefix}backoff`, backoff))];
+}
+
+/** Returns undefined if neither is given. */
+export function mergeStepOptions(own: StepOptions | undefined, defaults: StepOptions | undefined): StepOptions | undefined {
+  if (!own || !defaults) return own ?? defaults;
+  const { maxAttempts = defaults.maxAttempts, backoff = defaults.backoff, timeoutMs = defaults.timeoutMs } = own;
+  return { maxAttempts, backoff, timeoutMs };
 }
 
 function checkBackoff(field: string, backoff: BackoffOptions): string[] {

@@ -4,7 +4,8 @@ import type { AnyTransaction } from '@orchd/storage/core';
 import { validate, type Schema } from '../job/schema.js';
 import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
-import type { Completion, Handler, HandlerOptions, JobContext, TransactionalContext } from './handler.js';
+import type { Handler, HandlerOptions } from './handler.js';
+import type { Completion, JobContext, TransactionalContext } from './job-context.js';
 
 /** The method of a context that logs a warning once per topic. It is a symbol so that handlers do not see it. A test's own context lacks it. */
 export const WARN_ONCE = Symbol('warnOnce');
@@ -31,7 +32,7 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
         // Awaiting a synchronous schema would let the next job overtake this one.
         if (!(typeof outcome === 'boolean' ? outcome : await outcome)) ctx[WARN_ONCE]?.('unstable schema', UNSTABLE);
       }
-      if (!result) return handler.handle(valid, ctx);
+      if (!result || job.cleanUp) return handler.handle(valid, ctx);
       const outputOf = async (returned: unknown): Promise<unknown> => (await validate(result, returned, 'result', discard)).value;
       const { complete } = ctx;
       let isCompleted = false;

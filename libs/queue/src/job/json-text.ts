@@ -101,6 +101,19 @@ function memberOf(holder: object, name: string): { value: unknown; names: string
   }
 }
 
+/** Describes the first getter or private state of a class that JSON leaves out. The value must have passed {@link jsonText}. */
+export function findHiddenContent(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null || 'toJSON' in value || isBoxedPrimitive(value)) return undefined;
+  for (let holder = value; !isPlain(holder);) {
+    holder = Object.getPrototypeOf(holder) as object;
+    const getter = Object.entries(Object.getOwnPropertyDescriptors(holder)).find(([, member]) => 'get' in member)?.[0];
+    if (getter !== undefined) return `the getter '${getter}' of ${value.constructor?.name}`;
+  }
+  const members = Object.values(value);
+  if (members.length === 0 && !isPlain(value)) return `the private fields of ${value.constructor?.name}`;
+  return members.reduce<string | undefined>((found, member) => found ?? findHiddenContent(member), undefined);
+}
+
 function describe(value: unknown): string {
   return typeof value === 'number' ? String(value) : `a ${typeof value === 'bigint' ? 'BigInt' : typeof value}`;
 }

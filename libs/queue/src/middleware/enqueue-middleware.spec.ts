@@ -1,7 +1,7 @@
 import { Injectable, type Provider } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import type { DurableContext } from '../handler/durable-context.js';
-import type { JobContext } from '../handler/handler.js';
+import type { JobContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Job } from '../job/job.js';
 import { QueueService } from '../queue.service.js';

@@ -1,5 +1,5 @@
 import type { EnqueueOutcome, StorageCapabilities, Transaction } from '@orchd/storage/core';
-import type { JobContext } from '../handler/handler.js';
+import type { JobContext } from '../handler/job-context.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 

@@ -3,8 +3,14 @@ import { Reflector } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage/core';
 import type { BatchContext, BatchResults } from '../handler/batch-handler.js';
 import type { JobDefinition } from '../handler/define-job.js';
-import type { DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
-import { JOB_EVENT_METADATA, JOB_HANDLER_METADATA, JOB_METHOD_METADATA } from '../handler/handler-metadata.js';
+import type { CancelHandler, DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
+import {
+  cleanUpsOf,
+  JOB_CANCEL_METADATA,
+  JOB_EVENT_METADATA,
+  JOB_HANDLER_METADATA,
+  JOB_METHOD_METADATA,
+} from '../handler/handler-metadata.js';
 import type { JobEventMetadata, JobHandlerMetadata } from '../handler/handler-metadata.js';
 import type { BatchOptions, JobHandlerOptions } from '../handler/handler.js';
 import type { JobEventFilter, JobEventName } from '../handler/job-events.js';
@@ -81,6 +87,22 @@ export type BatchDecorator<P, R> = CheckedDecorator<
 export interface CheckedDecorator<Name extends string, F> {
   <M extends F>(target: object, method: string | symbol, descriptor: TypedPropertyDescriptor<M>): void;
   (target: abstract new (...args: never[]) => object & Partial<Record<Name, F>>): void;
+}
+
+/**
+ * Makes a method the `onCancel` of the handlers in its class. It receives the job and a `CancelContext`.
+ *
+ * @param subject restricts it to one job type or definition. The application fails to start if the class has no such handler.
+ */
+export function OnJobCancel(subject?: string | Pick<JobDefinition, 'type'>) {
+  return <M extends CancelHandler<never>>(
+    { constructor }: object,
+    method: string | symbol,
+    _descriptor: TypedPropertyDescriptor<M>,
+  ): void => {
+    const type = typeof subject === 'string' ? subject : subject?.type;
+    Reflect.defineMetadata(JOB_CANCEL_METADATA, [{ type, method }, ...cleanUpsOf(constructor)], constructor);
+  };
 }
 
 const reflector = new Reflector();

@@ -2,7 +2,7 @@ import { Injectable, Module, Optional, Scope, type OnModuleInit, type Type } fro
 import { ContextIdFactory, DiscoveryService, ModuleRef, ModulesContainer } from '@nestjs/core';
 import { InvalidArgumentError } from '@orchd/storage/core';
 import type { BatchHandler } from '../handler/batch-handler.js';
-import { handlerMetadataOf, listenersOf, optionsOf, type JobHandlerMetadata } from '../handler/handler-metadata.js';
+import { cleanUpsOf, handlerMetadataOf, listenersOf, optionsOf, type JobHandlerMetadata } from '../handler/handler-metadata.js';
 import type { Handler, JobHandlerOptions } from '../handler/handler.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobListener } from '../handler/job-events.js';
@@ -48,8 +48,11 @@ class HandlerExplorer implements OnModuleInit {
   }
 
   async #register(provider: Provider, metadata: readonly JobHandlerMetadata[], isOwn: boolean): Promise<void> {
-    if (metadata.length === 0) return;
     const instance = provider.instance as HandlerProvider;
+    const cleanUps = cleanUpsOf(instance?.constructor ?? provider.metatype);
+    const stray = cleanUps.find(({ type }) => !metadata.some((declared) => declared.type === (type ?? declared.type)));
+    if (stray) throw new InvalidArgumentError('OnJobCancel', `of ${String(stray.method)} needs a matching @JobHandler in the same class`);
+    if (metadata.length === 0) return;
     const isShared = isSingleton(provider);
     // For a class that is not a singleton, Nest exposes an object whose constructor has not run. For a factory, it exposes nothing.
     const factory = isShared || !instance?.createHandlerOptions ? instance : await this.#resolve(provider, {});
@@ -57,6 +60,9 @@ class HandlerExplorer implements OnModuleInit {
     for (const declared of metadata) {
       const { type, method } = declared;
       const { module, ...options } = optionsOf(declared, computed);
+      const cleanUp = cleanUps.find((each) => each.type === type) ?? cleanUps.find((each) => each.type === undefined);
+      if (cleanUp)
+        options.onCancel = async (job, ctx) => (isShared ? instance : await this.#resolve(provider, job))[cleanUp.method]!(job, ctx);
       if (isOwn && module) this.registry.register(type, module, options);
       else if (!isShared) this.registry.register(type, this.#perJob(provider, declared, options), options);
       else if (method === undefined) this.registry.register(type, provider.instance as Handler, options);

@@ -1,2 +1,102 @@
+// What orchd stores with a job for its own use. FORMAT.md describes it. Threads and processes load this file, so it must import very little.
+import { hash } from 'node:crypto';
+import type { JobRecord, JobState } from '@orchd/storage/core';
+import type { CLEAN_UP_VALUE, RETRIED_VALUE } from '@orchd/storage/internal';
+import { stringify } from '../job/json-text.js';
+
+/** The names of the reserved saved values. The storage acts on the last two. */
+export const RESERVED = {
+  started: 'orchd:started',
+  remove: 'orchd:remove',
+  refusals: 'orchd:refusals',
+  invalid: 'orchd:invalid',
+  version: 'orchd:version',
+  retried: 'orchd:retried' satisfies typeof RETRIED_VALUE,
+  cleanUp: 'orchd:cleanup' satisfies typeof CLEAN_UP_VALUE,
+} as const;
+
 /** The kind of shared record that each process with workers keeps alive. */
 export const PROCESS_RECORDS = 'process';
+
+/** The key of a step never starts like this. */
+export function isReserved(name: string): boolean {
+  return name.startsWith('orchd:');
+}
+
+/** What a saved value records about the delivery that wrote it. */
+export type DeliveryStamp = Partial<Pick<JobRecord, 'epoch' | 'starts' | 'releases'>> & { readonly failedAt?: number };
+
+/**
+ * Whether an operator has retried the job between that delivery and this one (W4). A process before version 0.6.0 leaves no mark, but every
+ * retry resets the counters, which shows until they have caught up.
+ *
+ * @param mark the text of `RESERVED.retried`
+ */
+export function wasRetriedSince(
+  then: DeliveryStamp,
+  job: Pick<JobRecord, 'epoch' | 'starts' | 'releases'>,
+  mark: string | undefined,
+): boolean {
+  if (then.epoch === job.epoch) return false;
+  const [epoch = -1, at = -1] = mark?.split(' ').map(Number) ?? [];
+  const isMarked = then.epoch === undefined ? at >= (then.failedAt ?? Infinity) : epoch >= then.epoch;
+  return isMarked || job.starts <= (then.starts ?? -1) || job.releases <= (then.releases ?? -1);
+}
+
+/** Consecutive deliveries with an invalid payload, and the last of them. */
+export const invalidStreak = {
+  text: (count: number, { starts, epoch }: Pick<JobRecord, 'starts' | 'epoch'>): string => `${count} ${starts} ${epoch}`,
+  read(text = ''): DeliveryStamp & { count: number } {
+    const [count = 0, starts, epoch] = text.split(' ').map(Number);
+    return { count, starts, epoch };
+  },
+};
+
+/** Consecutive deliveries that were rate limited, and a digest of the job's progress at the last of them. */
+export const refusalStreak = {
+  text: (count: number, { releases }: Pick<JobRecord, 'releases'>, digest: string): string => `${count} ${releases} ${digest}`,
+  read(text = ''): DeliveryStamp & { count: number; digest?: string } {
+    const [count, releases = 0, digest] = text.split(' ');
+    return { count: Number(count), releases: Number(releases), digest };
+  },
+};
+
+interface SeenChild {
+  readonly state: JobState;
+  readonly error: string | null;
+}
+
+/** The outcome of a child that was not done when the handler read it. The name is the prefix of that reading, followed by the child's id. */
+export const seenChild = {
+  prefix: (call: string | null, reading: number, inCleanUp: boolean): string =>
+    `orchd:seen:${hash('sha256', stringify(call), 'hex').slice(0, 16)}:${inCleanUp ? 'c' : ''}${reading}:`,
+  text: ({ state, error }: SeenChild): string => (error === null ? state : `${state} ${error}`),
+  read(text: string): SeenChild {
+    const [state] = text.split(' ', 1) as [JobState];
+    return { state, error: text === state ? null : text.slice(state.length + 1) };
+  },
+};
+
+/** The metadata entry that marks a job of `enqueueAndWait`. */
+export const AWAITED_ENTRY = 'orchd:awaited';
+
+interface AwaitedMark {
+  /** The states in which the job is to be removed. */
+  readonly removedWhen: readonly string[];
+  /** Version 0.4.0 writes no waiter. */
+  readonly waiter?: { readonly token: string; readonly keepMs: number };
+}
+
+export const awaitedMark = {
+  text: ({ removedWhen, waiter }: AwaitedMark): string =>
+    removedWhen.join() + (waiter ? ` ${waiter.token} ${Math.ceil(waiter.keepMs / 1000)}` : ''),
+  of({ meta }: Pick<JobRecord, 'meta'>): AwaitedMark | undefined {
+    const text = meta?.[AWAITED_ENTRY];
+    if (text === undefined) return undefined;
+    const [states, token, seconds] = text.split(' ');
+    return {
+      removedWhen: states ? states.split(',') : [],
+      waiter: token === undefined ? undefined : { token, keepMs: Number(seconds) * 1000 || 0 },
+    };
+  },
+};

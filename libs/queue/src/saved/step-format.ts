@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { parseStored } from '../job/job.js';
 import { stringify } from '../job/json-text.js';
+import { isReserved } from './reserved.js';
 
 /** Which `ctx` method saved a value. `cursor` stands for `ctx.save`. */
 export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';
@@ -9,18 +10,23 @@ export type StepKind = 'step' | 'sleep' | 'children' | 'signal' | 'cursor';
 /** Older versions take a kind that they do not know for a step that no handler asks for. */
 export type StoredKind = StepKind | 'failure' | 'attempts' | 'version';
 
+export interface Phased {
+  /** Present if `onCancel` has made the call, instead of the handler. */
+  readonly inCleanUp?: true;
+}
+
 /** The value of a `failure`. A failure that was forgotten has no value. */
-export interface SavedFailure {
+export interface SavedFailure extends Phased {
   readonly error: { readonly name: string; readonly message: string; readonly code?: string | number };
   /** How many calls of the step have failed. A handler can call a failed step again. */
   readonly calls: number;
 }
 
 /** What every kind of wait saves. */
-export interface SuspendedState {
+export interface SuspendedState extends Phased {
   /** When the wait expires, by the storage's clock. It is absent while children are being enqueued, and for a signal without a timeout. */
   readonly until?: number;
-  /** The delivery that released the job for this wait. */
+  /** The delivery that released the job for this wait, or in which a failure became final. */
   readonly epoch?: number;
   /** The job's counters in that delivery. Workers before version 0.5.0 rely on them. */
   readonly starts?: number;
@@ -42,6 +48,8 @@ export interface SavedAttempts extends SuspendedState {
   readonly final?: true;
   /** A later step or wait has started, so even a retry of the job replays the final failure. */
   readonly locked?: true;
+  /** The failure was locked before the handler received it. A retry revives the step only if its error leaves the handler. */
+  readonly overtaken?: true;
 }
 
 /** The value of a `ctx.waitForSignal` call. The wait has finished once it has `seq` or `timedOut`. */
@@ -75,9 +83,9 @@ export interface Step {
 const PLAIN_NAME = /^[ -~]{1,240}$/;
 const KEY = /^(step|sleep|children|signal|cursor|failure|attempts|version)([:#])(.*)$/;
 
-/** Drops the values that orchd saves for its own use. Their names start with `orchd:`, which the key of a step never does. */
+/** Drops the values that orchd saves for its own use. */
 export function withoutReserved<T extends { readonly name: string }>(values: readonly T[]): T[] {
-  return values.filter(({ name }) => !name.startsWith('orchd:'));
+  return values.filter(({ name }) => !isReserved(name));
 }
 
 /** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */

@@ -3,8 +3,9 @@ import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage/core
 import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
 import type { BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
-import type { DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
-import type { BatchOptions, Handler, HandlerOptions, TransactionalContext } from '../handler/handler.js';
+import type { CancelHandler, DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
+import type { BatchOptions, Handler, HandlerOptions } from '../handler/handler.js';
+import type { TransactionalContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
 import type { DeclaredType, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
@@ -27,7 +28,7 @@ const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a 
 export type HandlerDefinition<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> =
   | HandlerFunction<P, R, Context>
   | URL
-  | (HandlerOptions & { readonly handle: HandlerFunction<P, R, Context> })
+  | (Omit<HandlerOptions, 'onCancel'> & { readonly handle: HandlerFunction<P, R, Context>; readonly onCancel?: CancelHandler<P> })
   | (HandlerOptions & { readonly module: URL })
   | (HandlerOptions & BatchHandler<P, R> & { readonly batch: BatchOptions });
 

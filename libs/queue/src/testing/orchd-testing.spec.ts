@@ -2,7 +2,7 @@ import { jest } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { StorageAdapter } from '@orchd/storage';
 import { HandlerRegistry } from '../handler/handler.registry.js';
-import type { TransactionalContext } from '../handler/handler.js';
+import type { TransactionalContext } from '../handler/job-context.js';
 import { QueueService } from '../queue.service.js';
 import { OrchdTestingModule, type OrchdTestingOptions } from './orchd-testing.module.js';
 import { OrchdTesting } from './orchd-testing.js';

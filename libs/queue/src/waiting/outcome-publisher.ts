@@ -106,6 +106,7 @@ export class OutcomePublisher {
 
   /** A storage that cannot remove jobs would reject the settle, and the job would stay active. The pool warns about such a handler. */
   #isRemoved({ job, handler }: Delivered, option: 'removeOnDone' | 'removeOnDead'): boolean {
+    if (job.cleanUp) return false;
     return job[option] ?? (handler?.options[option] === true && this.storage.capabilities.retention === true);
   }
 

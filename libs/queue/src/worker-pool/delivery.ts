@@ -1,5 +1,5 @@
 import { inCleanContext, LIMITS, type Clock, type JobRecord } from '@orchd/storage/core';
-import type { DeliveryEndReason } from '../handler/handler.js';
+import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { DeliveryEvents } from './delivery-events.js';
 import { StepTimes } from './durable/step-times.js';
@@ -30,6 +30,8 @@ export type ContextCallTable = {
   ) => Promise<ContextCalls[Name]['result']>;
 };
 
+const NO_WORKFLOW = {};
+
 /** What a delivery needs from the worker loop. */
 export interface DeliveryHost {
   readonly calls: ContextCallTable;
@@ -43,6 +45,7 @@ export interface DeliveryHost {
  */
 export class Delivery implements ContextPort {
   readonly signals = new DeliverySignals();
+  workflow: ContextPort['workflow'] = NO_WORKFLOW;
   exit: ContextPort['exit'] = null;
   hasReturned = false;
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
@@ -104,7 +107,7 @@ export class Delivery implements ContextPort {
 
   /** Whether the handler has declared steps, or has called a step or a wait. */
   get isWorkflow(): boolean {
-    return this.steps !== null || this.exit !== null || this.handler.options.steps !== undefined;
+    return this.steps !== null || this.exit !== null || this.job.cleanUp !== undefined || this.workflow.steps !== undefined;
   }
 
   /** Call this as the handler starts. Both time limits count from here. */
@@ -211,6 +214,14 @@ export class Delivery implements ContextPort {
     if (inCleanContext(() => this.signals.fire(signal))) this.onSignal?.(signal);
   }
 
+  /** Fires all signals of a cancelled job, and abandons the delivery if the handler has not returned a second later. */
+  stopCancelled(): void {
+    if (!this.isActive) return;
+    const { graceMs, terminationMs } = POLICY.cancel;
+    this.abandonIn(this.handler.runIn === 'inline' ? graceMs : graceMs - terminationMs, 'cancelled');
+    this.send('cancelled');
+  }
+
   get hasDeadline(): boolean {
     return this.#deadlineMs < Infinity;
   }
@@ -267,6 +278,14 @@ export function silenceLimitMs({ runIn, options }: RegisteredHandler, pool: Limi
 /** The longest run time of one delivery, or 0 for no limit. */
 export function timeLimitMs(job: JobRecord, { options }: RegisteredHandler, pool: Limits): number {
   return job.timeoutMs || (options.timeoutMs ?? pool.timeoutMs);
+}
+
+/** Only the timeout of `steps` is passed on, because a backoff function cannot enter a thread. */
+export function workflowOptions(
+  { options: { steps, version } }: RegisteredHandler,
+  pool: Pick<PoolSettings, 'steps'>,
+): ContextPort['workflow'] {
+  return { version, steps: (steps ?? pool.steps) && { timeoutMs: steps?.timeoutMs ?? pool.steps?.timeoutMs } };
 }
 
 /** Describes which limit was exceeded and where it was set, for the log output and the job's error. */

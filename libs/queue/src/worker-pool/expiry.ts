@@ -2,11 +2,10 @@
 import { hasCode, type JobError, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../backoff/storage-retry.js';
 import { jobLabel } from '../logging/log.js';
+import { RESERVED } from '../saved/reserved.js';
 import { firstSaved } from '../saved/saved-values.js';
 import type { PoolSettings } from './pool-options.js';
 
-/** The name of the value that is saved before a handler is called. */
-const STARTED = 'orchd:started';
 /** Matches the whole message of an expiry. A new error code would be unreadable for version 0.3. */
 const EXPIRED = /^expired: it had not started \d+ ms after it was due \(expireAfterMs\)$/;
 /** A storage moves the due time of a ready job only into the future, so the new time must still be ahead when the call arrives. */
@@ -48,7 +47,7 @@ async function hasStarted(storage: StorageAdapter, job: JobRecord): Promise<bool
 /** Call this just before a job that can expire reaches its handler. If it resolves with false, release the job instead. It never rejects. */
 export async function recordStart(storage: StorageAdapter, job: JobRecord): Promise<boolean> {
   try {
-    if (storage.capabilities.steps) await storage.save(job, STARTED, '');
+    if (storage.capabilities.steps) await storage.save(job, RESERVED.started, '');
     return true;
   } catch (error) {
     // A storage that can never save the value, such as a schema that has not been upgraded, must not keep the job from running.

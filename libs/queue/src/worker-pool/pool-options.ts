@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { LIMITS, systemClock, type Clock, type PrunePolicy } from '@orchd/storage/core';
 import { checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
+import { checkSteps } from '../handler/handler-options.js';
 import { JobEvents } from '../handler/job-events.js';
+import type { StepOptions } from '../handler/step-options.js';
 import { silentLog, type Log } from '../logging/log.js';
 import { layersOf } from '../middleware/chain.js';
 import type { JobMiddleware, JobMiddlewareFunction, MiddlewareList } from '../middleware/middleware.js';
@@ -36,6 +38,8 @@ export interface WorkerPoolOptions {
    * only a thread or process whose event loop is blocked for 30 minutes counts as hung.
    */
   readonly heartbeatTimeoutMs?: number;
+  /** Gives the steps of all handlers their own attempts. The `steps` of a handler and the options of a call take precedence. */
+  readonly steps?: StepOptions;
   /** Set this to false to let hung handlers keep their jobs. Defaults to true. */
   readonly healthCheck?: boolean;
   /** How long an unresponsive process keeps its jobs on a shared storage. Defaults to 30,000. */
@@ -80,6 +84,7 @@ export interface PoolSettings {
   readonly timeoutMs: number;
   /** Null if handlers do not have to send heartbeats. */
   readonly heartbeatTimeoutMs: number | null;
+  readonly steps?: StepOptions;
   readonly healthCheck: boolean;
   readonly leaseMs: number;
   readonly shutdownGraceMs: number;
@@ -100,6 +105,7 @@ export const POOL_OPTIONS: OptionChecks<WorkerPoolOptions> = {
   threads: is.integer(1, LIMITS.claim),
   timeoutMs: is.duration(),
   heartbeatTimeoutMs: is.duration(1),
+  steps: checkSteps,
   leaseMs: is.duration(1),
   shutdownGraceMs: is.duration(),
   ...RETENTION_OPTIONS,
@@ -142,6 +148,7 @@ export function poolSettings(given: WorkerPoolOptions, events = new JobEvents())
     prefetch: options.prefetch,
     timeoutMs: options.timeoutMs,
     heartbeatTimeoutMs: options.heartbeatTimeoutMs ?? null,
+    steps: options.steps,
     healthCheck: options.healthCheck ?? true,
     leaseMs: options.leaseMs,
     shutdownGraceMs: options.shutdownGraceMs,

@@ -2,7 +2,8 @@ import { setImmediate } from 'node:timers/promises';
 import type { ClaimRequest, JobRecord, Lease, NewJob, StorageCapabilities } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
-import type { HandlerOptions, JobContext } from '../handler/handler.js';
+import type { HandlerOptions } from '../handler/handler.js';
+import type { JobContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { Job } from '../job/job.js';
 import type { JobRequest } from '../job/job-request.js';
@@ -40,6 +41,8 @@ export class FaultyStorage extends MemoryStorageAdapter {
     steps: true,
     signals: true,
     timedPauses: true,
+    retryMarks: true,
+    cleanUps: true,
   };
   readonly calls: Record<Verb, number> = { claim: 0, extend: 0, ack: 0, nack: 0, release: 0, requeue: 0 };
   readonly #faults = new Map<Verb, () => Promise<never>>();

@@ -1,6 +1,6 @@
 import { inCleanContext, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
 import { storageRetryMs } from '../backoff/storage-retry.js';
-import type { DeliveryEndReason } from '../handler/handler.js';
+import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { jobLabel, jobLog } from '../logging/log.js';
@@ -8,14 +8,13 @@ import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.j
 import { GroupPacer } from './claim/group-pacer.js';
 import { PrefetchBuffer } from './claim/prefetch-buffer.js';
 import type { DeliveryEvents } from './delivery-events.js';
-import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs } from './delivery.js';
+import { Delivery, HandlerCrashed, silenceLimitMs, TERMINATED, timeLimitMs, workflowOptions } from './delivery.js';
 import type { ContextCallTable, DeliveryHost, Outcome } from './delivery.js';
 import type { ChildStore } from './durable/child-store.js';
 import { assertActive, DurableCallHandler } from './durable/durable-calls.js';
 import { findExpired } from './expiry.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
-import { handlerReturned } from './run/context-port.js';
 import type { Runners } from './run/runners.js';
 import type { Settler, Wait } from './settle/settler.js';
 import type { PoolCounters } from './supervise/pool-snapshot.js';
@@ -121,7 +120,8 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     let outcome: Outcome;
     try {
       outcome = { kind: 'returned', value: await this.#start(delivery) };
-      handlerReturned(delivery);
+      delivery.hasReturned = true;
+      if (delivery.exit) await delivery.exit.returned();
     } catch (thrown) {
       outcome = { kind: 'threw', error: inspectable(delivery.exit ? await delivery.exit.threw(thrown) : thrown) };
     }
@@ -222,15 +222,19 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     this.#startPrefetched(delivery);
   }
 
-  /** Fires the handler's signal, and abandons the delivery if the handler has not returned a second later. Idempotent. */
+  /** Fires the handler's signal. If the job cleans up, its running steps may finish first (W5). Idempotent. */
   cancel({ id, epoch }: Lease): void {
-    const { graceMs, terminationMs } = POLICY.cancel;
     for (const { prefetched } of this.#lanes.values()) prefetched?.cancel({ id, epoch });
     for (const delivery of this.active()) {
-      if (delivery.job.id !== id || delivery.job.epoch !== epoch || delivery.cancelRequested) continue;
+      if (delivery.job.id !== id || delivery.job.epoch !== epoch) continue;
       delivery.cancelRequested = true;
-      delivery.abandonIn(delivery.handler.runIn === 'inline' ? graceMs : graceMs - terminationMs, 'cancelled');
-      delivery.send('cancelled');
+      if (!delivery.signals.protectsSteps) return delivery.stopCancelled();
+      delivery.send('stopping');
+      // Only the job shows whether the cancellation was forced. The next extension of the lease repeats a read that fails.
+      this.storage.get(id).then(
+        (job) => job?.cleanUp !== 'requested' && delivery.stopCancelled(),
+        () => undefined,
+      );
     }
   }
 
@@ -323,6 +327,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     const limits = { silenceMs: silenceLimitMs(handler, settings), timeMs: timeLimitMs(job, handler, settings) };
     const delivery = new Delivery(job, handler, limits, leaseUntilMs, settings.clock, this);
     delivery.claimedAtMs = leaseUntilMs - settings.leaseMs;
+    delivery.workflow = workflowOptions(handler, settings);
     lane.busy++;
     delivery.slot = this.#active.push(delivery) - 1;
     return delivery;

@@ -6,6 +6,7 @@ import type { JobRequest } from '../../job/job-request.js';
 import { countJobs, parseStored } from '../../job/job.js';
 import type { SavedEntry, SavedList } from '../../saved/saved-values.js';
 import type { ContextPort } from '../run/context-port.js';
+import type { History } from './history.js';
 
 export type ChildRequests = Iterable<JobRequest> | AsyncIterable<JobRequest>;
 
@@ -66,12 +67,13 @@ async function prepareTree(request: JobRequest, path: string): Promise<JobReques
  * @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with
  * @param wait is awaited before the outcomes are read
  */
-export function childOutcomes<R>(port: ContextPort, name: string | null, wait?: () => Promise<void>): ChildOutcomes<R> {
+export function childOutcomes<R>(port: ContextPort, history: History, name: string | null, wait?: () => Promise<void>): ChildOutcomes<R> {
   async function* outcomes(): AsyncGenerator<ChildOutcome<R>> {
-    await wait?.();
+    const reading = await history.startReading(name);
+    if (!reading.isSettled) await wait?.();
     for (let cursor: string | null = ''; cursor !== null;) {
-      const page: SavedList = await port.call('listChildren', { name, cursor });
-      for (const entry of page.values) yield (await outcomeOf(port, entry)) as ChildOutcome<R>;
+      const page: SavedList = await history.read(() => port.call('listChildren', { name, cursor: cursor! }));
+      for (const entry of page.values) yield reading.see(await outcomeOf(port, history, entry)) as ChildOutcome<R>;
       cursor = page.nextCursor;
     }
   }
@@ -80,7 +82,7 @@ export function childOutcomes<R>(port: ContextPort, name: string | null, wait?: 
     const all: R[] = [];
     for await (const { id, state, result, error, omitted } of outcomes()) {
       if (state !== 'done') throw fatal(new Error(`child ${id} is ${state}${error === null ? '' : `: ${error}`}`));
-      if (omitted) throw fatal(new Error(`the result of child ${id} is lost, because it exceeds 64 KiB and the child has been deleted`));
+      if (omitted) await history.read(() => Promise.reject(lostResult(id)));
       all.push(result as R);
     }
     return all;
@@ -89,9 +91,18 @@ export function childOutcomes<R>(port: ContextPort, name: string | null, wait?: 
   return { [Symbol.asyncIterator]: outcomes, results };
 }
 
-async function outcomeOf(port: ContextPort, { name: id, state, value, error, omitted }: SavedEntry): Promise<ChildOutcome> {
+async function outcomeOf(
+  port: ContextPort,
+  history: History,
+  { name: id, state, value, error, omitted }: SavedEntry,
+): Promise<ChildOutcome> {
   const outcome = { id, state: state!, result: value, error };
   if (!omitted) return outcome;
-  const { text } = await port.call('readResult', { id });
+  const { text } = await history.read(() => port.call('readResult', { id }));
   return text === null ? { ...outcome, omitted } : { ...outcome, result: parseStored(text) };
+}
+
+/** The child has succeeded, so this is an error of orchd, like a read that has failed. */
+function lostResult(id: string): Error {
+  return fatal(new Error(`the result of child ${id} is lost, because it exceeds 64 KiB and the child has been deleted`));
 }

@@ -14,9 +14,12 @@ import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
 import { savedError, waitCall } from '../../handler/context-errors.js';
 import { failureText } from '../../handler/failure-text.js';
 import { HANDLER_OUTCOME } from '../../handler/handler-outcome.js';
+import { checkCleanUp } from '../../handler/handler-options.js';
 import { parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
+import { markChildrenActedOn } from '../../saved/no-retry.js';
+import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
 import { readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
@@ -41,9 +44,11 @@ interface Loop extends Pick<DeliveryHost, 'abandon'> {
 export class DurableCallHandler {
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
-    confirmLease: (delivery, { starting }) => {
-      if (starting !== undefined) delivery.times.stepStarted(starting);
-      return this.#confirmLease(delivery);
+    armCleanUp: (delivery) => this.#armCleanUp(delivery),
+    startStep: (delivery, { name, timeoutMs, isNested }) => {
+      delivery.times.stepStarted(name, isNested ? 0 : timeoutMs || Infinity);
+      // A notice of the cancellation can be late, and no step may start once `cancel` has resolved (W5).
+      return delivery.signals.protectsSteps ? this.#retrying(delivery, () => this.#renewLease(delivery)) : this.#confirmLease(delivery);
     },
     leaveStep: async (delivery, { name }) => delivery.times.stepFailed(name),
     blameStep: async (delivery, { name }) => {
@@ -72,6 +77,7 @@ export class DurableCallHandler {
     waitForSignal: (delivery, request) => this.#waitForSignal(delivery, request),
     readSignal: (delivery, { seq }) => this.#readSignal(delivery, seq),
     addChildren: (delivery, batch) => this.#addChildren(delivery, batch),
+    actedOnChildren: (delivery, { name }) => this.#retrying(delivery, () => markChildrenActedOn(this.storage, delivery.job, name)),
     hasRetriedChildren: (delivery) => this.#retrying(delivery, () => this.children.hasRetried(delivery.job)),
     listChildren: (delivery, { name, cursor }) => this.#retrying(delivery, () => this.children.list(delivery.job, name, cursor)),
     readResult: async (delivery, { id }) => ({ text: await this.#retrying(delivery, () => this.children.result(delivery.job, id)) }),
@@ -93,25 +99,40 @@ export class DurableCallHandler {
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
     times.load(page.values);
-    const { steps } = delivery.handler.options;
-    return { page, facts: { now: delivery.times.now(), starts: delivery.job.starts, steps: steps && { timeoutMs: steps.timeoutMs } } };
+    return { page, facts: { now: times.now(), hasLargeSaves: this.storage.capabilities.largeSaves === true } };
+  }
+
+  /** The extension reports a cancellation that came before the value, and any later one finds the value (R41). */
+  async #armCleanUp(delivery: Delivery): Promise<void> {
+    const { type, options } = delivery.handler;
+    requireCapability(this.storage.capabilities, 'cleanUps', 'onCancel');
+    // Only its thread or process knows that a module has `onCancel`.
+    if (!options.onCancel) checkCleanUp(type, options);
+    await this.#save(delivery, RESERVED.cleanUp, '');
+    await this.#retrying(delivery, () => this.#renewLease(delivery));
+    delivery.signals.signal.throwIfAborted();
+    delivery.signals.protectSteps();
   }
 
   #failStep(delivery: Delivery, attempt: FailedAttempt): SavedAttempts {
-    const { job, handler } = delivery;
-    const { name, failed, error, text, maxAttempts = handler.options.steps?.maxAttempts ?? job.maxAttempts } = attempt;
+    const {
+      job,
+      handler: { options },
+    } = delivery;
+    const fallback = options.atMostOnce ? 1 : (this.settings.steps?.maxAttempts ?? job.maxAttempts);
+    const { name, failed, error, text, maxAttempts = options.steps?.maxAttempts ?? fallback } = attempt;
     const problem = `step '${name}' failed, attempt ${failed} of ${maxAttempts}: ${text}`;
     delivery.progress.log(problem);
     this.settings.deliveryEvents.emit({ kind: 'warning', job, topic: 'step failed', message: `${jobLabel(job)}: ${problem}` });
     const state = { failed, maxAttempts, error, failedAt: delivery.times.now() };
-    if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts };
+    if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts, epoch: job.epoch };
     return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
   }
 
-  /** A step takes the backoff of its call, of the handler's `steps` or of its job, in that order. */
+  /** A step takes the backoff of its call, of the handler's `steps`, of the pool's `steps` or of its job, in that order. */
   #backoffMs({ job, handler: { options } }: Delivery, { failed, error, thrown, backoff: own }: FailedAttempt): number {
     const { random, deliveryEvents } = this.settings;
-    const backoff = own ?? options.steps?.backoff;
+    const backoff = own ?? options.steps?.backoff ?? this.settings.steps?.backoff;
     const asJob = { ...job, attempts: failed - 1, backoff: mergeBackoff(backoff, job.backoff) };
     try {
       return retryDelayMs(asJob, backoff ?? options.backoff ?? {}, () => (thrown instanceof Error ? thrown : savedError(error)), random);
@@ -128,7 +149,7 @@ export class DurableCallHandler {
     if (clock.monoMs() >= delivery.confirmedAtMs + leaseMs) await this.#retrying(delivery, () => this.#renewLease(delivery));
   }
 
-  /** Throws the reason of the handler's signal if the lease is lost or the job was cancelled. */
+  /** Throws if the lease is lost, or if the job was cancelled and has no clean-up. */
   async #renewLease(delivery: Delivery): Promise<void> {
     const { clock, leaseMs } = this.settings;
     const sentAtMs = clock.monoMs();
@@ -136,17 +157,20 @@ export class DurableCallHandler {
     if (lease !== 'lost') delivery.renewed(sentAtMs, leaseMs);
     else if (!delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
     if (lease === 'cancel_requested') this.loop.cancel(delivery.job);
-    delivery.signals.signal.throwIfAborted();
+    delivery.signals.forSteps.throwIfAborted();
   }
 
   async #save(delivery: Delivery, key: string, text: string, place?: StepPlace): Promise<void> {
-    const note = delivery.times.note(key, place);
+    const note = isReserved(key) ? undefined : delivery.times.note(key, place);
+    delivery.times.saving++;
     try {
       await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
     } catch (error) {
       // This is not the handler's failure. Its signal fires, and nothing more is stored for this delivery.
       if (hasCode(error, 'lease_lost') && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
       throw error;
+    } finally {
+      delivery.times.saving--;
     }
   }
 
@@ -156,6 +180,7 @@ export class DurableCallHandler {
     await this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
       await this.#renewLease(delivery);
+      delivery.signals.signal.throwIfAborted();
       await this.children.add(delivery.job, batch);
     });
   }

@@ -9,13 +9,15 @@ import type {
   WorkflowContext,
 } from '../../handler/durable-context.js';
 import { failureText } from '../../handler/failure-text.js';
-import type { TransactionalContext } from '../../handler/handler.js';
+import type { TransactionalContext } from '../../handler/job-context.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
 import { parsePayload, type Job } from '../../job/job.js';
-import type { StepKind } from '../../saved/step-format.js';
-import { reportLoss, RETRIED_CHILDREN, warnOnce, type ContextPort, type WaitState } from '../run/context-port.js';
+import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from '../run/context-port.js';
 import { batchesOf, childOutcomes, countOf, type ChildRequests } from './children.js';
+import { History } from './history.js';
+import type { Call } from './pause-order.js';
 import { handled, runningStep, Scheduler } from './scheduler.js';
+import { listed } from './shape-warnings.js';
 import { SignalWaits } from './signal-waits.js';
 import { StepLog } from './step-log.js';
 import { Steps } from './steps.js';
@@ -24,29 +26,20 @@ const CURSOR = 'cursor';
 /** A message and the names of its job must fit in one broadcast. */
 const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
-const MAX_LISTED_CALLS = 3;
 
 type ChildrenOptions = NonNullable<Parameters<DurableContext['children']>[2]>;
 interface SignalOptions {
   readonly timeoutMs?: number;
   readonly signal?: string | SignalDefinition;
 }
-/** A call of a step or a wait. `order` is its position among the calls of this delivery. */
-interface Call {
-  readonly kind: StepKind;
-  readonly name: string;
-  readonly order: number;
-}
 
 /** The durable methods of `WorkflowContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
 export class DurableMethods implements Omit<WorkflowContext, keyof TransactionalContext> {
-  readonly #scheduler = new Scheduler();
+  readonly #scheduler: Scheduler;
   readonly #log: StepLog;
+  readonly #history: History;
   readonly #steps: Steps;
   readonly #signals: SignalWaits;
-  /** The calls that have not resolved or rejected yet. */
-  readonly #pending = new Set<Call>();
-  #calls = 0;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
   #isCursorInDoubt = false;
@@ -56,33 +49,47 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
     private readonly port: ContextPort,
     job: Job,
   ) {
-    this.#log = new StepLog(port, this.#scheduler);
-    this.#steps = new Steps(port, job, this.#log, this.#scheduler, () => this.#pending.size === 1);
+    const scheduler = (this.#scheduler = new Scheduler(port));
+    this.#log = new StepLog(port, scheduler, job.cleanUp !== undefined);
+    this.#history = new History(port, job, this.#log, scheduler);
+    this.#steps = new Steps(port, job, this.#log, scheduler, this.#history);
     this.#signals = new SignalWaits(port, this.#log);
+    // Branches of the handler that are still running must not start a step or a wait. A clean-up needs the values of their running steps (W5).
+    const close = async (): Promise<void> => {
+      scheduler.close(new Error('the handler has already finished'));
+      if (port.signals.protectsSteps) await scheduler.idle();
+    };
     port.exit = {
-      returned: () => this.#warnOfPending(),
+      returned: async () => {
+        scheduler.warnOfPending();
+        if (port.signals.protectsSteps) await close();
+      },
       threw: async (thrown) => {
-        // Branches of the handler that are still running must not start a step or a wait.
-        this.#scheduler.close(new Error('the handler has already thrown'));
+        await close();
         // A job that was cancelled or taken from its worker has not failed, and keeps its failures as it keeps its steps.
-        return port.signals.signal.aborted ? thrown : this.#steps.unwind(thrown);
+        return port.signals.signal.aborted ? thrown : this.#steps.unwind(thrown).catch(() => thrown);
       },
     };
   }
 
   readonly step = <T>(name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T> =>
-    this.#call('step', name, async () => valueOf(await this.#steps.run(name, run, options)) as T);
+    this.#call('step', name, async (call) => valueOf(await this.#steps.run(call, run, options)) as T);
+
+  readonly stepValue = async (name: string): Promise<unknown> => {
+    if (typeof name !== 'string') throw invalidArgument('name', 'must be the name of a step');
+    await this.#history.read(() => this.#log.load());
+    const json = this.#log.get('step', name);
+    return json === '' || valueOf(json);
+  };
 
   readonly version = async (version: number): Promise<number> => {
     checkInteger('version', version ?? null, 1, Number.MAX_SAFE_INTEGER);
-    if (this.#pending.size > 0) throw invalidArgument('version', `cannot be read while ${this.#listPending()} is pending`);
-    const name = String(version);
+    const { version: declared = Infinity } = this.port.workflow;
+    if (version > declared) throw invalidArgument('version', `is ${version}, but the handler's option version is only ${declared}`);
+    const pending = this.#scheduler.awaited();
+    if (pending.length > 0) throw invalidArgument('version', `cannot be read while ${listed(pending)} is pending`);
     const called = new Set(this.#log.called);
-    return this.#scheduler.track(async () => {
-      await this.#log.load();
-      const saved = this.#log.get('version', name);
-      return Number(saved ?? (await this.#log.save('version', name, this.#log.hasBeyond(called) ? version - 1 : version)));
-    });
+    return this.#scheduler.track(() => this.#history.version(version, called));
   };
 
   readonly save = (cursor: unknown, options?: TransactionOption<AnyTransaction>): Promise<void> => {
@@ -92,7 +99,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
     const previous = this.#lastSave;
     const saving = this.#scheduler.track(async () => {
       await previous;
-      await this.#steps.lockFinalFailures();
+      await this.#history.commit();
       await this.#log.save('cursor', CURSOR, cursor, options?.transaction);
       this.#isCursorInDoubt = options?.transaction !== undefined;
     });
@@ -118,7 +125,8 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
       this.#waitForSignal(call, wait, options ?? {}),
     )) as WorkflowContext['waitForSignal'];
 
-  readonly outcomes = (() => childOutcomes(this.port, null, () => this.#waitForRetriedChildren())) as WorkflowContext['outcomes'];
+  readonly outcomes = (() =>
+    childOutcomes(this.port, this.#history, null, () => this.#waitForRetriedChildren())) as WorkflowContext['outcomes'];
 
   readonly send = (message: unknown): void => {
     try {
@@ -131,43 +139,27 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
   };
 
   /** Once the handler has returned, a call that fails never settles. Nothing could handle its rejection, so the process would exit. */
-  #call<T>(kind: StepKind, name: string, work: (call: Call) => Promise<T>): Promise<T> {
-    const call = { kind, name, order: this.#calls++ };
-    this.#pending.add(call);
-    if (this.port.hasReturned) this.#warnOfPending();
-    else if (kind !== 'step') this.#warnOfRacedSleep();
+  #call<T>(kind: Call['kind'], name: string, work: (call: Call) => Promise<T>): Promise<T> {
+    const call = this.#scheduler.enter(kind, name);
     const settle = async (): Promise<T> => {
       try {
-        return await work(call);
+        return await work(call).catch((error: unknown) => {
+          if (this.#steps.isFailure(error)) throw error;
+          return this.#scheduler.withhold(call, error);
+        });
       } catch (error) {
         if (!this.port.hasReturned) throw error;
       } finally {
-        this.#pending.delete(call);
+        this.#scheduler.leave(call);
       }
       return new Promise(() => undefined);
     };
     return handled(settle());
   }
 
-  #warnOfPending(): void {
-    if (this.#pending.size === 0 || this.#scheduler.isClosed) return;
-    reportLoss(this.port, `the handler returned too early: it did not await ${this.#listPending()}, whose work may be lost`);
-  }
-
-  #warnOfRacedSleep(): void {
-    const waits = [...this.#pending].filter(({ kind }) => kind !== 'step');
-    if (waits.length < 2 || !waits.some(({ kind }) => kind === 'sleep')) return;
-    const problem = `${listed(waits)} are pending together, but waits run one after the other, so a sleep cannot limit another wait`;
-    warnOnce(this.port, 'raced sleep', `${problem}. Use the option timeoutMs of that wait`);
-  }
-
-  #listPending(): string {
-    return listed([...this.#pending]);
-  }
-
   /** Lets running steps save their values first. Resolves if the handler can continue, and otherwise throws `JobSuspended`. */
-  #wait({ name, order }: Pick<Call, 'name' | 'order'>, ask: () => Promise<boolean>): Promise<void> {
-    return this.#scheduler.pause({ name, rank: 'wait', order, ask: () => this.#steps.commitFailures(name).then(ask) });
+  #wait(call: Call, ask: () => Promise<boolean>): Promise<void> {
+    return this.#scheduler.pause({ call, rank: 'wait', ask: () => this.#history.commit(call.name).then(ask) });
   }
 
   async #sleep(call: Call, requestedMs: number): Promise<void> {
@@ -186,7 +178,11 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
     if (signal !== wait && typeof signal !== 'string' && !isDefinition(signal))
       throw invalidArgument('signal', 'must be the name of a signal or its definition, not an AbortSignal or another value');
     const ms = timeoutMs === undefined ? undefined : durationOf('timeoutMs', timeoutMs);
-    return this.#signals.wait(call.name, isDefinition(signal) ? signal : { name: signal }, ms, (ask) => this.#wait(call, ask));
+    const outcome = await this.#signals.wait(call.name, isDefinition(signal) ? signal : { name: signal }, ms, (ask) =>
+      this.#wait(call, ask),
+    );
+    if (outcome.timedOut && this.port.workflow.steps) this.#scheduler.noteFailure();
+    return outcome;
   }
 
   async #children(call: Call, requests: ChildRequests, options: ChildrenOptions): Promise<ChildOutcomes> {
@@ -198,36 +194,39 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
     const ms = durationOf('timeoutMs', timeoutMs);
     const state = await this.#log.named('children', name, (saved) => this.#enqueue(name, requests, stateOf(saved), inheritMeta));
     await this.#wait(call, () => this.port.call('wait', { kind: 'children', name, ms, state }));
-    return childOutcomes(this.port, name);
+    return childOutcomes(this.port, this.#history, name);
   }
 
   /** The storage does not make a parent wait again once it has been woken (R23), so the parent has to ask for that. */
   async #waitForRetriedChildren(): Promise<void> {
-    if (runningStep() || !(await this.port.call('hasRetriedChildren', {}))) return;
-    const name = RETRIED_CHILDREN;
-    await this.#log.load();
-    const state = stateOf(this.#log.get('children', name));
-    await this.#wait({ name, order: this.#calls++ }, () => this.port.call('wait', { kind: 'children', name, ms: MAX_WAIT_MS, state }));
+    if (runningStep() || !(await this.#history.read(() => this.port.call('hasRetriedChildren', {})))) return;
+    await this.#call('children', RETRIED_CHILDREN, async (call) => {
+      const { name } = call;
+      await this.#log.load();
+      const state = stateOf(this.#log.get('children', name));
+      await this.#wait(call, () => this.port.call('wait', { kind: 'children', name, ms: MAX_WAIT_MS, state }));
+    });
   }
 
   /** Saves its position before each further batch, so that a later delivery repeats one batch at most. */
   async #enqueue(name: string, requests: ChildRequests, state: WaitState, inheritMeta: boolean): Promise<WaitState> {
-    await this.#steps.commitFailures(name);
+    await this.#history.commit(name);
     if (state.until !== undefined) return this.#checkCount(name, requests, state);
     const resumeAt = state.count ?? 0;
     let count = resumeAt;
     for await (const batch of batchesOf(requests, resumeAt)) {
-      if (count > resumeAt) await this.#log.save('children', name, { count });
+      // Cancelling a tree must recognize the children of a clean-up, in order to spare them.
+      if (count > resumeAt || this.#log.inCleanUp) await this.#log.save('children', name, this.#log.stamped<WaitState>({ count }));
       await this.port.call('addChildren', { name, start: count, requests: batch, inheritMeta });
       count += batch.length;
     }
-    return { count };
+    return count > resumeAt ? this.#log.stamped<WaitState>({ count }) : { ...state, count };
   }
 
   /** An async iterable is not counted, because it usually reads from a database. */
   #checkCount(name: string, requests: ChildRequests, state: WaitState): WaitState {
     const count = countOf(requests);
-    if (count === undefined || count === state.count) return state;
+    if (count === undefined || count === state.count || this.#log.inCleanUp) return state;
     const problem = `${waitCall('children', name)} now has ${count} requests, but returns the outcomes of the ${state.count} that it has enqueued`;
     this.port.call('warn', { message: `${problem}. Compute the requests in a step, or give the call a new name` }).catch(() => undefined);
     return state;
@@ -236,11 +235,6 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
 
 function isDefinition(signal: unknown): signal is SignalDefinition {
   return typeof signal === 'object' && typeof (signal as SignalDefinition | null)?.name === 'string';
-}
-
-function listed(calls: readonly Call[]): string {
-  const shown = calls.slice(0, MAX_LISTED_CALLS).map(({ kind, name }) => waitCall(kind, name));
-  return [...shown, ...(calls.length > shown.length ? [`${calls.length - shown.length} more`] : [])].join(', ');
 }
 
 function messageJson(message: unknown): string {

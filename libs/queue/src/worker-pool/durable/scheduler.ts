@@ -1,6 +1,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { JobSuspended } from '../../handler/durable-context.js';
+import { errorFields, failureText } from '../../handler/failure-text.js';
+import { outcomeOf } from '../../handler/handler-outcome.js';
 import { nextTurn } from '../../real-timers.js';
+import { MAX_MESSAGE_LENGTH, type ContextPort } from '../run/context-port.js';
+import { nextPause, type Call, type Pause } from './pause-order.js';
+import { ShapeWarnings } from './shape-warnings.js';
 
 /** The step whose function is running in the current async context. */
 export interface StepFrame {
@@ -9,22 +14,12 @@ export interface StepFrame {
   readonly depth: number;
   /** Set if this step, or one that encloses it, has its own attempts. It collects the names of the steps inside the attempt. */
   innerNames: string[] | undefined;
+  /** The writes that must precede the step's value. */
+  readonly beforeSave: (() => Promise<unknown>)[];
 }
 
-/**
- * What a branch of the handler can wait for, most urgent first. A final failure comes after the backoffs, so that the handler cannot undo the
- * work of a step that may still succeed.
- */
-const RANKS = ['stop', 'backoff', 'failure', 'wait'] as const;
-
-export interface Pause {
-  readonly name: string;
-  readonly rank: (typeof RANKS)[number];
-  /** Within a rank, the lowest number goes first. */
-  readonly order: number;
-  /** Resolves with whether the job is now waiting. No step and no other pause runs in the meantime. */
-  readonly ask: () => Promise<boolean>;
-}
+/** If several steps ask to stop the delivery, the first of these outcomes wins. `undefined` stands for a failed attempt of the job. */
+const STOPS = ['discard', 'rateLimit', undefined, 'snooze'];
 
 const currentStep = new AsyncLocalStorage<StepFrame>();
 let runningInProcess = 0;
@@ -34,6 +29,9 @@ let runningInProcess = 0;
  * order that does not depend on timing.
  */
 export class Scheduler {
+  readonly #warnings: ShapeWarnings;
+  /** The calls that have not resolved or rejected yet. */
+  readonly #pending = new Set<Call>();
   readonly #running = new Set<Promise<unknown>>();
   /** The pauses that have not been served yet, each with the function that starts it. */
   readonly #pauses = new Map<Pause, (served: Promise<void>) => void>();
@@ -42,18 +40,64 @@ export class Scheduler {
   /** Set once a step has asked to stop the delivery. Only steps inside the running ones can still start. */
   #stopping: Promise<void> | null = null;
   #isClosed = false;
+  #calls = 0;
+  #failures = 0;
+
+  constructor(private readonly port: ContextPort) {
+    this.#warnings = new ShapeWarnings(port);
+  }
 
   /** Whether the job is waiting or the handler has thrown. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
+  /** Whether the running step has no competitor. */
+  get isAlone(): boolean {
+    return this.#pending.size === 1 && this.#running.size === 1;
+  }
+
+  /** The pending calls, except those that the handler may have given up after a failure. */
+  readonly awaited = (): Call[] => [...this.#pending].filter((call) => !this.isOvertaken(call));
+
+  /** Registers a call, which is pending until `leave`. */
+  enter(kind: Call['kind'], name: string): Call {
+    const call = { kind, name, number: this.#calls++, depth: (runningStep()?.depth ?? -1) + 1, failuresBefore: this.#failures };
+    this.#pending.add(call);
+    if (this.port.hasReturned) this.warnOfPending();
+    else if (!this.#isClosed) this.#warnings.called(call, this.awaited);
+    return call;
+  }
+
+  leave(call: Call): void {
+    this.#pending.delete(call);
+  }
+
+  warnOfPending(): void {
+    if (!this.#isClosed) this.#warnings.returnedBefore(this.awaited());
+  }
+
+  /** Call this when the handler receives a final failure, a child that is not done or a timeout. */
+  noteFailure(): void {
+    this.#failures++;
+  }
+
+  /** Whether the handler has received a failure since it made this call. */
+  isOvertaken(call: Call): boolean {
+    return call.failuresBefore < this.#failures;
+  }
+
+  /** Resolves when the steps that are running now have finished. */
+  async idle(): Promise<void> {
+    await Promise.allSettled(this.#running);
+  }
+
   /** Runs work that a pause must not interrupt. If the handler no longer awaits it, its failure is not an unhandled rejection. */
   track<T>(work: () => Promise<T>): Promise<T> {
     const outer = runningStep();
-    const gate = this.#gate ?? (outer ? null : this.#stopping);
+    const gate = outer ? null : (this.#gate ?? this.#stopping);
     if (gate) return handled(gate.then(() => this.track(work)));
-    const step = { isRunning: true, depth: outer ? outer.depth + 1 : 0, innerNames: outer?.innerNames };
+    const step = { isRunning: true, depth: outer ? outer.depth + 1 : 0, innerNames: outer?.innerNames, beforeSave: [] };
     runningInProcess++;
     const running = currentStep.run(step, work);
     const forget = (): void => {
@@ -67,7 +111,7 @@ export class Scheduler {
     return running;
   }
 
-  /** Resolves if the handler can continue, and otherwise throws `JobSuspended`. A pause of the rank `stop` must never resolve. */
+  /** Resolves if the handler can continue, and otherwise throws `JobSuspended`. */
   pause(pause: Pause): Promise<void> {
     if (this.#isClosed) return this.#gate!;
     const served = new Promise<void>((resolve) => this.#pauses.set(pause, resolve));
@@ -76,7 +120,25 @@ export class Scheduler {
     return served;
   }
 
-  /** Rejects all pauses and all further steps with this error. */
+  /**
+   * Keeps an error of orchd from passing for a failure of the call's work, by stopping the delivery (W1). Without the option `steps`, a handler
+   * can still catch an invalid argument, and any error of `ctx.children`.
+   */
+  async withhold(call: Call, error: unknown): Promise<never> {
+    const { workflow, signals, hasReturned } = this.port;
+    const isCatchable = !workflow.steps && (call.kind === 'children' || errorFields(error).code === 'invalid_argument');
+    if (isCatchable || call.depth > 0 || hasReturned || signals.signal.aborted) throw error;
+    return this.stop(call, error);
+  }
+
+  /** Settles the job as if the handler had thrown, once the other steps have saved their values. It always rejects. */
+  async stop(call: Call, thrown: unknown, outcome = outcomeOf(thrown)): Promise<never> {
+    const ask = (): Promise<boolean> => this.port.call('stop', { message: failureText(thrown, MAX_MESSAGE_LENGTH), outcome });
+    await this.pause({ call, rank: 'stop', order: STOPS.indexOf(outcome?.verb), ask });
+    throw thrown;
+  }
+
+  /** Rejects all pauses, and all further steps that are not inside a running one, with this error. */
   close(error: Error): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -88,12 +150,14 @@ export class Scheduler {
   async #serve(): Promise<void> {
     while (this.#pauses.size > 0) {
       do {
-        await Promise.allSettled(this.#running);
+        await this.idle();
         // This lets the handler react to those steps. If it throws, the job does not start to wait.
         await nextTurn();
       } while (this.#running.size > 0);
       if (this.#isClosed) return;
-      const next = [...this.#pauses.keys()].reduce((first, pause) => (isBefore(pause, first) ? pause : first));
+      const pauses = [...this.#pauses.keys()];
+      const next = nextPause(pauses);
+      this.#warnings.serving(next, pauses);
       const asking = this.#ask(next);
       const finished = (this.#gate = asking.catch(() => undefined));
       this.#pauses.get(next)!(asking);
@@ -102,18 +166,14 @@ export class Scheduler {
     }
   }
 
-  async #ask({ name, ask }: Pause): Promise<void> {
+  async #ask({ call, ask }: Pause): Promise<void> {
     try {
-      if (await ask()) this.close(new JobSuspended(name));
+      if (await ask()) this.close(new JobSuspended(call.name));
     } finally {
       if (!this.#isClosed) this.#gate = null;
     }
     await this.#gate;
   }
-}
-
-function isBefore(a: Pause, b: Pause): boolean {
-  return a.rank === b.rank ? a.order < b.order : RANKS.indexOf(a.rank) < RANKS.indexOf(b.rank);
 }
 
 /** Returns undefined outside of steps. */

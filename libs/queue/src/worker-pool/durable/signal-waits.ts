@@ -36,7 +36,7 @@ export class SignalWaits {
     timeoutMs: number | undefined,
     inTurn: (ask: () => Promise<boolean>) => Promise<void>,
   ): Promise<SignalOutcome> {
-    let state = await this.log.named('signal', name, (json) => (json === undefined ? undefined : (parseStored(json) as SignalState)));
+    let state = await this.log.named('signal', name, () => this.log.value<SignalState>('signal', name));
     await inTurn(async () => {
       if (state?.seq === undefined && !state?.timedOut) state = await this.#take({ name, signal, timeoutMs, state }, schema);
       return state === undefined;
@@ -49,7 +49,7 @@ export class SignalWaits {
   /** Resolves with the saved outcome, or with undefined if the job is now waiting. */
   async #take(request: Omit<SignalRequest, 'taken'>, schema: Schema | undefined): Promise<SignalState | undefined> {
     const { name, signal } = request;
-    const saved = (this.#saved ??= this.log.all('signal').map((json) => parseStored(json) as SignalState));
+    const saved = (this.#saved ??= this.log.all<SignalState>('signal'));
     for (let { state } = request; ;) {
       const waits = [...saved, ...(state ? [state] : [])].filter((wait) => wait.signal === signal);
       const taken = [...new Set(waits.flatMap((wait) => [wait, ...(wait.skipped ?? [])]).flatMap(({ seq }) => seq ?? []))];

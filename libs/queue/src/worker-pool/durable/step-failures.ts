@@ -1,10 +1,8 @@
 // The rules for the failures of steps that have no attempts of their own.
-import { savedError } from '../../handler/context-errors.js';
+import { runAgain, savedError } from '../../handler/context-errors.js';
 import { causesOf, errorFields } from '../../handler/failure-text.js';
-import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { outcomeOf } from '../../handler/handler-outcome.js';
 import type { SavedFailure } from '../../saved/step-format.js';
-
-const RUN_AGAIN: HandlerOutcome = { verb: 'snooze', inMs: 0 };
 
 /** Where failures are stored. */
 export interface FailureStore {
@@ -46,6 +44,10 @@ export class StepFailures {
   willReplay(name: string, saved: SavedFailure | undefined): boolean {
     const { inherited, seen } = this.#steps.get(name) ?? { inherited: saved };
     return (seen?.calls ?? 0) < (inherited?.calls ?? 0);
+  }
+
+  isReplayed(error: unknown): boolean {
+    return this.#replayed.has(error);
   }
 
   /** Runs a step that has no saved value, unless this call of it has failed in an earlier delivery. */
@@ -104,7 +106,7 @@ export class StepFailures {
       `the saved failure of step '${escaped}' was not caught, so the step runs again. A saved error keeps its name, message and code, ` +
         'but not its class. Test one of those, or catch the error inside the step and return the outcome',
     );
-    return Object.assign(new Error(`step '${escaped}' runs again`), { [HANDLER_OUTCOME]: RUN_AGAIN });
+    return runAgain(escaped);
   }
 
   async #write(name: string, step: FailedStep, failure: SavedFailure | undefined): Promise<void> {

@@ -1,23 +1,29 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
+import { parseStored } from '../../job/job.js';
+import { findHiddenContent } from '../../job/json-text.js';
+import { isReserved, RESERVED } from '../../saved/reserved.js';
 import {
   CULPRIT_PREFIX,
   readStep,
   stepKey,
   stepText,
-  withoutReserved,
+  type Phased,
   type Step,
   type StepKind,
   type StoredKind,
 } from '../../saved/step-format.js';
 import { readNote, type StepPlace } from '../../saved/step-note.js';
-import { RETRIED_CHILDREN, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
+import { RETRIED_CHILDREN, warnOnce, type ContextPort, type DeliveryFacts, type DurableCalls } from '../run/context-port.js';
 import { runningStep, type Scheduler } from './scheduler.js';
 
 const MAX_NAMES = 1000;
 const MAX_NAME_LENGTH = 255;
 /** This is `LIMITS.savedBytes`, which a sandbox cannot import. */
-const MAX_BYTES = 64 * 1024;
+const SMALL_BYTES = 64 * 1024;
+const LARGE_BYTES = 1024 * 1024;
+/** Every delivery loads all values of its job, so the large ones have a limit together. */
+const ALL_LARGE_BYTES = 16 * LARGE_BYTES;
 const NAMED_KINDS: readonly StoredKind[] = ['step', 'sleep', 'children', 'signal'];
 
 /** Whether the value shows that a step or a wait was called. A forgotten failure does not. */
@@ -30,6 +36,8 @@ export class StepLog {
   facts!: DeliveryFacts;
   /** By the name of the step. A place is saved with the step's value or failure. */
   readonly places = new Map<string, StepPlace>();
+  /** The values that orchd had saved for its own use when the delivery started, by name. */
+  readonly reserved = new Map<string, string>();
   /** Every name that this delivery has called. */
   readonly called = new Set<string>();
   /** The last error about a value that cannot be saved, although the work that produced it stays done. */
@@ -37,6 +45,8 @@ export class StepLog {
   #loading: Promise<void> | null = null;
   /** By storage key. */
   readonly #saved = new Map<string, Step>();
+  /** The sizes of the large values, by storage key. */
+  readonly #largeBytes = new Map<string, number>();
   readonly #usedNames = new Set<string>();
   /** The keys that count toward the limit, whether they are saved yet or not. */
   readonly #keys = new Set<string>();
@@ -49,6 +59,8 @@ export class StepLog {
   constructor(
     private readonly port: ContextPort,
     private readonly scheduler: Scheduler,
+    /** Whether this delivery runs `onCancel` instead of the handler. */
+    readonly inCleanUp: boolean,
   ) {}
 
   load(): Promise<void> {
@@ -71,7 +83,7 @@ export class StepLog {
       try {
         await this.load();
         this.#reserve(stepKey(kind, name), name);
-        this.port.signals.signal.throwIfAborted();
+        this.port.signals.throwIfStopped(outer !== undefined);
         return await work(this.get(kind, name));
       } catch (error) {
         this.#usedNames.delete(name);
@@ -90,9 +102,19 @@ export class StepLog {
     return this.#saved.get(stepKey(kind, name))?.json;
   }
 
-  /** The JSON of every value of one kind that this delivery has saved or read. */
-  all(kind: StepKind): string[] {
-    return [...this.#saved.values()].filter((step) => step.kind === kind).map(({ json }) => json);
+  value<T>(kind: StoredKind, name: string): T | undefined {
+    const json = this.get(kind, name);
+    return json ? (parseStored(json) as T) : undefined;
+  }
+
+  /** Every value of one kind that this delivery has saved or read. */
+  all<T>(kind: StoredKind): T[] {
+    return [...this.#saved.values()].filter((step) => step.kind === kind && step.json !== '').map(({ json }) => parseStored(json) as T);
+  }
+
+  /** Records in a value whether the clean-up has saved it. */
+  stamped<T extends Phased>(value: T): T {
+    return this.inCleanUp ? { ...value, inCleanUp: true } : value;
   }
 
   /** Whether an earlier delivery got as far as a step or a wait that is not among these names. */
@@ -121,28 +143,51 @@ export class StepLog {
 
   /** Resolves with the value's JSON when it is durable, or when it is part of the transaction. */
   async save(kind: StoredKind, name: string, value: unknown, transaction?: AnyTransaction): Promise<string> {
-    const unsavable = (field: string, problem: string): Error => {
-      // Another attempt would repeat the step's side effects, only to fail in the same way.
-      const error = fatal(invalidArgument(field, `${problem} (in ${kind} '${name}')`));
-      if (transaction === undefined) this.unsavable = error;
-      return error;
-    };
+    // Another attempt would repeat the step's side effects, only to fail in the same way.
+    const reject = (field: string, problem: string): Error => fatal(invalidArgument(field, `${problem} (in ${kind} '${name}')`));
     const field = kind === 'cursor' ? 'cursor' : 'value';
-    const json = strictJson(value, field, unsavable);
-    const text = stepText(name, json);
-    const bytes = Buffer.byteLength(text);
-    if (bytes > MAX_BYTES) throw unsavable(field, `must not exceed ${MAX_BYTES} bytes as JSON, but has ${bytes}`);
     const key = stepKey(kind, name);
-    await this.load();
-    const place = kind === 'step' || kind === 'failure' ? this.places.get(name) : undefined;
-    await this.port.call('saveStep', { key, text, transaction, place });
-    if (transaction === undefined) this.#saved.set(key, { kind, name, json });
-    if (isCall({ kind, json })) this.#culprits.clear();
-    return json;
+    try {
+      const json = strictJson(value, field, reject);
+      const hidden = findHiddenContent(value);
+      if (hidden)
+        warnOnce(this.port, `lost ${hidden}`, `${kind} '${name}' loses ${hidden} when it is saved as JSON. Return a plain object`);
+      const text = stepText(name, json);
+      await this.load();
+      const problem = this.#weigh(key, this.facts.hasLargeSaves ? json : text);
+      if (problem) throw reject(field, problem);
+      const place = kind === 'step' || kind === 'failure' ? this.places.get(name) : undefined;
+      await this.port.call('saveStep', { key, text, transaction, place });
+      if (transaction === undefined) this.#saved.set(key, { kind, name, json });
+      if (isCall({ kind, json })) this.#culprits.clear();
+      return json;
+    } catch (error) {
+      if (transaction === undefined) this.unsavable = error as Error;
+      throw error;
+    }
+  }
+
+  saveReserved(key: string, text: string): Promise<void> {
+    return this.port.call('saveStep', { key, text });
+  }
+
+  /** Counts the value toward the job's limit, or returns why it is too large. */
+  #weigh(key: string, text: string): string | undefined {
+    const bytes = Buffer.byteLength(text);
+    const limit = this.facts.hasLargeSaves ? LARGE_BYTES : SMALL_BYTES;
+    if (bytes > limit) return `must not exceed ${limit} bytes as JSON, but has ${bytes}`;
+    this.#largeBytes.delete(key);
+    if (bytes <= SMALL_BYTES) return undefined;
+    const total = [...this.#largeBytes.values()].reduce((sum, other) => sum + other, bytes);
+    if (total > ALL_LARGE_BYTES)
+      return `has ${bytes} bytes, but a job's values above 64 KiB must not exceed ${ALL_LARGE_BYTES} bytes together`;
+    this.#largeBytes.set(key, bytes);
+    return undefined;
   }
 
   #reserve(key: string, name: string): void {
-    if (this.#keys.size >= MAX_NAMES && !this.#keys.has(key)) {
+    // A clean-up may have to undo each step of its handler.
+    if (this.#keys.size >= MAX_NAMES * (this.inCleanUp ? 2 : 1) && !this.#keys.has(key)) {
       const problem = `'${name}' exceeds the limit of ${MAX_NAMES} names per job. Use ctx.save or ctx.children for long loops`;
       throw invalidArgument('name', problem);
     }
@@ -152,18 +197,31 @@ export class StepLog {
   async #readAll(): Promise<void> {
     for (let cursor: string | null = ''; cursor !== null;) {
       const { page, facts }: DurableCalls['listSteps']['result'] = await this.port.call('listSteps', { cursor });
-      for (const { name: key, text, note } of withoutReserved(page.values)) {
-        const step = readStep(key, text ?? '');
-        this.#saved.set(key, step);
-        if (NAMED_KINDS.includes(step.kind)) this.#keys.add(key);
-        const { place, startedAt = 0, savedAt = 0 } = readNote(note) ?? {};
-        if (key.startsWith(CULPRIT_PREFIX)) this.#culprits.set(step.name, startedAt);
-        else if (isCall(step) && !place?.isNested) this.#progressedAt = Math.max(this.#progressedAt, savedAt);
-        if (place && (step.kind === 'step' || !this.places.has(step.name))) this.places.set(step.name, place);
-        this.#lastTurn = Math.max(this.#lastTurn, place?.turn ?? 0);
-      }
       this.facts = facts;
+      for (const { name: key, text, note } of page.values) {
+        if (isReserved(key)) this.reserved.set(key, text ?? '');
+        else this.#add(key, readStep(key, text ?? ''), note);
+      }
       cursor = page.nextCursor;
     }
+    // A job that has left no trace yet starts on this version of the code.
+    const { version } = this.port.workflow;
+    if (version === undefined || this.#saved.size > 0 || this.reserved.has(RESERVED.version)) return;
+    await this.saveReserved(RESERVED.version, String(version));
+    this.reserved.set(RESERVED.version, String(version));
+  }
+
+  #add(key: string, step: Step, note: string | undefined): void {
+    const { kind, name, json } = step;
+    // A refund that has failed in the handler gets new attempts in the clean-up.
+    if (this.inCleanUp && (kind === 'attempts' || kind === 'failure') && !(json && (parseStored(json) as Phased).inCleanUp)) return;
+    this.#saved.set(key, step);
+    this.#weigh(key, json);
+    if (NAMED_KINDS.includes(kind)) this.#keys.add(key);
+    const { place, startedAt = 0, savedAt = 0 } = readNote(note) ?? {};
+    if (key.startsWith(CULPRIT_PREFIX)) this.#culprits.set(name, startedAt);
+    else if (isCall(step) && !place?.isNested) this.#progressedAt = Math.max(this.#progressedAt, savedAt);
+    if (place && (kind === 'step' || !this.places.has(name))) this.places.set(name, place);
+    this.#lastTurn = Math.max(this.#lastTurn, place?.turn ?? 0);
   }
 }

@@ -14,9 +14,11 @@ export interface StepRun {
 export class StepTimes {
   /** The step whose error has left the handler. */
   culprit: string | undefined;
+  /** How many values are on their way to the storage. */
+  saving = 0;
   /** Both maps are indexed by storage key. A step leaves `#unsaved` when its value is saved. */
   readonly #starts = new Map<string, Start>();
-  readonly #unsaved = new Map<string, StepRun & { failedAt?: number }>();
+  readonly #unsaved = new Map<string, StepRun & { failedAt?: number; holdsUntil?: number }>();
   #started = 0;
 
   /** @param elapsedMs returns the time since the job was claimed */
@@ -51,10 +53,11 @@ export class StepTimes {
     this.#starts.delete(key);
   }
 
-  stepStarted(name: string): void {
+  /** @param holdsMs how long a cancellation waits for the step */
+  stepStarted(name: string, holdsMs: number): void {
     const key = stepKey('step', name);
     this.forget(key);
-    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt });
+    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt, holdsUntil: this.now() + holdsMs });
   }
 
   stepFailed(name: string): void {
@@ -64,6 +67,11 @@ export class StepTimes {
 
   saved(key: string): void {
     this.#unsaved.delete(key);
+  }
+
+  /** Whether a step is being saved, or is running within its timeout. */
+  get isBusy(): boolean {
+    return this.saving > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
   }
 
   running(): StepRun[] {

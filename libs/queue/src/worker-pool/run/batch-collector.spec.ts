@@ -377,11 +377,7 @@ describe('a batch handler in createQueue', () => {
         ['{"text":1}', '{}', '{"text":""}'].map((payload) => ({ queue: 'default', type: 'length', payload })),
       );
       const ids = stored.map(({ id }) => id);
-      await until(async () => (await queue.get(ids[0]!))!.releases > 0, 'the invalid job to be released');
-      expect(await queue.get(ids[0]!)).toMatchObject({
-        attempts: 0,
-        log: expect.arrayContaining([expect.stringContaining('payload.text is invalid')]),
-      });
+      await expect(queue.result(ids[0]!)).rejects.toThrow('payload.text is invalid');
       expect(await queue.result(ids[1]!)).toBe(4);
       await expect(queue.result(ids[2]!)).rejects.toThrow('result is invalid');
       expect(texts).toEqual([['four', '']]);

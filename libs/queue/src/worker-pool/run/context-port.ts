@@ -1,10 +1,14 @@
 import type { SavedPage, AnyTransaction } from '@orchd/storage/core';
 import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
-import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/handler.js';
+import type { HandlerOptions } from '../../handler/handler.js';
+import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/job-context.js';
 import type { SavedList } from '../../saved/saved-values.js';
 import type { SavedAttempts, SignalState, SuspendedState } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
+
+/** This is `LIMITS.errorMessage`, which a sandbox cannot import. */
+export const MAX_MESSAGE_LENGTH = 2000;
 
 /** The saved value of a sleep or of a `ctx.children` call. */
 export interface WaitState extends SuspendedState {
@@ -48,11 +52,11 @@ export interface ChildBatch {
 export interface DeliveryFacts {
   /** The time by the storage's clock. */
   readonly now: number;
-  /** How often the job has started since it was enqueued or retried. */
-  readonly starts: number;
-  /** Present if the handler has the option `steps`. The pool applies the other members of that option. */
-  readonly steps?: Pick<StepOptions, 'timeoutMs'>;
+  readonly hasLargeSaves: boolean;
 }
+
+/** The options that apply where the handler runs. The pool adds the members of `steps` that are missing here. */
+export type WorkflowOptions = Pick<HandlerOptions, 'steps' | 'version'>;
 
 /** A failure of a step that has its own attempts, with the options of its call. */
 export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, Pick<StepOptions, 'maxAttempts' | 'backoff'> {
@@ -67,8 +71,10 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
 /** The requests behind the methods of `DurableContext`. */
 export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: { page: SavedPage; facts: DeliveryFacts } };
-  /** Rejects if another worker may have run the job since this delivery read its steps. `starting` is the name of the step that runs next. */
-  confirmLease: { argument: { starting?: string }; result: void };
+  /** Makes a later cancellation run `onCancel`. Rejects if the job has already been cancelled. */
+  armCleanUp: { argument: object; result: void };
+  /** Rejects if another worker may have run the job since this delivery read its steps. */
+  startStep: { argument: { name: string; timeoutMs: number; isNested: boolean }; result: void };
   /** Reports that a step has stopped without a value. */
   leaveStep: { argument: { name: string }; result: void };
   /** Reports that the error of this step has left the handler. */
@@ -85,6 +91,8 @@ export interface DurableCalls {
   waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null; until?: number } };
   readSignal: { argument: { seq: number }; result: { text: string } };
   addChildren: { argument: ChildBatch; result: void };
+  /** Keeps a bulk retry from repeating the failed children of this call (W4). */
+  actedOnChildren: { argument: { name: string | null }; result: void };
   /** Whether the job has open children, and all of them have been retried. */
   hasRetriedChildren: { argument: object; result: boolean };
   /** A null `name` selects the children that the job was enqueued with. */
@@ -115,7 +123,7 @@ export type ContextCall = <Name extends keyof ContextCalls>(
 
 /** Lets the steps of a delivery react when its handler finishes. */
 export interface HandlerExit {
-  returned(): void;
+  returned(): Promise<void>;
   /** Resolves with the error to settle the job with. Never rejects. */
   threw(thrown: unknown): Promise<unknown>;
 }
@@ -123,6 +131,7 @@ export interface HandlerExit {
 /** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
 export interface ContextPort {
   readonly signals: DeliverySignals;
+  readonly workflow: WorkflowOptions;
   /** Set once the handler uses steps or waits. */
   exit: HandlerExit | null;
   /** Whether the handler has returned a result. */
@@ -144,14 +153,8 @@ export function warnOnce(port: ContextPort, topic: string, message: string): voi
   port.call('warnOnce', { topic, message }).catch(() => undefined);
 }
 
-/** Call this when the handler has returned a result. */
-export function handlerReturned(port: ContextPort): void {
-  port.hasReturned = true;
-  port.exit?.returned();
-}
-
-/** `draining` fires `ctx.shutdown`, and every other value fires `ctx.signal`. */
-export type DeliverySignal = 'draining' | DeliveryEndReason;
+/** `draining` fires `ctx.shutdown`, and every other value fires `ctx.signal`. `stopping` is a cancellation that lets running steps finish. */
+export type DeliverySignal = 'draining' | 'stopping' | DeliveryEndReason;
 
 /** The reason of `ctx.shutdown`. Throwing it releases the job without using an attempt. */
 class ShutdownBegun extends Error {
@@ -159,10 +162,11 @@ class ShutdownBegun extends Error {
   readonly [HANDLER_OUTCOME]: HandlerOutcome = { verb: 'snooze', inMs: 0, isInterrupted: true };
 }
 
-/** The two abort signals of a `JobContext`. They are created on first use, because they are expensive and most handlers ignore them. */
+/** The abort signals of a delivery. They are created on first use, because they are expensive and most handlers ignore them. */
 export class DeliverySignals {
   #ended: AbortController | null = null;
   #shutdown: AbortController | null = null;
+  #steps: AbortController | null = null;
 
   get signal(): AbortSignal {
     return (this.#ended ??= new AbortController()).signal;
@@ -176,12 +180,37 @@ export class DeliverySignals {
     return this.#shutdown?.signal.aborted ?? false;
   }
 
+  /** The signal that the function of a step receives. */
+  get forSteps(): AbortSignal {
+    return this.#steps?.signal ?? this.signal;
+  }
+
+  /** Whether a cancellation lets the running steps finish, because `onCancel` needs their values. */
+  get protectsSteps(): boolean {
+    return this.#steps !== null;
+  }
+
+  protectSteps(): void {
+    this.#steps ??= new AbortController();
+  }
+
+  /** Throws unless a step may start. A step that may finish can still start the steps inside it. */
+  throwIfStopped(isNested: boolean): void {
+    (isNested ? this.forSteps : this.signal).throwIfAborted();
+  }
+
   /** Returns false if that signal has already fired, in which case it keeps its first reason. */
   fire(signal: DeliverySignal): boolean {
-    const isShutdown = signal === 'draining';
-    const controller = isShutdown ? (this.#shutdown ??= new AbortController()) : (this.#ended ??= new AbortController());
-    if (controller.signal.aborted) return false;
-    controller.abort(isShutdown ? new ShutdownBegun('the worker pool is shutting down') : new DeliveryEnded(signal));
-    return true;
+    if (signal === 'draining')
+      return abort((this.#shutdown ??= new AbortController()), () => new ShutdownBegun('the worker pool is shutting down'));
+    const reason = (): Error => new DeliveryEnded(signal === 'stopping' ? 'cancelled' : signal);
+    const hasFired = abort((this.#ended ??= new AbortController()), reason);
+    return this.#steps && signal !== 'stopping' ? abort(this.#steps, reason) : hasFired;
   }
+}
+
+function abort(controller: AbortController, reason: () => Error): boolean {
+  if (controller.signal.aborted) return false;
+  controller.abort(reason());
+  return true;
 }

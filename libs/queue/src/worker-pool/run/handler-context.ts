@@ -1,10 +1,13 @@
 import type { AnyTransaction } from '@orchd/storage/core';
-import type { WorkflowContext } from '../../handler/durable-context.js';
-import type { Completion } from '../../handler/handler.js';
-import { WARN_ONCE } from '../../handler/with-schemas.js';
+import type { CancelContext, WorkflowContext } from '../../handler/durable-context.js';
+import type { Handler, HandlerOptions } from '../../handler/handler.js';
+import type { Completion } from '../../handler/job-context.js';
+import { WARN_ONCE, withSchemas } from '../../handler/with-schemas.js';
 import type { Job } from '../../job/job.js';
 import { warnOnce, type ContextPort } from './context-port.js';
 import { DurableMethods } from '../durable/durable-methods.js';
+
+const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
 
 /** The `ctx` argument of every handler. Threads and processes load this file, so it must import very little. */
 export class DeliveryContext implements WorkflowContext {
@@ -21,6 +24,20 @@ export class DeliveryContext implements WorkflowContext {
     this.epoch = job.epoch;
     this.#job = job;
     this.#port = port;
+  }
+
+  /** Calls the handler, or its `onCancel` if the job has been cancelled (W5). This is static, so that handlers do not see it. */
+  static run(ctx: DeliveryContext, job: Job, handler: Handler, options: HandlerOptions): unknown {
+    const { onCancel } = options;
+    if (ctx.#job.cleanUp === undefined) return onCancel ? ctx.#arm().then(() => handler.handle(job, ctx)) : handler.handle(job, ctx);
+    if (!onCancel) throw new Error(NO_CLEAN_UP);
+    const cancelCtx = Object.assign(ctx, { stepValue: ctx.#durable.stepValue as CancelContext['stepValue'] });
+    return withSchemas({ handle: (valid) => onCancel(valid, cancelCtx) }, options).handle(job, ctx);
+  }
+
+  async #arm(): Promise<void> {
+    await this.#port.call('armCleanUp', {});
+    this.#port.signals.protectSteps();
   }
 
   [WARN_ONCE](topic: string, message: string): void {

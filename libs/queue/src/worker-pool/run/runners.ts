@@ -10,6 +10,7 @@ import type { Delivery } from '../delivery.js';
 import { recordStart } from '../expiry.js';
 import { BatchCollector, type PartialBatch } from './batch-collector.js';
 import { runWithMiddleware } from './handler-chain.js';
+import { DeliveryContext } from './handler-context.js';
 import { Child } from '../sandbox/child.js';
 import { SandboxRunner } from '../sandbox/sandbox.runner.js';
 import type { LoadFailures } from '../sandbox/load-failures.js';
@@ -60,7 +61,7 @@ export class Runners {
     const handler = collector ? withSchemas({ handle: (job) => collector.add(job, delivery) }, options) : (target as Handler);
     delivery.awaitsBatch = collector !== undefined;
     delivery.start();
-    return runWithMiddleware(this.#middlewareOf(delivery), delivery, (job, ctx) => handler.handle(job, ctx));
+    return runWithMiddleware(this.#middlewareOf(delivery), delivery, (job, ctx) => DeliveryContext.run(ctx, job, handler, options));
   }
 
   /** Kills the sandbox of an abandoned delivery. An inline handler cannot be stopped, and counts as a zombie until it returns. */

@@ -118,7 +118,7 @@ export class SandboxRunner {
     // Calls such as `ctx.children` are answered in the middleware's async context, as they are for an inline handler.
     const context = new AsyncResource('orchd.sandbox');
     const ending = sandbox.run(
-      { kind: 'run', job, payload, attempt: job.attempts + 1 },
+      { kind: 'run', job, payload, attempt: job.attempts + 1, workflow: delivery.workflow },
       { progress: (update) => delivery.progress.add(update), call: (request) => context.runInAsyncScope(() => answer(delivery, request)) },
     );
     delivery.silentMs = () => sandbox.silentMs();

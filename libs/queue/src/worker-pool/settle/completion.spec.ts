@@ -1,4 +1,4 @@
-import type { TransactionalContext } from '../../handler/handler.js';
+import type { TransactionalContext } from '../../handler/job-context.js';
 import { PoolFixture, turns, type Entry } from '../pool.fixture.js';
 
 /** A fake transaction, whose changes take effect when `commit` is called. */

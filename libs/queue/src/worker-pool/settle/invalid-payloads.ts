@@ -1,12 +1,8 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient } from '../../backoff/storage-retry.js';
-import { PROCESS_RECORDS } from '../../saved/reserved.js';
+import { invalidStreak, isReserved, PROCESS_RECORDS, RESERVED, wasRetriedSince } from '../../saved/reserved.js';
 import { savedValues } from '../../saved/saved-values.js';
-import { withoutReserved } from '../../saved/step-format.js';
 import { POLICY } from '../policy.js';
-
-/** The name of the saved value that counts consecutive deliveries with an invalid payload, as `<count> <starts> <epoch>`. */
-const STREAK = 'orchd:invalid';
 
 export interface InvalidPayloadPlan {
   /** When the job is delivered again, or null if it has had its last delivery. */
@@ -25,15 +21,16 @@ export async function planInvalidPayload(storage: StorageAdapter, job: JobRecord
   let earlier = job.releases;
   let hasSteps = false;
   try {
-    let streak = '';
+    const reserved = new Map<string, string>();
     for await (const values of savedValues(storage, job.id, { of: 'steps' })) {
-      streak = values.find(({ name }) => name === STREAK)?.text ?? streak;
-      hasSteps ||= withoutReserved(values).length > 0;
+      for (const { name, text } of values) if (isReserved(name)) reserved.set(name, text ?? '');
+      hasSteps ||= values.some(({ name }) => !isReserved(name));
     }
-    const [saved = 0, starts, epoch] = streak.split(' ').map(Number);
-    // The value is this delivery's own if the reply to its save was lost. An operator's retry resets `starts`, and so restarts the count.
-    const count = epoch === job.epoch ? saved : 1 + (starts === job.starts - 1 ? saved : 0);
-    await storage.save(job, STREAK, `${count} ${job.starts} ${job.epoch}`);
+    const streak = invalidStreak.read(reserved.get(RESERVED.invalid));
+    const continues = streak.starts === job.starts - 1 && !wasRetriedSince(streak, job, reserved.get(RESERVED.retried));
+    // The value is this delivery's own if the reply to its save was lost.
+    const count = streak.epoch === job.epoch ? streak.count : 1 + (continues ? streak.count : 0);
+    await storage.save(job, RESERVED.invalid, invalidStreak.text(count, job));
     earlier = count - 1;
   } catch (error) {
     // A storage that cannot save values has no waits either, so `releases` is close enough.

@@ -1,11 +1,9 @@
 import { createHash } from 'node:crypto';
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { isReserved, refusalStreak, RESERVED, wasRetriedSince } from '../../saved/reserved.js';
 import { firstSaved, savedValues } from '../../saved/saved-values.js';
-import { withoutReserved } from '../../saved/step-format.js';
 import { POLICY } from '../policy.js';
 
-/** The name of the saved value that holds a job's streak, as `<refusals> <releases> <digest>`. It is empty after a snooze. */
-const STREAK = 'orchd:refusals';
 /** Limits the memory that jobs which went on in another process can take. */
 const MAX_UNSAVED = 10_000;
 
@@ -32,7 +30,7 @@ export class Refusals {
     this.#unsaved.delete(job.id);
     if (!this.storage.capabilities.steps) return;
     try {
-      if ((await firstSaved(this.storage, job.id, { of: 'steps', prefix: STREAK }))?.text) await this.#write(job, '');
+      if ((await firstSaved(this.storage, job.id, { of: 'steps', prefix: RESERVED.refusals }))?.text) await this.#write(job, '');
     } catch {
       // The release that follows reports a lost lease or an outage.
     }
@@ -42,19 +40,19 @@ export class Refusals {
     const hash = createHash('sha1').update(`${job.createdAt} ${job.attempts} ${job.error?.at}`);
     let streak = this.#unsaved.get(job.id);
     for await (const values of this.storage.capabilities.steps ? savedValues(this.storage, job.id, { of: 'steps' }) : []) {
-      streak ??= values.find(({ name }) => name === STREAK)?.text ?? undefined;
-      for (const { name, text } of withoutReserved(values)) hash.update(`\n${name}\n${text}`);
+      streak ??= values.find(({ name }) => name === RESERVED.refusals)?.text ?? undefined;
+      for (const { name, text } of values) if (!isReserved(name) || name === RESERVED.retried) hash.update(`\n${name}\n${text}`);
     }
     const digest = hash.digest('base64url');
-    const [refusals, releases, earlierDigest] = streak?.split(' ') ?? [];
-    // An operator's retry resets `releases`.
-    const count = earlierDigest === digest && Number(releases) < job.releases ? Number(refusals) + 1 : 1;
-    await this.#write(job, `${count} ${job.releases} ${digest}`);
+    const earlier = refusalStreak.read(streak);
+    // The streak has no epoch to compare with the mark of a retry, so that mark is part of the digest.
+    const count = earlier.digest === digest && !wasRetriedSince(earlier, job, undefined) ? earlier.count + 1 : 1;
+    await this.#write(job, refusalStreak.text(count, job, digest));
     return count;
   }
 
   async #write(job: JobRecord, streak: string): Promise<void> {
-    if (this.storage.capabilities.steps) return this.storage.save(job, STREAK, streak);
+    if (this.storage.capabilities.steps) return this.storage.save(job, RESERVED.refusals, streak);
     this.#unsaved.delete(job.id);
     if (this.#unsaved.size === MAX_UNSAVED) this.#unsaved.delete(this.#unsaved.keys().next().value!);
     this.#unsaved.set(job.id, streak);

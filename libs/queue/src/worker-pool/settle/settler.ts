@@ -3,7 +3,8 @@ import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapt
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { failureText, shortLocation, stackFrames } from '../../handler/failure-text.js';
 import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
-import type { Completion, DeliveryEndReason, HandlerOptions } from '../../handler/handler.js';
+import type { HandlerOptions } from '../../handler/handler.js';
+import type { Completion, DeliveryEndReason } from '../../handler/job-context.js';
 import { errorOf } from '../../handler/job-events.js';
 import { isLastAttempt } from '../../job/job.js';
 import { ResultText, resultText } from '../../job/result-text.js';
@@ -68,6 +69,7 @@ export class Settler {
   settle(delivery: Delivery, outcome: Outcome): void {
     switch (outcome.kind) {
       case 'returned':
+        if (delivery.job.cleanUp) return this.#finishCleanUp(delivery);
         if (!delivery.isCompleted) return this.#ack(delivery, outcome.value);
         return this.#confirmCommit(delivery, new Error('the transaction passed to ctx.complete was not committed'));
       case 'threw':
@@ -82,6 +84,7 @@ export class Settler {
     if (transaction === undefined)
       throw new InvalidArgumentError('transaction', 'is missing. Without one, return the result from the handler');
     const { job } = delivery;
+    if (job.cleanUp) throw new InvalidArgumentError('complete', 'cannot be used in onCancel. Use step.complete inside a step');
     const { text, losses } = resultText(result, LIMITS.text);
     this.#logResultLosses(delivery, losses);
     if (delivery.hasProgress) {
@@ -144,6 +147,14 @@ export class Settler {
     this.#saveProgress(delivery);
     this.pending.add({ job, cancelled, onStored, onInvalid, send: () => this.outcomes.ack(delivery, text) });
     this.#delivered(delivery, 'done');
+  }
+
+  /** This ack makes the job cancelled (R41), so it has no result to publish. */
+  #finishCleanUp(delivery: Delivery): void {
+    const { job } = delivery;
+    this.#saveProgress(delivery);
+    this.pending.add({ job, cancelled: true, send: () => this.storage.ack(job, null) });
+    this.#delivered(delivery, 'cancelled');
   }
 
   #threw(delivery: Delivery, thrown: unknown): void {

@@ -33,6 +33,8 @@ export class LeaseKeeper extends PeriodicService {
     const nowMs = this.clock.monoMs();
     // After a long pause of this process, ask the storage first: the leases may still be valid (R8).
     if (lateMs < this.intervalMs()) this.#abandonExpiring(nowMs);
+    // A job that cleans up keeps its worker only for as long as its steps need it.
+    for (const delivery of this.loop.active()) if (delivery.cancelRequested && !delivery.steps?.isBusy) delivery.stopCancelled();
     if (this.#inFlight) return;
     const dueMs = nowMs + (this.settings.leaseMs * 2) / 3 + this.intervalMs() / 2;
     const due = this.loop.active().filter((delivery) => delivery.leaseUntilMs <= dueMs || isProgressDue(delivery, nowMs));

@@ -1,24 +1,26 @@
 import { AsyncResource } from 'node:async_hooks';
 import { failureText, stackOf } from '../../../handler/failure-text.js';
 import type { Handler, HandlerOptions } from '../../../handler/handler.js';
+import { mergeStepOptions } from '../../../handler/step-options.js';
 import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
 import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
-import { handlerReturned } from '../../run/context-port.js';
 import { DeliveryContext } from '../../run/handler-context.js';
 import { setInterval } from './primordials.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';
 
-type HandlerModule = Partial<{ handle: Handler['handle']; close: () => unknown; options: HandlerOptions; default: unknown }>;
+type HandlerModule = Partial<{ type: unknown; handle: Handler['handle']; close: () => unknown; options: HandlerOptions; default: unknown }>;
 
 /** Captured before a handler can replace it. */
 const exit = process.exit.bind(process);
 
 /** Runs one handler's jobs, one at a time, inside a thread or a child process. */
 export class HandlerHost {
-  #handle: Handler['handle'] = () => undefined;
+  #handler: Handler = { handle: () => undefined };
+  /** The module's own options that apply here. */
+  #options: HandlerOptions = {};
   #close: () => unknown = () => undefined;
   #hasSchemas = false;
   #current: SandboxPort | null = null;
@@ -47,8 +49,15 @@ export class HandlerHost {
     if (!handler) throw new Error(`the module does not export a 'handle' function`);
     const { options } = handler;
     this.#hasSchemas = isSchema(options?.payload) || isSchema(options?.result);
-    const target = this.#hasSchemas ? withSchemas(handler, options!) : handler;
-    this.#handle = (job, ctx) => target.handle(job, ctx);
+    this.#handler = this.#hasSchemas ? withSchemas(handler, options!) : handler;
+    // Unless it comes from `definition.handler`, an export named `options` can have members with other meanings.
+    const { onCancel } = options ?? module.options ?? {};
+    const isDefined = handler !== module && typeof handler.type === 'string';
+    this.#options = {
+      ...(isDefined && options),
+      payload: this.#hasSchemas ? options!.payload : undefined,
+      onCancel: typeof onCancel === 'function' ? onCancel : undefined,
+    };
     // The result of `definition.handler` has no `close`, so the module exports it separately.
     this.#close = () => (handler.close ? handler.close() : module.close?.());
   }
@@ -69,9 +78,10 @@ export class HandlerHost {
     }
   }
 
-  async #run({ job, payload, attempt }: ToSandbox & { kind: 'run' }): Promise<void> {
+  async #run({ job, payload, attempt, workflow }: ToSandbox & { kind: 'run' }): Promise<void> {
     const { limits } = this.settings;
-    const port = new SandboxPort(this.parent, limits);
+    const { steps, version = workflow.version } = this.#options;
+    const port = new SandboxPort(this.parent, limits, { version, steps: mergeStepOptions(steps, workflow.steps) });
     this.#current = port;
     let reply: HandlerReply;
     try {
@@ -79,8 +89,11 @@ export class HandlerHost {
       const ctx = new DeliveryContext(view, attempt, port);
       this.parent.enter();
       // In its own context, a handler cannot leave a store for the next job with `enterWith`.
-      const value = await new AsyncResource('orchd.job').runInAsyncScope(() => this.#handle(view, ctx));
-      handlerReturned(port);
+      const value = await new AsyncResource('orchd.job').runInAsyncScope(() =>
+        DeliveryContext.run(ctx, view, this.#handler, this.#options),
+      );
+      port.hasReturned = true;
+      if (port.exit) await port.exit.returned();
       // The result is serialized here, so that it does not block the main thread.
       const { text, losses } = resultText(value, limits.text);
       reply = { kind: 'returned', result: text, losses };

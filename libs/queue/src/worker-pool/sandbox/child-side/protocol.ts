@@ -1,7 +1,7 @@
 import { errorFields, failureText, stackOf } from '../../../handler/failure-text.js';
 import { HANDLER_OUTCOME, outcomeOf, type HandlerOutcome } from '../../../handler/handler-outcome.js';
 import type { Job } from '../../../job/job.js';
-import type { ContextCalls, DeliverySignal } from '../../run/context-port.js';
+import type { ContextCalls, DeliverySignal, WorkflowOptions } from '../../run/context-port.js';
 import type { ProgressLimits, ProgressUpdate } from '../../run/progress-buffer.js';
 
 /*
@@ -58,6 +58,7 @@ export type ToSandbox =
       /** The stored JSON. The sandbox parses it. */
       readonly payload: string;
       readonly attempt: number;
+      readonly workflow: WorkflowOptions;
     }
   | { readonly kind: 'signal'; readonly signal: DeliverySignal }
   | CallAnswer
@@ -123,7 +124,16 @@ export function reviveError({ message, stack, outcome, properties }: ThrownValue
 const BEATS = 0;
 const SIGNAL = 1;
 const CELLS = 2;
-const SIGNALS: readonly (DeliverySignal | null)[] = [null, 'draining', 'cancelled', 'timeout', 'hung', 'lease_lost', 'shutdown'];
+const SIGNALS: readonly (DeliverySignal | null)[] = [
+  null,
+  'draining',
+  'stopping',
+  'cancelled',
+  'timeout',
+  'hung',
+  'lease_lost',
+  'shutdown',
+];
 
 /** Memory shared by a thread and the pool. It lets a loop that never awaits send heartbeats and receive signals. */
 export class ThreadCells {

@@ -25,6 +25,7 @@ export class SandboxPort implements ContextPort {
   constructor(
     private readonly parent: ParentChannel,
     limits: TextLimits,
+    readonly workflow: ContextPort['workflow'] = {},
   ) {
     this.#reports = new ProgressBuffer(limits, (loss) => reportLoss(this, loss));
   }

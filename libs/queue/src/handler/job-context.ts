@@ -1,0 +1,61 @@
+import type { AnyTransaction, Transaction } from '@orchd/storage/core';
+
+/** The basic part of `HandlerContext`. Middleware receives this type, and it is small enough for a test to build by hand. */
+export interface JobContext {
+  /**
+   * Fires when the handler should stop: the job was cancelled, timed out, hung or lost its lease, or the shutdown grace period has expired.
+   * Its `reason` is a {@link DeliveryEnded}.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Fires when a shutdown starts. The handler may continue for the grace period, or stop at a safe point with
+   * `ctx.shutdown?.throwIfAborted()`, which releases the job without using an attempt. It is optional only so that tests can build a
+   * context without it.
+   */
+  readonly shutdown?: AbortSignal;
+  /** The fencing token of this delivery. It increases with every delivery, so your database can use it to reject stale writes. */
+  readonly epoch: number;
+  /** The number of this attempt, starting at 1. Deliveries that were requeued or released do not count. */
+  readonly attempt: number;
+  /**
+   * Shows that the handler is alive. This is cheap, and required only with a `heartbeatTimeoutMs`. In a thread it also updates `signal` and
+   * `shutdown`, which a loop that never awaits would otherwise not see.
+   */
+  heartbeat(this: void): void;
+  /** Reports progress, clamped to 0-100, and counts as a heartbeat. It is stored at most once a second, with up to 500 characters of the note. */
+  progress(this: void, percent: number, note?: string): void;
+  /** Appends a line to the job's log and counts as a heartbeat. The last 20 lines are kept, each up to 500 characters. */
+  log(this: void, line: string): void;
+}
+
+/** The argument of {@link TransactionalContext.complete}. */
+export interface Completion<T = Transaction> {
+  /** The open transaction that contains the handler's writes. */
+  readonly transaction: T;
+  /** The job's result. The handler's return value is ignored. */
+  readonly result?: unknown;
+}
+
+/** The part of `HandlerContext` that adds `complete` to {@link JobContext}. */
+export interface TransactionalContext extends JobContext {
+  /**
+   * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and
+   * return after the commit. If the transaction is not committed, the attempt fails. It is available only to inline handlers, on a storage
+   * that supports transactions, such as PostgreSQL.
+   *
+   * Rejects with `lease_lost` if the job was cancelled or taken from this worker. Roll back in that case.
+   */
+  complete(this: void, completion: Completion<AnyTransaction>): Promise<void>;
+}
+
+/** Why `ctx.signal` fired. */
+export type DeliveryEndReason = 'cancelled' | 'timeout' | 'hung' | 'lease_lost' | 'shutdown';
+
+/** The `reason` of `ctx.signal`. */
+export class DeliveryEnded extends Error {
+  override readonly name = 'DeliveryEnded';
+
+  constructor(readonly reason: DeliveryEndReason) {
+    super(`the delivery was aborted: ${reason}`);
+  }
+}

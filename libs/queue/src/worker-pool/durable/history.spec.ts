@@ -1,0 +1,165 @@
+// Examples of the rules W1 to W4. test/workflows checks them for generated programs.
+import { jest } from '@jest/globals';
+import { OrchdError } from '@orchd/storage';
+import type { WorkflowContext } from '../../handler/durable-context.js';
+import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { silentLog } from '../../logging/log.js';
+import { createTestQueue } from '../../testing/create-test-queue.js';
+import { turns } from '../pool.fixture.js';
+import { HOUR, Workflow } from './workflow.fixture.js';
+
+const ONCE = { steps: { maxAttempts: 1 } };
+
+let w: Workflow;
+beforeEach(async () => {
+  w = await Workflow.create();
+  w.f.registry.register('child', w.work('child', 1, new DiscardJob('down')));
+});
+afterEach(() => w.f.close());
+
+const step = (ctx: WorkflowContext, name: string, failures = 0) => ctx.step(name, w.work(name, failures));
+
+async function retried() {
+  expect((await w.finish()).state).toBe('dead');
+  await w.f.queue.bulk('retry', { parent: w.id });
+  await w.f.queue.retry(w.id);
+  return w.finish();
+}
+
+describe('A retry', () => {
+  it.each([0, 1])('ships no parcel after a refund that has failed %d times', async (failures) => {
+    await w.start(async (ctx) => {
+      await Promise.all([step(ctx, 'a', 1), step(ctx, 'b', 1)]).catch(async () => {
+        await step(ctx, 'refund', failures);
+        await turns(10);
+        throw new DiscardJob('refunded');
+      });
+    }, ONCE);
+    await retried();
+    expect(w.ran).toEqual(['a', 'b', ...Array<string>(failures + 1).fill('refund')]);
+  });
+
+  it('runs all failed steps next to a fallback', async () => {
+    await w.start((ctx) => Promise.all([step(ctx, 'text', 1).catch(() => step(ctx, 'mail')), step(ctx, 'a', 1), step(ctx, 'b', 1)]), ONCE);
+    expect((await retried()).result).toEqual(['mail', 'a', 'b']);
+  });
+
+  it('gives an overtaken step new attempts only once', async () => {
+    await w.start((ctx) => Promise.all([step(ctx, 'text', 1).catch(() => step(ctx, 'mail')), step(ctx, 'a', 9)]), ONCE);
+    expect((await retried()).state).toBe('dead');
+    expect(w.ran).toEqual(['text', 'a', 'mail', 'a']);
+  });
+
+  it('is not lost if the next deliveries stop before the step', async () => {
+    const obstacles = [null, new Error('reset'), new SnoozeJob(10)];
+    await w.start(async (ctx) => {
+      const obstacle = obstacles.shift();
+      if (obstacle) throw obstacle;
+      return step(ctx, 'charge', 1);
+    }, ONCE);
+    expect((await retried()).result).toBe('charge');
+  });
+
+  it('recovers a parent that has read the outcomes only after its last step', async () => {
+    await w.start(async (ctx) => {
+      const children = await ctx.children('parts', [{ type: 'child' }]);
+      await step(ctx, 'between');
+      return children.results();
+    }, ONCE);
+    expect((await retried()).result).toEqual(['child']);
+  });
+
+  it('changes a later reading of the outcomes, but not one that the parent has acted on', async () => {
+    await w.start(async (ctx) => {
+      const children = await ctx.children('parts', [{ type: 'child' }]);
+      return [await children.results().catch(() => step(ctx, 'alert')), await children.results()];
+    }, ONCE);
+    expect((await retried()).result).toEqual(['alert', ['child']]);
+  });
+});
+
+describe('A branch next to a failure', () => {
+  const order = (last: (ctx: WorkflowContext) => Promise<unknown>) => async (ctx: WorkflowContext) => {
+    await Promise.all([step(ctx, 'a', 1), ctx.sleep('packing', 1).then(() => step(ctx, 'b'))]).catch(() => step(ctx, 'refund'));
+    await ctx.version(1);
+    await last(ctx);
+  };
+
+  it('does not continue while the catch block leads to steps and sleeps', async () => {
+    await w.start(
+      order((ctx) => ctx.sleep('follow-up', HOUR)),
+      ONCE,
+    );
+    expect((await w.finish()).state).toBe('done');
+    expect(w.ran).toEqual(['a', 'refund']);
+    expect(w.warnings(/both take effect|too early/)).toEqual([]);
+  });
+
+  it('continues with a warning if the handler waits for a signal, which that branch may have to cause', async () => {
+    await w.start(
+      order((ctx) => ctx.waitForSignal('review', { timeoutMs: HOUR })),
+      ONCE,
+    );
+    await w.finish();
+    expect(w.warnings(/both take effect/)[0]).toMatch(/step\('b'\) follows ctx.sleep\('packing'\).*step\('refund'\)/);
+  });
+});
+
+describe('An error of orchd', () => {
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
+    ['timeoutMs', (ctx) => ctx.step('ship', () => 1, { timeoutMs: -1 })],
+    ['used twice', (ctx) => ctx.sleep('ship', 0).then(() => step(ctx, 'ship'))],
+    ['ms', (ctx) => ctx.sleep('wait', NaN)],
+    ['children[0].id', (ctx) => ctx.children('parts', [{ type: 'child', id: 'x' }])],
+  ])('about %s fails the job without reaching its catch block', async (text, call) => {
+    await w.start((ctx) => call(ctx).catch(() => step(ctx, 'refund')), ONCE);
+    expect(await w.finish()).toMatchObject({ state: 'dead', error: { message: expect.stringContaining(text) } });
+    expect(w.ran).toEqual([]);
+  });
+
+  it.each([ONCE, {}])('from the storage does not pass for the failure of a step (%j)', async (options) => {
+    jest.spyOn(w.f.storage, 'save').mockRejectedValueOnce(new OrchdError('forbidden', 'no'));
+    await w.start((ctx) => ctx.step('ship', () => step(ctx, 'label')).catch(() => step(ctx, 'refund')), options);
+    expect(await w.finish()).toMatchObject({ result: 'label', attempts: 1 });
+  });
+});
+
+it("rejects a version above the handler's own", async () => {
+  await w.start((ctx) => ctx.version(3), { version: 2 });
+  expect((await w.finish()).error!.message).toContain("is 3, but the handler's option version is only 2");
+});
+
+it('warns if the loser of a race holds up a wait', async () => {
+  await w.start((ctx) => Promise.any([step(ctx, 'a', 1), step(ctx, 'b')]).then(() => ctx.sleep('nap', 1)), { steps: {} });
+  await w.finish();
+  expect(w.warnings(/sleep\('nap'\) starts only after all attempts of ctx.step\('a'\)/)).toHaveLength(1);
+});
+
+it('warns about a value that loses its content, and not about other instances', async () => {
+  class Row {
+    id = 1;
+  }
+  class Answer extends Row {
+    get text() {
+      return String(this.id);
+    }
+  }
+  await w.start((ctx) =>
+    Promise.all([ctx.step('ask', () => ({ all: [new Answer()] })), ctx.step('load', () => [new Row(), new Date(), {}])]),
+  );
+  await w.finish();
+  expect(w.f.warned).toEqual([expect.stringContaining("step 'ask' loses the getter 'text' of Answer")]);
+});
+
+it.each([
+  [{}, 3],
+  [{ steps: { timeoutMs: HOUR } }, 3],
+  [{ steps: { maxAttempts: 2 } }, 2],
+  [{ atMostOnce: true }, 1],
+])("combines the pool's option steps with %j", async (options, attempts) => {
+  const handle = (_: unknown, ctx: WorkflowContext) => step(ctx, 'a', 9).catch(() => 'final');
+  const queue = await createTestQueue({ log: silentLog, steps: { maxAttempts: 3 }, handlers: { main: { ...options, handle } } });
+  const job = await queue.runToCompletion((await queue.enqueue({ type: 'main' })).id);
+  await queue.close();
+  expect([job.result, w.ran.length]).toEqual(['final', attempts]);
+});

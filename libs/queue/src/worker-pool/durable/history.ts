@@ -1,0 +1,159 @@
+import { savedError } from '../../handler/context-errors.js';
+import type { ChildOutcome } from '../../handler/durable-context.js';
+import { causesOf } from '../../handler/failure-text.js';
+import type { Job } from '../../job/job.js';
+import { RESERVED, seenChild, wasRetriedSince } from '../../saved/reserved.js';
+import type { SavedAttempts } from '../../saved/step-format.js';
+import type { ContextPort } from '../run/context-port.js';
+import { OutcomeOrder } from './outcome-order.js';
+import type { Call } from './pause-order.js';
+import { runningStep, type Scheduler } from './scheduler.js';
+import { StepFailures } from './step-failures.js';
+import type { StepLog } from './step-log.js';
+
+/** A handler can have read any number of failed children. */
+const WRITES_AT_ONCE = 250;
+const READ: Call = { kind: 'children', name: 'outcomes', number: 0, depth: 0, failuresBefore: 0 };
+
+/** One pass of the handler over the outcomes of some children. */
+export interface Reading {
+  /** Whether an earlier delivery has moved on after seeing a child that was not done. */
+  readonly isSettled: boolean;
+  /** Returns the outcome that the handler gets. */
+  see(outcome: ChildOutcome): ChildOutcome;
+}
+
+/**
+ * Enforces W2: the past does not change. Values, signals and versions are saved before the handler sees them. Failures of steps and children
+ * can still change, through a retry, so they are collected here, and `commit` makes them permanent before the next step or wait starts.
+ */
+export class History {
+  /** The failures of steps without attempts. */
+  readonly plainFailures: StepFailures;
+  /** By depth. The steps inside a step report to its function, so they have an order of their own. */
+  readonly #orders: OutcomeOrder[] = [];
+  /** The final failures that the handler has yet to receive, and that a retry would revive. */
+  readonly #undelivered = new Map<Call, SavedAttempts>();
+  /** The names of the steps whose final failures the handler has received, by their errors. */
+  readonly #delivered = new Map<unknown, string>();
+  /** How often the handler has read the outcomes of each `ctx.children` call. */
+  readonly #readings = new Map<string | null, number>();
+  readonly #uncommitted: (() => Promise<unknown>)[] = [];
+  #committing: Promise<unknown> | undefined;
+
+  constructor(
+    private readonly port: ContextPort,
+    private readonly job: Job,
+    private readonly log: StepLog,
+    private readonly scheduler: Scheduler,
+  ) {
+    this.plainFailures = new StepFailures({
+      write: (name, failure) => log.save('failure', name, failure && log.stamped(failure)),
+      warn: (message) => port.call('warn', { message }),
+    });
+  }
+
+  /** The order in which concurrent outcomes reach the handler, or the function of an enclosing step. */
+  orderAt(depth: number): OutcomeOrder {
+    return (this.#orders[depth] ??= new OutcomeOrder());
+  }
+
+  /** Call this before the step or wait with this name starts, and without a name before a cursor is saved. */
+  async commit(next?: string): Promise<void> {
+    for (const [call, state] of this.#undelivered) {
+      // The handler is reacting to another failure, perhaps in a `catch` block that also undoes this step.
+      if (this.scheduler.isOvertaken(call) && this.#undelivered.delete(call)) this.#lock(call.name, state, true);
+    }
+    while (this.#uncommitted.length > 0) {
+      const writes = this.#uncommitted.splice(0, WRITES_AT_ONCE);
+      this.#committing = Promise.resolve(this.#committing).then(() => Promise.all(writes.map((write) => write())));
+    }
+    if (this.#committing) await this.#committing;
+    if (next !== undefined) await this.plainFailures.saveBefore(next);
+  }
+
+  /** Throws a step's final failure, once no step next to it can still succeed. */
+  async deliverFailure(call: Call, state: SavedAttempts): Promise<never> {
+    if (!state.locked) this.#undelivered.set(call, state);
+    await this.scheduler.pause({ call, rank: 'failure', ask: () => Promise.resolve(false) });
+    this.#undelivered.delete(call);
+    if (!isPermanent(state)) this.#lock(call.name, state);
+    this.scheduler.noteFailure();
+    const error = savedError(state.error);
+    this.#delivered.set(error, call.name);
+    throw error;
+  }
+
+  /** Returns the name of the step whose final failure is this error or has caused it. */
+  failedStep(thrown: unknown): string | undefined {
+    return causesOf(thrown).flatMap((cause) => this.#delivered.get(cause) ?? [])[0];
+  }
+
+  /**
+   * Whether an operator's retry gives a step that has failed for good new attempts (W4). An overtaken step may have been undone, unless its
+   * error leaves the handler, which proves that no `catch` block has dealt with it.
+   */
+  isRevived(state: SavedAttempts, hasLeftHandler: boolean): boolean {
+    if (isPermanent(state) || !wasRetriedSince(state, this.job, this.log.reserved.get(RESERVED.retried))) return false;
+    // Version 0.5.0 saved neither an epoch nor `overtaken`, so any permanent failure may have overtaken the step.
+    const mayBeOvertaken = state.overtaken ?? (state.epoch === undefined && this.log.all<SavedAttempts>('attempts').some(isPermanent));
+    return hasLeftHandler || !mayBeOvertaken;
+  }
+
+  /**
+   * Without the option `steps`, and inside a step, a reading gets the current outcomes. It still records that the parent has acted on them.
+   *
+   * @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with
+   */
+  async startReading(name: string | null): Promise<Reading> {
+    const { port, log } = this;
+    const step = runningStep();
+    const isReplayed = port.workflow.steps !== undefined && !step;
+    if (isReplayed) this.#readings.set(name, (this.#readings.get(name) ?? 0) + 1);
+    const prefix = seenChild.prefix(name, this.#readings.get(name) ?? 0, log.inCleanUp);
+    if (isReplayed) await this.read(() => log.load());
+    let hasFailed = false;
+    const see = (current: ChildOutcome): ChildOutcome => {
+      const { id } = current;
+      const saved = isReplayed ? log.reserved.get(prefix + id) : undefined;
+      if (saved === undefined && current.state === 'done') return current;
+      if (!hasFailed) (step?.beforeSave ?? this.#uncommitted).push(() => port.call('actedOnChildren', { name }));
+      hasFailed = true;
+      if (!isReplayed) return current;
+      this.scheduler.noteFailure();
+      if (saved !== undefined) return { id, result: null, ...seenChild.read(saved) };
+      const text = seenChild.text(current);
+      this.#uncommitted.push(() => log.saveReserved(prefix + id, text));
+      return current;
+    };
+    return { isSettled: isReplayed && [...log.reserved.keys()].some((key) => key.startsWith(prefix)), see };
+  }
+
+  /** Reads from the storage for the handler. All other outcomes wait for the answer, so its latency cannot decide a race. */
+  read<T>(request: () => Promise<T>): Promise<T> {
+    if (runningStep()) return request();
+    const answer = this.scheduler.track(() => {
+      const turn = this.orderAt(0).reserve(0);
+      return request().finally(() => this.orderAt(0).wait(turn));
+    });
+    return answer.catch((error: unknown) => this.scheduler.withhold(READ, error));
+  }
+
+  /** @param called the names that the handler had called when it asked */
+  async version(version: number, called: ReadonlySet<string>): Promise<number> {
+    const { log } = this;
+    await log.load();
+    const saved = log.value<number>('version', String(version));
+    if (saved !== undefined) return saved;
+    const isOld = version > Number(log.reserved.get(RESERVED.version) ?? 0) && log.hasBeyond(called);
+    return Number(await log.save('version', String(version), isOld ? version - 1 : version));
+  }
+
+  #lock(name: string, state: SavedAttempts, overtaken?: true): void {
+    this.#uncommitted.push(() => this.log.save('attempts', name, { ...state, locked: true, overtaken }));
+  }
+}
+
+function isPermanent({ locked, overtaken }: SavedAttempts): boolean {
+  return locked === true && !overtaken;
+}

@@ -1,0 +1,53 @@
+import { waitCall } from '../../handler/context-errors.js';
+import { reportLoss, warnOnce, type ContextPort } from '../run/context-port.js';
+import type { Call, Pause } from './pause-order.js';
+
+const MAX_LISTED_CALLS = 3;
+
+/** Warns about concurrent calls that may not do what their author expects. orchd sees the calls, but not the code around them. */
+export class ShapeWarnings {
+  #lastStep: Call | undefined;
+  /** Set while the handler reacts to a call that a later step has overtaken. */
+  #overtaken: Call | undefined;
+
+  constructor(private readonly port: ContextPort) {}
+
+  called(call: Call, pending: () => readonly Call[]): void {
+    if (this.#overtaken) {
+      const problem = `${listed([call])} follows ${listed([this.#overtaken])}, which was pending while ${listed([this.#lastStep!])} ran`;
+      const advice = 'If that step has undone the work of this branch, both take effect. Run such branches as children';
+      warnOnce(this.port, 'resumed branch', `${problem}. ${advice}`);
+      this.#overtaken = undefined;
+    }
+    if (call.kind === 'step') this.#lastStep = call;
+    else this.#checkWaits(pending().filter(({ kind }) => kind !== 'step'));
+  }
+
+  serving({ call, rank }: Pause, all: readonly Pause[]): void {
+    const laterWait = all.find((other) => other.rank === 'wait' && other.call.number > call.number)?.call;
+    if (rank === 'backoff' && laterWait) {
+      const problem = `${listed([laterWait])} starts only after all attempts of ${listed([call])}, even if that step has lost a race`;
+      warnOnce(this.port, 'held wait', `${problem}. Give the steps of a race maxAttempts: 1, or race inside one step`);
+    }
+    const step = this.#lastStep ?? call;
+    // A branch can also throw an error of its own. The only sign of that is a step that was called between two pending waits.
+    const isBetweenWaits = rank === 'wait' && step.number > call.number && all.some((other) => other.call.number > step.number);
+    this.#overtaken = rank !== 'backoff' && (step.failuresBefore > call.failuresBefore || isBetweenWaits) ? call : undefined;
+  }
+
+  returnedBefore(pending: readonly Call[]): void {
+    if (pending.length > 0)
+      reportLoss(this.port, `the handler returned too early: it did not await ${listed(pending)}, whose work may be lost`);
+  }
+
+  #checkWaits(waits: readonly Call[]): void {
+    if (waits.length < 2 || !waits.some(({ kind }) => kind === 'sleep')) return;
+    const problem = `${listed(waits)} are pending together, but waits run one after the other, so a sleep cannot limit another wait`;
+    warnOnce(this.port, 'raced sleep', `${problem}. Use the option timeoutMs of that wait`);
+  }
+}
+
+export function listed(calls: readonly Call[]): string {
+  const shown = calls.slice(0, MAX_LISTED_CALLS).map(({ kind, name }) => waitCall(kind, name));
+  return [...shown, ...(calls.length > shown.length ? [`${calls.length - shown.length} more`] : [])].join(', ');
+}

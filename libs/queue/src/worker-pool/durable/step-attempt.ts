@@ -1,0 +1,98 @@
+// One call of a step's function: its options, its timeout, its transaction, and the description of its failure.
+import type { AnyTransaction } from '@orchd/storage/core';
+import { checkedDelay } from '../../backoff/checked-delay.js';
+import { invalidArgument, savedError } from '../../handler/context-errors.js';
+import type { StepAttempt } from '../../handler/durable-context.js';
+import { causesOf, errorFields, failureText } from '../../handler/failure-text.js';
+import { outcomeOf } from '../../handler/handler-outcome.js';
+import { checkStepOptions, mergeStepOptions, type StepOptions } from '../../handler/step-options.js';
+import type { Job } from '../../job/job.js';
+import { MAX_MESSAGE_LENGTH, reportLoss, type ContextPort, type FailedAttempt } from '../run/context-port.js';
+import type { Call } from './pause-order.js';
+
+export type StepFunction = (step: StepAttempt) => unknown;
+
+/** The JSON of the saved value, or what the function has thrown. */
+export type AttemptOutcome = string | { readonly thrown: unknown };
+
+interface AttemptStore {
+  save(value: unknown, transaction?: AnyTransaction): Promise<string>;
+  reread(): Promise<string | undefined>;
+}
+
+/** Validates the options of a call, and adds those of the handler. Returns undefined for a step without attempts. */
+export function optionsOf(port: ContextPort, { name, depth }: Call, given: StepOptions = {}): StepOptions | undefined {
+  const unknown = typeof given === 'object' ? checkStepOptions(given ?? {}) : [typeof given];
+  if (unknown.length > 0) reportLoss(port, `ctx.step ignored '${unknown[0]}': its options are maxAttempts, backoff and timeoutMs`);
+  const set = (['maxAttempts', 'backoff', 'timeoutMs'] as const).find((option) => given?.[option] !== undefined);
+  if (set && depth > 0) throw invalidArgument(set, `cannot be used in step '${name}', because it is inside another step`);
+  return depth > 0 ? undefined : mergeStepOptions(set && given, port.workflow.steps);
+}
+
+/** Calls the function and saves its value. It rejects only with an error of orchd. */
+export async function runAndSave(
+  name: string,
+  store: AttemptStore,
+  run: (complete: StepAttempt['complete']) => unknown,
+): Promise<AttemptOutcome> {
+  let isInTransaction = false;
+  const complete: StepAttempt['complete'] = async ({ transaction, result }) => {
+    if (transaction === undefined) throw invalidArgument('transaction', 'is missing. Without one, return the value from the step');
+    await store.save(result, transaction);
+    isInTransaction = true;
+  };
+  let outcome: { value: unknown } | { thrown: unknown };
+  try {
+    outcome = { value: await run(complete) };
+  } catch (thrown) {
+    outcome = { thrown };
+  }
+  if (!isInTransaction) return 'value' in outcome ? store.save(outcome.value) : outcome;
+  // A commit can succeed although its reply is lost, and a function can return after a rollback.
+  const committed = await store.reread();
+  return committed ?? ('thrown' in outcome ? outcome : { thrown: new Error(`the transaction of step '${name}' was not committed`) });
+}
+
+/** Calls `run` with a signal that fires after the timeout, if there is one, or when the delivery is interrupted. */
+export async function withTimeout(port: ContextPort, timeoutMs: number, run: (signal: AbortSignal) => unknown): Promise<unknown> {
+  if (timeoutMs === 0) return run(port.signals.forSteps);
+  const timeout = new AbortController();
+  const reason = savedError({ name: 'TimeoutError', message: `took longer than ${timeoutMs} ms (timeoutMs of the step)` });
+  const cancel = port.setTimer(timeoutMs, () => timeout.abort(reason));
+  try {
+    return await run(AbortSignal.any([port.signals.forSteps, timeout.signal]));
+  } catch (error) {
+    throw causesOf(error).includes(reason) ? reason : error;
+  } finally {
+    cancel();
+  }
+}
+
+export function failedAttempt(
+  port: ContextPort,
+  job: Job,
+  step: StepOptions & { name: string; failed: number },
+  thrown: unknown,
+): FailedAttempt {
+  const { name, failed, maxAttempts } = step;
+  const error = errorFields(thrown);
+  let { backoff } = step;
+  // A function cannot leave its thread, so it is called here.
+  if (typeof backoff?.delayMs === 'function') {
+    const { delayMs } = backoff;
+    const delayOf = (): number => delayMs(failed, thrown instanceof Error ? thrown : savedError(error), job);
+    backoff = { ...backoff, delayMs: failed >= (maxAttempts ?? Infinity) ? 0 : delayOrDefault(port, delayOf) };
+  }
+  const isDiscarded = outcomeOf(thrown) !== null;
+  const attempt = { name, failed, error, text: failureText(thrown, MAX_MESSAGE_LENGTH), isDiscarded, backoff, maxAttempts };
+  return Object.defineProperty(attempt, 'thrown', { value: thrown });
+}
+
+function delayOrDefault(port: ContextPort, delayOf: () => number): number | undefined {
+  try {
+    return checkedDelay(delayOf());
+  } catch (error) {
+    reportLoss(port, `a step's backoff.delayMs failed, so the default applies: ${failureText(error, MAX_MESSAGE_LENGTH)}`);
+    return undefined;
+  }
+}
