@@ -1,4 +1,5 @@
 import { expect, it, jest } from '@jest/globals';
+import { createStorage } from '@orchd/storage';
 import { listAll, ServiceFixture } from '../harness/index.js';
 
 // The test fills the memory of a service.
@@ -24,4 +25,28 @@ it('jobs that would exhaust the memory are rejected, and the accepted ones survi
   expect((await service.call('GET', '/readyz')).status).toBe(200);
   await service.kill();
   expect((await listAll(await orchd.start(options))).map(({ id }) => id)).toEqual(accepted);
+});
+
+it('400 waiting jobs with a step of 1 MiB each fit into a heap of 256 MiB, also after a restart', async () => {
+  const flags = ['--role', 'api', '--remote-types', 'any'];
+  const options = { storage: 'wal', dataDir: orchd.folder(), flags, nodeFlags: ['--max-old-space-size=256'] };
+  const job = { queue: 'default', type: 'any', payload: '1' };
+  const ids = Array.from({ length: 400 }, (_, i) => `job-${i}`);
+  const valueOf = (id: string): string => id.padEnd(2 ** 20, 'x');
+  for (const isFirst of [true, false]) {
+    const service = await orchd.start(options);
+    const storage = await createStorage({ storage: 'remote', remoteUrl: service.url });
+    await storage.open();
+    try {
+      await storage.enqueue(isFirst ? ids.map((id) => ({ ...job, id })) : [job]);
+      for (const lease of isFirst ? await storage.claim({ queue: 'default', limit: 400, owner: 'spec', leaseMs: 600_000 }) : []) {
+        await Promise.all([storage.save(lease, 'step', valueOf(lease.id)), storage.release(lease, { inMs: 1e9 })]);
+      }
+      const isIntact = async (id: string): Promise<boolean> => (await storage.saved(id, { of: 'steps' })).values[0]?.text === valueOf(id);
+      if (!isFirst) expect(await Promise.all(ids.map(isIntact))).not.toContain(false);
+    } finally {
+      await storage.close();
+    }
+    await service.kill();
+  }
 });

@@ -8,6 +8,7 @@ import { nodeFileSystem } from './adapters/wal/log/disk/node-file-system.js';
 import { assertApart, assertHoldsLog } from './adapters/wal/wal-tools.js';
 import {
   checkJobSupported,
+  fitsSavedValue,
   hasCode,
   InvalidArgumentError,
   isExtendedSchedule,
@@ -19,7 +20,6 @@ import {
   systemClock,
   type Durability,
 } from './contract/index.js';
-import { fitsSavedValue } from './contract/arguments.js';
 import type { JobExport, JobImporter, MovedJob, ScheduleChange, StorageAdapter, StorageCapabilities } from './contract/index.js';
 import { createStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './settings/storage.settings.js';

@@ -69,6 +69,26 @@ describe('a token with only the scope work', () => {
     expect(await trail()).toEqual([]);
   });
 
+  it('runs the clean-up that a token with only the scope operate has requested, and can skip it', async () => {
+    const [worker, operator] = [await connectAs('work'), await connectAs('operate')];
+    await storage.enqueue([{ ...JOB, id: 'a' }]);
+    const [job] = await worker.claim(CLAIM);
+    await worker.save(job!, 'orchd:cleanup', '');
+    expect(await operator.cancel('a')).toMatchObject({ cleanUp: 'requested' });
+    await worker.release(job!);
+    expect(await worker.claim(CLAIM)).toMatchObject([{ cleanUp: 'started' }]);
+    expect(await worker.cancel('a', { force: true })).toMatchObject({ cleanUp: 'skipped' });
+  });
+
+  it('shares the signal orchd:no-retry with operators, who can read no other signal', async () => {
+    const [worker, operator, name] = [await connectAs('work'), await connectAs('operate'), 'orchd:no-retry'];
+    await storage.enqueue([{ ...JOB, id: 'a' }]);
+    for (const client of [worker, operator]) await client.signal('a', name, '1');
+    for (const client of [worker, operator]) expect(await client.signals('a', { name })).toHaveLength(2);
+    await expect(operator.signals('a')).rejects.toMatchObject(FORBIDDEN);
+    await expect((await connectAs('enqueue')).signal('a', name, '1')).rejects.toMatchObject(FORBIDDEN);
+  });
+
   it('pauses for at most an hour, also on a later connection', async () => {
     await storage.enqueue([JOB]);
     await (await connectAs('work')).claim(CLAIM);

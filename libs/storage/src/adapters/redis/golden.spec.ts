@@ -117,3 +117,15 @@ describeRedis('a namespace that version 0.4.0 wrote in format 6', () => {
     expect(await drain(adapter)).toEqual(['waiting', 'limited', 'z']);
   });
 });
+
+describeRedis('a namespace with clean-ups in format 7', () => {
+  const redis = useRedis();
+  const golden = readGolden('format-7');
+
+  it('has the same jobs, and finishes the clean-up that has started', async () => {
+    const adapter = await restore(redis, golden);
+    expect((await adapter.list({ type: 'order' })).jobs).toEqual(golden.jobs);
+    expect(await drain(adapter)).toEqual(['started']);
+    expect(await adapter.get('started')).toMatchObject({ state: 'cancelled', cleanUp: 'done' });
+  });
+});

@@ -4,6 +4,7 @@ import pg from 'pg';
 import type { JobRecord } from '../../../contract/index.js';
 import { children } from '../../../testing/chapters/children.js';
 import { claim } from '../../../testing/chapters/claim.js';
+import { cleanUps } from '../../../testing/chapters/clean-ups.js';
 import { dedupe } from '../../../testing/chapters/dedupe.js';
 import { enqueue } from '../../../testing/chapters/enqueue.js';
 import { extend } from '../../../testing/chapters/extend.js';
@@ -128,6 +129,8 @@ describePostgres('behind PgBouncer', () => {
   });
 
   const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules, steps, groups, maxActive, unique, children, outcomes];
+  // A pooler in transaction mode forwards no notifications, so only a renewal reports a cancellation.
+  chapters.push({ ...cleanUps, cases: cleanUps.cases.filter(({ title }) => !title.startsWith('emits')) });
   itWithPgBouncer.each(chapters)('transaction mode passes the chapter $title of the kit', async (chapter) => {
     const url = await pooler('transaction');
     for (const [i, kitCase] of chapter.cases.entries()) {

@@ -1,0 +1,111 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../libs/storage/src/contract/saved-values.js';
+import { createStorage, LIMITS, type StorageAdapter, type StorageSettings } from '../../libs/storage/src/core.js';
+import type { Need } from '../harness/describe-with.js';
+import { describeWith } from '../harness/index.js';
+import { REDIS, RedisFixture } from '../harness/redis.js';
+
+/** Version 0.5.0. Its sources come from the history of this repository. */
+const RELEASE = 'fcfe8fe';
+const ROOT = join(import.meta.dirname, '../..');
+const HISTORY: Need = {
+  name: `the history up to ${RELEASE}`,
+  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0,
+  optional: true, // A shallow clone lacks the commit.
+};
+const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: 600_000, types: ['order'] };
+const LARGE = 'x'.repeat(LIMITS.largeSavedBytes);
+
+const factories = { old: createStorage, new: createStorage };
+const adapters: StorageAdapter[] = [];
+
+async function open(version: keyof typeof factories, settings: StorageSettings): Promise<StorageAdapter> {
+  const adapter = await factories[version](settings);
+  adapters.push(adapter);
+  await adapter.open();
+  return adapter;
+}
+
+/** Leaves a ready job that has asked for a clean-up, has a large step and was retried. */
+async function addOrder(current: StorageAdapter): Promise<void> {
+  await current.enqueue([{ id: 'a', queue: 'default', type: 'order', payload: '{}' }]);
+  const [job] = await current.claim(CLAIM);
+  await current.save(job!, CLEAN_UP_VALUE, '');
+  await current.save(job!, 'step', LARGE);
+  await current.nack(job!, { code: 'failed', message: 'no' }, { dead: true });
+  await current.redrive('a');
+}
+
+function itKeepsCleanUpsFromTheRelease(newSettings: () => StorageSettings, startError: RegExp): void {
+  afterEach(async () => {
+    for (const adapter of adapters.splice(0).reverse()) await adapter.close();
+  });
+
+  it('reads retry marks, large steps and a job that has only asked for a clean-up', async () => {
+    const settings = newSettings();
+    const current = await open('new', settings);
+    await addOrder(current);
+    await current.close();
+    const old = await open('old', settings);
+    const { values } = await old.saved('a', { of: 'steps' });
+    expect(values).toMatchObject([{ name: CLEAN_UP_VALUE }, { name: RETRIED_VALUE }, { text: LARGE }]);
+    expect(await old.claim(CLAIM)).toMatchObject([{ id: 'a', starts: 1 }]);
+    // On a shared directory, the old process serves this call.
+    expect(await (await open('new', settings)).cancel('a', { force: true })).toMatchObject({ cancelRequested: true });
+  });
+
+  it('cannot claim a job that has to clean up, and does not start again', async () => {
+    const settings = newSettings();
+    const [current, old] = [await open('new', settings), await open('old', settings)];
+    await addOrder(current);
+    await current.cancel('a');
+    // On PostgreSQL the claim fails, and on Redis it does so once the process has noticed the format.
+    expect(await old.claim(CLAIM).catch(() => [])).toEqual([]);
+    await current.promote('a');
+    expect(await current.claim(CLAIM)).toMatchObject([{ id: 'a', type: 'order', cleanUp: 'started' }]);
+    await old.close();
+    await current.close();
+    await expect(open('old', settings)).rejects.toThrow(startError);
+  });
+}
+
+describeWith([HISTORY], 'version 0.5.0 next to this version', () => {
+  let directory: string;
+  let places = 0;
+
+  beforeAll(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
+    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
+    execFileSync('tar', ['-x', '-C', directory], { input: archive });
+    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+    const released = (await import(join(directory, 'libs/storage/src/storage.factory.ts'))) as { createStorage: typeof createStorage };
+    factories.old = released.createStorage;
+  });
+  afterAll(() => rmSync(directory, { recursive: true }));
+
+  describe('on a shared directory', () => {
+    itKeepsCleanUpsFromTheRelease(() => ({ dataDir: join(directory, `data-${++places}`), shareDataDir: true }), /a newer orchd/);
+  });
+
+  describeWith([REDIS], 'on Redis', () => {
+    const redis = new RedisFixture();
+    itKeepsCleanUpsFromTheRelease(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${++places}` }), /format 7/);
+  });
+
+  describePostgres('on PostgreSQL', () => {
+    let server: PostgresServer;
+    beforeAll(async () => {
+      server = await PostgresServer.start('fsync=off');
+    });
+    afterAll(() => server.stop());
+    itKeepsCleanUpsFromTheRelease(
+      () => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }),
+      /has version 4/,
+    );
+  });
+});
