@@ -112,6 +112,8 @@ it('applies scopes, redaction and the audit trail to the stream', async () => {
     expect(JSON.stringify(await read(reader))).toMatch(/^(?!.*secret).*\[redacted]/);
     expect(JSON.stringify(await read(worker))).toContain('secret');
   }
+  await worker!.save(lease!, 'signal:go', `{"value":${payload},"more":"${'x'.repeat(5000)}"}`);
+  expect((await reader!.saved('b', { of: 'steps', maxBytes: 4096 })).values).toMatchObject([{ text: '', omitted: true }]);
 
   const forbidden = [
     worker!.cancel('a'),
