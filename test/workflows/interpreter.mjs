@@ -107,7 +107,7 @@ async function onCancel(_job, ctx, report) {
 let channel;
 let requests = 0;
 
-export const inThread = interpreter(({ queue }) => async (event) => {
+const inThread = interpreter(({ queue }) => async (event) => {
   channel ??= new BroadcastChannel(queue);
   const replyTo = `${queue} ${event.epoch} ${++requests}`;
   const replies = new BroadcastChannel(replyTo);

@@ -105,8 +105,11 @@ export class Run {
       const isCalm = this.#disturbing.size === 0;
       const { id, state, awaitedSignal = '', waitsFor, finishedAt, error } = (this.job = (await this.#queue.get(this.#id))!);
       if (late.includes(awaitedSignal)) await this.#queue.signal(id, awaitedSignal, 1, { key: 'once' }).catch(unlessFinished);
+      const isWaitingLong = state === 'delayed' && !late.includes(awaitedSignal) && this.job.runAt - this.job.startedAt! > TIMEOUT_MS / 2;
       // A wait for children also waits for the slow children of earlier calls.
-      if (waitsFor === 'children' && this.job.runAt - this.job.startedAt! > LEASE_MS) await this.#queue.bulk('run', { parent: id });
+      if (isWaitingLong && waitsFor === 'children') await this.#queue.bulk('run', { parent: id });
+      // A disturbance moves only the worker's clock, from which the worker may still compute a deadline.
+      else if (isWaitingLong) await this.#queue.runNow(id).catch(unlessFinished);
       if (finishedAt === null || !isCalm) continue;
       if (state !== 'dead' || this.#isRepaired) return;
       this.#isRepaired = this.#areChildrenRepaired = true;

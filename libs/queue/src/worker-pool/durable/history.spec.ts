@@ -163,3 +163,27 @@ it.each([
   await queue.close();
   expect([job.result, w.ran.length]).toEqual(['final', attempts]);
 });
+
+describe('Large values', () => {
+  const MIB = 1024 * 1024;
+  const ofSize = (bytes: number) => () => 'x'.repeat(bytes - 2);
+  beforeEach(() => {
+    w.f.storage.capabilities = { ...w.f.storage.capabilities, largeSaves: true };
+  });
+
+  it('can have 1 MiB each, also under a long name', async () => {
+    await w.start((ctx) => ctx.step('é'.repeat(255), ofSize(MIB)).then(() => ctx.step('embed', ofSize(MIB + 1))), ONCE);
+    expect((await w.finish()).error!.message).toContain(`must not exceed ${MIB} bytes as JSON, but has ${MIB + 1} (in step 'embed')`);
+  });
+
+  it('can have 16 MiB together, across deliveries, and a cursor counts once', async () => {
+    await w.start(async (ctx) => {
+      for (let i = 1; i <= 16; i++) {
+        await ctx.save(ofSize(MIB)());
+        await ctx.step(`part-${i}`, ofSize(MIB));
+        if (i === 8) await ctx.sleep('halfway', 1);
+      }
+    }, ONCE);
+    expect((await w.finish()).error!.message).toContain(`must not exceed ${16 * MIB} bytes together (in step 'part-16')`);
+  });
+});

@@ -1,0 +1,65 @@
+import { readFileSync } from 'node:fs';
+import { DiscardJob, RateLimited } from '../handler/thrown-outcomes.js';
+import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { awaitedMark, invalidStreak, refusalStreak, RESERVED, seenChild, wasRetriedSince } from './reserved.js';
+
+const golden = JSON.parse(readFileSync(new URL('golden.json', import.meta.url), 'utf8')) as Record<string, Record<string, string>>;
+
+it('stores a workflow exactly as golden.json has it', async () => {
+  const w = await Workflow.create();
+  w.f.storage.capabilities = { ...w.f.storage.capabilities, edits: true };
+  w.f.registry.register('child', w.work('child', 1, new DiscardJob('out of stock')));
+  await w.start(
+    async (ctx) => {
+      await ctx.version(2);
+      await ctx.step('größe', w.work('limited', 1, new RateLimited(10, { scope: 'group' })));
+      await ctx.step('charge', w.work('charge', 1));
+      await Promise.all(['a', 'b'].map((name) => ctx.step(name, w.work(name, 1)))).catch(() => ctx.save({ row: 5 }));
+      await ctx
+        .children('parts', [{ type: 'child' }])
+        .results()
+        .catch(() => ctx.sleep('nap', HOUR));
+    },
+    { steps: { maxAttempts: 1 }, version: 2, expireAfterMs: HOUR, onCancel: (_, ctx) => ctx.waitForSignal('returned') },
+    { id: 'order' },
+  );
+  const { queue, storage } = w.f;
+  await w.finish();
+  await queue.retry(w.id);
+  while ((await w.settled()).waitsFor === 'children');
+  await queue.update(w.id, { runAt: w.f.clock.wallMs() + 2 * HOUR });
+  await queue.cancel(w.id);
+  await w.settled();
+  const [child] = (await storage.saved(w.id, { of: 'outcomes' })).values;
+  const { values } = await storage.saved(w.id, { of: 'steps' });
+  const stored = [...values, ...(await storage.signals(w.id, {})), ...(await storage.signals(child!.name, {}))];
+  await w.f.close();
+  const actual = Object.fromEntries(stored.map(({ name, text }) => [name, text!.replace(/"id":"[^"]+"/, '"id":"random"')]));
+  expect(actual).toEqual(golden.workflow);
+});
+
+it('reads and writes the values of version 0.5.0', () => {
+  const meta = golden['0.5.0']!;
+  expect(meta[RESERVED.remove]).toBe('');
+  expect(invalidStreak.read(meta[RESERVED.invalid])).toEqual({ count: 2, starts: 3, epoch: 7 });
+  expect(invalidStreak.text(2, { starts: 3, epoch: 7 })).toBe(meta[RESERVED.invalid]);
+  expect(refusalStreak.read(meta[RESERVED.refusals])).toEqual({ count: 4, releases: 3, digest: 'digest' });
+  expect(awaitedMark.of({ meta })).toEqual({ removedWhen: ['done'], waiter: { token: 'tag-1', keepMs: 30_000 } });
+  expect(awaitedMark.text(awaitedMark.of({ meta })!)).toBe(meta['orchd:awaited']);
+  expect(awaitedMark.of({ meta: golden['0.4.0'] })).toEqual({ removedWhen: ['done', 'dead'] });
+});
+
+it.each([null, '', 'two words\nand a line'])('keeps the error %j of a child', (error) => {
+  expect(seenChild.read(seenChild.text({ state: 'dead', error }))).toEqual({ state: 'dead', error });
+});
+
+it.each([
+  [{ epoch: 5, starts: 1 }, '5 100', true],
+  [{ epoch: 6, starts: 1 }, '5 100', false],
+  [{ failedAt: 99, starts: 1 }, '5 100', true],
+  [{ failedAt: 101, starts: 1 }, '5 100', false],
+  [{ epoch: 5, starts: 3 }, undefined, true],
+  [{ epoch: 9, starts: 3 }, undefined, false],
+])('decides from %j and the mark %j whether there was a retry', (then, mark, expected) => {
+  expect(wasRetriedSince(then, { epoch: 9, starts: 3, releases: 0 }, mark)).toBe(expected);
+});

@@ -1,0 +1,51 @@
+import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
+import { createStorage, type StorageSettings } from 'orchd/storage';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
+import { REDIS, RedisFixture } from '../harness/redis.js';
+import { explore } from './explore.js';
+
+jest.setTimeout(900_000);
+
+const fixture = new ServiceFixture();
+
+function itKeepsTheRules(title: string, settings: () => StorageSettings | Promise<StorageSettings>): void {
+  it(`keeps the rules of workflows ${title}`, async () => {
+    const storage = await createStorage(await settings());
+    await storage.open();
+    try {
+      expect(await explore({ storage, programs: 8, runs: 3, disturbances: 2 })).toEqual([]);
+    } finally {
+      await storage.close();
+    }
+  });
+}
+
+it('keeps the rules of workflows under two disturbances', async () => {
+  expect(await explore({ programs: 200, runs: 4, disturbances: 2 })).toEqual([]);
+});
+
+it('keeps the rules of workflows in threads', async () => {
+  expect(await explore({ inThread: true, programs: 6, runs: 3, disturbances: 1 })).toEqual([]);
+});
+
+itKeepsTheRules('on the WAL', () => ({ storage: 'wal', dataDir: fixture.folder() }));
+
+itKeepsTheRules('on a remote storage', async () => {
+  const { port } = await fixture.start({ storage: 'memory', flags: ['--role', 'api', '--remote-types', 'main,child'] });
+  return { storage: 'remote', remoteUrl: `http://127.0.0.1:${port}` };
+});
+
+describeWith([REDIS], 'Redis', () => {
+  const redis = new RedisFixture();
+  itKeepsTheRules('on Redis', () => ({ storage: 'redis', redisUrl: `redis://127.0.0.1:${redis.server.port}` }));
+});
+
+describePostgres('PostgreSQL', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+  afterAll(() => server.stop());
+  itKeepsTheRules('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
+});
