@@ -30,6 +30,7 @@ import { payloadText, signalText, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { validate } from './job/schema.js';
+import type { NoRetry } from './saved/no-retry.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
 import { readTimeline } from './timeline/timeline.js';
@@ -38,6 +39,7 @@ import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog, inWords } from './logging/log.js';
+import { Ancestry } from './management/ancestry.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
 import { retryPage, runBulk } from './management/bulk.js';
@@ -120,7 +122,7 @@ export class QueueService {
     this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware: this.#middleware, waits, ignored: this.#ignored, isRunning });
     this.#bulk = {
       storage,
-      cancel: (id, children) => this.cancel(id, { children }),
+      cancel: (id, options) => this.cancel(id, options),
       runNow: (job) => this.#runNow(job.id, job),
       assertAccepting: () => this.#assertAccepting(),
     };
@@ -223,7 +225,7 @@ export class QueueService {
 
   /** Resolves with one page of a job's steps, of its children's outcomes or of its open children. It is empty if the job does not exist. */
   saved(id: string, query: SavedListQuery): Promise<SavedList> {
-    this.#ignored.check('saved', query, ['of', 'cursor', 'limit', 'prefix']);
+    this.#ignored.check('saved', query, ['of', 'cursor', 'limit', 'prefix', 'name']);
     return listSaved(this.storage, id, query);
   }
 
@@ -369,19 +371,32 @@ export class QueueService {
 
   /**
    * Cancels a job and resolves with it. A running job stays `active` with `cancelRequested` set: its `ctx.signal` fires, and the handler
-   * has one second to stop. Rejects with `not_found` or `already_finished`.
+   * has one second to stop. A started job whose handler has `onCancel` stays unfinished until it has cleaned up, which `cleanUp` reports.
+   * Rejects with `not_found` or `already_finished`.
    *
    * @param options.children also cancels all open descendants, and waits briefly for running jobs to stop. This is not atomic, so repeat the
    * call if it fails. It therefore also accepts a job that has already finished.
+   * @param options.force skips the clean-up, even if it has started
    */
-  async cancel(id: string, options?: { children?: boolean }): Promise<Job> {
-    this.#ignored.check('cancel', options, ['children']);
-    const children = options?.children ?? false;
-    checkFlag('children', children);
-    return toJob(await (children ? cancelTree(this.storage, this.#waits, this.#events, id) : cancelJob(this.storage, this.#events, id)));
+  async cancel(id: string, options?: { children?: boolean; force?: boolean }): Promise<Job> {
+    this.#ignored.check('cancel', options, ['children', 'force']);
+    const children = checkFlag('children', options?.children ?? false);
+    const how = { force: options?.force };
+    return toJob(
+      await (children ? cancelTree(this.storage, this.#waits, this.#events, id, how) : cancelJob(this.storage, this.#events, id, how)),
+    );
   }
 
-  /** Makes a dead or cancelled job ready again and resets its attempt counters. Rejects with `not_found`, `not_dead` or `draining`. */
+  /** Resolves with the reason why a bulk retry skips this dead or cancelled job, such as its copy. Resolves with null for any other job. */
+  async whyNotRetry(id: string): Promise<NoRetry | null> {
+    const job = await this.storage.get(id);
+    return job?.state === 'dead' || job?.state === 'cancelled' ? new Ancestry(this.storage).whyNotRetry(job) : null;
+  }
+
+  /**
+   * Makes a dead or cancelled job ready again and resets its attempt counters, even if a bulk retry would skip it. Rejects with `not_found`,
+   * `not_dead` or `draining`, and with `conflict` if the job has no payload any more, or is cancelled and has a `cleanUp`.
+   */
   retry(id: string): Promise<Job>;
   retry(id: string, extra?: unknown): Promise<Job> {
     this.#ignored.none('retry', extra);
@@ -389,9 +404,9 @@ export class QueueService {
   }
 
   /**
-   * Enqueues a copy of a dead or cancelled job, with its options, group and metadata, but without its steps, children and signals. The
-   * original does not change, and a repeated call returns the same copy. Rejects with `not_found`, `not_dead`, or `conflict` if the job is a
-   * child, was enqueued with children, or has no payload any more.
+   * Enqueues a copy of a dead or cancelled job, with its options, group and metadata, but without its steps, children and signals. Bulk
+   * retries then skip the original, and a repeated call returns the same copy. Rejects with `not_found`, `not_dead`, or `conflict` if the job
+   * is a child, was enqueued with children, died during its clean-up, or has no payload any more.
    *
    * @param change.payload replaces the payload, and is checked as in {@link update}
    */
@@ -534,6 +549,7 @@ export class QueueService {
   /**
    * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
    * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
+   * It skips the same jobs as {@link bulk}.
    *
    * @deprecated Use {@link bulk} with the action `retry`, which processes all pages.
    */

@@ -1,18 +1,19 @@
 import { hasCode, type ErrorCode, type JobRecord, type JobState, type StorageAdapter } from '@orchd/storage/core';
-import { savedValues } from '../saved/saved-values.js';
+import { firstSaved, savedValues } from '../saved/saved-values.js';
 import { currentWaits } from '../saved/wait-changes.js';
+import type { Ancestry } from './ancestry.js';
 import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
 
 /** What bulk actions need from `QueueService`. */
 export interface BulkHost {
   readonly storage: StorageAdapter;
-  cancel(id: string, children: boolean): Promise<unknown>;
+  cancel(id: string, options: Pick<BulkOptions, 'children' | 'force'>): Promise<unknown>;
   runNow(job: JobRecord): Promise<unknown>;
   /** Throws `draining` if this process accepts no more jobs. */
   assertAccepting(): void;
 }
 
-export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiting'> {
+export interface ActionContext extends Pick<BulkOptions, 'children' | 'stopWaiting' | 'force'> {
   readonly host: BulkHost;
   readonly states: readonly JobState[];
 }
@@ -26,10 +27,11 @@ export interface PageContext extends ActionContext {
   readonly selectsByAge: boolean;
   /** Whether the filter lists `delayed` in its own `states`. */
   readonly listsDelayed: boolean;
+  /** Whether the filter has `parent`. */
+  readonly selectsByParent: boolean;
   /** Whether the job matches the filter and is not skipped. */
   selects(job: JobRecord): Promise<boolean>;
-  /** Resolves with null if the job is not a child, or if its parent has been deleted. */
-  parentOf(job: JobRecord): Promise<JobRecord | null>;
+  readonly ancestry: Ancestry;
 }
 
 export interface ActionRules {
@@ -50,10 +52,13 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   retry: {
     states: ['dead', 'cancelled'],
     defaultStates: ['dead'],
-    skipReason: (job, { asOf }) => {
+    skipReason: async (job, { asOf, force, selectsByParent, ancestry }) => {
       if (job.emptied) return 'payload_removed';
+      if (job.state === 'cancelled' && job.cleanUp) return 'cleaned_up';
       // A child is also reached through its parent, and may have been retried and have died again by its second visit.
-      return job.parent !== undefined && job.finishedAt! > asOf ? 'changed' : null;
+      if (job.parent !== undefined && job.finishedAt! > asOf) return 'changed';
+      const fact = force ? null : await ancestry.whyNotRetry(job);
+      return fact === null || (fact.reason === 'parent_acted' && selectsByParent) ? null : fact.reason;
     },
     first: failedChildren,
     apply: async ({ id }, { host }) => {
@@ -74,10 +79,12 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   },
   cancel: {
     states: UNFINISHED,
-    skipReason: (job, context) =>
-      job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested),
+    skipReason: (job, context) => {
+      if (job.cleanUp === 'requested' || job.cleanUp === 'started') return context.force ? null : 'cleaning_up';
+      return job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested);
+    },
     first: parents,
-    apply: ({ id }, { host, children = false }) => host.cancel(id, children),
+    apply: ({ id }, { host, children = false, force }) => host.cancel(id, { children, force }),
   },
   delete: {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
@@ -93,18 +100,19 @@ function isOpen({ state }: JobRecord): boolean {
 
 /** A parent would be woken by the loss of its last open child, and would run. */
 async function* parents(jobs: readonly JobRecord[], context: PageContext): AsyncGenerator<(JobRecord | null)[]> {
-  yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.parentOf(job)));
+  yield Promise.all(jobs.filter((job) => job.parent !== undefined && isOpen(job)).map((job) => context.ancestry.parentOf(job)));
 }
 
 /** A parent that is retried before its children would not wait for them. */
 async function* failedChildren(jobs: readonly JobRecord[], { host: { storage } }: PageContext): AsyncGenerator<(JobRecord | null)[]> {
   if (!storage.capabilities.children) return;
-  // A list does not show which jobs are parents. Only a job that has waited before, or was cancelled while it waited, can wait again.
-  const waited = jobs.filter(({ releases, runAt, finishedAt }) => releases > 0 || runAt > (finishedAt ?? Infinity));
-  for (const parent of await Promise.all(waited.map(({ id }) => storage.get(id)))) {
-    if (!parent?.children) continue;
+  // A list does not show which jobs are parents.
+  const firstOutcomes = await Promise.all(jobs.map(({ id }) => firstSaved(storage, id, { of: 'outcomes' })));
+  for (const parent of jobs.filter((_, i) => firstOutcomes[i])) {
     for await (const outcomes of savedValues(storage, parent.id, { of: 'outcomes' })) {
-      yield Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => storage.get(name)));
+      const children = await Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => storage.get(name)));
+      // An unrelated job may have reused the id of a deleted child.
+      yield children.filter((child) => child?.parent === parent.id);
     }
   }
 }
@@ -119,7 +127,7 @@ async function whyStillNeeded(job: JobRecord, context: PageContext, remains: (pa
   if (!context.listsDelayed && job.state === 'delayed' && job.waitsFor !== 'group' && job.runAt > context.now) {
     return job.waitsFor === undefined ? 'not_due' : `waits_for_${job.waitsFor}`;
   }
-  const parent = await context.parentOf(job);
+  const parent = await context.ancestry.parentOf(job);
   return parent !== null && remains(parent) && !(await context.selects(parent)) ? 'parent_remains' : null;
 }
 

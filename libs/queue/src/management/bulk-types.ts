@@ -36,6 +36,11 @@ export interface BulkOptions {
   readonly children?: boolean;
   /** For `run`: also runs jobs that are in `ctx.sleep` or are waiting for their children or a signal. They are skipped by default. */
   readonly stopWaiting?: boolean;
+  /**
+   * For `retry`: also retries the jobs that would be skipped as `started_over` or `parent_acted`. For `cancel`: skips the clean-up of
+   * `onCancel`, even if it has started.
+   */
+  readonly force?: boolean;
   /** Called after each page. If it is present, the jobs are counted first to obtain `total`. */
   readonly onProgress?: (progress: BulkReport & { readonly total: number }) => void;
   /** Called after each page with the ids of the jobs that it changed, or would change in a dry run. */
@@ -46,6 +51,10 @@ export interface BulkOptions {
  * Why a bulk action left a matching job unchanged.
  *
  * - `payload_removed`: the job cannot be retried without its payload.
+ * - `started_over`: it or one of its ancestors was started over, so a copy does its work.
+ * - `parent_acted`: an ancestor has continued without its work, or has cleaned up. A filter with `parent` retries such a job.
+ * - `cleaned_up`: it was cancelled and has a `cleanUp`, so it cannot be retried.
+ * - `cleaning_up`: it has already been cancelled, and its clean-up has not finished.
  * - `waits_for_group`: it is already due, and waits for a slot in its group.
  * - `waits_for_children`: it waits for its children.
  * - `waits_for_signal`: it waits for a signal.
@@ -57,6 +66,10 @@ export interface BulkOptions {
  */
 export type SkipReason =
   | 'payload_removed'
+  | 'started_over'
+  | 'parent_acted'
+  | 'cleaned_up'
+  | 'cleaning_up'
   | 'waits_for_group'
   | 'waits_for_children'
   | 'waits_for_signal'

@@ -2,6 +2,7 @@ import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/stor
 import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage/core';
 import { checkChoice, checkDuration, checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
+import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
 import { BulkActionError, type BulkAction, type BulkFilter, type BulkOptions, type BulkReport, type SkipReason } from './bulk-types.js';
 import { checkChoices, matchesFilter, splitFilter, type SplitFilter } from './job-filter.js';
@@ -11,6 +12,7 @@ const BULK_OPTIONS: OptionChecks<BulkOptions> = {
   all: is.boolean,
   children: is.boolean,
   stopWaiting: is.boolean,
+  force: is.boolean,
   limit: is.integer(1),
   asOf: is.integer(0),
   cursor: is.anything,
@@ -40,7 +42,11 @@ export async function runBulk(host: BulkHost, action: BulkAction, filter: BulkFi
 export async function retryPage(host: BulkHost, query: ListQuery): Promise<{ ids: string[]; nextCursor: string | null }> {
   host.assertAccepting();
   const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
-  const { ids, failure } = await applyToPage(ACTIONS.retry, jobs, { host, states: ['dead'] });
+  const { rules, context } = await planOf(host, 'retry', {}, {});
+  const listed = new Set(jobs.map(({ id }) => id));
+  const page = new BulkPage({ rules, context, query: {}, tests: [({ id }) => listed.has(id)] }, Infinity);
+  await page.run(jobs);
+  const { ids, failure } = page;
   if (failure === undefined) return { ids, nextCursor };
   if (ids.length === 0 && !failure.isUncertain) throw failure.error;
   const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
@@ -50,9 +56,10 @@ export async function retryPage(host: BulkHost, query: ListQuery): Promise<{ ids
 function checkAction(action: BulkAction, options: BulkOptions): void {
   checkChoice('action', action, Object.keys(ACTIONS));
   // A misspelled `dryRun` must not be ignored.
-  const { children, stopWaiting, asOf, cursor } = checkOptions('a bulk action', options, BULK_OPTIONS);
+  const { children, stopWaiting, force, asOf, cursor } = checkOptions('a bulk action', options, BULK_OPTIONS);
   if (children && action !== 'cancel') throw new InvalidArgumentError('children', 'applies only to cancel');
   if (stopWaiting && action !== 'run') throw new InvalidArgumentError('stopWaiting', 'applies only to run');
+  if (force && action !== 'retry' && action !== 'cancel') throw new InvalidArgumentError('force', 'applies only to retry and cancel');
   if (asOf === undefined && cursor !== undefined)
     throw new InvalidArgumentError('asOf', 'is required with a cursor. Pass the value from the same report');
 }
@@ -83,9 +90,11 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
       states: rules.states.filter((state) => states.includes(state)),
       children: options.children,
       stopWaiting: options.stopWaiting,
+      force: options.force,
       now,
       asOf,
       selectsByAge: olderThanMs !== undefined,
+      selectsByParent: filter.parent !== undefined,
       listsDelayed: filter.states?.includes('delayed') ?? false,
     },
     query: { ...query, createdBefore: Math.min(query.createdBefore ?? Infinity, asOf + 1), brief: true, patienceMs: PAGE_PATIENCE_MS },
@@ -139,7 +148,7 @@ async function listStates(storage: StorageAdapter, states: readonly JobState[], 
 /** A bulk action with its checked filter. */
 export interface BulkPlan extends SplitFilter {
   readonly rules: ActionRules;
-  readonly context: Omit<PageContext, 'selects' | 'parentOf'>;
+  readonly context: Omit<PageContext, 'selects' | 'ancestry'>;
 }
 
 /** Applies a bulk action to one page of jobs, and before that to those of their relatives that must go first. */
@@ -152,7 +161,6 @@ class BulkPage {
   lastId: string | undefined;
   failure: PageOutcome['failure'];
   readonly #context: PageContext;
-  readonly #parents = new Map<string, Promise<JobRecord | null>>();
   readonly #visited = new Set<string>();
   readonly #reasons = new Map<string, SkipReason>();
 
@@ -161,7 +169,7 @@ class BulkPage {
     private readonly plan: BulkPlan,
     private readonly limit: number,
   ) {
-    this.#context = { ...plan.context, selects: (job) => this.#selects(job), parentOf: (job) => this.#parentOf(job) };
+    this.#context = { ...plan.context, selects: (job) => this.#selects(job), ancestry: new Ancestry(plan.context.host.storage) };
   }
 
   /** Never rejects. An error of the storage is in `failure`. */
@@ -214,13 +222,5 @@ class BulkPage {
     const reason = await rules.skipReason(job, this.#context);
     if (reason !== null) this.#reasons.set(job.id, reason);
     return reason === null;
-  }
-
-  async #parentOf({ parent: id, createdAt }: JobRecord): Promise<JobRecord | null> {
-    if (id === undefined) return null;
-    if (!this.#parents.has(id)) this.#parents.set(id, this.#context.host.storage.get(id));
-    const parent = await this.#parents.get(id)!;
-    // An unrelated job may have reused the id of a deleted parent.
-    return parent?.children && parent.createdAt <= createdAt ? parent : null;
   }
 }

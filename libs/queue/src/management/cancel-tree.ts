@@ -7,20 +7,26 @@ import type { JobWaits } from '../waiting/job-waits.js';
 const STOP_TIMEOUT_MS = 3000;
 
 /** Cancels one job. If the job is running, its worker emits the event once the handler has stopped. */
-export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string): Promise<JobRecord> {
-  const job = await storage.cancel(id);
+export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: { force?: boolean }): Promise<JobRecord> {
+  const job = await storage.cancel(id, options);
   if (job.state === 'cancelled') events.emit(['cancelled'], null, job);
   return job;
 }
 
 /** Cancels a job and its open descendants. Parents are cancelled first, because cancelling its last child would start a parent. */
-export async function cancelTree(storage: StorageAdapter, waits: JobWaits, events: JobEvents, id: string): Promise<JobRecord> {
+export async function cancelTree(
+  storage: StorageAdapter,
+  waits: JobWaits,
+  events: JobEvents,
+  id: string,
+  options?: { force?: boolean },
+): Promise<JobRecord> {
   requireCapability(storage.capabilities, 'children', 'children');
 
   async function stop(jobId: string): Promise<void> {
     try {
       // A running job may be adding children right now. They can be listed only after it has stopped.
-      if ((await cancelJob(storage, events, jobId)).state === 'active') await waits.forJob(jobId, STOP_TIMEOUT_MS);
+      if ((await cancelJob(storage, events, jobId, options)).state === 'active') await waits.forJob(jobId, STOP_TIMEOUT_MS);
     } catch (error) {
       if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
     }

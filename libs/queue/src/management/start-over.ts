@@ -29,6 +29,9 @@ async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<
   const { id, state, parent } = job;
   if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
   if (job.emptied) throw jobIsEmptied(id);
+  if (state === 'dead' && job.cleanUp) {
+    throw new OrchdError('conflict', `job ${id} died during its clean-up. Retry it to finish the clean-up, and then start it over`);
+  }
   if (parent !== undefined && (await storage.get(parent)) !== null) {
     const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;
     throw new OrchdError('conflict', message);

@@ -20,6 +20,8 @@ import { RemoteRoster, UNNAMED } from './remote-roster.js';
 
 /** Without a reason, aborting creates a `DOMException`, which is slow. */
 const INTERRUPTED = 'interrupted';
+/** How long a job that is cleaning up is delayed after a remote worker has claimed it. */
+const CLEAN_UP_DELAY_MS = 5000;
 
 /** The limits of a queue, which apply across all workers. */
 export type QueueLimits = Omit<QueueWorkers, 'workers'>;
@@ -155,8 +157,9 @@ export class RemoteWorkers {
     }
   }
 
-  /** A claim that found only expired jobs is repeated, because the worker would take an empty response for an empty queue. */
+  /** A claim that found only expired jobs and clean-ups is repeated, because the worker would take an empty response for an empty queue. */
   async #claimUnexpired(claim: RemoteClaim & { readonly worker: string }): Promise<JobRecord[]> {
+    const seen = new Set<string>();
     for (let { waitMs } = claim; ; waitMs = 0) {
       const limits = this.#limitsOf(claim.queue);
       const records = await this.#claimAsOrdered({ ...claim, waitMs }, limits);
@@ -164,13 +167,20 @@ export class RemoteWorkers {
       const mayRun = await Promise.all(
         records.map((job) => this.#prepare(job, expiries?.get(job), limits.rate !== undefined, claim.signal)),
       );
-      const hasOnlyExpired = records.length > 0 && records.every((job) => expiries?.get(job) === 'expired');
-      if (!hasOnlyExpired || claim.signal.aborted) return records.filter((_, index) => mayRun[index]);
+      const isRepeated = records.length > 0 && records.every((job) => (job.cleanUp ? !seen.has(job.id) : expiries?.get(job) === 'expired'));
+      for (const { id, cleanUp } of records) if (cleanUp) seen.add(id);
+      if (!isRepeated || claim.signal.aborted) return records.filter((_, index) => mayRun[index]);
     }
   }
 
   /** Resolves with true if the worker can have the job. Otherwise the job has been expired or released. */
   async #prepare(job: JobRecord, expiry: Expiry | undefined, claimedWithRate: boolean, signal: AbortSignal): Promise<boolean> {
+    if (job.cleanUp) {
+      // Only a worker pool can run `onCancel`. A remote worker would do the work that was cancelled.
+      await this.storage.refund(job, { claimedWithRate }).catch(() => undefined);
+      await this.storage.release(job, { inMs: CLEAN_UP_DELAY_MS }).catch(() => undefined);
+      return false;
+    }
     if (this.queue.expireAfterMsOf(job.type) === undefined) return true;
     if (expiry === undefined && !signal.aborted && (await recordStart(this.storage, job))) return true;
     if (expiry === 'expired') await expireJob(this.storage, this.#settings, job, claimedWithRate);

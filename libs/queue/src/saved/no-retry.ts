@@ -76,7 +76,7 @@ export async function readNoRetry(storage: StorageAdapter, job: JobRecord, paren
   // Without `filters`, each lookup would have to read all jobs.
   if (!filters || job.finishedAt === null) return [];
   const { jobs } = await storage.list({ dedupeKey: copyKey(job), limit: 1, brief: true });
-  return jobs.map(({ id }) => ({ reason: 'started_over', copy: id }));
+  return jobs.filter(({ dedupeKey }) => dedupeKey === copyKey(job)).map(({ id }) => ({ reason: 'started_over', copy: id }));
 }
 
 /** The name of the parent's value for the call that created this child. */

@@ -1,6 +1,7 @@
+import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import type { JobState, SavedKind, SavedQuery, SavedValue, StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
-import { readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StepKind } from './step-format.js';
+import { readStep, stepKey, withoutReserved, type SavedAttempts, type SavedFailure, type StepKind } from './step-format.js';
 
 /** Selects a page of `QueueService.saved`. */
 export interface SavedListQuery {
@@ -10,6 +11,8 @@ export interface SavedListQuery {
   readonly cursor?: string;
   /** Defaults to 100, and is at most 1,000. */
   readonly limit?: number;
+  /** With `steps`, selects only the value of the step with this name, or of `cursor`, and returns it whole whatever its size. */
+  readonly name?: string;
 }
 
 /** A value that a job's handler saved, or one of the job's children. */
@@ -27,8 +30,10 @@ export interface SavedEntry {
   readonly value: unknown;
   /** The error message of a dead child, or of a step whose failure is saved. It is null otherwise. */
   readonly error: string | null;
-  /** True if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  /** True if `value` is null because it exceeds 64 KiB. Read a step's value by its `name`, and a child's result from the child. */
   readonly omitted?: true;
+  /** The size of a step's omitted value. */
+  readonly bytes?: number;
 }
 
 /** One page of saved values. A page can be shorter than the limit, and the last page can be empty. */
@@ -41,16 +46,25 @@ export interface SavedList {
 
 /** Resolves with a page for `QueueService.saved`. */
 export async function listSaved(storage: StorageAdapter, id: string, query: SavedListQuery): Promise<SavedList> {
-  const { values, nextCursor } = await storage.saved(id, query);
+  if (query?.name !== undefined) return { values: await wholeValues(storage, id, query), nextCursor: null };
+  const { values, nextCursor } = await storage.saved(id, { ...query, maxBytes: LIMITS.savedBytes });
   return { values: query.of === 'steps' ? withoutReserved(values).flatMap(stepEntries) : values.map(toSavedEntry), nextCursor };
 }
 
+async function wholeValues(storage: StorageAdapter, id: string, { of, name }: SavedListQuery): Promise<SavedEntry[]> {
+  if (of !== 'steps' || typeof name !== 'string') throw new InvalidArgumentError('name', 'must be a string, and applies only to steps');
+  const keys = [stepKey('cursor', name), stepKey('step', name)];
+  const values = await Promise.all(keys.map((prefix) => firstSaved(storage, id, { of, prefix })));
+  return values.flatMap((value) => (value && keys.includes(value.name) ? stepEntries(value) : []));
+}
+
 /** A forgotten failure, a step between its attempts and a version have no entry. */
-function stepEntries({ name: key, text }: SavedValue): SavedEntry[] {
+function stepEntries({ name: key, text, omitted, bytes }: SavedValue): SavedEntry[] {
   const { name, kind, json } = readStep(key, text ?? '');
-  const value = json === '' ? null : parseStored(json);
+  const value = json === '' || omitted ? null : parseStored(json);
   if (kind === 'version' || (kind === 'attempts' && !(value as SavedAttempts | null)?.final)) return [];
-  if (kind !== 'failure' && kind !== 'attempts') return [{ name, kind, state: null, value, error: null }];
+  if (kind !== 'failure' && kind !== 'attempts')
+    return [{ name, kind, state: null, value, error: null, ...(omitted && { omitted, bytes }) }];
   return value === null ? [] : [{ name, kind: 'step', state: null, value: null, error: (value as SavedFailure).error.message }];
 }
 

@@ -1,5 +1,5 @@
 // Reads the saved values of a job, and combines those of each step with the heartbeat's report into the step's row.
-import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { savedValues } from '../saved/saved-values.js';
 import { CULPRIT_PREFIX, readStep, withoutReserved, type SavedAttempts, type SavedFailure, type StoredKind } from '../saved/step-format.js';
@@ -22,12 +22,12 @@ export interface Saved {
 export async function readSaved(storage: StorageAdapter, id: string): Promise<Saved[]> {
   if (!storage.capabilities.steps) return [];
   const saved: Saved[] = [];
-  for await (const page of savedValues(storage, id, { of: 'steps' })) {
-    for (const { name: key, text, note } of withoutReserved(page)) {
+  for await (const page of savedValues(storage, id, { of: 'steps', maxBytes: LIMITS.savedBytes })) {
+    for (const { name: key, text, note, omitted } of withoutReserved(page)) {
       const { kind, name, json } = readStep(key, text ?? '');
       const isCulprit = key.startsWith(CULPRIT_PREFIX);
       if ((kind === 'failure' || kind === 'attempts') && json === '' && !isCulprit) continue;
-      const isLarge = json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor');
+      const isLarge = omitted ?? (json.length > MAX_VALUE_LENGTH && (kind === 'step' || kind === 'cursor'));
       const value = json === '' || isLarge ? undefined : parseStored(json);
       saved.push({ kind: isCulprit ? 'culprit' : kind, name, value, isLarge, note: readNote(note) });
     }
@@ -86,6 +86,8 @@ export class StepEntries {
     if (state.final || job.finishedAt !== null) return { ...last, ...(locked && { locked }) };
     const wasDue = until <= job.startedAt!;
     const isReported = this.running.some((run) => run.name === name && run.startedAt >= failedAt);
+    // A step that was between its attempts when the job was cancelled gets no further attempt.
+    if (job.cleanUp && !isReported && epoch !== job.epoch) return last;
     if (isReported || (job.state === 'active' && wasDue)) return { ...last, status: 'running', attempt: failed + 1, finishedAt: null };
     if (job.state === 'active') return { ...last, until };
     if (job.state !== 'delayed' || job.waitsFor !== undefined || (wasDue && epoch !== job.epoch)) return last;

@@ -8,9 +8,11 @@ export interface Timeline {
 
 /**
  * `step`, `sleep`, `children` and `signal` are the `ctx` calls, and `cursor` stands for `ctx.save`. `received` is the arrival of a signal.
- * `delayed` is time before the job was due, and `queued` is time from then until it was claimed.
+ * `delayed` is time before the job was due, and `queued` is time from then until it was claimed. `clean_up` is the last entry of a job
+ * that has a `cleanUp`.
  */
-export type TimelineKind = 'enqueued' | 'delayed' | 'queued' | 'attempt' | 'step' | 'cursor' | 'sleep' | 'children' | 'signal' | 'received';
+export type TimelineKind =
+  'enqueued' | 'delayed' | 'queued' | 'attempt' | 'step' | 'cursor' | 'sleep' | 'children' | 'signal' | 'received' | 'clean_up';
 
 /** `timed_out` includes a wait that an operator has stopped. `not_taken` is a signal that no wait has taken so far. */
 export type TimelineStatus = 'running' | 'waiting' | 'done' | 'failed' | 'cancelled' | 'timed_out' | 'not_taken';

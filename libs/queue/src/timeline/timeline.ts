@@ -14,6 +14,7 @@ const MIN_GAP_MS = 1000;
 /** A wait without a timeout is stored with one of 100 years. */
 const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
 const WAITS: readonly string[] = ['sleep', 'children', 'signal'];
+const CLEAN_UP_STATUS = { requested: 'running', started: 'running', done: 'done', skipped: 'cancelled' } as const;
 
 /** The fields of the three kinds of waits. `starts` is present if the job was released for the wait. */
 type WaitValue = Partial<Record<'count' | 'until' | 'epoch' | 'starts' | 'seq' | 'at', number>> &
@@ -63,7 +64,14 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   // The sort is stable, so entries of the same millisecond keep the order above.
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
   const position = ({ startedAt, finishedAt }: TimelineEntry): number => startedAt ?? finishedAt ?? untimed;
-  return { entries: entries.sort((a, b) => position(a) - position(b)) };
+  return { entries: [...entries.sort((a, b) => position(a) - position(b)), ...cleanUpEntries(job)] };
+}
+
+/** The time of the cancellation is not stored, so the entry has no start. */
+function cleanUpEntries({ cleanUp, state, finishedAt }: JobRecord): TimelineEntry[] {
+  if (cleanUp === undefined) return [];
+  const status = state === 'dead' ? 'failed' : CLEAN_UP_STATUS[cleanUp];
+  return [{ kind: 'clean_up', name: 'onCancel', status, startedAt: null, finishedAt }];
 }
 
 function waitValue({ value }: Saved): WaitValue {
@@ -126,6 +134,9 @@ function waitEntry(history: History, saved: Saved, children: TimelineChildren | 
   const savedAt = starts === undefined ? note?.savedAt : undefined;
   const recordedAt = Math.min(at ?? Infinity, until, savedAt ?? Infinity);
   const finishedAt = savedAt === undefined ? wokenAt(history, note?.claimedAt ?? startedAt, recordedAt) : recordedAt;
+  // A job that cleans up is delivered again, so the wait that its cancellation interrupted is not its latest.
+  const wasCutShort = savedAt === undefined && (finishedAt ?? 0) < recordedAt && children?.open !== 0;
+  if (job.cleanUp && wasCutShort) status = 'cancelled';
   return { ...common, status, startedAt, finishedAt: finishedAt === null ? null : Math.max(startedAt, finishedAt) };
 }
 

@@ -1,0 +1,130 @@
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { OrchdError, type JobRecord } from '@orchd/storage';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { ManualClock } from '@orchd/storage/testing';
+import { HandlerRegistry } from '../handler/handler.registry.js';
+import type { JobRequest } from '../job/job-request.js';
+import { QueueService } from '../queue.service.js';
+import { childId, idPrefix } from '../saved/child-ids.js';
+import { markChildrenActedOn } from '../saved/no-retry.js';
+import type { BulkFilter, BulkOptions } from './bulk-types.js';
+
+let storage: MemoryStorageAdapter;
+let queue: QueueService;
+
+beforeEach(async () => {
+  storage = new MemoryStorageAdapter({ clock: new ManualClock() });
+  await storage.open();
+  queue = new QueueService(storage, new HandlerRegistry());
+});
+afterEach(() => storage.close());
+
+/** Each job has its id as its type, so that it can be claimed alone. */
+const tree = (id: string, ...children: JobRequest[]): JobRequest => ({ id, type: id, ...(children.length > 0 && { children }) });
+
+async function claim(type: string): Promise<JobRecord> {
+  return (await storage.claim({ queue: 'default', types: [type], limit: 1, owner: 'test', leaseMs: 60_000, waitMs: 0 }))[0]!;
+}
+
+async function kill(...types: string[]): Promise<void> {
+  for (const type of types) await storage.nack(await claim(type), { code: 'failed', message: 'down' }, { dead: true });
+}
+
+/** Adds the child of a `ctx.children` call. Its type is the name of the call. */
+async function addChild(parent: JobRecord, name: string): Promise<string> {
+  const id = childId(idPrefix(parent, name), 0);
+  await storage.enqueue([{ id, queue: 'default', type: name, payload: 'null', parent: parent.id }], { lease: parent });
+  return id;
+}
+
+async function retry(filter: BulkFilter = {}, options: BulkOptions = {}) {
+  const ids: string[] = [];
+  const { skippedBy } = await queue.bulk('retry', filter, { all: true, ...options, onPage: (page) => ids.push(...page) });
+  return { ids, ...skippedBy };
+}
+
+it.each([
+  ['bulk', () => retry()],
+  ['retryMany', () => queue.retryMany()],
+])('%s retries children before a parent that was never released', async (_, run) => {
+  await queue.enqueue(tree('a', tree('b', tree('c'))));
+  await kill('c', 'b', 'a');
+  expect((await run()).ids).toEqual(['c', 'b', 'a']);
+});
+
+describe('a job that was started over', () => {
+  let child: string;
+  beforeEach(async () => {
+    await queue.enqueue(tree('order'));
+    const order = await claim('order');
+    child = await addChild(order, 'ship');
+    await storage.release(order);
+    await kill('ship', 'order');
+  });
+
+  it('is skipped with its children, even when the copy and then the job itself are gone', async () => {
+    const { id: copy } = await queue.startOver('order');
+    await queue.delete(copy);
+    expect(await queue.whyNotRetry('order')).toEqual({ reason: 'started_over', copy });
+    expect((await queue.timeline('order'))!.entries.map(({ kind }) => kind)).not.toContain('received');
+    for (const dryRun of [true, false]) expect(await retry({}, { dryRun })).toEqual({ ids: [], started_over: 2 });
+    expect((await queue.retryMany()).ids).toEqual([]);
+    await queue.delete('order');
+    expect(await retry({ parent: 'order' })).toEqual({ ids: [], started_over: 1 });
+  });
+
+  it('can be retried by its id or with force, and is still skipped after another death', async () => {
+    await queue.delete((await queue.startOver('order')).id);
+    await queue.retry('order');
+    expect(await queue.whyNotRetry('order')).toBeNull();
+    await kill('order');
+    expect(await retry()).toEqual({ ids: [], started_over: 2 });
+    expect(await retry({}, { force: true })).toEqual({ ids: [child, 'order'] });
+  });
+
+  it('is recognized by the key of its copy if the signal was not stored', async () => {
+    jest.spyOn(storage, 'signal').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'down'));
+    await expect(queue.startOver('order')).rejects.toMatchObject({ code: 'outcome_unknown' });
+    expect(await retry()).toEqual({ ids: [], started_over: 2 });
+  });
+
+  it('is skipped if it was cancelled', async () => {
+    await queue.retry('order');
+    await queue.cancel('order');
+    await queue.startOver('order');
+    expect(await retry({ states: ['cancelled'] })).toEqual({ ids: [], started_over: 1 });
+  });
+});
+
+describe('the children that a parent has acted on', () => {
+  it('are skipped with their descendants, unless the filter has their parent', async () => {
+    await queue.enqueue(tree('order', tree('dead', tree('grandchild')), tree('cancelled'), tree('late')));
+    await kill('grandchild', 'dead');
+    await queue.cancel('cancelled');
+    await queue.runNow('order');
+    const order = await claim('order');
+    const unread = await addChild(order, 'unread');
+    await markChildrenActedOn(storage, order, null);
+    await storage.ack(order);
+    await kill('late', 'unread');
+    expect(await retry({ states: ['dead', 'cancelled'] })).toEqual({ ids: [unread], parent_acted: 4 });
+    for (const id of ['order', 'dead']) await queue.delete(id);
+    expect(await retry()).toEqual({ ids: [], parent_acted: 2 });
+    expect(await retry({ parent: 'order' })).toEqual({ ids: ['late'] });
+  });
+
+  it('are marked per call, again after a failure, and with one read after that', async () => {
+    await queue.enqueue(tree('order'));
+    const order = await claim('order');
+    const [, other] = [await addChild(order, 'ship'), await addChild(order, 'mail')];
+    await kill('ship', 'mail');
+    jest.spyOn(storage, 'signal').mockRejectedValueOnce(new OrchdError('storage_unavailable', 'down'));
+    await expect(markChildrenActedOn(storage, order, 'ship')).rejects.toThrow('down');
+    await markChildrenActedOn(storage, order, 'ship');
+    const saved = jest.spyOn(storage, 'saved');
+    await markChildrenActedOn(storage, order, 'ship');
+    expect(saved).toHaveBeenCalledTimes(1);
+    await storage.ack(order, null, { remove: true });
+    expect(await retry()).toEqual({ ids: [other], parent_acted: 1 });
+  });
+});
