@@ -101,6 +101,25 @@ describeWith([CHROMIUM], 'repairing jobs on the dashboard', () => {
     expect(await resultOf(root)).toEqual(['edited']);
   });
 
+  it('links a job to its copy, warns before its retry, and leaves it out of a selection, which it retries children first', async () => {
+    const { root } = await deadTree(branch({ depth: 1 }));
+    const { id: copy } = (await service.post<JobDto>(`/jobs/${root}/start-over`)).body;
+    await resultOf(copy);
+    await service.post('/queues/leaves/pause');
+    const { page, complaints } = await open(`state=dead&job=${root}`);
+    await page.locator(`article a[title="${copy}"]`).waitFor();
+    await page.click('article >> text="Retry"');
+    await page.locator('dialog >> text=a retry could do it twice').waitFor();
+    await page.click('dialog >> text=Go back');
+    await page.check('thead input');
+    await page.click('.picked >> text=Retry…');
+    await page.locator('dialog >> text=leaves out 2 jobs already started over').waitFor();
+    await page.click('dialog >> text="Retry 2 jobs"');
+    await waitsAgain(copy);
+    expect(await get(`/jobs/${root}`)).toMatchObject({ state: 'dead', no_retry: { reason: 'started_over', copy } });
+    expect(complaints).toEqual([]);
+  });
+
   it('says that steps and children stay after an edit, and starts the job over', async () => {
     const { root } = await deadTree(branch({ depth: 1, text: 'bad' }));
     const { page, complaints } = await open(`job=${root}`);
@@ -124,7 +143,12 @@ it('the command line points to a dead parent and to start-over', async () => {
   const { root, leaves } = await deadTree(branch({ depth: 1, text: 'bad' }));
   expect((await run('retry', leaves[0]!)).stderr).toContain(`when its children have finished, run: orchd jobs retry ${root}`);
   expect((await run('update', root, '{"depth":1,"text":"good"}')).stderr).toContain(`to repeat them, run: orchd jobs start-over ${root}`);
-  expect(await resultOf((await run('start-over', root)).stdout.trim())).toEqual(['good']);
+  const copy = (await run('start-over', root)).stdout.trim();
+  expect(await resultOf(copy)).toEqual(['good']);
+  expect((await run('show', root)).stdout).toContain(`copy      ${copy}`);
+  expect((await run('retry', '--all', '--type', 'branch', '--dry-run')).stderr).toContain('skipping 1 job: 1 already started over');
+  expect((await run('retry', '--all', '--type', 'branch', '--force', '--yes')).stdout).toBe('Retried 1 job.\n');
+  await resultOf(root);
 });
 
 it('starting over is safe to repeat, and is audited without the payload', async () => {

@@ -105,6 +105,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     expect(await accessibilityMistakes(page)).toEqual([]);
     expect(await show()).toContain(`orchd jobs start-over ${id}`);
     await page.click('text=Start over…');
+    expect(await page.innerText('dialog form')).toContain(': "charge", "refund".');
     await page.click('dialog >> text="Start over"');
     await page.locator('#timeline [aria-current] >> text=Send signal…').waitFor();
     expect([page.url().includes(id), complaints]).toEqual([false, []]);

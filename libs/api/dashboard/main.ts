@@ -152,7 +152,7 @@ const LIST_ACTIONS: ListActions = {
     const { address } = shown!;
     const { ids, isAll } = selection;
     performOnMany(address.queue, (paused) =>
-      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, [...ids], paused),
+      isAll ? actOnMatching(verb, listedJobs(verb, address), paused) : actOnSelected(verb, [...ids], address, paused),
     );
   },
 };

@@ -1,4 +1,5 @@
 import type { BulkQueryDto, BulkStepDto, JobDto, SkippedJobsDto } from '@orchd/api';
+import { isCleaningUp } from '@orchd/api/safe-text';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';
@@ -44,6 +45,7 @@ export interface ActionFlags {
   readonly resume?: true;
   readonly children?: true;
   readonly stopWaiting?: true;
+  readonly force?: true;
 }
 
 interface Outcome {
@@ -85,7 +87,12 @@ async function applyToAll(
 ): Promise<void> {
   const { flags, service } = context;
   const name = action.verb.toLowerCase();
-  const options = { all: 'true', children: flags.children && 'true', stop_waiting: flags.stopWaiting && 'true' };
+  const options = {
+    all: 'true',
+    children: flags.children && 'true',
+    stop_waiting: flags.stopWaiting && 'true',
+    force: flags.force && 'true',
+  };
   const query = { state: action.defaultState, ...selection, ...options };
   const bar = new ProgressBar();
   const plan = { count: 0, skipped: 0, as_of: 0 };
@@ -102,6 +109,7 @@ async function applyToAll(
     // A service of version 0.3.0 reports no reasons.
     const why = skippedBy.map((one) => `${count(one.count)} ${plain(one.description)}`).join(', ');
     if (plan.skipped > 0) report(`skipping ${counted(plan.skipped, 'job')}${why && `: ${why}`}`);
+    if (reasons.has('started_over') || reasons.has('parent_acted')) report('--force retries those whose work was started over or given up');
     if (plan.count === 0 && action.defaultState && !selection.state) {
       report(`without --state, --all selects only ${action.defaultState} jobs`);
     }
@@ -132,6 +140,7 @@ async function applyToEach(
   const pending = new Map(ids.map((id) => [id, pathOf('jobs', id)])).entries();
   const failures: unknown[] = [];
   let stopping = 0;
+  let cleaning = 0;
   const work = async (): Promise<void> => {
     for (const [id, path] of pending) {
       try {
@@ -139,7 +148,8 @@ async function applyToEach(
         const waitsFor = action.verb === 'Run' ? job.waits_for : undefined;
         if (waitsFor === undefined) outcome.changed.push(id);
         else outcome.refused.push({ id, code: `waits_for_${waitsFor}`, message: STILL_WAITING[waitsFor] });
-        if (job.state === 'active' && job.cancel_requested) stopping++;
+        if (action.verb === 'Cancel' && isCleaningUp(job)) cleaning++;
+        else if (job.state === 'active' && job.cancel_requested) stopping++;
       } catch (error) {
         if (concernsOneJob(error)) outcome.refused.push({ id, code: error.code, message: error.message });
         else failures.push(error);
@@ -148,6 +158,7 @@ async function applyToEach(
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
+  if (cleaning > 0) report(`${counted(cleaning, 'job')} will clean up first; --force skips the clean-up`);
   if (stopping > 0) report(`asked ${counted(stopping, 'running job')} to stop; a handler that ignores the request may still finish`);
   if (failures.length > 0) throw failures[0];
 }

@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import type { AcceptedJobDto, AcceptedSignalDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, SavedPageDto } from '@orchd/api';
 import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
+import { repeatedStepsText } from '@orchd/api/safe-text';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
+import { report } from '../cli/output.js';
 import { plain } from '../cli/text.js';
 import { EXIT } from '../life-cycle/exit-codes.js';
 import { clientCommand, type ClientContext } from './client-command.js';
@@ -56,8 +58,9 @@ const DELETE: JobAction = {
 const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
-  // An older service would ignore `children` on the original route.
-  apply: (service, job, { children }) => (children ? service.post(`${job}/cancel`, { children: 'true' }) : service.delete(job)),
+  // An older service would ignore these options on the original route.
+  apply: (service, job, { children, force }) =>
+    (children ?? force) ? service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true' }) : service.delete(job),
 };
 
 export function addJobCommands(program: Command): void {
@@ -72,6 +75,7 @@ export function addJobCommands(program: Command): void {
     list,
   );
   clientCommand(jobs.command('show <id>').description('show all details of a job'), show);
+  clientCommand(jobs.command('step <id> <name>').description('print the whole value of a step as JSON'), step);
   clientCommand(jobs.command('find <type> <key>').description('show the job that holds a unique or debounce key'), find);
   const resultCommand = jobs.command('result <id>').description('wait for a job and print its result as JSON');
   clientCommand(resultCommand.option('--timeout <duration>', 'give up after this long (default: never)'), result);
@@ -85,19 +89,17 @@ export function addJobCommands(program: Command): void {
   const signalCommand = jobs.command('signal <id> <name>').argument('[value]', PAYLOAD_HELP).description('send a signal to a job');
   clientCommand(signalCommand.option('--key <key>', 'store nothing if the job already has a signal with this name and key'), signal);
 
-  addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts').option(
-    '--resume',
-    'resume the queue of --queue first',
-  );
+  addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts')
+    .option('--resume', 'resume the queue of --queue first')
+    .option('--force', 'with --all, also retry jobs that were started over, or whose parent has moved on');
   addAction(jobs, RUN, 'run scheduled jobs, and jobs that are waiting for a retry, now').option(
     '--stop-waiting',
     'also run parents whose children have not finished, jobs that wait for a signal and, with --all, sleeping jobs',
   );
-  addAction(jobs, CANCEL, 'cancel waiting jobs, and ask running handlers to stop').option(
-    '--children',
-    'also cancel their open children, at any depth',
-  );
-  addAction(jobs, DELETE, 'delete jobs that are not running; without --state, --all selects only dead jobs');
+  addAction(jobs, CANCEL, 'cancel waiting jobs, and ask running handlers to stop')
+    .option('--children', 'also cancel their open children, at any depth')
+    .option('--force', 'skip the clean-up of onCancel, even if it has started');
+  addAction(jobs, DELETE, 'delete jobs that are not running, with no clean-up; without --state, --all selects only dead jobs');
 }
 
 function addAction(jobs: Command, action: JobAction, description: string): Command {
@@ -133,6 +135,12 @@ async function timelineOf(service: ServiceClient, job: string): Promise<readonly
   return steps?.values.map(({ name, value }) => ({ kind: 'step', status: 'done', name, value, started_at: null, finished_at: null }));
 }
 
+async function step({ service, answer }: ClientContext, id: string, name: string): Promise<void> {
+  const saved = (await service.get<SavedPageDto>(`${pathOf('jobs', id)}/saved`, { of: 'steps', name })).values.at(-1);
+  if (saved === undefined) throw new CommandError(EXIT.incomplete, 'the job has saved no step with this name');
+  answer(saved.value, () => `${plain(JSON.stringify(saved.value))}\n`);
+}
+
 async function find(context: ClientContext, type: string, key: string): Promise<void> {
   const { exact: jobs = [] } = await context.service.get<JobPageDto>('/jobs', { type, unique_key: key, limit: 1, patience_ms: 0 });
   if (jobs[0] === undefined) throw new CommandError(EXIT.incomplete, 'no job of this type holds the key');
@@ -160,10 +168,12 @@ async function update({ flags, service, answer, isJson }: ClientContext, id: str
   if (payload !== undefined && !isJson) await hintAtSavedWork(service, job);
 }
 
-async function startOver({ service, answer }: ClientContext, id: string, payload: string | undefined): Promise<void> {
+async function startOver({ service, answer, isJson }: ClientContext, id: string, payload: string | undefined): Promise<void> {
   const path = `${pathOf('jobs', id)}/start-over`;
+  const repeated = isJson ? '' : repeatedStepsText((await timelineOf(service, pathOf('jobs', id)).catch(() => [])) ?? []);
   const { body: copy } = await service.request<AcceptedJobDto>('POST', path, {}, { payload: await readPayload(payload) });
   answer(copy, () => `${plain(copy.id)}\n`);
+  if (repeated) report(plain(repeated));
 }
 
 /** Every request has a key, because the client repeats a request whose outcome is unknown. */

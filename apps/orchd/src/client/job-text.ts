@@ -1,5 +1,5 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { lockedFailureText, maskJob, NO_TIMEOUT_MS } from '@orchd/api/safe-text';
+import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText } from '@orchd/api/safe-text';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
@@ -22,6 +22,7 @@ type Fact = readonly [name: string, value: string | null];
 /** Each of these columns appears only if a listed job has a value for it. */
 const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobDto) => string | undefined])[] = [
   ['WAITS FOR', (job) => job.waits_for],
+  ['CLEAN-UP', (job) => job.clean_up],
   ['GROUP', ({ group }) => group && firstLine(group.key, KEY_WIDTH)],
   ['KEY', ({ unique }) => unique && firstLine(unique.key, KEY_WIDTH)],
   ['PARENT', ({ parent }) => parent && plain(parent)],
@@ -64,7 +65,8 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
     ['finished', timestamp(job.finished_at)],
     ['progress', job.progress && `${job.progress.percent}% ${job.progress.note ?? ''}`],
     ['error', job.error && failure(job.error)],
-    ['note', locked ? `${locked} Run: orchd jobs start-over ${job.parent ?? job.id}` : null],
+    ['note', noticeText(job) ?? (locked ? `${locked} Run: orchd jobs start-over ${job.parent ?? job.id}` : null)],
+    ['copy', job.no_retry?.copy ?? null],
     ...earlierErrors.toReversed().map((error) => ['before', failure(error)] as const),
     ...metaPairs(meta).map((pair) => ['meta', pair] as const),
     ['payload', job.emptied ? 'removed when the job finished' : JSON.stringify(job.payload)],

@@ -11,7 +11,7 @@ export async function hintAtDeadParents(service: ServiceClient, retried: readonl
   const children = await Promise.all(retried.slice(0, MAX_JOBS_CHECKED).map(find));
   for (const id of new Set(children.flatMap((child) => child?.parent ?? []))) {
     const parent = await find(id);
-    if (parent?.state !== 'dead' || parent.emptied) continue;
+    if (parent?.state !== 'dead' || parent.emptied || parent.no_retry) continue;
     const others = parent.child_counts?.dead ? `it has more dead children (orchd jobs retry --all --parent ${id}); ` : '';
     report(
       `the parent job is dead, and does not continue by itself; ${others}when its children have finished, run: orchd jobs retry ${id}`,

@@ -14,6 +14,7 @@ export interface Question {
   readonly filter?: readonly { readonly label: string; readonly value: string }[];
   /** The queue of the jobs, if it is paused. */
   readonly paused?: string;
+  readonly warning?: string;
 }
 
 interface Pace {
@@ -116,24 +117,26 @@ function way(title: Content, note: string, button: TemplateResult): TemplateResu
 const CONSEQUENCES: Readonly<Record<Verb, string>> = {
   retry: 'Each job starts again with all of its attempts.',
   run: 'Each job becomes ready now instead of at its scheduled time. Group limits still apply, and parents keep waiting for their children.',
-  cancel: 'Running jobs are asked to stop, and waiting jobs will not start. Children of these jobs continue.',
-  delete: 'Payloads, errors and results are deleted too. This cannot be undone.',
+  cancel:
+    'Running jobs are asked to stop, and waiting jobs will not start. A started job with onCancel cleans up first. Children of these jobs continue.',
+  force: 'The rest of the clean-up is skipped, so the work that a job has done may never be undone. The job cannot be retried.',
+  delete: 'Payloads, errors and results are deleted too. A job with onCancel skips its clean-up. This cannot be undone.',
 };
 
 const pausedNote = (paused: string): string => `${paused} is paused, so the jobs will wait until you resume it.`;
 
 function filterList({ filter, skipped }: Question): TemplateResult | typeof nothing {
-  if (filter === undefined) return nothing;
   const leftOut = skipped?.size ? ` The count leaves out ${skippedText(skipped)}.` : '';
+  if (filter === undefined) return leftOut ? html`<p>${leftOut}</p>` : nothing;
   return html`${facts(filter.map(({ label, value }) => [label, html`<bdi>${value}</bdi>`]))}
     <p><small>Jobs that are added from now on are not included.${leftOut}</small></p>`;
 }
 
 function areYouSure(question: Question): TemplateResult {
-  const { verb, total, paused } = question;
+  const { verb, total, paused, warning } = question;
   const targets = jobs(total);
   const what = verb === 'run' ? `Run ${targets} now` : `${VERB_LABELS[verb]} ${targets}`;
-  const text = html`${filterList(question)}
+  const text = html`${filterList(question)} ${warning ? html`<p><b>${warning}</b></p>` : nothing}
     <p>${CONSEQUENCES[verb]} ${paused && verb === 'retry' ? pausedNote(paused) : nothing}</p>`;
   return yesOrNo(`${what}?`, text, answerButton(what, 'all', verb === 'retry' || verb === 'run' ? 'main' : 'risk'));
 }

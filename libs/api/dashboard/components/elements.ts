@@ -1,5 +1,5 @@
 import type { ListedJobDto } from '@orchd/api';
-import { escapeControls } from '@orchd/api/safe-text';
+import { escapeControls, isCleaningUp } from '@orchd/api/safe-text';
 import { html as litHtml, nothing, render, type TemplateResult } from 'lit-html';
 import { mayOperate } from '../data/api.js';
 import { dateTime, fromNow } from './format.js';
@@ -32,8 +32,10 @@ export function stateMark(state: State, text: Content = STATES[state].label): Te
   return mark(STATES[state].tone, text);
 }
 
-/** Like `stateMark`, but it shows whether a delayed job waits for a slot, its children or a signal. */
-export function jobMark({ state, waits_for: waitsFor }: ListedJobDto, wrap: (label: string) => Content = (label) => label): TemplateResult {
+/** Like `stateMark`, but it shows whether a job is cleaning up, or waits for a slot, its children or a signal. */
+export function jobMark(job: ListedJobDto, wrap: (label: string) => Content = (label) => label): TemplateResult {
+  const { state, waits_for: waitsFor } = job;
+  if (isCleaningUp(job)) return mark('waiting', wrap('Cleaning up'));
   return waitsFor === undefined ? stateMark(state, wrap(STATES[state].label)) : mark('waiting', wrap(WAIT_LABELS[waitsFor]));
 }
 

@@ -1,4 +1,5 @@
 import type { JobDto, ListedJobDto, QueueDto, StatsDto } from '@orchd/api';
+import { isCleaningUp } from '@orchd/api/safe-text';
 
 export type State = JobDto['state'];
 
@@ -22,8 +23,15 @@ export function isFinal(state: string | undefined): boolean {
   return state === 'done' || state === 'dead' || state === 'cancelled';
 }
 
-export type Verb = 'retry' | 'run' | 'cancel' | 'delete';
-export const VERB_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel', delete: 'Delete' };
+/** `force` cancels a job that is cleaning up. */
+export type Verb = 'retry' | 'run' | 'cancel' | 'force' | 'delete';
+export const VERB_LABELS: Readonly<Record<Verb, string>> = {
+  retry: 'Retry',
+  run: 'Run now',
+  cancel: 'Cancel',
+  force: 'Force cancel',
+  delete: 'Delete',
+};
 export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
   delayed: ['run', 'cancel', 'delete'],
   ready: ['cancel', 'delete'],
@@ -34,9 +42,10 @@ export const VERBS: Readonly<Record<State, readonly Verb[]>> = {
 };
 
 /** "Run now" would do nothing for a job that waits for a slot. A parent's wait is only stopped from its own panel. */
-export function verbsOf({ state, waits_for: waitsFor, emptied }: Pick<ListedJobDto, 'state' | 'waits_for' | 'emptied'>): readonly Verb[] {
-  if (emptied) return ['delete'];
-  return waitsFor === undefined ? VERBS[state] : ['cancel'];
+export function verbsOf(job: Pick<ListedJobDto, 'state' | 'waits_for' | 'emptied' | 'clean_up'>): readonly Verb[] {
+  if (job.emptied || (job.state === 'cancelled' && job.clean_up)) return ['delete'];
+  const verbs = job.waits_for === undefined ? VERBS[job.state] : (['cancel'] as const);
+  return verbs.map((verb) => (verb === 'cancel' && isCleaningUp(job) ? 'force' : verb));
 }
 
 export const WAIT_LABELS = {

@@ -37,6 +37,7 @@ export interface Limits extends Control {
 }
 
 export function actOn(verb: Verb, id: string, query: Query = {}): Promise<JobDto> {
+  if (verb === 'force') return actOn('cancel', id, { ...query, force: 'true' });
   return call('POST', `${pathOf('jobs', id)}/${verb}`, query);
 }
 
@@ -101,7 +102,7 @@ export async function actOnIds(
   }
 }
 
-function addSkipped(skipped: Skipped, reason: string, count: number): void {
+export function addSkipped(skipped: Skipped, reason: string, count: number): void {
   if (count > 0) skipped.set(reason, count + (skipped.get(reason) ?? 0));
 }
 

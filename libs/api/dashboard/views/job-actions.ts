@@ -1,9 +1,9 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
-import { maskText } from '@orchd/api/safe-text';
+import { isCleaningUp, maskText, noticeText } from '@orchd/api/safe-text';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';
-import { MAX_FAMILY_RETRY, offerToRetryParents } from './job-repair.js';
+import { MAX_FAMILY_RETRY, offerToRetryParents, planRetry } from './job-repair.js';
 import { ask, askToCancelParent, askToStopWaiting, type Question } from '../components/dialog.js';
 import { conditionsOf } from '../components/filters.js';
 import { count, jobs } from '../components/format.js';
@@ -12,7 +12,13 @@ import { toast } from '../components/elements.js';
 
 /** Progress messages are throttled, because screen readers announce each one. */
 const PROGRESS_MS = 900;
-const PAST_TENSE: Readonly<Record<Verb, string>> = { retry: 'Retried', run: 'Started', cancel: 'Cancelled', delete: 'Deleted' };
+const PAST_TENSE: Readonly<Record<Verb, string>> = {
+  retry: 'Retried',
+  run: 'Started',
+  cancel: 'Cancelled',
+  force: 'Cancelled',
+  delete: 'Deleted',
+};
 const STILL_WAITING = {
   group: 'The job is due, and waits for a slot in its group',
   children: 'The job waits for its children',
@@ -23,6 +29,7 @@ const DEFAULT_STATES: Readonly<Record<Verb, readonly State[]>> = {
   retry: ['dead'],
   run: ['delayed'],
   cancel: ['delayed', 'ready', 'active'],
+  force: [],
   delete: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
 };
 
@@ -69,21 +76,22 @@ export async function actOnMatching(verb: Verb, { query, filter }: Matching, pau
   const counting = progress((counted) => `Counting the matching jobs…${counted > 0 ? ` ${count(counted)} so far` : ''}`);
   const { total, skipped, asOf } = await countMatches(verb, query, counting);
   if (counting.signal.aborted) return false;
-  if (total === 0) {
-    toast(skipped.size > 0 ? `Nothing was changed. Skipped ${skippedText(skipped)}.` : 'This action applies to none of the matching jobs');
-    return false;
-  }
   toast(null);
   return confirmAndAct({ verb, total, skipped, filter, paused }, (limits) => actOnMatches(verb, { ...query, as_of: asOf }, limits));
 }
 
-export function actOnSelected(verb: Verb, ids: readonly string[], paused?: string): Promise<boolean> {
+export async function actOnSelected(verb: Verb, selected: readonly string[], address: Address, paused?: string): Promise<boolean> {
   const skipped: Skipped = new Map();
+  const ids = verb === 'retry' ? await planRetry(selected, address, skipped) : selected;
   return confirmAndAct({ verb, total: ids.length, skipped, paused }, (limits) => actOnIds(verb, ids, skipped, limits));
 }
 
 async function confirmAndAct(question: Question & { readonly skipped: Skipped }, act: (limits: Limits) => Promise<void>): Promise<boolean> {
   const { verb, total, skipped, filter, paused } = question;
+  if (total === 0) {
+    toast(skipped.size > 0 ? `Nothing was changed. Skipped ${skippedText(skipped)}.` : 'This action applies to none of the matching jobs');
+    return false;
+  }
   const pace = await ask(question);
   if (pace === null) return false;
   if (pace.resumes) await call('POST', `${pathOf('queues', paused!)}/resume`);
@@ -126,14 +134,15 @@ function progress(textOf: (count: number) => string): Control {
   return { signal: stop.signal, onProgress };
 }
 
-type OneJob = Pick<JobDto, 'id' | 'waits_for' | 'child_counts'>;
+type OneJob = Pick<JobDto, 'id' | 'waits_for' | 'child_counts' | 'state' | 'clean_up' | 'no_retry'>;
 
 export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
   const query = await confirmOne(verb, job);
   if (query === null) return;
   if (query.children) toast('Cancelling the job and its children…', undefined, true);
-  const { waits_for: waitsFor } = await actOn(verb, job.id, query);
-  if (waitsFor !== undefined && verb !== 'delete') toast(STILL_WAITING[waitsFor]);
+  const changed = await actOn(verb, job.id, query);
+  if (verb === 'cancel' && isCleaningUp(changed)) toast(noticeText(changed)!);
+  else if (changed.waits_for !== undefined && verb !== 'delete') toast(STILL_WAITING[changed.waits_for]);
   else toast(query.children ? 'Cancelled the job and its open children' : `${PAST_TENSE[verb]} 1 job`);
   if (verb === 'retry') await offerToRetryParents([job.id]);
 }
@@ -141,12 +150,13 @@ export async function actOnOne(verb: Verb, job: OneJob): Promise<void> {
 /** Resolves with the query parameters of the action, or with null if the user declines. */
 async function confirmOne(verb: Verb, job: OneJob): Promise<Query | null> {
   const open = job.child_counts?.open ?? 0;
-  if (verb === 'retry') return {};
+  if (verb === 'retry' && !job.no_retry) return {};
   if (verb === 'run') {
     if (job.waits_for !== 'children') return { keep_waiting: 'true' };
     return (await askToStopWaiting(open)) ? {} : null;
   }
-  if (verb === 'delete' || open === 0) return (await ask({ verb, total: 1 })) && {};
+  const warning = verb === 'retry' || (job.clean_up && job.state !== 'cancelled') ? noticeText(job) : undefined;
+  if (verb !== 'cancel' || open === 0) return (await ask({ verb, total: 1, warning })) && {};
   const choice = await askToCancelParent(open);
   return choice && { children: choice.children ? 'true' : undefined };
 }

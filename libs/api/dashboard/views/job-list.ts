@@ -1,5 +1,5 @@
 import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
-import { maskText, TRACE_ENTRIES } from '@orchd/api/safe-text';
+import { isCleaningUp, maskText, TRACE_ENTRIES } from '@orchd/api/safe-text';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,
@@ -185,7 +185,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
         <small class="m"><bdi>${shortId(job.id)}</bdi></small>
       </td>
       <td class="x">${job.queue}</td>
-      <td class="text">${gone.has(job.id) ? 'Has left this list' : summary(job, data)}${whatItIs(job)}</td>
+      <td class="text">${gone.has(job.id) ? 'Has left this list' : [cleanUpNote(job), summary(job, data)]}${whatItIs(job)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
       <td class="n when">
         ${(state === 'delayed' ? RUNS_AFTER[job.waits_for ?? 'time'] : null) ?? html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
@@ -254,11 +254,14 @@ function selectionBar(
   actions: ListActions,
 ): TemplateResult | typeof nothing {
   if (ids.size === 0 && !isAll) return nothing;
-  const allowed = rows.jobs.filter(({ id }) => ids.has(id)).map(verbsOf);
+  // The server skips the jobs whose clean-up rules an action out. Forcing all matches would also hit jobs that are not cleaning up.
+  const allowed = rows.jobs.filter(({ id }) => ids.has(id)).map((job) => verbsOf(isAll ? { ...job, clean_up: undefined } : job));
   if (isAll && isState(address.state)) allowed.push((address.waits ?? 'time') !== 'time' ? ['cancel'] : VERBS[address.state]);
   // An action on all states covers only the states that it applies to, which its confirmation lists.
   const isMixed = isAll && !isState(address.state);
-  const verbs = (['retry', 'run', 'cancel', 'delete'] as const).filter((verb) => allowed.every((ofJob) => ofJob.includes(verb)));
+  const verbs = (Object.keys(VERB_LABELS) as Verb[]).filter(
+    (verb) => !(isAll && verb === 'force') && allowed.every((ofJob) => ofJob.includes(verb)),
+  );
   const isCounted = !isNarrowed(address) && isState(address.state) && (address.waits ?? 'group') === 'group';
   const total = isCounted ? count(tabCount(stats, address.state, address.waits)) : '';
   const hasMore = found.next_cursor !== null || address.cursor !== undefined;
@@ -271,6 +274,11 @@ function selectionBar(
       ${verbs.length === 0 ? html`<span>Select jobs in the same state to act on them</span>` : verbs.map((verb, index) => button(`${VERB_LABELS[verb]}…`, () => actions.act(verb), index === 0 && !isMixed ? 'main' : ''))}
     </div>
   </div>`;
+}
+
+function cleanUpNote(job: ListedJobDto): Content {
+  if (!job.clean_up) return nothing;
+  return html`<b>${isCleaningUp(job) ? 'Cleaning up' : `Clean-up ${job.state === 'dead' ? 'failed' : job.clean_up}`}.</b> `;
 }
 
 function summary(job: ListedJobDto, { queues, processes }: PageData): Content {

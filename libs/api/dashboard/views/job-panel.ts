@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, lockedFailureText, NO_TIMEOUT_MS } from '@orchd/api/safe-text';
+import { escapeControls, lockedFailureText, NO_TIMEOUT_MS, noticeText } from '@orchd/api/safe-text';
 import {
   actionButton,
   bar,
@@ -46,7 +46,9 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
   const verbs = verbsOf(job);
   // The timeline's own button can be far down the panel.
   const wait = job.timeline.find(({ status }) => status === 'waiting');
-  const locked = lockedFailureText(job);
+  const locked = job.no_retry ? undefined : lockedFailureText(job);
+  const notice = noticeText(job) ?? locked;
+  const offersStartOver = !job.parent && (locked !== undefined || job.no_retry?.reason === 'cleaned_up');
   const emptied = html`<p><small>It was removed when the job finished.</small></p>`;
   return html`<article class="job" aria-labelledby="job-h">
     <div>
@@ -55,14 +57,14 @@ export function jobPanel(job: OpenJob | string, data: PageData, { perform, copy 
       <p class="m"><bdi>${id}</bdi></p>
       <p>${isStranded(job, processes) ? strandedSentence(job) : statusSentence(job, now)}</p>
       ${job.emptied ? html`<p>Only this record is kept, to prevent a duplicate. The job cannot be retried.</p>` : nothing}
-      ${locked ? html`<p><b>${locked}</b></p>` : nothing}
-      ${isCancelled && state === 'active' ? html`<p><b>Cancellation has been requested.</b></p>` : nothing}
+      ${notice ? html`<p><b>${notice}</b></p>` : nothing}
+      ${isCancelled && !notice && state === 'active' ? html`<p><b>Cancellation has been requested.</b></p>` : nothing}
     </div>
     <div class="row">
       ${wait && !verbs.includes('run') ? waitAction(job, wait, data, perform) : nothing}
-      ${locked && !job.parent ? actionButton('Start over…', () => perform(() => askToStartOver(job)), 'main') : nothing}
-      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !locked ? 'main' : ''))}
-      ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(id))) : nothing}
+      ${offersStartOver ? actionButton('Start over…', () => perform(() => askToStartOver(job)), locked ? 'main' : '') : nothing}
+      ${verbs.map((verb) => actionButton(BUTTON_LABELS[verb], act(verb), verb === 'retry' && !locked && !job.no_retry ? 'main' : ''))}
+      ${verbs.includes('retry') && !access.redacted ? actionButton('Edit and retry…', () => perform(() => editAndRetry(job))) : nothing}
       ${button('Copy as curl', () => copy(asCurl(id)))}
     </div>
     ${relations(job, address)} ${progress === null ? nothing : html`<div>${bar(progress.percent, progress.note, type)}</div>`}
@@ -81,7 +83,13 @@ function section(title: string, content: TemplateResult): TemplateResult {
   </section>`;
 }
 
-const BUTTON_LABELS: Readonly<Record<Verb, string>> = { retry: 'Retry', run: 'Run now', cancel: 'Cancel job…', delete: 'Delete…' };
+const BUTTON_LABELS: Readonly<Record<Verb, string>> = {
+  retry: 'Retry',
+  run: 'Run now',
+  cancel: 'Cancel job…',
+  force: 'Force cancel…',
+  delete: 'Delete…',
+};
 
 function asCurl(id: string): string {
   return `curl -H "Authorization: Bearer $ORCHD_TOKEN" '${addressOf(pathOf('jobs', id)).href}'`;
@@ -155,10 +163,12 @@ function settings(job: JobDto): TemplateResult {
   return facts(Object.entries(values).map(([name, text]) => [name, html`<bdi>${text}</bdi>`]));
 }
 
-function relations({ parent, group, unique, queue }: JobDto, address: Address): Content {
+function relations({ parent, group, unique, queue, no_retry: noRetry }: JobDto, address: Address): Content {
   const rate = group?.rate ? ` and ${count(group.rate.jobs)} per ${duration(group.rate.per_ms)}` : '';
   const pairs: [string, TemplateResult][] = [];
-  if (parent) pairs.push(['Parent', html`<a href=${linkTo(withJob(address, parent))} title=${parent}><code>${shortId(parent)}</code></a>`]);
+  const link = (id: string) => html`<a href=${linkTo(withJob(address, id))} title=${id}><code>${shortId(id)}</code></a>`;
+  if (parent) pairs.push(['Parent', link(parent)]);
+  if (noRetry?.copy) pairs.push(['Started over as', link(noRetry.copy)]);
   if (group) pairs.push(['Group', html`${groupLink(group.key, queue)} <small>at most ${count(group.limit)} at a time${rate}</small>`]);
   if (unique) pairs.push(['Unique key', html`<bdi>${unique.key}</bdi> <small>held until the job has ${unique.until}</small>`]);
   return pairs.length === 0 ? nothing : facts(pairs);

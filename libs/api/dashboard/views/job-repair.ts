@@ -1,13 +1,14 @@
 // Repairs that go beyond a plain retry: editing a payload, starting over, and retrying dead parents.
 import type { AcceptedJobDto, JobDto, SavedPageDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/safe-text';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson } from '../components/form.js';
 import { jobs } from '../components/format.js';
-import { linkTo, readAddress, withJob } from '../data/address.js';
+import { linkTo, readAddress, withJob, type Address } from '../data/address.js';
 import { ApiError, call, pathOf } from '../data/api.js';
-import { actOn, pause } from './bulk.js';
+import type { OpenJob } from '../data/page-data.js';
+import { actOn, addSkipped, pause, type Skipped } from './bulk.js';
 
 /** What the API and the dashboard show in place of a hidden value. */
 const MASKS = ['[redacted]', '[secret]'];
@@ -16,17 +17,17 @@ export const MAX_FAMILY_RETRY = 50;
 const POLL_MS = 1000;
 
 /** Lets the user fix the payload of a dead or cancelled job, and then retries the job or starts it over. */
-export async function editAndRetry(id: string): Promise<void> {
+export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
   // The panel's copy of the job is masked, so the job is read again.
   const job = await call<JobDto>('GET', pathOf('jobs', id));
-  const hasSavedWork = job.child_counts !== undefined || (await stepsOf(id)).length > 0;
+  const hasSavedWork = !job.clean_up && (job.child_counts !== undefined || (await stepsOf(id)).length > 0);
   const original = JSON.stringify(job.payload, null, 2);
   const masked = JSON.stringify(maskJob(job).payload, null, 2);
   const changeOf = (payload: string) => (payload === original ? null : { payload: parsePayload(payload, original) });
   const retried: string[] = [];
   await openForm({
     title: `Edit and retry ${job.type}`,
-    text: `The new payload replaces the old one, and the job starts again with all of its attempts. ${hasSavedWork ? savedWorkNote(job) : ''}`,
+    text: `${noticeText(job) ?? ''} The new payload replaces the old one, and the job starts again with all of its attempts. ${hasSavedWork ? savedWorkNote({ ...job, timeline }) : ''}`,
     fields: [
       { name: 'payload', label: 'Payload', value: original, masked: masked === original ? undefined : masked, rows: 10, hint: 'JSON' },
     ],
@@ -44,9 +45,8 @@ export async function editAndRetry(id: string): Promise<void> {
   await offerToRetryParents(retried);
 }
 
-export function askToStartOver({ id, type }: JobDto): Promise<void> {
-  const text =
-    'This enqueues a fresh copy of the job, which runs all steps again, including those that have succeeded. This job stays unchanged.';
+export function askToStartOver({ id, type, timeline }: OpenJob): Promise<void> {
+  const text = `This enqueues a fresh copy of the job, and bulk retries then skip this job. ${repeatedStepsText(timeline)}`;
   return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
 }
 
@@ -56,11 +56,11 @@ async function startOver(id: string, change: object): Promise<void> {
   toast('Started over. This is the new job.');
 }
 
-function savedWorkNote({ parent, child_counts: counts }: JobDto): string {
+function savedWorkNote({ parent, child_counts: counts, timeline }: OpenJob): string {
   const kept = `Its saved steps${counts ? ' and its children' : ''} stay as they are, and do not run again with the new payload.`;
   if (parent) return `${kept} To repeat them, start its parent over.`;
   const open = counts?.open ? ' Its open children continue.' : '';
-  return `${kept} "Start over" enqueues a fresh copy with this payload instead, and leaves this job unchanged.${open}`;
+  return `${kept} "Start over" enqueues a fresh copy with this payload instead, and bulk retries then skip this job.${open} ${repeatedStepsText(timeline)}`;
 }
 
 /** Rejects a mask that the stored payload does not contain, such as one that was pasted from the panel or from a reader's copy. */
@@ -69,6 +69,19 @@ export function parsePayload(text: string, original: string): unknown {
   const pasted = MASKS.find((mask) => JSON.stringify(payload).split(mask).length > original.split(mask).length);
   if (pasted) throw invalidField('payload', `${pasted} stands for a hidden value. Replace it with the real value.`);
   return payload;
+}
+
+/** Applies the rules of a bulk retry to the rows that the user has ticked. Resolves with the ids to retry, children first. */
+export async function planRetry(ids: readonly string[], address: Address, skipped: Skipped): Promise<string[]> {
+  const found = new Map(await Promise.all(ids.map(async (id) => [id, await find(id)] as const)));
+  const depthOf = (id = '', depth = 0): number => (found.has(id) && depth < ids.length ? depthOf(found.get(id)?.parent, depth + 1) : depth);
+  const retried: string[] = [];
+  for (const [id, job] of found) {
+    const reason = job?.no_retry?.reason;
+    if (reason === undefined || (reason === 'parent_acted' && address.parent)) retried.push(id);
+    else addSkipped(skipped, SKIP_DESCRIPTIONS[reason], 1);
+  }
+  return retried.sort((a, b) => depthOf(b) - depthOf(a));
 }
 
 /** A dead parent does not continue when its child is retried, so this offers to retry the dead ancestors of the retried jobs too. */
@@ -93,7 +106,7 @@ async function deadAncestors(ids: readonly string[]): Promise<JobDto[]> {
   for (let id of new Set(children.map((child) => child?.parent))) {
     while (id) {
       const job = ancestors.get(id) ?? (await find(id));
-      if (job?.state !== 'dead' || job.emptied) break;
+      if (job?.state !== 'dead' || job.emptied || job.no_retry) break;
       ancestors.delete(id);
       ancestors.set(id, job);
       id = job.parent;

@@ -52,6 +52,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
         ${detail ? folded(detail, VALUE_LENGTH, html`<code><bdi>${detail}</bdi></code>`) : nothing}
         ${error === undefined ? nothing : folded(error, ERROR_LENGTH, errorBox(error, place))}
         ${status === 'failed' && until !== undefined ? html`<p>Next attempt ${fromNow(until, now)}</p>` : nothing}
+        ${kind === 'clean_up' && status === 'running' ? html`<p>${actionButton('Force cancel…', () => perform(() => actOnOne('force', job)))}</p>` : nothing}
         ${entry.children ? childList(job, entry, entry.children, data) : nothing}
         ${
           status === 'waiting'

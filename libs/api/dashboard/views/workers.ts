@@ -136,7 +136,7 @@ function jobRow(job: ListedJobDto, { now, processes }: PageData, perform: Perfor
     <td class="n when">${duration(now - (started ?? now))} ago</td>
     <td class="text far">${whereItRuns(job, processes)}</td>
     <td class="act">
-      ${isCancelled ? 'Cancelling' : actionButton(html`Cancel…${screenReaderText(` ${type} ${shortId(id)}`)}`, cancel, 'bare')}
+      ${isCancelled ? (job.clean_up === 'started' ? 'Cleaning up' : 'Cancelling') : actionButton(html`Cancel…${screenReaderText(` ${type} ${shortId(id)}`)}`, cancel, 'bare')}
     </td>
   </tr>`;
 }

@@ -7,22 +7,11 @@ import { BulkQueryDto } from './query.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { toJobFilter } from './job-search.js';
 import { Operation } from '../http/operation.js';
+import { SKIP_DESCRIPTIONS } from '../safe-text.js';
 import { readQuery } from '../validation/dto-check.js';
 
 /** A step is short enough for any proxy and for a progress bar. */
 const STEP_MS = 2000;
-
-const SKIP_DESCRIPTIONS: Readonly<Record<SkipReason, string>> = {
-  payload_removed: 'whose payload was removed',
-  waits_for_group: 'waiting for a slot in a group',
-  waits_for_children: 'waiting for children',
-  waits_for_signal: 'waiting for a signal',
-  sleeping: 'sleeping in a handler',
-  already_stopping: 'already asked to stop',
-  not_due: 'not due yet',
-  parent_remains: 'whose parent remains',
-  changed: 'that changed in the meantime',
-};
 
 /** Runs bulk actions in steps. The server keeps no state between them, so each step can go to another process. */
 @ApiController('bulk', { tag: 'Jobs' })
@@ -64,6 +53,7 @@ export class BulkController {
       cursor: query.cursor,
       children: query.children === 'true',
       stopWaiting: query.stop_waiting === 'true',
+      force: query.force === 'true',
       signal: stop.signal,
       onPage: (ids) => {
         changed?.push(...ids);

@@ -17,20 +17,24 @@ const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.
 const RETRY = {
   200: 'The job is ready.',
   ...NOT_FOUND,
-  409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed.',
+  409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed, or it is cancelled and has a `clean_up`.',
 };
 const START_OVER = {
   200: 'The job was started over before. This is that copy.',
   201: 'The copy was enqueued.',
   ...NOT_FOUND,
-  409: '`not_dead`: it is neither dead nor cancelled. `conflict`: it is a child, was enqueued with children, was emptied, or has a different copy.',
+  409: '`not_dead`: it is neither dead nor cancelled. `conflict`: it is a child, was enqueued with children, was emptied, died during its clean-up, or has a different copy.',
 };
 const RETRY_MANY = { 200: 'The jobs that are ready again.' };
 const RUN = {
   200: 'The job. It is unchanged if it was already ready or running. If it has `waits_for`, it has not been started.',
   ...FINISHED,
 };
-const CANCEL = { 200: 'The job was cancelled.', 202: 'The job is running and was asked to stop.', ...FINISHED };
+const CANCEL = {
+  200: 'The job was cancelled.',
+  202: 'The job is running and was asked to stop, or it has to clean up first.',
+  ...FINISHED,
+};
 const UPDATE = {
   200: 'The changed job.',
   ...NOT_FOUND,
@@ -55,7 +59,7 @@ export class JobActionsController {
     return toJobDto(await this.queue.update(http.params.id, { payload, priority, runAt }));
   }
 
-  /** Enqueue a fresh copy of a dead or cancelled job, without its steps, children and signals. The job itself does not change. */
+  /** Enqueue a fresh copy of a dead or cancelled job, without its steps, children and signals. Bulk retries then skip the original. */
   @Post(':id/start-over')
   @Operation({ id: 'startJobOver', scope: 'operate', body: StartOverDto, responses: START_OVER })
   async startOver(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<AcceptedJobDto> {
@@ -92,8 +96,9 @@ export class JobActionsController {
   @Post(':id/cancel')
   @Operation({ id: 'requestJobCancellation', scope: 'operate', query: CancelJobQueryDto, responses: CANCEL })
   async cancel(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    const job = await this.queue.cancel(http.params.id, { children: readQuery(CancelJobQueryDto, http).children === 'true' });
-    reply.status(job.state === 'active' ? 202 : 200);
+    const { children, force } = readQuery(CancelJobQueryDto, http);
+    const job = await this.queue.cancel(http.params.id, { children: children === 'true', force: force === 'true' });
+    reply.status(job.finishedAt === null ? 202 : 200);
     return toJobDto(job);
   }
 

@@ -52,6 +52,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     finished_at: job.finishedAt,
     progress: job.progress,
     error: job.error,
+    ...(job.cleanUp && { clean_up: job.cleanUp }),
     ...(job.waitsFor && { waits_for: job.waitsFor }),
     ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),
     ...(job.group && { group: toGroupDto(job.group) }),

@@ -1,5 +1,5 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
-import type { SavedEntry, SkipReason } from '@orchd/queue';
+import type { NoRetry, SavedEntry, SkipReason } from '@orchd/queue';
 import type { JobErrorCode, JobState } from '@orchd/storage/core';
 import type { Float } from '../http/operation.js';
 import type { GroupRateDto } from './job-request.dto.js';
@@ -28,8 +28,10 @@ export type ListedJobDto = {
   starts: number;
   /** The fencing token, which increases with every delivery. */
   epoch: number;
-  /** Whether the job was asked to stop while it was running. */
+  /** Whether the job was asked to stop while it was running, or has a `clean_up`. */
   cancel_requested: boolean;
+  /** Present if the job was cancelled and has to clean up. It is `requested` while the handler is stopping, and `skipped` after `force`. */
+  clean_up?: 'requested' | 'started' | 'done' | 'skipped';
   /** When the job was enqueued, in epoch ms. */
   created_at: number;
   /** When the job is or was due, in epoch ms. While it waits for its children, this is the timeout, or 100 years ahead if it has none. */
@@ -81,7 +83,16 @@ export type JobDto = ListedJobDto & {
   meta: Readonly<Record<string, string>>;
   /** Present in the response of `GET /jobs/{id}` if the job has children. */
   child_counts?: ChildCountsDto;
+  /** Present in the response of `GET /jobs/{id}` if a bulk retry skips this dead or cancelled job. */
+  no_retry?: NoRetryDto;
 };
+
+/** Why a bulk retry skips a job. */
+export interface NoRetryDto {
+  readonly reason: NoRetry['reason'];
+  /** With `started_over`, the id of the copy of the job or of its ancestor. The copy may have been pruned since. */
+  readonly copy?: string;
+}
 
 /** The group of a job. */
 export interface JobGroupDto {
@@ -119,8 +130,10 @@ export interface SavedValueDto {
   readonly value: unknown;
   /** The error message of a dead child, or of a failed step that the handler has caught. */
   readonly error: string | null;
-  /** Present if `value` is null because the child's result exceeds 64 KiB. Read the result from the child instead. */
+  /** Present if `value` is null because it exceeds 64 KiB. Read a step's value by its `name`, and a child's result from the child. */
   readonly omitted?: boolean;
+  /** The size of a step's omitted value. */
+  readonly bytes?: number;
 }
 
 /** A page of saved values. It can be shorter than the limit, and the last page can be empty. */

@@ -83,7 +83,8 @@ export class JobsController {
     const { wait_ms: timeoutMs = 0 } = readQuery(GetJobQueryDto, http);
     const job = timeoutMs === 0 ? await this.queue.get(id) : await this.queue.waitFor(id, { timeoutMs, signal: whenGone(reply) });
     if (job === null) throw new OrchdError('not_found', 'there is no such job');
-    return toJobDto(this.redaction.mask(http, job));
+    const noRetry = job.state === 'dead' || job.state === 'cancelled' ? await this.queue.whyNotRetry(id) : null;
+    return { ...toJobDto(this.redaction.mask(http, job)), ...(noRetry && { no_retry: noRetry }) };
   }
 
   /** Wait for a job to finish, and get its result. */

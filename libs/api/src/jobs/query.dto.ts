@@ -170,6 +170,10 @@ export class BulkQueryDto extends JobFilterQueryDto {
   @IsIn(['true', 'false'])
   readonly stop_waiting?: 'true' | 'false';
 
+  /** For `retry`: also retries jobs that were started over, or whose parent has moved on. For `cancel`: skips the clean-up. */
+  @IsIn(['true', 'false'])
+  readonly force?: 'true' | 'false';
+
   /** The step stops after the page during which this time has passed, in ms. Default: 2,000. */
   @IsInteger(0, MAX_WAIT_MS)
   readonly patience_ms?: number;
@@ -196,6 +200,10 @@ export class SavedQueryDto {
   @IsIn(SAVED_KINDS)
   readonly of!: SavedKind;
 
+  /** With `steps`, selects only the value of the step with this name, or of `cursor`, and returns it whole whatever its size. */
+  @Length(1, LIMITS.key)
+  readonly name?: string;
+
   /** The `next_cursor` of the previous page. An empty string selects the first page. */
   @Length(0, LIMITS.key)
   readonly cursor?: string;
@@ -214,6 +222,10 @@ export class RunJobQueryDto {
 
 /** The query parameters of `POST /jobs/:id/cancel`. */
 export class CancelJobQueryDto {
+  /** Skips the clean-up of a handler with `onCancel`, even if it has started. */
+  @IsIn(['true', 'false'])
+  readonly force?: 'true' | 'false';
+
   /** Also cancels all open descendants. This is not atomic, so it can be repeated, even after the job has finished. */
   @IsIn(['true', 'false'])
   readonly children?: 'true' | 'false';
