@@ -16,7 +16,7 @@ const recordChanges = (schema: string): string => `
 CREATE TABLE ${schema}.change (id text, state text, statement text, xid text);
 CREATE FUNCTION ${schema}.record_change() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
   INSERT INTO ${schema}.change VALUES (NEW.id, NEW.state, CASE
-    WHEN current_query() LIKE '%WITH RECURSIVE%' THEN 'general' WHEN current_query() LIKE '%starts + 1%' THEN 'flat' ELSE 'other'
+    WHEN current_query() LIKE '%WITH RECURSIVE%' THEN 'general' WHEN current_query() LIKE '%started_at = %' THEN 'flat' ELSE 'other'
   END, pg_current_xact_id());
   RETURN NULL;
 END $$;

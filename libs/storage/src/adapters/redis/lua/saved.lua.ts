@@ -75,10 +75,10 @@ local page = {}
 for index, name in ipairs(redis.call('ZRANGEBYLEX', names_key, min_name, max_name, 'LIMIT', 0, limit + 1)) do
   if index > limit or reply_bytes_left <= 0 then return { page, 1 } end
   local value, note = value_of(name), kind == 'steps' and redis.call('HGET', key, '\\n' .. name) or ''
-  if value and kind == 'steps' and #value > tonumber(ARGV[6]) then
+  if value and kind == 'steps' and #value > (tonumber(ARGV[6]) or math.huge) then
     -- A hash cannot return part of a value, so the rest takes time too, although much less than sending it.
     reply_bytes_left = reply_bytes_left - #value / 16
-    page[#page + 1] = charge_reply({ name, string.sub(value, 1, ${4 * SAVED_START_CHARS}), note, tostring(#value) })
+    page[#page + 1] = charge_reply({ name, string.sub(value, 1, ${4 * SAVED_START_CHARS}), note, string.format('%d', #value) })
   elseif value then
     page[#page + 1] = charge_reply({ name, value, note })
   end
