@@ -28,6 +28,14 @@ export async function handle(job, ctx) {
   }
 }`;
 
+const BOOKING = `
+export const type = 'booking';
+export const options = { onCancel: (job, ctx) => ctx.sleep('refund', 3_600_000) };
+export async function handle(job, ctx) {
+  await ctx.step('charge', () => 'x'.repeat(100_000));
+  await ctx.waitForSignal('approval');
+}`;
+
 describeWith([CHROMIUM], "a job's timeline", () => {
   const orchd = new ServiceFixture('file');
   const { open } = new BrowserFixture();
@@ -38,6 +46,7 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     const handlers = orchd.folder();
     writeFileSync(join(handlers, 'document.mjs'), HANDLER);
     writeFileSync(join(handlers, 'order.mjs'), ORDER);
+    writeFileSync(join(handlers, 'booking.mjs'), BOOKING);
     service = await orchd.start({ flags: ['--handlers', handlers] });
     jobs = new JobClient(service);
   });
@@ -109,6 +118,36 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     await page.click('dialog >> text="Start over"');
     await page.locator('#timeline [aria-current] >> text=Send signal…').waitFor();
     expect([page.url().includes(id), complaints]).toEqual([false, []]);
+  });
+
+  it('shows a clean-up in the list and the panel, and offers no retry after force', async () => {
+    const id = await jobs.accepted({ type: 'booking' });
+    await waitsIn(id, 'signal');
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    await page.click('text=Cancel job…');
+    await page.click('dialog >> text="Cancel 1 job"');
+    await page.locator('#timeline [aria-current] >> text=refund').waitFor();
+    await page.locator('td.text >> text=Cleaning up').waitFor({ state: 'attached' });
+    await page.click('#timeline >> text=Force cancel…');
+    await page.click('dialog >> text="Force cancel 1 job"');
+    await page.locator('text=The clean-up of the job was skipped').waitFor();
+    expect(await page.locator('article button').allInnerTexts()).toEqual(['Start over…', 'Delete…', 'Copy as curl']);
+    expect(complaints).toEqual([]);
+  });
+
+  it('prints a large value, reports a clean-up, skips it with --force, and lists the steps that a copy repeats', async () => {
+    const id = await jobs.accepted({ type: 'booking' });
+    const run = async (verb: string, ...flags: string[]) => {
+      const command = orchd.launchBare({ flags: ['jobs', verb, id, ...flags], env: { ORCHD_URL: service.url } });
+      expect(await command.exited).toMatchObject({ code: 0 });
+      return command;
+    };
+    await waitsIn(id, 'signal');
+    expect(JSON.parse((await run('step', 'charge')).stdout)).toHaveLength(100_000);
+    expect((await run('cancel')).stderr).toContain('1 job will clean up first');
+    await run('cancel', '--force');
+    expect(await jobs.reached(id, 'cancelled')).toMatchObject({ clean_up: 'skipped' });
+    expect((await run('start-over')).stderr).toContain(': "charge".');
   });
 
   it('prints the command that stops the wait, and no control character or credential', async () => {

@@ -88,6 +88,10 @@ describe('a job that was started over', () => {
     expect(await retry()).toEqual({ ids: [], started_over: 2 });
   });
 
+  it('cannot be imitated with a signal', async () => {
+    await expect(queue.signal('order', 'orchd:no-retry', {})).rejects.toMatchObject({ field: 'name' });
+  });
+
   it('is skipped if it was cancelled', async () => {
     await queue.retry('order');
     await queue.cancel('order');

@@ -87,7 +87,7 @@ export class StepEntries {
     const wasDue = until <= job.startedAt!;
     const isReported = this.running.some((run) => run.name === name && run.startedAt >= failedAt);
     // A step that was between its attempts when the job was cancelled gets no further attempt.
-    if (job.cleanUp && !isReported && epoch !== job.epoch) return last;
+    if (job.cleanUp && !isReported && !state.inCleanUp) return last;
     if (isReported || (job.state === 'active' && wasDue)) return { ...last, status: 'running', attempt: failed + 1, finishedAt: null };
     if (job.state === 'active') return { ...last, until };
     if (job.state !== 'delayed' || job.waitsFor !== undefined || (wasDue && epoch !== job.epoch)) return last;

@@ -63,6 +63,42 @@ describe('the timeline of a job', () => {
     expect(save).toHaveBeenCalledTimes(5);
   });
 
+  it.each<[string, (ctx: WorkflowContext) => unknown]>([
+    ['sleep cancelled', (ctx) => ctx.sleep('it', 60_000)],
+    ['signal cancelled', (ctx) => ctx.waitForSignal('it')],
+    ['children cancelled', (ctx) => ctx.children('it', many(1, 'main', 60_000))],
+    [
+      'step failed',
+      (ctx) => ctx.step('it', () => Promise.reject(new Error('503')), { maxAttempts: 2, backoff: { delayMs: () => 60_000 } }),
+    ],
+  ])('shows "%s" for the call that a clean-up has interrupted', async (row, handler) => {
+    f.storage.capabilities = { ...f.storage.capabilities, cleanUps: true };
+    f.registry.register('main', (_, ctx) => handler(ctx), { onCancel: (_, ctx) => ctx.sleep('settle', 5000) });
+    await f.queue.enqueue({ id: 'job', type: 'main' });
+    await reached('delayed', 1);
+    f.clock.advance(10);
+    await f.queue.cancel('job');
+    await reached('delayed', 2);
+    expect((await entries()).slice(2).map(({ kind, status }) => `${kind} ${status}`)).toEqual([row, 'sleep waiting', 'clean_up running']);
+  });
+
+  it('loads a value above 64 KiB only if it is asked for by name', async () => {
+    f.storage.capabilities = { ...f.storage.capabilities, largeSaves: true };
+    const [small, large] = ['s'.repeat(65_534), 'l'.repeat(500_000)];
+    await start(async (ctx) => {
+      await ctx.step('small', () => small);
+      await ctx.step('größer', () => large);
+    });
+    await reached('done', 1);
+    const saved = jest.spyOn(f.storage, 'saved');
+    const values = async (name?: string) => (await f.queue.saved('job', { of: 'steps', name })).values;
+    expect((await entries()).at(-1)).toMatchObject({ name: 'größer', omitted: true });
+    expect(await values()).toMatchObject([{ name: 'größer', value: null, omitted: true, bytes: expect.any(Number) }, { value: small }]);
+    expect(saved.mock.calls.map(([, { maxBytes }]) => maxBytes)).toEqual([65_536, 65_536]);
+    expect(await values('größer')).toMatchObject([{ value: large }]);
+    expect(await values('sma')).toEqual([]);
+  });
+
   it('keeps the start of a sleep that an operator stops', async () => {
     await start((ctx) => ctx.sleep('nap', 60_000));
     await reached('delayed', 1);

@@ -19,7 +19,7 @@ const CLEAN_UP_STATUS = { requested: 'running', started: 'running', done: 'done'
 /** The fields of the three kinds of waits. `starts` is present if the job was released for the wait. */
 type WaitValue = Partial<Record<'count' | 'until' | 'epoch' | 'starts' | 'seq' | 'at', number>> &
   Pick<TimelineEntry, 'signal' | 'value' | 'omitted'> &
-  Pick<SignalState, 'timedOut' | 'skipped'>;
+  Pick<SignalState, 'timedOut' | 'skipped' | 'inCleanUp'>;
 
 /** A delivery of which a trace is left. */
 type Claim = Pick<StepNote, 'claimedAt' | 'queuedMs' | 'attempt'>;
@@ -136,7 +136,7 @@ function waitEntry(history: History, saved: Saved, children: TimelineChildren | 
   const finishedAt = savedAt === undefined ? wokenAt(history, note?.claimedAt ?? startedAt, recordedAt) : recordedAt;
   // A job that cleans up is delivered again, so the wait that its cancellation interrupted is not its latest.
   const wasCutShort = savedAt === undefined && (finishedAt ?? 0) < recordedAt && children?.open !== 0;
-  if (job.cleanUp && wasCutShort) status = 'cancelled';
+  if (job.cleanUp && !waitValue(saved).inCleanUp && wasCutShort) status = 'cancelled';
   return { ...common, status, startedAt, finishedAt: finishedAt === null ? null : Math.max(startedAt, finishedAt) };
 }
 
