@@ -1,23 +1,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { CLEAN_UP_VALUE, RETRIED_VALUE } from '../../libs/storage/src/contract/saved-values.js';
 import { createStorage, LIMITS, type StorageAdapter, type StorageSettings } from '../../libs/storage/src/core.js';
-import type { Need } from '../harness/describe-with.js';
-import { describeWith } from '../harness/index.js';
+import { describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
+import { historyUpTo, importRelease } from '../harness/releases.js';
 
-/** Version 0.5.0. Its sources come from the history of this repository. */
-const RELEASE = 'fcfe8fe';
-const ROOT = join(import.meta.dirname, '../..');
-const HISTORY: Need = {
-  name: `the history up to ${RELEASE}`,
-  met: spawnSync('git', ['cat-file', '-e', `${RELEASE}^{commit}`], { cwd: ROOT }).status === 0,
-  optional: true, // A shallow clone lacks the commit.
-};
 const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: 600_000, types: ['order'] };
 const LARGE = 'x'.repeat(LIMITS.largeSavedBytes);
 
@@ -74,22 +62,16 @@ function itKeepsCleanUpsFromTheRelease(newSettings: () => StorageSettings, start
   });
 }
 
-describeWith([HISTORY], 'version 0.5.0 next to this version', () => {
-  let directory: string;
+describeWith([historyUpTo('0.5.0')], 'version 0.5.0 next to this version', () => {
+  const orchd = new ServiceFixture();
   let places = 0;
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    const archive = execFileSync('git', ['archive', RELEASE, 'libs/storage/src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', directory], { input: archive });
-    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
-    const released = (await import(join(directory, 'libs/storage/src/storage.factory.ts'))) as { createStorage: typeof createStorage };
-    factories.old = released.createStorage;
+    factories.old = (await importRelease('0.5.0')).createStorage;
   });
-  afterAll(() => rmSync(directory, { recursive: true }));
 
   describe('on a shared directory', () => {
-    itKeepsCleanUpsFromTheRelease(() => ({ dataDir: join(directory, `data-${++places}`), shareDataDir: true }), /a newer orchd/);
+    itKeepsCleanUpsFromTheRelease(() => ({ dataDir: orchd.folder(), shareDataDir: true }), /a newer orchd/);
   });
 
   describeWith([REDIS], 'on Redis', () => {

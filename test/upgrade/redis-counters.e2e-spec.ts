@@ -1,32 +1,26 @@
-import { afterAll, afterEach, beforeAll, expect, it } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { afterEach, beforeAll, expect, it } from '@jest/globals';
 import * as current from 'orchd';
 import { describeWith } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { HISTORY, importRelease } from '../harness/version-0.4.js';
+import { historyUpTo, importRelease } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 const ignore = (): void => undefined;
 const log = { debug: ignore, warn: ignore, error: ignore };
 
-describeWith([HISTORY, REDIS], 'the counts on Redis next to a process of version 0.4.0', () => {
+describeWith([historyUpTo('0.4.0'), REDIS], 'the counts on Redis next to a process of version 0.4.0', () => {
   const redis = new RedisFixture();
   const queues: current.Queue[] = [];
-  let directory: string;
   let old: typeof current;
   let places = 0;
 
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    old = await importRelease(directory);
+    old = await importRelease('0.4.0');
   });
   afterEach(async () => {
     for (const queue of queues.splice(0)) await queue.close();
     places++;
   });
-  afterAll(() => rmSync(directory, { recursive: true }));
 
   async function open(version: typeof current, more = {}): Promise<current.Queue> {
     queues.push(await version.createQueue({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${places}`, log, ...more }));

@@ -1,13 +1,10 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import * as current from 'orchd';
 import type { HandlerContext, Job, JobRequest, Queue, StorageSettings } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { HISTORY, importRelease } from '../harness/version-0.4.js';
+import { historyUpTo, importRelease } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 /** A job with a negative size dies. The larger result takes several records. */
@@ -108,14 +105,11 @@ function itWorksInBothDirections(newPlace: () => StorageSettings): void {
   });
 }
 
-describeWith([HISTORY], 'version 0.4.0 and this version', () => {
-  let directory: string;
+describeWith([historyUpTo('0.4.0')], 'version 0.4.0 and this version', () => {
   let places = 0;
   beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    versions.old = await importRelease(directory);
+    versions.old = await importRelease('0.4.0');
   });
-  afterAll(() => rmSync(directory, { recursive: true }));
 
   describe('on a shared directory', () => itWorksInBothDirections(() => ({ dataDir: orchd.folder(), shareDataDir: true })));
 

@@ -1,57 +1,58 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import * as current from 'orchd';
 import type { CreateQueueOptions, HandlerOptions, Job, Queue, StorageSettings, WorkflowContext } from 'orchd';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { HISTORY, importRelease } from '../harness/version-0.4.js';
+import { historyUpTo, importRelease, type Release } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 /** A signal of this size is not copied into the saved wait. */
 const LONG_NOTE = 'x'.repeat(2000);
 
 type Version = 'old' | 'new';
+const DIRECTIONS: [Version, Version][] = [
+  ['old', 'new'],
+  ['new', 'old'],
+];
 
 const ignore = (): void => undefined;
 const log = { debug: ignore, warn: ignore, error: ignore };
 const orchd = new ServiceFixture();
 const versions = { old: current, new: current };
 
+let queue: Queue | undefined;
+let ran: string[];
+
+/** Returns a function that replaces the only process with one of the given version. */
+function deploys(place: StorageSettings): (version: Version, handlers: CreateQueueOptions['handlers']) => Promise<Queue> {
+  ran = [];
+  return async (version, handlers) => {
+    await queue?.close();
+    return (queue = await versions[version].createQueue({ ...place, log, handlers }));
+  };
+}
+
+/** Returns a step's function that fails in its first `failures` runs. */
+const work =
+  (name: string, failures = 0) =>
+  (): string => {
+    ran.push(name);
+    if (ran.filter((each) => each === name).length <= failures) throw Object.assign(new Error(`${name} failed`), { code: 'E_DOWN' });
+    return name;
+  };
+
+const reached = (id: string, isThere: (job: Job) => boolean) =>
+  eventually('the wait', async () => {
+    const job = (await queue!.get(id))!;
+    return job.state === 'delayed' && isThere(job);
+  });
+const isAsleep = ({ waitsFor, runAt }: Job): boolean => waitsFor !== 'signal' && waitsFor !== 'children' && runAt > Date.now() + WEEK / 2;
+
+const died = (id: string) => expect(queue!.result(id)).rejects.toMatchObject({ job: { state: 'dead' } });
+
 /** @param newPlace returns the settings of an empty storage */
 function itContinuesWorkflows(newPlace: () => StorageSettings): void {
-  let queue: Queue | undefined;
-  let ran: string[];
-  afterEach(() => queue?.close());
-
-  /** Returns a function that replaces the only process with one of the given version. */
-  function deploys(): (version: Version, handlers: CreateQueueOptions['handlers']) => Promise<Queue> {
-    const place = newPlace();
-    ran = [];
-    return async (version, handlers) => {
-      await queue?.close();
-      return (queue = await versions[version].createQueue({ ...place, log, handlers }));
-    };
-  }
-
-  /** Returns a step's function that fails in its first `failures` runs. */
-  const work =
-    (name: string, failures = 0) =>
-    (): string => {
-      ran.push(name);
-      if (ran.filter((each) => each === name).length <= failures) throw Object.assign(new Error(`${name} failed`), { code: 'E_DOWN' });
-      return name;
-    };
-
-  const reached = (id: string, isThere: (job: Job) => boolean) =>
-    eventually('the wait', async () => {
-      const job = (await queue!.get(id))!;
-      return job.state === 'delayed' && isThere(job);
-    });
-  const isAsleep = ({ waitsFor, runAt }: Job): boolean => waitsFor !== 'signal' && waitsFor !== 'children' && runAt > Date.now() + WEEK / 2;
-
   /** Saves every kind of value that version 0.4.0 knows, and has three waits. */
   async function order(_: Job, ctx: WorkflowContext): Promise<unknown> {
     const stock = await Promise.all(['north', 'south'].map((name) => ctx.step(name, work(name))));
@@ -68,38 +69,38 @@ function itContinuesWorkflows(newPlace: () => StorageSettings): void {
   }
 
   // With these two orders, each version continues every kind of wait that the other one has started.
-  it.each<[Version, Version]>([
-    ['old', 'new'],
-    ['new', 'old'],
-  ])('finishes a workflow that the %s version has started, with a change of version at every wait', async (first, second) => {
-    const deploy = deploys();
-    const handlers = { order, pack: work('pack') };
-    const { id } = await (await deploy(first, handlers)).enqueue({ type: 'order', maxAttempts: 1 });
-    await queue!.signal(id, 'note', LONG_NOTE);
-    await reached(id, ({ waitsFor }) => waitsFor === 'children');
+  it.each(DIRECTIONS)(
+    'finishes a workflow that the %s version has started, with a change of version at every wait',
+    async (first, second) => {
+      const deploy = deploys(newPlace());
+      const handlers = { order, pack: work('pack') };
+      const { id } = await (await deploy(first, handlers)).enqueue({ type: 'order', maxAttempts: 1 });
+      await queue!.signal(id, 'note', LONG_NOTE);
+      await reached(id, ({ waitsFor }) => waitsFor === 'children');
 
-    const { jobs } = await (await deploy(second, handlers)).list();
-    await queue!.runNow(jobs.find(({ type }) => type === 'pack')!.id);
-    await reached(id, ({ awaitedSignal }) => awaitedSignal === 'approval');
+      const { jobs } = await (await deploy(second, handlers)).list();
+      await queue!.runNow(jobs.find(({ type }) => type === 'pack')!.id);
+      await reached(id, ({ awaitedSignal }) => awaitedSignal === 'approval');
 
-    await (await deploy(first, handlers)).signal(id, 'approval', { by: 'ada' });
-    await reached(id, isAsleep);
+      await (await deploy(first, handlers)).signal(id, 'approval', { by: 'ada' });
+      await reached(id, isAsleep);
 
-    await (await deploy(second, handlers)).runNow(id);
-    expect(await queue!.result(id)).toEqual({
-      stock: ['north', 'south'],
-      label: 'address',
-      payment: 'invoice after E_DOWN',
-      note: { timedOut: false, value: LONG_NOTE },
-      parcels: ['pack'],
-      approval: { timedOut: false, value: { by: 'ada' } },
-      shipped: 'ship',
-    });
-    expect(ran).toEqual(['north', 'south', 'address', 'card', 'invoice', 'cursor', 'pack', 'ship']);
-  });
+      await (await deploy(second, handlers)).runNow(id);
+      expect(await queue!.result(id)).toEqual({
+        stock: ['north', 'south'],
+        label: 'address',
+        payment: 'invoice after E_DOWN',
+        note: { timedOut: false, value: LONG_NOTE },
+        parcels: ['pack'],
+        approval: { timedOut: false, value: { by: 'ada' } },
+        shipped: 'ship',
+      });
+      expect(ran).toEqual(['north', 'south', 'address', 'card', 'invoice', 'cursor', 'pack', 'ship']);
+    },
+  );
 
   it('keeps a failure that the old version has saved, and gives later steps attempts, after the handler has got the option steps', async () => {
-    const deploy = deploys();
+    const deploy = deploys(newPlace());
     async function handle(_: Job, ctx: WorkflowContext): Promise<unknown> {
       const payment = await ctx.step('card', work('card', 1)).catch(() => ctx.step('invoice', work('invoice')));
       await ctx.sleep('cool-off', WEEK);
@@ -115,28 +116,158 @@ function itContinuesWorkflows(newPlace: () => StorageSettings): void {
   });
 }
 
-describeWith([HISTORY], 'workflows of version 0.4.0 and this version', () => {
-  let directory: string;
-  let places = 0;
-  beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'orchd-release-'));
-    versions.old = await importRelease(directory);
-  });
-  afterAll(() => rmSync(directory, { recursive: true }));
-
-  describe('on the WAL', () => itContinuesWorkflows(() => ({ dataDir: orchd.folder() })));
-
-  describeWith([REDIS], 'on Redis', () => {
-    const redis = new RedisFixture();
-    itContinuesWorkflows(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${++places}` }));
+/** Version 0.5.0 is the first one with the option `steps` and with `ctx.version`. */
+function itContinuesStepsWithAttempts(newPlace: () => StorageSettings): void {
+  const withSteps = (handle: (ctx: WorkflowContext) => Promise<unknown>, options?: HandlerOptions) => ({
+    order: { handle: (_: Job, ctx: WorkflowContext) => handle(ctx), steps: { maxAttempts: 1 }, ...options },
+    pack: work('pack', 1),
   });
 
-  describePostgres('on PostgreSQL', () => {
-    let server: PostgresServer;
-    beforeAll(async () => {
-      server = await PostgresServer.start('fsync=off');
+  describe.each(DIRECTIONS)('from the %s version to the %s one', (first, second) => {
+    /** Enqueues an order on the first version. `handOver` deploys the second one. */
+    async function start(handlers: CreateQueueOptions['handlers']) {
+      const deploy = deploys(newPlace());
+      const { id } = await (await deploy(first, handlers)).enqueue({ type: 'order', maxAttempts: 1 });
+      return { id, handOver: () => deploy(second, handlers) };
+    }
+
+    it('continues the backoff of a step with its remaining attempts', async () => {
+      const options = { maxAttempts: 2, backoff: { delayMs: WEEK } };
+      const { id, handOver } = await start(withSteps((ctx) => ctx.step('ship', work('ship', 2), options)));
+      await reached(id, isAsleep);
+      await (await handOver()).runNow(id);
+      await expect(queue!.result(id)).rejects.toThrow("step 'ship' failed after 2 attempts");
+      expect(ran).toEqual(['ship', 'ship']);
     });
-    afterAll(() => server.stop());
-    itContinuesWorkflows(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
+
+    it('keeps a final failure after its fallback, even through a retry', async () => {
+      const { id, handOver } = await start(
+        withSteps(async (ctx) => {
+          const payment = await ctx.step('card', work('card', 1)).catch(() => ctx.step('invoice', work('invoice')));
+          await ctx.sleep('cool-off', WEEK);
+          return [payment, await ctx.step('ship', work('ship', 1))];
+        }),
+      );
+      await reached(id, isAsleep);
+      await (await handOver()).runNow(id);
+      await died(id);
+      await queue!.retry(id);
+      expect(await queue!.result(id)).toEqual(['invoice', 'ship']);
+      expect(ran).toEqual(['card', 'invoice', 'ship', 'ship']);
+    });
+
+    it('repeats a failed step once for each retry, whichever version has stored the retry', async () => {
+      const { id, handOver } = await start(withSteps((ctx) => ctx.step('ship', work('ship', 3))));
+      await died(id);
+      await queue!.retry(id);
+      await died(id);
+      await queue!.pause('default');
+      await queue!.retry(id);
+      await (await handOver()).resume('default');
+      await died(id);
+      expect(ran).toEqual(['ship', 'ship', 'ship']);
+      await queue!.retry(id);
+      expect(await queue!.result(id)).toBe('ship');
+    });
+
+    it.each([
+      ['succeeded', ['refund']],
+      ['failed', ['refund', 'refund']],
+    ])('ships neither of two parcels when it retries an order whose refund has %s', async (_, refunds) => {
+      const { id, handOver } = await start(
+        withSteps(async (ctx) => {
+          try {
+            await Promise.all(['north', 'south'].map((parcel) => ctx.step(parcel, work(parcel, 1))));
+          } catch (error) {
+            await ctx.step('refund', work('refund', refunds.length - 1));
+            throw error;
+          }
+        }),
+      );
+      await died(id);
+      await (await handOver()).retry(id);
+      await died(id);
+      expect(ran).toEqual(['north', 'south', ...refunds]);
+    });
+
+    it('continues a parent that has acted on a dead child', async () => {
+      const { id, handOver } = await start(
+        withSteps(async (ctx) => {
+          for await (const { state } of await ctx.children('pack', [{ type: 'pack', maxAttempts: 1 }])) await ctx.step(state, work(state));
+          await ctx.sleep('cool-off', WEEK);
+          // What the first version has saved about the child must not pass for a later step.
+          return ctx.version(2);
+        }),
+      );
+      await reached(id, isAsleep);
+      await (await handOver()).runNow(id);
+      expect(await queue!.result(id)).toBe(2);
+      expect(ran).toEqual(['pack', 'dead']);
+    });
+
+    it('keeps a saved version, and gives a job that has passed a new change the old path', async () => {
+      const deploy = deploys(newPlace());
+      const code = (on: Version, version: number) =>
+        withSteps(
+          async (ctx) => {
+            const answers = [await ctx.version(2), version >= 3 && (await ctx.version(3))];
+            await ctx.step('ship', work('ship'));
+            await ctx.sleep('cool-off', WEEK);
+            return [...answers, await ctx.version(version)];
+          },
+          on === 'new' ? { version } : {},
+        );
+      const { id } = await (await deploy(first, code(first, 2))).enqueue({ type: 'order', maxAttempts: 1 });
+      await reached(id, isAsleep);
+      await (await deploy(second, code(second, 4))).runNow(id);
+      expect(await queue!.result(id)).toEqual([2, 2, 4]);
+    });
   });
+
+  it('finishes a workflow with a large value and a large cursor after a rollback', async () => {
+    const deploy = deploys(newPlace());
+    const large = 'é'.repeat(500_000);
+    const handlers = withSteps(async (ctx) => {
+      const value = await ctx.step('embed', () => work('embed')() + large);
+      if ((await ctx.cursor()) === undefined) await ctx.save(large);
+      await ctx.sleep('cool-off', WEEK);
+      return [value === `embed${large}`, (await ctx.cursor<string>()) === large, await ctx.step('index', work('index'))];
+    });
+    const { id } = await (await deploy('new', handlers)).enqueue({ type: 'order', maxAttempts: 1 });
+    await reached(id, isAsleep);
+    await (await deploy('old', handlers)).runNow(id);
+    expect(await queue!.result(id)).toEqual([true, true, 'index']);
+    expect(ran).toEqual(['embed', 'index']);
+  });
+}
+
+function describeReleases(newPlace: () => StorageSettings): void {
+  for (const release of ['0.4.0', '0.5.0'] satisfies Release[]) {
+    describeWith([historyUpTo(release)], `of version ${release} and this version`, () => {
+      beforeAll(async () => {
+        versions.old = await importRelease(release);
+      });
+      afterEach(() => queue?.close());
+      itContinuesWorkflows(newPlace);
+      if (release !== '0.4.0') itContinuesStepsWithAttempts(newPlace);
+    });
+  }
+}
+
+let places = 0;
+
+describe('workflows on the WAL', () => describeReleases(() => ({ dataDir: orchd.folder() })));
+
+describeWith([REDIS], 'workflows on Redis', () => {
+  const redis = new RedisFixture();
+  describeReleases(() => ({ storage: 'redis', redisUrl: redis.server.url, redisPrefix: `place-${++places}` }));
+});
+
+describePostgres('workflows on PostgreSQL', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+  afterAll(() => server.stop());
+  describeReleases(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
 });
