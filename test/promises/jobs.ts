@@ -1,6 +1,7 @@
 // The kinds of job. Each entry of KINDS has a handler, and a function that enqueues one job or a series of related jobs.
 import { defineJob, defineSignal, RateLimited, SnoozeJob } from 'orchd';
 import type {
+  CancelContext,
   ChildOutcomes,
   CreateQueueOptions,
   HandlerOptions,
@@ -22,6 +23,7 @@ export const OUTAGE_MS = 3.5 * LEASE_MS;
 export const EXPIRE_AFTER_MS = 100;
 export const QUOTA = { limit: 2, rate: { jobs: 2, perMs: 400 } };
 export const SHIP_ATTEMPTS = 3;
+const TWO_ATTEMPTS = { maxAttempts: 2, backoff: { baseMs: 40, capMs: 100 } };
 const VOTES = 2;
 const VOTE = defineSignal('vote', z.number().positive());
 
@@ -36,6 +38,7 @@ interface Kind {
   readonly options?: HandlerOptions;
   readonly enqueue?: (operator: Operator) => Promise<unknown>;
   readonly handle: (run: Run) => Promise<unknown>;
+  readonly onCancel?: (run: Run, ctx: CancelContext) => Promise<unknown>;
 }
 
 export const KINDS: Record<string, Kind> = {
@@ -55,7 +58,7 @@ export const KINDS: Record<string, Kind> = {
   },
   // Its steps have their own attempts. The operator retries the dead job, whether the refund has started or not.
   sale: {
-    options: { steps: { maxAttempts: 2, backoff: { baseMs: 40, capMs: 100 } } },
+    options: { steps: TWO_ATTEMPTS },
     async enqueue(op) {
       const id = `sale-${op.newKey()}`;
       await op.enqueue({ type: 'sale', sleepMs: op.random.pick([0, 100]) }, { id });
@@ -78,6 +81,44 @@ export const KINDS: Record<string, Kind> = {
       }
       await run.sleep();
     },
+  },
+  // It is cancelled at any point while its caller waits for it. Its clean-up has a backoff and a sleep, and sometimes fails for good.
+  rental: {
+    options: { steps: TWO_ATTEMPTS, removeOnDone: true },
+    enqueue(op) {
+      const id = `rental-${op.newKey()}`;
+      const waiting = op.enqueueAndWait(
+        { type: 'rental', sleepMs: op.random.pick([0, 400]) },
+        { id, removeOnDone: op.chance(0.5) || undefined },
+      );
+      return Promise.all([waiting, op.withdraw(id)]);
+    },
+    async handle(run) {
+      await run.step('deposit', () => run.work(300));
+      await run.step('hand over', () => run.work(100));
+      await run.sleep();
+      return run.payload.children ? run.childResult : run.payload.serial;
+    },
+    async onCancel(run, ctx) {
+      const savedBy = await ctx.stepValue<number>('deposit');
+      await run.step('release', () => run.work(40, 0.45));
+      run.record('released', { depositSavedBy: savedBy });
+      await ctx.sleep('settlement', 100);
+    },
+  },
+  // A parent whose children clean up. The operator cancels one of them, or the parent, which waits for them in its own clean-up.
+  trip: {
+    options: { steps: TWO_ATTEMPTS },
+    async enqueue(op) {
+      const id = `trip-${op.newKey()}`;
+      const children = [1, 2].map((resultLength) => ({ resultLength, cleansUp: true, isRemoved: op.chance(0.5) }));
+      await op.enqueue({ type: 'trip', children }, { id });
+      await op.fleet.pause(200);
+      const [child] = (await op.search({ parent: id })) ?? [];
+      await (child && op.chance(0.6) ? op.withdraw(child.id) : op.withdraw(id, { children: op.chance(0.7) }));
+    },
+    handle: async (run) => run.summarize(await run.children()),
+    onCancel: (_, ctx) => ctx.children('children', []),
   },
   // Three carriers are asked at once. The sleep starts when all have answered, so the next delivery finds several saved values.
   booking: {
@@ -137,7 +178,7 @@ export const KINDS: Record<string, Kind> = {
   child: {
     async handle(run) {
       await run.work(150);
-      return 'x'.repeat(run.payload.children![0]!.resultLength);
+      return run.childResult;
     },
   },
   document: {
@@ -288,10 +329,10 @@ function someChildren(op: Operator): Child[] {
 }
 
 function childRequest(child: Child): JobRequest {
-  const payload: Payload = { type: 'child', serial: 0, children: [child] };
+  const payload: Payload = { serial: 0, children: [child], ...(child.cleansUp ? { type: 'rental', sleepMs: 400 } : { type: 'child' }) };
   return {
     ...PERSISTENT,
-    type: 'child',
+    type: payload.type,
     payload,
     delayMs: child.delayMs,
     removeOnDone: child.isRemoved,
@@ -306,10 +347,14 @@ class Run {
 
   constructor(
     private readonly job: Job<Payload>,
-    readonly ctx: WorkflowContext,
+    readonly ctx: WorkflowContext | CancelContext,
     private readonly host: Host,
   ) {
     this.payload = job.payload;
+  }
+
+  get childResult(): string {
+    return 'x'.repeat(this.payload.children![0]!.resultLength);
   }
 
   record<E extends keyof Facts>(event: E, fact: Omit<Facts[E], keyof Delivery>): void {
@@ -405,9 +450,15 @@ export function workerOptions(host: Host): CreateQueueOptions {
         throw error;
       }
     }
+    async function onCancel(job: Job<Payload>, ctx: CancelContext): Promise<void> {
+      const run = new Run(job, ctx, host);
+      run.record('cleaning', { requeues: job.requeues });
+      await kind.onCancel!(run, ctx);
+      run.record('cleanedUp', {});
+    }
     const definition = defineJob(type, { payload });
     const { batch, ...options } = kind.options ?? {};
-    if (!batch) return definition.handler(handle, options);
+    if (!batch) return definition.handler(handle, { ...options, onCancel: kind.onCancel && onCancel });
     // The jobs of a batch have no context of their own.
     const outcomeOf = (job: Job<Payload>): Promise<unknown> => handle(job, null as never).catch((error: unknown) => error);
     return definition.batchHandler((jobs) => Promise.all(jobs.map(outcomeOf)), { ...options, batch });

@@ -18,6 +18,8 @@ export interface Request {
   readonly job?: string;
   /** Whether the call can also change jobs of the tenant that it does not report. */
   readonly spreads?: boolean;
+  /** Whether a cancellation skips the clean-up. */
+  readonly force?: boolean;
   readonly payload?: Payload;
   /** The value of a signal. */
   readonly vote?: number;
@@ -56,10 +58,13 @@ export interface Child {
   readonly resultLength: number;
   readonly delayMs?: number;
   readonly isRemoved?: boolean;
+  readonly cleansUp?: boolean;
 }
 
 /** A job as the operator has read it. */
-export type Seen = Pick<Job, 'id' | 'state' | 'epoch' | 'waitsFor' | 'parent' | 'emptied' | 'removeOnDone'> & { readonly dueInMs: number };
+export type Seen = Pick<Job, 'id' | 'state' | 'epoch' | 'waitsFor' | 'parent' | 'emptied' | 'removeOnDone' | 'cleanUp'> & {
+  readonly dueInMs: number;
+};
 
 /** Everything that the operator and the handlers record, by the name of the event. */
 export interface Facts {
@@ -73,7 +78,7 @@ export interface Facts {
   /** The state of a job just after `untilEmpty` has resolved. */
   seenWhenEmpty: { job: string; type: string } & Seen;
   /** A wait has resolved with a result, or has rejected with the code. Without `isPlain`, it is a call of `enqueueAndWait`. */
-  waited: { job: string; serial: number; isPlain: boolean; result?: number; code?: string };
+  waited: { job: string; serial: number; isPlain: boolean; result?: number; code?: string; state?: JobState };
   /** A worker has received the announcement of a wait. */
   learnedOfWait: { job: string };
   /** A listener has received the event `dead`. */
@@ -89,6 +94,11 @@ export interface Facts {
     hasExpired: boolean;
   };
   stopped: Delivery & { error?: string };
+  /** `onCancel` has been called. Such a delivery records neither `started` nor `stopped`. */
+  cleaning: Delivery & { requeues: number };
+  /** A clean-up has saved its step, after `ctx.stepValue` had returned this value of the handler's first step. */
+  released: Delivery & { depositSavedBy?: number };
+  cleanedUp: Delivery;
   stepStarted: Delivery & { step: string };
   stepStopped: Delivery & { step: string };
   /** `ctx.step` has returned the value that the delivery with the epoch `savedBy` saved. */
@@ -119,7 +129,7 @@ export function fileRecorder(file: string, by: string): Recorder {
 
 export type Call = Request & Facts['answered'] & { readonly sent: number; readonly answered: number; readonly at: number };
 
-/** The run of a step that was then saved. The save proves that the delivery held its lease from `from` to `to`. */
+/** The run of a handler's step that was then saved. The save proves that the delivery held its lease from `from` to `to`. */
 export type Work = Entry<'started'> & { readonly step: string; readonly from: number; readonly to: number };
 
 /** What happened in one round, in the order in which it was recorded. It is kept outside the storage under test. */
@@ -151,7 +161,8 @@ export class Ledger {
     this.work = this.all('stepStopped').flatMap(({ job, epoch, step, seq: to }) => {
       if (!this.all('stepSaved', job).some((saved) => saved.step === step && saved.savedBy === epoch)) return [];
       const from = this.all('stepStarted', job).find((run) => run.step === step && run.epoch === epoch)!.seq;
-      return [{ ...this.all('started', job).find((start) => start.epoch === epoch)!, step, from, to }];
+      const start = this.all('started', job).find((each) => each.epoch === epoch);
+      return start ? [{ ...start, step, from, to }] : [];
     });
   }
 

@@ -49,6 +49,7 @@ const OUTAGES = ['outcome_unknown', 'storage_unavailable', 'storage_slow', 'stor
 /** What the operator can do to the jobs of a tenant. */
 export const ACTIONS: Record<string, Action> = {
   cancel: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id)),
+  forceCancel: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id, { force: true }), { force: true }),
   cancelTree: (op) => op.onSome(UNFINISHED, 'cancel', ({ id }) => op.queue.cancel(id, { children: true }), { spreads: true }),
   retry: (op) => op.onSome(FAILED, 'retry', ({ id }) => op.queue.retry(id)),
   cancelAndRetry: (op) => op.cancelAndRetry(UNFINISHED),
@@ -78,7 +79,7 @@ export const ACTIONS: Record<string, Action> = {
   delete: (op) => op.onSome([...UNFINISHED, ...FAILED, 'done'], 'delete', ({ id }) => op.queue.delete(id)),
   bulkRetry: (op) => op.bulk('retry', { states: FAILED }),
   bulkRun: (op) => op.bulk('run'),
-  bulkCancel: (op) => op.bulk('cancel', {}, { children: op.chance(0.3) }),
+  bulkCancel: (op) => op.bulk('cancel', {}, { children: op.chance(0.3), force: op.chance(0.2) }),
   purge: (op) => op.bulk('delete'),
   purgeOld: (op) => op.bulk('delete', { olderThanMs: 50 }),
   // The second edit commits right after the first, whose transaction was open for seconds.
@@ -155,6 +156,16 @@ export class Operator {
     if (job) await this.onJob(job, 'retry', () => this.queue.retry(job.id));
   }
 
+  /** Cancels a job that has `onCancel`, sometimes a second time or by force, and later retries it in whatever state it has. */
+  async withdraw(id: string, { children = false } = {}): Promise<void> {
+    for (const force of this.random.pick([[false], [false], [false, false], [false, true], [true]])) {
+      await this.pause(400);
+      await this.onJob({ id }, 'cancel', () => this.queue.cancel(id, { children, force }), { spreads: children, force });
+    }
+    await this.pause(2000);
+    await this.onJob({ id }, 'retry', () => this.queue.retry(id));
+  }
+
   /** Resolves with true if the signal is stored. The vote is also the key, so sending it again is a repeat. */
   async signal(job: string, name: string, vote: number): Promise<boolean> {
     let isStored = false;
@@ -211,7 +222,7 @@ export class Operator {
   async bulk(verb: BulkAction, filter: Pick<BulkFilter, 'states' | 'olderThanMs'> = {}, options: BulkOptions = {}): Promise<void> {
     const before = (await this.search())?.map((job) => seen(job, this.fleet.now()));
     if (!before) return;
-    await this.#call({ verb, bulk: { ...filter, before }, spreads: options.children }, async (jobs) => {
+    await this.#call({ verb, bulk: { ...filter, before }, spreads: options.children, force: options.force }, async (jobs) => {
       await this.queue.bulk(verb, { ...filter, meta: { tenant: this.tenant } }, { ...options, onPage: (ids) => jobs.push(...ids) });
     });
   }
@@ -252,7 +263,7 @@ export class Operator {
       this.fleet.record('waited', { ...waited, result: Number(await result) });
     } catch (error) {
       if (!FAILED_WAITS.includes(codeOf(error))) throw error;
-      this.fleet.record('waited', { ...waited, code: codeOf(error) });
+      this.fleet.record('waited', { ...waited, code: codeOf(error), state: (error as { job?: Job }).job?.state });
     }
   }
 
@@ -274,8 +285,8 @@ export class Operator {
   }
 }
 
-export function seen({ id, state, epoch, waitsFor, parent, emptied, removeOnDone, runAt }: Job, now: number): Seen {
-  return { id, state, epoch, waitsFor, parent, emptied, removeOnDone, dueInMs: runAt - now };
+export function seen({ id, state, epoch, waitsFor, parent, emptied, removeOnDone, cleanUp, runAt }: Job, now: number): Seen {
+  return { id, state, epoch, waitsFor, parent, emptied, removeOnDone, cleanUp, dueInMs: runAt - now };
 }
 
 /** Whether the job waits for a time that no round reaches. */

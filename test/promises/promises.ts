@@ -1,7 +1,7 @@
 // The promises of the manual, as checks of a ledger. A check yields one case for each time that its promise applied, and skips whatever
 // the manual allows. It must hold for any timing, so it compares epochs and positions in the ledger, and trusts only saved work: a worker
 // that has lost its lease can record anything at any later time.
-import { EXPIRE_AFTER_MS, QUOTA, SHIP_ATTEMPTS } from './jobs.js';
+import { EXPIRE_AFTER_MS, KINDS, QUOTA, SHIP_ATTEMPTS } from './jobs.js';
 import { ANY_CHANGE, type Call, type Entry, type Ledger, type Seen, type Verb, type Work } from './ledger.js';
 import { HOUR_MS, isFinished, isParked } from './operator.js';
 
@@ -42,7 +42,59 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
   *'A cancelled job stays cancelled until it is retried'(ledger) {
     for (const job of ledger.confirmed('cancel').flatMap(({ jobs, spreads }) => (spreads ? [] : jobs))) {
       const [end] = ledger.all('ended', job);
-      if (end && !isChanged(ledger, job, ['retry', 'delete'])) yield [end.state === 'cancelled', job];
+      if (end && !isChanged(ledger, job, ['retry', 'delete'])) yield [isCancelled(end), job];
+    }
+  },
+
+  *'A started job with onCancel is never done or removed after a cancellation, even if it is retried'(ledger) {
+    for (const { job } of cleanUpRequests(ledger)) {
+      const [end] = ledger.all('ended', job);
+      if (!mayBeSkipped(ledger, job)) yield [end !== undefined && isCancelled(end) && !end.emptied, job];
+    }
+  },
+
+  *'A started job with onCancel is cancelled only after its clean-up'(ledger) {
+    for (const { job, state, seq } of ledger.all('ended')) if (state === 'cancelled') yield* cleanedUpBefore(ledger, job, seq);
+  },
+
+  *'A caller learns of a cancellation only after the clean-up'(ledger) {
+    for (const { job, state, seq } of ledger.all('waited')) if (state === 'cancelled') yield* cleanedUpBefore(ledger, job, seq);
+  },
+
+  *'A parent learns of a cancellation only after the clean-up'(ledger) {
+    for (const { outcomes, seq } of ledger.all('outcomesRead')) {
+      for (const { id, state } of outcomes) if (state === 'cancelled') yield* cleanedUpBefore(ledger, id, seq);
+    }
+  },
+
+  *'A step that is running at a cancellation is the last one of its handler'(ledger) {
+    for (const { job, answered } of cleanUpRequests(ledger)) {
+      for (const { step, seq, epoch } of ledger.all('stepStopped', job)) {
+        if (step !== 'deposit' || seq < answered || mayBeSkipped(ledger, job)) continue;
+        yield [!ledger.all('stepStarted', job).some((next) => next.step === 'hand over' && next.epoch === epoch), job];
+      }
+    }
+  },
+
+  *'A clean-up gets the value of a step that was running at the cancellation'(ledger) {
+    for (const { job, seq, depositSavedBy } of ledger.all('released')) {
+      const deposit = ledger.all('stepStopped', job).findLast(({ step }) => step === 'deposit');
+      const hasLostLease = ledger.all('cleaning', job).some(({ requeues }) => requeues > 0) || isChanged(ledger, job, ['retry'], seq);
+      if (!deposit || hasLostLease || isDisrupted(ledger, ledger.all('started', job)[0]!.seq, seq)) continue;
+      if (isChanged(ledger, job, ['cancel'], deposit.seq)) yield [depositSavedBy === deposit.epoch, job];
+    }
+  },
+
+  *'A retry continues a clean-up, and never runs the handler again'(ledger) {
+    for (const { job, epoch } of ledger.all('cleaning')) {
+      if (ledger.calls.some((call) => call.verb === 'retry' && call.job === job)) yield [!hasStartedAfter(ledger, job, epoch), job];
+    }
+  },
+
+  *'A forced cancellation skips the rest of the clean-up'(ledger) {
+    for (const { job, epoch, force } of cleanUpRequests(ledger)) {
+      if (force && !isChanged(ledger, job, ['retry', 'delete']))
+        yield [ledger.all('cleaning', job).every((each) => each.epoch <= epoch!), job];
     }
   },
 
@@ -242,8 +294,8 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
       // A worker can be lost, or its job cancelled, after it has stored that the job starts and before it calls the handler.
       const isLost =
         (starts > 1 || isChanged(ledger, job, ['retry'])) && isDisrupted(ledger, ledger.changes(job, ['enqueue'])[0]?.sent ?? 0, seq);
-      const isCancelled = ledger.changes(job, ['cancel'], seq).some((call) => call.epoch !== 0);
-      if (requeues === 0 && !isLost && !isCancelled) yield [waitedMs <= EXPIRE_AFTER_MS, job];
+      const wasCancelled = ledger.changes(job, ['cancel'], seq).some((call) => call.epoch !== 0);
+      if (requeues === 0 && !isLost && !wasCancelled) yield [waitedMs <= EXPIRE_AFTER_MS, job];
     }
   },
 
@@ -302,6 +354,35 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
 
 function isChanged(ledger: Ledger, job: string, verbs: readonly Verb[], before?: number): boolean {
   return ledger.changes(job, verbs, before).length > 0;
+}
+
+/** A cancelled job is dead instead if its clean-up has failed for good. */
+function isCancelled({ state, cleanUp }: Seen): boolean {
+  return state === 'cancelled' || (state === 'dead' && cleanUp === 'started');
+}
+
+/** Whether a handler with `onCancel` had started the job before the position `before`. */
+function needsCleanUp(ledger: Ledger, job: string, before: number): boolean {
+  return ledger.all('started', job).some(({ seq, payload }) => seq < before && KINDS[payload.type]!.onCancel !== undefined);
+}
+
+/** The confirmed cancellations of single jobs that needed a clean-up. */
+function cleanUpRequests(ledger: Ledger): (Call & { job: string })[] {
+  return ledger
+    .confirmed('cancel')
+    .flatMap(({ job, ...call }) => (job !== undefined && !call.spreads && needsCleanUp(ledger, job, call.sent) ? { ...call, job } : []));
+}
+
+/** Whether an operator may have skipped the job's clean-up. */
+function mayBeSkipped(ledger: Ledger, job: string): boolean {
+  return ledger.changes(job, ['cancel', 'delete']).some(({ verb, force }) => verb === 'delete' || force);
+}
+
+/** Checks a job that was reported as cancelled at the position `seq`. If a retry precedes its first start, the report can be older than both. */
+function* cleanedUpBefore(ledger: Ledger, job: string, seq: number): Iterable<Case> {
+  if (!needsCleanUp(ledger, job, seq) || mayBeSkipped(ledger, job)) return;
+  if (isChanged(ledger, job, ['retry'], ledger.all('started', job)[0]!.seq)) return;
+  yield [ledger.all('cleanedUp', job).some((done) => done.seq < seq), job];
 }
 
 /** Whether no other call can have changed the jobs before the position `before`. */

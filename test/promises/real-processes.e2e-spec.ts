@@ -12,7 +12,7 @@ const ROUNDS = Number(process.env.ORCHD_PROMISE_ROUNDS ?? 1);
 /** The timing of real processes varies, so a test adds rounds until the promises about work and order have applied. */
 const EXTRA_ROUNDS = 4;
 const REQUIRED =
-  /saved step|caught failure|undoes|same winner|invalid signal|saved cursor|sleep lasts|parent continues|group|Debounced|last edit|atMostOnce|own job|untilEmpty/;
+  /saved step|caught failure|undoes|same winner|invalid signal|saved cursor|sleep lasts|parent continues|group|Debounced|last edit|atMostOnce|own job|untilEmpty|onCancel/;
 
 const fixture = new ServiceFixture();
 
