@@ -1,0 +1,137 @@
+import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
+import { setTimeout } from 'node:timers/promises';
+import type { BulkReport, Job, StorageSettings } from 'orchd';
+import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
+import { describeWith, eventually, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
+import { REDIS, RedisFixture } from '../harness/redis.js';
+import { LATE_MS, MockProvider, type ProviderCall } from './mock-provider.js';
+import { Shop } from './shop.js';
+
+const ORDERS = Number(process.env.ORCHD_ORDERS ?? 72);
+const ORDERS_PER_DISRUPTION = 18;
+const ALL = { type: 'order.fulfil' };
+
+jest.setTimeout(300_000 + ORDERS * 1000);
+
+/** What happens to an order in addition to the random failures. The calls in `broken` fail until the provider is healthy. */
+const FATES: { broken?: ProviderCall['name'][]; cancelDuring?: ProviderCall['name']; cancelsAnyTime?: true }[] = [
+  {},
+  { cancelDuring: 'charge' },
+  { cancelDuring: 'ship' },
+  { cancelsAnyTime: true },
+  { broken: ['ship'] },
+  { broken: ['ship', 'refundIfCharged'] },
+  { broken: ['ship'], cancelDuring: 'stopShipment' },
+  { broken: ['ship'], cancelDuring: 'refundIfCharged' },
+  { broken: ['refundIfCharged'], cancelDuring: 'charge' },
+];
+const fateOf = (order: string) => FATES[Number(order) % FATES.length]!;
+
+async function runShop(settings: StorageSettings, random: SeededRandom): Promise<void> {
+  const counts = { disruptions: 0, retries: 0, charged: 0, shipped: 0, refunded: 0, done: 0, dead: 0, cancelled: 0, cleanedUp: 0 };
+  let onEffect: ((pid: number) => void) | undefined;
+  const provider: MockProvider = new MockProvider(random, {
+    rejects: ({ name, order }) => provider.state !== 'healthy' && fateOf(order).broken?.includes(name) === true,
+    async beforeAnswer({ name, order, pid }) {
+      if (fateOf(order).cancelDuring === name) await shop.ask('cancel', order);
+      if (shop.pids('worker').includes(pid)) onEffect?.(pid);
+    },
+  });
+  const shop = new Shop({ ...settings, providerUrl: await provider.listen(), workers: 16, leaseMs: 2000, shutdownGraceMs: 100 });
+
+  /** Each one starts while the worker with this pid waits for the answer to a call that has taken effect. */
+  const disruptions: ((pid: number) => Promise<unknown>)[] = [
+    (pid) => shop.restart(pid, 'SIGKILL'),
+    () => Promise.all([...shop.pids('worker'), ...shop.pids('web')].map((pid) => shop.restart(pid, 'SIGTERM'))),
+    (pid) => Promise.all([pid, ...shop.pids('web')].map((each) => shop.restart(each, 'SIGKILL'))),
+    async () => {
+      provider.state = 'down';
+      await setTimeout(LATE_MS);
+      provider.state = 'flaky';
+    },
+  ];
+
+  async function place(order: string): Promise<void> {
+    await shop.ask('enqueue', { ...ALL, id: order, payload: { order }, backoff: { baseMs: 10, capMs: 40 } });
+    if (fateOf(order).cancelsAnyTime) await setTimeout(random.between(0, 200)).then(() => shop.ask('cancel', order));
+  }
+
+  async function disrupt(): Promise<void> {
+    let effects = random.between(1, ORDERS_PER_DISRUPTION / 2);
+    const pid = await new Promise<number>((resolve) => (onEffect = (caller) => --effects === 0 && resolve(caller)));
+    await disruptions[counts.disruptions++ % disruptions.length]!(pid);
+  }
+
+  async function retryAll(): Promise<void> {
+    counts.retries += (await shop.ask<BulkReport>('bulk', 'retry', { ...ALL, states: ['dead', 'cancelled'] }))!.count;
+  }
+
+  /** Skips the week before the review, and resolves with the finished jobs. */
+  async function finish(orders: string[]): Promise<Job[]> {
+    const jobs: Job[] = [];
+    for (const order of orders) {
+      await eventually(`order ${order} finishes`, async () => {
+        const job = (await shop.ask<Job>('get', order))!;
+        if (job.state === 'delayed') await shop.ask('bulk', 'run', ALL, { stopWaiting: true });
+        return job.finishedAt !== null && jobs.push(job);
+      });
+    }
+    return jobs;
+  }
+
+  const orders: string[] = [];
+  try {
+    await Promise.all([shop.start('worker'), shop.start('worker'), shop.start('web')]);
+    while (orders.length < ORDERS) {
+      const wave = Array.from({ length: ORDERS_PER_DISRUPTION }, (_, i) => String(orders.length + i));
+      orders.push(...wave);
+      await Promise.all([disrupt(), retryAll(), ...wave.map(place)]);
+    }
+    await finish(orders);
+    // One retry after the repair must be enough to make every refund that is still owed.
+    provider.state = 'healthy';
+    await retryAll();
+    for (const { state, cleanUp } of await finish(orders)) {
+      counts[state as 'done' | 'dead' | 'cancelled']++;
+      if (cleanUp === 'done') counts.cleanedUp++;
+    }
+    await provider.idle();
+  } finally {
+    await shop.close();
+    await provider.close();
+  }
+
+  const wrong = [...provider.accounts].filter(([, { charges, parcels, refunds, isAskedForReview }]) => {
+    return charges.size > 1 || parcels.size + refunds.size !== charges.size || (isAskedForReview && parcels.size === 0);
+  });
+  expect(wrong).toEqual([]);
+  for (const { charges, parcels, refunds } of provider.accounts.values()) {
+    counts.charged += charges.size;
+    counts.shipped += parcels.size;
+    counts.refunded += refunds.size;
+  }
+  if (process.env.ORCHD_ORDERS) process.stdout.write(`${orders.length} orders on ${settings.storage}: ${JSON.stringify(counts)}\n`);
+  expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([]);
+}
+
+function itBalancesTheBooks(title: string, settings: () => StorageSettings): void {
+  it(`either ships or refunds every charged order of the guide ${title}`, () => seeded((random) => runShop(settings(), random)));
+}
+
+const fixture = new ServiceFixture();
+
+itBalancesTheBooks('on a shared directory', () => ({ storage: 'wal', dataDir: fixture.folder(), shareDataDir: true }));
+
+describeWith([REDIS], 'Redis', () => {
+  const redis = new RedisFixture();
+  itBalancesTheBooks('on Redis', () => ({ storage: 'redis', redisUrl: redis.server.url }));
+});
+
+describePostgres('PostgreSQL', () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.start('fsync=off');
+  });
+  afterAll(() => server.stop());
+  itBalancesTheBooks('on PostgreSQL', () => ({ storage: 'postgres', postgresUrl: server.url() }));
+});

@@ -1,0 +1,108 @@
+// The processes of a shop: workers that run the first example of docs/guides/steps.md, and a web server that does not know the handler.
+import { transformSync } from '@swc/core';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { CreateQueueOptions, Queue } from 'orchd';
+import { call, eventually } from '../harness/index.js';
+import { LATE_MS } from './mock-provider.js';
+
+const ROOT = join(import.meta.dirname, '../..');
+
+/** The example gets the test's storage, and a timeout that a late answer exceeds. */
+function guideExample(): string {
+  let code = /^```ts\n(.*?)^```$/ms.exec(readFileSync(join(ROOT, 'docs/guides/steps.md'), 'utf8'))![1]!;
+  for (const [text, replacement] of Object.entries({ 'createQueue({': 'createQueue({ ...options,', '10_000': String(LATE_MS - 100) })) {
+    if (!code.includes(text)) throw new Error(`the example of the guide no longer contains ${text}`);
+    code = code.replace(text, replacement);
+  }
+  return transformSync(code, { jsc: { parser: { syntax: 'typescript' }, target: 'es2022' }, swcrc: false }).code;
+}
+
+const COMMON = `
+  const { providerUrl, ...options } = { ...JSON.parse(process.argv[1]), log: { debug() {}, warn() {}, error() {} } };
+  process.on('disconnect', () => process.exit());
+  process.on('SIGTERM', () => queue.close().then(() => process.exit()));`;
+
+const PROGRAMS = {
+  worker: `${COMMON}
+    for (const name of ['charge', 'ship', 'stopShipment', 'refundIfCharged', 'askForReview']) {
+      globalThis[name] = async (order, key, signal) => {
+        const call = { name, order, key, pid: process.pid, sentAt: Number(process.hrtime.bigint() / 1000n) };
+        const response = await fetch(providerUrl + '/' + encodeURIComponent(JSON.stringify(call)), { method: 'POST', signal });
+        if (!response.ok) throw new Error(name + ' failed');
+        return (await response.json()) ?? undefined;
+      };
+    }
+    ${guideExample()}
+    process.send(0);`,
+  web: `${COMMON}
+    import { createServer } from 'node:http';
+    import { json } from 'node:stream/consumers';
+    import { createQueue } from 'orchd';
+    const queue = await createQueue(options);
+    const server = createServer(async (request, response) => {
+      const calling = json(request).then((args) => queue[request.url.slice(1)](...args));
+      response.end(JSON.stringify(await calling.then((value) => ({ value }), (error) => ({ code: error.code ?? String(error) }))));
+    });
+    server.listen(0, '127.0.0.1', () => process.send(server.address().port));`,
+};
+
+const OUTAGES = ['outcome_unknown', 'storage_unavailable', 'storage_slow', 'storage_busy', 'not_open', 'draining'];
+
+type Role = keyof typeof PROGRAMS;
+
+export class Shop {
+  readonly #processes = new Map<number, { role: Role; child: ChildProcess; exited: Promise<unknown> }>();
+  #webPort = 0;
+  #crash: Error | undefined;
+
+  constructor(private readonly options: CreateQueueOptions & { providerUrl: string }) {}
+
+  pids(role: Role): number[] {
+    return [...this.#processes].flatMap(([pid, each]) => (each.role === role ? pid : []));
+  }
+
+  async start(role: Role): Promise<void> {
+    // The package can import itself by name only from inside the workspace.
+    const child = spawn(process.execPath, ['--input-type=module', '--eval', PROGRAMS[role], JSON.stringify(this.options)], {
+      cwd: ROOT,
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    });
+    const exited = once(child, 'exit').then(([code, signal]) => {
+      this.#processes.delete(child.pid!);
+      if (!child.killed || code) this.#crash ??= new Error(`a ${role} process exited with ${code ?? signal}`);
+      return [];
+    });
+    this.#processes.set(child.pid!, { role, child, exited });
+    const [port] = (await Promise.race([once(child, 'message'), exited])) as number[];
+    if (role === 'web') this.#webPort = port!;
+  }
+
+  async restart(pid: number, signal: NodeJS.Signals): Promise<void> {
+    const { role, child, exited } = this.#processes.get(pid)!;
+    if (role === 'web') this.#webPort = 0;
+    child.kill(signal);
+    await exited;
+    await this.start(role);
+  }
+
+  /** Calls a method of the web server's queue, and repeats the call after an outage. Resolves with undefined if the job has finished. */
+  async ask<T>(method: keyof Queue, ...args: unknown[]): Promise<T | undefined> {
+    const { value, code } = await eventually(`the answer to ${method}`, async () => {
+      if (this.#crash) throw this.#crash;
+      if (!this.#webPort) return null;
+      const answer = await call<{ value?: T; code?: string }>(this.#webPort, 'POST', `/${method}`, { json: args }).catch(() => null);
+      return answer && !OUTAGES.includes(answer.body.code!) && answer.body;
+    });
+    if (code !== undefined && code !== 'already_finished') throw new Error(`${method} was rejected with ${code}`);
+    return value;
+  }
+
+  async close(): Promise<void> {
+    const processes = [...this.#processes.values()];
+    for (const { child } of processes) child.kill('SIGKILL');
+    await Promise.all(processes.map(({ exited }) => exited));
+  }
+}
