@@ -18,6 +18,7 @@ const swc = {
 
 const common = {
   rootDir: import.meta.dirname,
+  globalSetup: '<rootDir>/scripts/jest/compile-entries.mjs',
   testEnvironment: '<rootDir>/scripts/jest/environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform: { '^.+\\.ts$': ['@swc/jest', swc] },
@@ -50,7 +51,6 @@ export default {
     {
       ...common,
       displayName: 'unit',
-      globalSetup: '<rootDir>/scripts/jest/compile-entries.mjs',
       testMatch: [
         '<rootDir>/libs/**/*.spec.ts',
         '<rootDir>/apps/**/*.spec.ts',

@@ -25,6 +25,8 @@ export async function explore({ programs, runs, disturbances, ...site }: Explora
       for (const [rule, problem] of violations(run, undisturbed)) {
         if (!reports.has(rule)) reports.set(rule, `${rule} (ORCHD_TEST_SEED=${seed})\n${describe(await shrink(rule, { run, problem }))}`);
       }
+      // In real time, each job that is stuck takes over a minute, so the test would time out without a report.
+      if (run.job.finishedAt === null && (site.storage ?? site.inThread)) return [...reports.values()];
     }
   }
   return [...reports.values()];
