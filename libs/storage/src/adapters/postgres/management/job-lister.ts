@@ -1,7 +1,7 @@
 import { endCursorText, hasFilters, matchesFilters, readEndCursor } from '../../../contract/index.js';
 import type { Clock, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
-import { matches, sinceVersion2, type Statement } from '../connection/statement.sql.js';
+import { matches, prepare, sinceVersion2, type Statement } from '../connection/statement.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob, JOB_COLUMNS } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
@@ -60,13 +60,17 @@ const LIST_ENDED = { done: listEnded('done'), dead: listEnded('dead'), cancelled
 /** Right after an incident, the planner still expects few dead jobs and would sort them all for each page. */
 const BY_INDEX: Statement = { lane: 'scan', text: `SELECT set_config('enable_sort', 'off', true)` };
 
+/** A bulk retry looks up one key per job, and nearly all of them are free. Unlike a listing, this statement is planned only once. */
+const HAS_KEY = prepare('orchd_has_dedupe_key', 'read').as('SELECT 1 FROM orchd.job WHERE dedupe_key = $1');
+
 type ListedRow = JobRow & { readonly id: string; readonly turn: number; readonly place?: number };
 
 const FIRST_PAGE = { position: Number.MAX_SAFE_INTEGER, id: '' };
 
 /** Lists a page of jobs. A filter without an index is applied in steps, so that no statement runs for long. */
 export async function listJobs(connections: PostgresConnections, clock: Clock, query: ListQuery): Promise<JobPage> {
-  const { limit = 100, patienceMs = Infinity } = query;
+  const { limit = 100, patienceMs = Infinity, dedupeKey } = query;
+  if (dedupeKey && (await connections.run(HAS_KEY, [encodeText(dedupeKey)])).length === 0) return { jobs: [], nextCursor: null };
   const untilMs = clock.monoMs() + patienceMs;
   const jobs: JobRecord[] = [];
   let { cursor } = query;
