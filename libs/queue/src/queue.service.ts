@@ -30,7 +30,7 @@ import { payloadText, signalText, type JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { validate } from './job/schema.js';
-import { NO_RETRY_SIGNAL, type NoRetry } from './saved/no-retry.js';
+import type { NoRetry } from './saved/no-retry.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
 import { readTimeline } from './timeline/timeline.js';
@@ -347,7 +347,6 @@ export class QueueService {
     checkOptions('signal', options, { key: is.anything, transaction: is.anything });
     const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
     rejectReservedSignal(signal.name);
-    if (signal.name === NO_RETRY_SIGNAL) throw new InvalidArgumentError('name', `'${signal.name}' is reserved`);
     const text = signalText(value);
     const checked =
       signal.schema &&

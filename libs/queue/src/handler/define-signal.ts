@@ -2,6 +2,7 @@ import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type Tr
 import { is } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
+import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 import type { SignalDefinition } from './durable-context.js';
 import { checkSchema } from './handler-options.js';
@@ -35,4 +36,5 @@ export function defineSignal<Input = void, Output = Input>(
 
 export function rejectReservedSignal(name: string): void {
   if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
+  if (name === NO_RETRY_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved`);
 }

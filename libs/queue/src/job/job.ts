@@ -1,5 +1,6 @@
 import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage/core';
 import { parse } from './json-text.js';
+import { AWAITED_ENTRY, awaitedMark } from '../saved/reserved.js';
 
 /** A job as handlers and callers of `QueueService` see it: a stored record with its payload and result parsed. */
 export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload' | 'result' | 'children'> {
@@ -22,9 +23,6 @@ export interface JobList {
 type OptionalField = { [Field in keyof JobRecord]-?: undefined extends JobRecord[Field] ? Field : never }[keyof JobRecord];
 type OptionalJobField = Exclude<OptionalField, 'children'> | 'childCounts';
 
-/** The metadata entry that marks a job of `enqueueAndWait`. */
-export const AWAITED_ENTRY = 'orchd:awaited';
-
 /** Returns the metadata without orchd's own entry, so that a handler cannot pass that entry on to other jobs. */
 export function ownMeta({ meta }: JobRecord): JobMeta | undefined {
   if (meta?.[AWAITED_ENTRY] === undefined) return meta;
@@ -33,8 +31,8 @@ export function ownMeta({ meta }: JobRecord): JobMeta | undefined {
 }
 
 /** The mark of `enqueueAndWait` holds this option for its job. */
-export function removesWhenDone({ removeOnDone, meta }: JobRecord): true | undefined {
-  return removeOnDone ?? (meta?.[AWAITED_ENTRY]?.startsWith('done') ? true : undefined);
+export function removesWhenDone(job: JobRecord): true | undefined {
+  return job.removeOnDone ?? (awaitedMark.of(job)?.removedWhen.includes('done') ? true : undefined);
 }
 
 export function isLastAttempt({ attempts, maxAttempts }: JobRecord): boolean {

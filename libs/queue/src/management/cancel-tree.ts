@@ -1,6 +1,9 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobEvents } from '../handler/job-events.js';
-import { savedNames } from '../saved/saved-values.js';
+import { parseStored } from '../job/job.js';
+import { idPrefix } from '../saved/child-ids.js';
+import { savedNames, savedValues } from '../saved/saved-values.js';
+import { readStep, type Phased } from '../saved/step-format.js';
 import type { JobWaits } from '../waiting/job-waits.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
@@ -26,20 +29,29 @@ export async function cancelTree(
   async function stop(jobId: string): Promise<void> {
     try {
       // A running job may be adding children right now. They can be listed only after it has stopped.
-      if ((await cancelJob(storage, events, jobId, options)).state === 'active') await waits.forJob(jobId, STOP_TIMEOUT_MS);
+      const { state, cleanUp } = await cancelJob(storage, events, jobId, options);
+      if (state === 'active' && cleanUp !== 'started') await waits.forJob(jobId, STOP_TIMEOUT_MS);
     } catch (error) {
       if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
     }
   }
 
-  async function cancelChildren(parent: string): Promise<void> {
-    for await (const ids of savedNames(storage, parent, { of: 'open' })) await Promise.all(ids.map(stop));
+  /** A clean-up saves each of its calls before it enqueues their children, so those are known by the time that they are listed. */
+  async function* childrenOf(parent: JobRecord, of: 'open' | 'outcomes'): AsyncGenerator<string[]> {
+    for await (const ids of savedNames(storage, parent.id, { of })) {
+      const spared = parent.cleanUp && !options?.force ? await cleanUpPrefixes(storage, parent) : [];
+      yield ids.filter((childId) => !spared.some((prefix) => childId.startsWith(prefix)));
+    }
+  }
+
+  async function cancelChildren(parent: JobRecord): Promise<void> {
+    for await (const ids of childrenOf(parent, 'open')) await Promise.all(ids.map(stop));
     // Finished children are searched too, because their own children continue without them.
     for (const kind of ['open', 'outcomes'] as const) {
-      for await (const ids of savedNames(storage, parent, { of: kind })) {
+      for await (const ids of childrenOf(parent, kind)) {
         for (const child of await Promise.all(ids.map((childId) => storage.get(childId)))) {
           // An unrelated job may have reused the id of a deleted child.
-          if (child?.parent === parent && child.children) await cancelChildren(child.id);
+          if (child?.parent === parent.id && child.children) await cancelChildren(child);
         }
       }
     }
@@ -48,6 +60,16 @@ export async function cancelTree(
   await stop(id);
   const job = await storage.get(id);
   if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
-  await cancelChildren(id);
+  await cancelChildren(job);
   return (await storage.get(id)) ?? job;
+}
+
+/** Resolves with the prefixes of the ids of the children that the job's `onCancel` has enqueued. */
+async function cleanUpPrefixes(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
+  const prefixes: string[] = [];
+  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: 'children' })) {
+    const calls = page.map(({ name, text }) => readStep(name, text ?? ''));
+    for (const { name, json } of calls) if ((parseStored(json) as Phased).inCleanUp) prefixes.push(idPrefix(job, name));
+  }
+  return prefixes;
 }

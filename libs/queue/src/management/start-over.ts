@@ -2,7 +2,8 @@
 import { hasCode, jobIsEmptied, OrchdError } from '@orchd/storage/core';
 import type { EnqueueOutcome, JobGroup, JobRecord, NewJob, StorageAdapter } from '@orchd/storage/core';
 import { fingerprintOf, payloadText } from '../job/job-request.js';
-import { AWAITED_ENTRY, ownMeta } from '../job/job.js';
+import { ownMeta } from '../job/job.js';
+import { awaitedMark } from '../saved/reserved.js';
 import { firstSaved } from '../saved/saved-values.js';
 import { idPrefix } from '../saved/child-ids.js';
 import { copyKey, markTree } from '../saved/no-retry.js';
@@ -55,7 +56,7 @@ async function wasEnqueuedWithChildren(storage: StorageAdapter, job: JobRecord):
 
 async function enqueueCopy(storage: StorageAdapter, job: JobRecord, payload: string, fingerprint: string): Promise<EnqueueOutcome> {
   // `enqueueAndWait` keeps the removal options in the metadata, as a list of states.
-  const removedWhen = job.meta?.[AWAITED_ENTRY] ?? '';
+  const removedWhen = awaitedMark.of(job)?.removedWhen ?? [];
   const copy: NewJob = {
     queue: job.queue,
     type: job.type,

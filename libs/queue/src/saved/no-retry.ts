@@ -6,6 +6,7 @@ import { firstSaved, savedValues } from './saved-values.js';
 
 /** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
 export const NO_RETRY_SIGNAL = 'orchd:no-retry';
+const ACTED_ON = 'orchd:acted-on:';
 /** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */
 const NO_SIGNAL = ['already_finished', 'not_found', 'conflict', 'invalid_argument', 'forbidden'] as const;
 
@@ -25,13 +26,13 @@ export function copyKey({ id, finishedAt }: JobRecord): string {
 /**
  * Records that a running parent has acted on the failures among its children. It can be repeated, and then costs one read.
  *
- * @param name the name of a `ctx.children` call, or null for the children that the job was enqueued with
+ * @param name the name of a `ctx.children` call, null for the children that the job was enqueued with, or undefined for all that it has now
  */
-export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRecord, name: string | null): Promise<void> {
-  const prefix = name === null ? '' : idPrefix(parent, name);
-  const key = actedOnKey(parent, prefix);
+export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRecord, name?: string | null): Promise<void> {
+  const prefix = typeof name === 'string' ? idPrefix(parent, name) : '';
+  const key = name === undefined ? `${ACTED_ON}all` : actedOnKey(parent, prefix);
   if (await isSaved(storage, parent, key)) return;
-  await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, (id) => actedOnKey(parent, id) === key);
+  await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, (id) => name === undefined || actedOnKey(parent, id) === key);
   // This value comes last, so that an interrupted call is repeated. It also covers the children that could not take the signal.
   if (storage.capabilities.steps) await storage.save(parent, key, '');
 }
@@ -81,7 +82,7 @@ export async function readNoRetry(storage: StorageAdapter, job: JobRecord, paren
 
 /** The name of the parent's value for the call that created this child. */
 function actedOnKey(parent: JobRecord, childId: string): string {
-  return `orchd:acted-on:${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
+  return `${ACTED_ON}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
 }
 
 async function isSaved(storage: StorageAdapter, { id }: JobRecord, key: string): Promise<boolean> {

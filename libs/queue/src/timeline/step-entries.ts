@@ -83,7 +83,7 @@ export class StepEntries {
     const step = this.#find('step', name);
     if (step) return { ...done(step), finishedAt: step.note?.savedAt ?? null, attempt: failed + 1, maxAttempts };
     const last = { status: 'failed', attempt: failed, maxAttempts, error: state.error.message, finishedAt: failedAt } as const;
-    if (state.final || job.finishedAt !== null) return { ...last, ...(locked && { locked }) };
+    if (state.final || job.finishedAt !== null) return { ...last, ...(locked && !state.overtaken && { locked }) };
     const wasDue = until <= job.startedAt!;
     const isReported = this.running.some((run) => run.name === name && run.startedAt >= failedAt);
     // A step that was between its attempts when the job was cancelled gets no further attempt.

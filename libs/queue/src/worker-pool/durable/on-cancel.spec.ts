@@ -96,6 +96,29 @@ it('is dead if the clean-up fails, and continues only the clean-up after a retry
   expect([(await w.finish()).state, w.ran]).toEqual(['cancelled', ['refund', 'refund']]);
 });
 
+it("cancels the handler's children with their tree, but not those of the clean-up", async () => {
+  w.f.registry.register('child', ({ payload }) => w.ran.push(payload as string));
+  const children = (ctx: Pick<WorkflowContext, 'children'>, name: string) =>
+    ctx.children(name, [{ type: 'child', payload: name, delayMs: HOUR }]);
+  await w.start((ctx) => children(ctx, 'ship'), { steps, onCancel: (_, ctx) => children(ctx, 'refund') });
+  await w.settled();
+  await w.f.queue.cancel(w.id);
+  await w.settled();
+  await w.f.queue.cancel(w.id, { children: true });
+  w.f.clock.advance(HOUR);
+  await w.f.inState(w.id, 'cancelled');
+  expect(w.ran).toEqual(['refund']);
+});
+
+it('keeps a bulk retry from repeating the children of a job that is cleaning up', async () => {
+  w.f.registry.register('child', w.work('child', 1), { maxAttempts: 1 });
+  await w.start((ctx) => ctx.children('ship', [{ type: 'child' }]).then(() => wait(ctx)), { onCancel: (_, ctx) => ctx.sleep('nap', HOUR) });
+  await until(async () => (await w.settled()).waitsFor === 'signal', 'the wait');
+  await w.f.queue.cancel(w.id);
+  await w.settled();
+  expect(await w.f.queue.bulk('retry', { type: 'child' })).toMatchObject({ skipped: 1 });
+});
+
 it('cancels a job that has never started at once', async () => {
   await w.start(wait, { onCancel: refund }, { delayMs: HOUR });
   expect((await w.f.queue.cancel(w.id)).state).toBe('cancelled');

@@ -32,7 +32,8 @@ export class DeliveryContext implements WorkflowContext {
     if (ctx.#job.cleanUp === undefined) return onCancel ? ctx.#arm().then(() => handler.handle(job, ctx)) : handler.handle(job, ctx);
     if (!onCancel) throw new Error(NO_CLEAN_UP);
     const cancelCtx = Object.assign(ctx, { stepValue: ctx.#durable.stepValue as CancelContext['stepValue'] });
-    return withSchemas({ handle: (valid) => onCancel(valid, cancelCtx) }, options).handle(job, ctx);
+    const cleanUp = withSchemas({ handle: (valid) => onCancel(valid, cancelCtx) }, options);
+    return ctx.#port.call('actedOnChildren', {}).then(() => cleanUp.handle(job, ctx));
   }
 
   async #arm(): Promise<void> {
