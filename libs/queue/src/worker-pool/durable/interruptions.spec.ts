@@ -25,12 +25,12 @@ describe.each([{ steps: {} }, {}])('W1, with the options %j', (options) => {
     jest.spyOn(w.f.storage, 'save').mockImplementation((...args) => turns(10).then(() => save(...args)));
     await w.start(
       async (ctx) => {
-        await ctx.step('pay', () => Promise.all([w.work('pay')(), once(ctx.signal, 'abort')])).catch(() => w.ran.push('caught'));
+        await ctx.step('pay', () => w.work('pay')() && once(ctx.signal, 'abort')).catch(() => w.ran.push('caught'));
       },
       { ...options, timeoutMs: HOUR },
     );
     await until(() => w.ran.length > 0, 'the step');
-    void INTERRUPTIONS[interruption]!();
+    INTERRUPTIONS[interruption]!();
     await until(() => {
       w.f.clock.advance(100);
       return w.ran.includes('caught');
