@@ -25,7 +25,7 @@ describe.each([{ steps: {} }, {}])('W1, with the options %j', (options) => {
     jest.spyOn(w.f.storage, 'save').mockImplementation((...args) => turns(10).then(() => save(...args)));
     await w.start(
       async (ctx) => {
-        await ctx.step('pay', () => w.work('pay')() && once(ctx.signal, 'abort')).catch(() => w.ran.push('caught'));
+        await ctx.step('pay', async () => w.work('pay')() && once(ctx.signal, 'abort')).catch(() => w.ran.push('caught'));
       },
       { ...options, timeoutMs: HOUR },
     );
