@@ -100,7 +100,7 @@ describe.each([
     const call = await start();
     const storage = app.get(StorageAdapter);
     for (const id of ['a', 'b']) await call('POST', '/jobs', { id, type: 't' });
-    const page = await storage.list({});
+    const page = { jobs: (await storage.list({})).jobs.map((job) => ({ ...job, state: 'dead' as const })), nextCursor: null };
     const outage = new OrchdError('storage_unavailable', 'the connection was lost');
     jest.spyOn(storage, 'list').mockResolvedValue(page);
     jest.spyOn(storage, 'redrive').mockRejectedValue(outage).mockResolvedValueOnce(page.jobs[0]!);

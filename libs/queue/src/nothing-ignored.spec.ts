@@ -64,7 +64,7 @@ it.each<[string, (queue: Queue) => unknown]>([
   ["'states'", (q) => q.list({ states: ['dead'] } as never)],
   ["'text'", (q) => q.retryMany({ text: 'timeout' } as never)],
   ["'recursive'", (q) => q.cancel('a', { recursive: true } as never)],
-  ["'name'", (q) => q.saved('a', { of: 'steps', name: 'charge' } as never)],
+  ["'step'", (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
   ["'once'", (q) => q.on('done', () => undefined, { once: true } as never)],
   ["'type'", (q) => q.schedules.list({ type: 'mail' } as never)],
   ["'payload'", (q) => q.schedules.run('nightly', { payload: 1 } as never)],
