@@ -158,8 +158,13 @@ export class Operator {
 
   /** Cancels a job that has `onCancel`, sometimes a second time or by force, and later retries it in whatever state it has. */
   async withdraw(id: string, { children = false } = {}): Promise<void> {
+    // Behind a backlog, every job would otherwise be cancelled before it needs a clean-up.
+    for (let polls = this.chance(0.8) ? 200 : 0; polls > 0; polls--) {
+      await this.pause(200);
+      if ((await this.queue.get(id).catch(() => null))?.state !== 'ready') break;
+    }
     for (const force of this.random.pick([[false], [false], [false, false], [false, true], [true]])) {
-      await this.pause(400);
+      await this.pause(250);
       await this.onJob({ id }, 'cancel', () => this.queue.cancel(id, { children, force }), { spreads: children, force });
     }
     await this.pause(2000);

@@ -117,6 +117,10 @@ const WITH_ATTEMPTS: Record<string, Rule> = {
     const failure = events.findIndex(({ kind, id }) => kind === 'caught' && id === killer);
     // A later delivery may follow a wait that started after the failure.
     if (events.slice(failure, retry).some(movesOn)) return;
+    // An outage can hold the step up until another branch has won their race, and the handler has returned.
+    const races = statementsOf(run.program.body).filter((each) => ['race', 'any'].includes(each.kind) && idsOf([each]).includes(killer));
+    const next = events.slice(retry).find((event) => isOutcome(event) && (event.id === killer || races.some(({ id }) => id === event.id)));
+    if (next?.kind === 'received' && next.id !== killer) return;
     if (!events.slice(retry).some(({ kind, id }) => kind === 'started' && id === killer)) yield `${killer} has not run again`;
   },
 };
