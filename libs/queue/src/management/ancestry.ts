@@ -1,5 +1,9 @@
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { parseStored } from '../job/job.js';
+import { idPrefix } from '../saved/child-ids.js';
 import { readNoRetry, type NoRetry } from '../saved/no-retry.js';
+import { savedValues } from '../saved/saved-values.js';
+import { readStep, type Phased } from '../saved/step-format.js';
 
 /** Looks up the ancestors of a page of jobs, and reads each of them only once. */
 export class Ancestry {
@@ -15,6 +19,14 @@ export class Ancestry {
     const parent = await this.#parents.get(id)!;
     // An unrelated job may have reused the id of a deleted parent.
     return parent?.children && parent.createdAt <= createdAt ? parent : null;
+  }
+
+  /** Whether the `onCancel` of an ancestor has enqueued the job, and has not finished. */
+  async servesCleanUp(job: JobRecord, seen = new Set<string>()): Promise<boolean> {
+    const parent = await this.parentOf(job);
+    if (parent === null || seen.has(parent.id)) return false;
+    const prefixes = parent.cleanUp === 'started' ? await cleanUpPrefixes(this.storage, parent) : [];
+    return prefixes.some((prefix) => job.id.startsWith(prefix)) || this.servesCleanUp(parent, seen.add(job.id));
   }
 
   /** Resolves with the reason why a retry of a dead or cancelled job would repeat work that was started over or undone (rule W4). */
@@ -33,4 +45,14 @@ export class Ancestry {
     }
     return facts.find(({ reason }) => reason === 'started_over') ?? facts[0] ?? null;
   }
+}
+
+/** Resolves with the prefixes of the ids of the children that the job's `onCancel` has enqueued. */
+export async function cleanUpPrefixes(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
+  const prefixes: string[] = [];
+  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: 'children' })) {
+    const calls = page.map(({ name, text }) => readStep(name, text ?? ''));
+    for (const { name, json } of calls) if ((parseStored(json) as Phased).inCleanUp) prefixes.push(idPrefix(job, name));
+  }
+  return prefixes;
 }

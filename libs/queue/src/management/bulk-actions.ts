@@ -79,8 +79,9 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   },
   cancel: {
     states: UNFINISHED,
-    skipReason: (job, context) => {
-      if (job.cleanUp === 'requested' || job.cleanUp === 'started') return context.force ? null : 'cleaning_up';
+    skipReason: async (job, context) => {
+      if (job.cleanUp === 'requested' || job.cleanUp === 'started' || (await context.ancestry.servesCleanUp(job)))
+        return context.force ? null : 'cleaning_up';
       return job.cancelRequested ? 'already_stopping' : whyStillNeeded(job, context, (parent) => isOpen(parent) && !parent.cancelRequested);
     },
     first: parents,

@@ -54,7 +54,7 @@ export interface BulkOptions {
  * - `started_over`: it or one of its ancestors was started over, so a copy does its work.
  * - `parent_acted`: an ancestor has continued without its work, or has cleaned up. A filter with `parent` retries such a job.
  * - `cleaned_up`: it was cancelled and has a `cleanUp`, so it cannot be retried.
- * - `cleaning_up`: it has already been cancelled, and its clean-up has not finished.
+ * - `cleaning_up`: its clean-up has not finished, or it does the work of an ancestor's clean-up.
  * - `waits_for_group`: it is already due, and waits for a slot in its group.
  * - `waits_for_children`: it waits for its children.
  * - `waits_for_signal`: it waits for a signal.

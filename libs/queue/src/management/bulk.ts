@@ -70,7 +70,8 @@ function checkFilter(filter: BulkFilter, all = false): void {
     const isEmpty = value == null || (name === 'meta' && Object.keys(value as object).length === 0);
     if (isEmpty) throw new InvalidArgumentError(name, 'has no value. Leave it out if the action should not be limited by it');
   }
-  if (!all && Object.keys(filter).length === 0) throw new InvalidArgumentError('filter', 'is empty. Set all to true to select every job');
+  if (!all && Object.keys(filter).length === 0)
+    throw new InvalidArgumentError('filter', 'is empty. Set the option all to true to select every job');
 }
 
 async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, options: BulkOptions): Promise<BulkPlan> {

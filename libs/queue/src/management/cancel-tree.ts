@@ -1,10 +1,8 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobEvents } from '../handler/job-events.js';
-import { parseStored } from '../job/job.js';
-import { idPrefix } from '../saved/child-ids.js';
-import { savedNames, savedValues } from '../saved/saved-values.js';
-import { readStep, type Phased } from '../saved/step-format.js';
+import { savedNames } from '../saved/saved-values.js';
 import type { JobWaits } from '../waiting/job-waits.js';
+import { cleanUpPrefixes } from './ancestry.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
 const STOP_TIMEOUT_MS = 3000;
@@ -62,14 +60,4 @@ export async function cancelTree(
   if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
   await cancelChildren(job);
   return (await storage.get(id)) ?? job;
-}
-
-/** Resolves with the prefixes of the ids of the children that the job's `onCancel` has enqueued. */
-async function cleanUpPrefixes(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
-  const prefixes: string[] = [];
-  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: 'children' })) {
-    const calls = page.map(({ name, text }) => readStep(name, text ?? ''));
-    for (const { name, json } of calls) if ((parseStored(json) as Phased).inCleanUp) prefixes.push(idPrefix(job, name));
-  }
-  return prefixes;
 }

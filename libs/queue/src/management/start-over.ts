@@ -31,7 +31,10 @@ async function assertCopyable(storage: StorageAdapter, job: JobRecord): Promise<
   if (state !== 'dead' && state !== 'cancelled') throw new OrchdError('not_dead', `job ${id} is ${state}, not dead or cancelled`);
   if (job.emptied) throw jobIsEmptied(id);
   if (state === 'dead' && job.cleanUp) {
-    throw new OrchdError('conflict', `job ${id} died during its clean-up. Retry it to finish the clean-up, and then start it over`);
+    throw new OrchdError(
+      'conflict',
+      `job ${id} died during its clean-up. Retry it to finish the clean-up, or undo its work yourself and delete it`,
+    );
   }
   if (parent !== undefined && (await storage.get(parent)) !== null) {
     const message = `job ${id} is a child, and its parent would not get the result of a copy. Start ${parent} over instead`;

@@ -50,6 +50,9 @@ export class DurableCallHandler {
       // A notice of the cancellation can be late, and no step may start once `cancel` has resolved (W5).
       return delivery.signals.protectsSteps ? this.#retrying(delivery, () => this.#renewLease(delivery)) : this.#confirmLease(delivery);
     },
+    startLoop: async (delivery) => {
+      delivery.times.awaitsCursor = true;
+    },
     leaveStep: async (delivery, { name }) => delivery.times.stepFailed(name),
     blameStep: async (delivery, { name }) => {
       delivery.times.culprit = name;
@@ -60,6 +63,7 @@ export class DurableCallHandler {
     },
     saveStep: async (delivery, { key, text, transaction, place }) => {
       delivery.times.saved(key);
+      if (delivery.cancelRequested && key.startsWith('cursor')) delivery.times.awaitsCursor = false;
       // A retry of the job has given the step new attempts, which have their own start.
       if (key.startsWith('attempts') && readStep(key, text).json === '') delivery.times.forget(key);
       if (transaction === undefined) return this.#save(delivery, key, text, place);
@@ -230,7 +234,13 @@ export class DurableCallHandler {
     if (until !== undefined && (oldest || until <= now)) return { outcome: { signal, until: Math.min(until || now, now), timedOut: true } };
     const seen = taken.length;
     const inMs = Math.min((until ?? Infinity) - now, LIMITS.durationMs);
-    this.#suspend(delivery, 'signal', name, { signal, until, seen, skipped: state?.skipped }, { inMs, forSignal: { name: signal, seen } });
+    this.#suspend(
+      delivery,
+      'signal',
+      name,
+      { signal, until, seen, skipped: state?.skipped, inCleanUp: job.cleanUp && true },
+      { inMs, forSignal: { name: signal, seen } },
+    );
     return { outcome: null };
   }
 

@@ -102,12 +102,14 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
       await this.#history.commit();
       await this.#log.save('cursor', CURSOR, cursor, options?.transaction);
       this.#isCursorInDoubt = options?.transaction !== undefined;
+      if (this.port.signals.protectsSteps) this.port.signals.signal.throwIfAborted();
     });
     this.#lastSave = saving.catch(() => undefined);
     return saving;
   };
 
   readonly cursor = async <T>(): Promise<T | undefined> => {
+    if (this.port.signals.protectsSteps) await this.port.call('startLoop', {});
     await this.#lastSave;
     await this.#log.load();
     return valueOf(this.#isCursorInDoubt ? await this.#log.reread('cursor', CURSOR) : this.#log.get('cursor', CURSOR)) as T | undefined;
@@ -165,7 +167,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof Transactional
   async #sleep(call: Call, requestedMs: number): Promise<void> {
     const { name } = call;
     const ms = durationOf('ms', requestedMs);
-    const state = await this.#log.named('sleep', name, stateOf);
+    const state = this.#log.stamped(await this.#log.named('sleep', name, stateOf));
     await this.#wait(call, () => this.port.call('wait', { kind: 'sleep', name, ms, state }));
   }
 

@@ -105,6 +105,7 @@ it("cancels the handler's children with their tree, but not those of the clean-u
   await w.f.queue.cancel(w.id);
   await w.settled();
   await w.f.queue.cancel(w.id, { children: true });
+  await w.f.queue.bulk('cancel', { type: 'child' });
   w.f.clock.advance(HOUR);
   await w.f.inState(w.id, 'cancelled');
   expect(w.ran).toEqual(['refund']);
@@ -117,6 +118,32 @@ it('keeps a bulk retry from repeating the children of a job that is cleaning up'
   await w.f.queue.cancel(w.id);
   await w.settled();
   expect(await w.f.queue.bulk('retry', { type: 'child' })).toMatchObject({ skipped: 1 });
+});
+
+it('lets a loop save its next cursor before the clean-up', async () => {
+  const page = latch();
+  await w.start(
+    async (ctx) => {
+      for (let row = (await ctx.cursor()) ?? 0; row < 3; await ctx.save(++row)) {
+        w.ran.push('page');
+        await page.promise;
+      }
+    },
+    { onCancel: async (_, ctx) => w.ran.push(`undo ${await ctx.cursor()}`) },
+  );
+  await until(() => w.ran.length > 0, 'the page');
+  await w.f.queue.cancel(w.id);
+  await pass(10);
+  page.open();
+  await w.finish();
+  expect(w.ran).toEqual(['page', 'undo 1']);
+});
+
+it("gives a sleep of the clean-up its own deadline, even under the name of the handler's", async () => {
+  await w.start((ctx) => ctx.sleep('nap', HOUR), { onCancel: (_, ctx) => ctx.sleep('nap', 5) });
+  await w.settled();
+  await w.f.queue.cancel(w.id);
+  expect([await w.skipWait(), (await w.settled()).state]).toEqual([5, 'cancelled']);
 });
 
 it('cancels a job that has never started at once', async () => {

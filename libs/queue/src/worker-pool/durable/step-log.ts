@@ -213,8 +213,8 @@ export class StepLog {
 
   #add(key: string, step: Step, note: string | undefined): void {
     const { kind, name, json } = step;
-    // A refund that has failed in the handler gets new attempts in the clean-up.
-    if (this.inCleanUp && (kind === 'attempts' || kind === 'failure') && !(json && (parseStored(json) as Phased).inCleanUp)) return;
+    // A refund that has failed in the handler gets new attempts in the clean-up, and a sleep gets a new deadline.
+    if (this.inCleanUp && ['attempts', 'failure', 'sleep'].includes(kind) && !(json && (parseStored(json) as Phased).inCleanUp)) return;
     this.#saved.set(key, step);
     this.#weigh(key, json);
     if (NAMED_KINDS.includes(kind)) this.#keys.add(key);

@@ -16,6 +16,8 @@ export class StepTimes {
   culprit: string | undefined;
   /** How many values are on their way to the storage. */
   saving = 0;
+  /** Whether the handler is doing work that its next cursor will record. */
+  awaitsCursor = false;
   /** Both maps are indexed by storage key. A step leaves `#unsaved` when its value is saved. */
   readonly #starts = new Map<string, Start>();
   readonly #unsaved = new Map<string, StepRun & { failedAt?: number; holdsUntil?: number }>();
@@ -69,9 +71,9 @@ export class StepTimes {
     this.#unsaved.delete(key);
   }
 
-  /** Whether a step is being saved, or is running within its timeout. */
+  /** Whether a value is still to be saved. A step counts only within its timeout. */
   get isBusy(): boolean {
-    return this.saving > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
+    return this.awaitsCursor || this.saving > 0 || [...this.#unsaved.values()].some(({ holdsUntil = 0 }) => holdsUntil > this.now());
   }
 
   running(): StepRun[] {

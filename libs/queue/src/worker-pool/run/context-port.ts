@@ -75,6 +75,8 @@ export interface DurableCalls {
   armCleanUp: { argument: object; result: void };
   /** Rejects if another worker may have run the job since this delivery read its steps. */
   startStep: { argument: { name: string; timeoutMs: number; isNested: boolean }; result: void };
+  /** Makes a cancellation wait for the next cursor, as it does for a running step. */
+  startLoop: { argument: object; result: void };
   /** Reports that a step has stopped without a value. */
   leaveStep: { argument: { name: string }; result: void };
   /** Reports that the error of this step has left the handler. */
