@@ -149,7 +149,7 @@ module.exports = {
     rule(
       'contract-and-job-table-do-no-io',
       'The contract and JobTable do no I/O and read no clock, so they import no Node modules.',
-      { path: `${STORAGE}/(contract|job-table)/`, pathNot: [SPEC, '(clean-context|real-time)[.]ts$'] },
+      { path: `${STORAGE}/(contract|job-table)/`, pathNot: [SPEC, '(clean-context|fingerprint|real-time)[.]ts$'] },
       { dependencyTypes: ['core'] },
     ),
     rule(

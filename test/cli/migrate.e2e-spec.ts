@@ -55,7 +55,7 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     const to = target();
     const moved = await migrate('--from', `wal:${dataDir}`, ...to);
     // The command prints its progress if it takes more than a second.
-    expect({ code: moved.code, stderr: moved.stderr.replace(/^orchd: \d+ of \d+ jobs\n/gm, '') }).toEqual({
+    expect({ code: moved.code, stderr: moved.stderr.replace(/^orchd: (\d+ of \d+ jobs|reading the source)\n/gm, '') }).toEqual({
       code: 0,
       stderr: 'orchd: Redis has no append-only file, so restarting it loses jobs\n',
     });
@@ -81,6 +81,15 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     expect(await new JobClient(worker).reached('dead', 'dead')).toMatchObject({ attempts: 1 });
   });
 
+  it('is advised by a service that starts without the jobs, with a command that moves them', async () => {
+    const flags = [...API, ...onRedis(target()), '--data-dir', usedLog()];
+    const service = await orchd.start({ storage: 'redis', flags });
+    const advice = () => /unfinished jobs.* run: orchd migrate ([^"\n]+)/.exec(service.stdout + service.stderr)?.[1];
+    await eventually('the warning', () => advice() !== undefined);
+    expect((await migrate(...advice()!.split(' '))).code).toBe(0);
+    expect(await listAll(service)).toHaveLength(before.size);
+  });
+
   it('copies the remaining jobs after a kill -9, and none twice', async () => {
     const dataDir = usedLog();
     const to = target();
@@ -99,7 +108,9 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     await migrate('--from', `wal:${dataDir}`, ...target());
     const refused = orchd.launch({ dataDir });
     expect(await refused.exited).toEqual({ code: 78, signal: null });
-    expect(refused.stderr).toMatch(/^orchd: .* is marked MIGRATED: its jobs were moved to redis:.*--force or force: true\)\n$/);
+    expect(refused.stderr).toMatch(
+      /^orchd: .* is marked MIGRATED: its jobs were moved to redis:.*would run again.*orchd migrate --from redis:.*\n$/,
+    );
     const forced = await orchd.start({ dataDir, flags: [...API, '--force'] });
     expect(await listAll(forced)).toHaveLength(before.size);
   });

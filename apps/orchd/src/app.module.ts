@@ -19,6 +19,10 @@ export class AppModule {
       imports: [
         StorageModule.forRoot({
           ...Object.fromEntries(Object.entries(settings).filter(([name]) => Object.hasOwn(STORAGE_SETTINGS, name))),
+          // The storage looks for stranded jobs at every URL that it is given, so a default must not count as given.
+          ...(settings.storage !== 'redis' && settings.redisUrl === STORAGE_SETTINGS.redisUrl.default && { redisUrl: undefined }),
+          ...(settings.storage !== 'postgres' &&
+            settings.postgresUrl === STORAGE_SETTINGS.postgresUrl.default && { postgresUrl: undefined }),
           ...hooks,
           autoOpen: false,
           warnUnused: false, // Every setting is passed here, including defaults that the operator never set.

@@ -152,7 +152,10 @@ function describeMoves(target: () => PlaceSettings): void {
     expect(await storage.get('removed-later')).toMatchObject({ removeOnDone: true, payload: 'private' });
     expect(await storage.queues()).toContainEqual(expect.objectContaining({ queue: 'brief', pausedUntil: expect.any(Number) }));
     expect(await storage.schedules()).toHaveLength(names.length);
-    expect([await storage.listRecords('queue-settings'), await storage.listRecords('audit')]).toMatchObject([[{ name: 'brief' }], []]);
+    expect([await storage.listRecords('queue-settings'), await storage.listRecords('audit')]).toMatchObject([
+      [{ name: 'brief' }],
+      [{ name: 'brief' }],
+    ]);
     expect(await storage.listRecords('queue-retention')).toMatchObject([{ name: 'brief' }]);
   });
 

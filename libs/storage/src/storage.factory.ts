@@ -3,9 +3,13 @@ import { checkPostgresUrl, checkSchema, type SchemaMigration } from './adapters/
 import { accessOptions, pemOf } from './adapters/redis/connection/access.js';
 import { parseRedisUrl } from './adapters/redis/connection/redis-url.js';
 import { streamUrl } from './adapters/remote/stream-url.js';
-import { OrchdError, type StorageAdapter } from './contract/index.js';
+import { InvalidArgumentError, OrchdError, type StorageAdapter } from './contract/index.js';
 import { upgradeAdapter } from './compat/older-adapters.js';
 import { resolveLockWait, resolveStorageSettings, type PemSetting, type StorageSettings } from './settings/storage.settings.js';
+import type { ResolvedStorageSettings } from './settings/storage.settings.js';
+import { whileOpen } from './contract/storage-backend.js';
+import type { StorageSite } from './moving/storage-site.js';
+import { warnAboutStrandedJobs } from './moving/stranded-jobs.js';
 
 /**
  * Creates the adapter that the settings select, without opening it. Adapters are loaded on demand, so an application that uses the WAL needs
@@ -20,7 +24,16 @@ export async function createStorageFor(owner: string, settings: StorageSettings)
   const { adapter, lockWaitMs, force, clock, warn, onReplay, ...place } = settings;
   if (adapter !== undefined) return upgradeAdapter(adapter);
   const resolved = resolveStorageSettings(place, process.env, owner);
-  const { storage, dataDir, fsync, walSegmentBytes, redisUrl, redisPrefix, outageWaitMs } = resolved;
+  const storage = await createAdapter(resolved, settings);
+  // Tests select `memory`, and the service of a `remote` storage can be using any of the other locations.
+  if (warn !== undefined && resolved.storage !== 'memory' && resolved.storage !== 'remote')
+    whileOpen.set(storage, () => warnAboutStrandedJobs(settings, resolved, locateStorage));
+  return storage;
+}
+
+export async function createAdapter(resolved: ResolvedStorageSettings, settings: StorageSettings): Promise<StorageAdapter> {
+  const { lockWaitMs, force, clock, warn, onReplay } = settings;
+  const { storage, dataDir, fsync, walSegmentBytes, outageWaitMs } = resolved;
   switch (storage) {
     case 'memory': {
       const { MemoryStorageAdapter } = await import('./adapters/memory/index.js');
@@ -44,22 +57,49 @@ export async function createStorageFor(owner: string, settings: StorageSettings)
     }
     case 'redis': {
       const { RedisStorageAdapter } = await import('./adapters/redis/index.js').catch(explainMissing('ioredis', storage));
-      const ioredis = accessOptions(redisUrl, resolved);
-      return new RedisStorageAdapter({ url: redisUrl, prefix: redisPrefix, ioredis, outageWaitMs, warn });
+      return new RedisStorageAdapter({ ...redisOptions(resolved), warn });
     }
     case 'postgres': {
       const { PostgresStorageAdapter } = await import('./adapters/postgres/index.js').catch(explainMissing('pg', storage));
-      return new PostgresStorageAdapter({
-        url: resolved.postgresUrl,
-        schema: checkSchema(resolved.postgresSchema, 'ORCHD_POSTGRES_SCHEMA'),
-        password: resolved.postgresPassword,
-        durability: resolved.postgresDurability,
-        connections: resolved.postgresConnections - 1, // The listening connection is not part of the pool.
-        outageWaitMs,
-        warn,
-      });
+      return new PostgresStorageAdapter({ ...postgresOptions(resolved), warn });
     }
   }
+}
+
+/** @param signal aborts the site's attempts to connect, and its long reads */
+export async function locateStorage(
+  settings: ResolvedStorageSettings,
+  signal: AbortSignal,
+  warn?: StorageSettings['warn'],
+): Promise<StorageSite> {
+  const { storage, dataDir, walSegmentBytes } = settings;
+  if (storage === 'redis') {
+    const { redisSite } = await import('./adapters/redis/moving/redis-site.js').catch(explainMissing('ioredis', storage));
+    return redisSite({ ...redisOptions(settings), warn }, signal);
+  }
+  if (storage === 'postgres') {
+    const { postgresSite } = await import('./adapters/postgres/moving/postgres-site.js').catch(explainMissing('pg', storage));
+    return postgresSite({ ...postgresOptions(settings), warn }, signal);
+  }
+  if (storage !== 'wal') throw new InvalidArgumentError('from', `jobs cannot be moved from ${storage}`);
+  const { walSite } = await import('./adapters/wal/wal-site.js');
+  return walSite({ dir: dataDir, segmentBytes: walSegmentBytes, warn }, signal);
+}
+
+function redisOptions(settings: ResolvedStorageSettings) {
+  const { redisUrl: url, redisPrefix: prefix, outageWaitMs } = settings;
+  return { url, prefix, ioredis: accessOptions(url, settings), outageWaitMs };
+}
+
+function postgresOptions(settings: ResolvedStorageSettings) {
+  return {
+    url: settings.postgresUrl,
+    schema: checkSchema(settings.postgresSchema, 'ORCHD_POSTGRES_SCHEMA'),
+    password: settings.postgresPassword,
+    durability: settings.postgresDurability,
+    connections: settings.postgresConnections - 1, // The listening connection is not part of the pool.
+    outageWaitMs: settings.outageWaitMs,
+  };
 }
 
 /**

@@ -26,6 +26,15 @@ export class MailService {
     return id;
   }
 
+  async signUp(to: string): Promise<string> {
+    const { id } = await this.queue.enqueue({ type: 'mail.sign-up', payload: to });
+    return id;
+  }
+
+  async confirm(id: string): Promise<void> {
+    await this.queue.signal(id, 'confirmed');
+  }
+
   /** Resolves when the mail is sent, or its job has run out of attempts. */
   outcome(id: string): Promise<Job<Mail> | null> {
     return this.queue.waitFor<Mail>(id);

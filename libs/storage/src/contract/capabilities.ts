@@ -32,6 +32,7 @@ export const BUILT_IN_CAPABILITIES = {
   manySchedules: true,
   records: true,
   broadcasts: true,
+  exports: true,
 } as const satisfies Partial<StorageCapabilities>;
 
 /** The optional features that a call can depend on, each with the rest of the error message for a storage that lacks it. */
@@ -52,6 +53,7 @@ const MISSING = {
   edits: 'cannot change a stored job',
   timedPauses: 'cannot pause a queue for a limited time',
   records: 'cannot share settings between processes or keep them across restarts',
+  exports: 'cannot export its jobs',
   promotes: 'cannot run a delayed job early',
   schedules: 'cannot store schedules. Declare the schedule in the options of its handler',
 } as const;

@@ -18,7 +18,7 @@ export { BroadcastListeners, DEATH_NOTICES, RecordTable } from './shared-records
 export type { Broadcast, BroadcastListener, RecordChange, RecordQuery, SharedRecord } from './shared-records.js';
 export { jobTakesNoSignals, SIGNAL_NAME_PATTERN, tooManySignals } from './signals.js';
 export type { CheckedSignalQuery, NewSignal, SignalOptions, SignalQuery, StoredSignal } from './signals.js';
-export { StorageAdapter } from './storage-adapter.js';
+export { isJobExporter, isJobImporter, StorageAdapter } from './storage-adapter.js';
 export type { StorageBackend } from './storage-backend.js';
 export type { StorageCoordination } from './storage-coordination.js';
 export * from './storage-status.js';

@@ -1,8 +1,8 @@
 import type { GroupHold } from './composition.js';
 import type { JobRecord } from './job-record.js';
 import type { StoredSignal } from './signals.js';
-import type { StorageAdapter } from './storage-adapter.js';
 import type { SavedValue } from './storage-types.js';
+import type { RecordChange } from './shared-records.js';
 
 /** A job that is being moved to another storage, including the data that a {@link JobRecord} does not expose. It is never active. */
 export interface MovedJob extends JobRecord {
@@ -36,8 +36,8 @@ export interface JobExport {
   readonly total: number;
   /**
    * The jobs of each state are in the order in which they would leave that state. Jobs with `waitsFor: 'group'` follow all jobs without
-   * `waitsFor`. Jobs with `waitsFor: 'children'` come last, and each of them follows its open children. This order lets an importer fill
-   * slots and wake parents after every call.
+   * `waitsFor`. Jobs with `waitsFor: 'children'` come next, and each of them follows its open children. Jobs without a parent that wait for
+   * a debounce group come last. This order lets an importer fill slots and wake parents after every call.
    */
   readonly jobs: Iterable<MovedJob>;
   /** The lowest epoch that the new storage may use. A deleted job with the same id as a future job may have had any lower epoch (R3). */
@@ -50,6 +50,20 @@ export interface JobExport {
   readonly groupHolds?: readonly MovedGroupHold[];
 }
 
+/** A shared record that is being moved to another storage. Its `ttlMs` is the time that it has left. */
+export type MovedRecord = Pick<RecordChange, 'kind' | 'name' | 'ttlMs'> & { readonly text: string };
+
+/** The contents of a storage, except for its schedules and pauses, which other methods return. Each sequence can be read once. */
+export interface StorageExport extends Pick<JobExport, 'epochFloor'> {
+  /** In the order that {@link JobExport.jobs} describes. */
+  readonly jobs: AsyncIterable<MovedJob> | Iterable<MovedJob>;
+  readonly groupHolds?: AsyncIterable<MovedGroupHold> | Iterable<MovedGroupHold>;
+  /** Includes at least the durable records. */
+  readonly records?: AsyncIterable<MovedRecord> | Iterable<MovedRecord>;
+  /** The names of the schedules that were stored with `isExtended`. Without this, all schedules count as extended. */
+  readonly extendedSchedules?: ReadonlySet<string>;
+}
+
 /**
  * What happened to a moved job.
  *
@@ -59,7 +73,7 @@ export interface JobExport {
  */
 export type ImportOutcome = 'imported' | 'present' | 'taken';
 
-/** An optional interface for adapters whose jobs can be moved to another storage. */
+/** The synchronous export of adapters that have their jobs in memory. Migrations use `StorageAdapter.exportAll` instead. */
 export interface JobExporter {
   /** Call this before the first claim, while an adapter with `shared: false` has no active jobs. Throws `not_open`. */
   exportJobs(): JobExport;
@@ -74,12 +88,4 @@ export interface JobImporter {
   importJobs(jobs: readonly MovedJob[], epochFloor: number): Promise<ImportOutcome[]>;
   /** Stores the times of groups, without shortening an existing one. An importer with the `groupHolds` capability must implement it. */
   importGroupHolds?(holds: readonly MovedGroupHold[]): Promise<void>;
-}
-
-export function isJobExporter(adapter: StorageAdapter): adapter is StorageAdapter & JobExporter {
-  return 'exportJobs' in adapter;
-}
-
-export function isJobImporter(adapter: StorageAdapter): adapter is StorageAdapter & JobImporter {
-  return 'importJobs' in adapter;
 }

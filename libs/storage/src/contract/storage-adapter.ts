@@ -18,6 +18,7 @@ import type { ListQuery, NackDisposition, NewJob, PauseOptions, PrunePolicy, Que
 import type { RequeueReason, SavedPage, SavedQuery, SaveOptions } from './storage-types.js';
 import { checkChoice, checkDuration, checkId, checkInteger, checkKey, checkLease, checkLimit } from './value-checks.js';
 import { checkFlag, checkPattern, checkQueue, checkText, TYPE_PATTERN } from './value-checks.js';
+import type { JobExporter, JobImporter, StorageExport } from './job-transfer.js';
 
 const NOTE_PATTERN = new RegExp(`^[ -~]{1,${LIMITS.savedNote}}$`);
 
@@ -231,6 +232,27 @@ export abstract class StorageAdapter extends StorageCoordination {
     });
   }
 
+  /**
+   * Requeues the active jobs, because a lease cannot be moved, and then resolves with the contents of the storage. Nothing else may change the
+   * storage until they have been read. Rejects with `invalid_argument` if the adapter lacks the `exports` capability.
+   */
+  exportAll(): Promise<StorageExport> {
+    return this.call(async () => {
+      requireCapability(this.capabilities, 'exports', 'from');
+      const hasActive = (await this.pendingJobs(0)).queues.some(({ active }) => active > 0);
+      for (let cursor: string | null | undefined; hasActive && cursor !== null;) {
+        const page = await this.list({ state: 'active', brief: true, cursor });
+        for (const lease of page.jobs) {
+          await this.requeue(lease, 'lease_expired');
+          const job = await this.get(lease.id);
+          if (job?.state === 'dead') await this.postDeathNotices([job]);
+        }
+        cursor = page.nextCursor;
+      }
+      return this.doExportAll();
+    });
+  }
+
   /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */
   isPaused(queue: string): Promise<boolean> {
     return this.call(() => this.doIsPaused(checkQueue(queue)));
@@ -374,4 +396,12 @@ async function unlessRemoved(settled: Promise<void>, get: () => Promise<JobRecor
   } catch (error) {
     if (!hasCode(error, 'lease_lost') || (await get()) !== null) throw error;
   }
+}
+
+export function isJobExporter(adapter: StorageAdapter): adapter is StorageAdapter & JobExporter {
+  return 'exportJobs' in adapter;
+}
+
+export function isJobImporter(adapter: StorageAdapter): adapter is StorageAdapter & JobImporter {
+  return 'importJobs' in adapter;
 }

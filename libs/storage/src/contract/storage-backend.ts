@@ -15,6 +15,10 @@ import type { StorageCapabilities, StorageEvent, StorageHealth, StorageState } f
 import type { CheckedJob, ClaimRequest, EnqueueOutcome, ExtendOutcome, ExtendRequest, JobCounts, JobPage } from './storage-types.js';
 import type { ListQuery, NackDisposition, PrunePolicy, QueueCounts, RequeueReason, SavedPage, SavedQuery } from './storage-types.js';
 import type { ScheduleChange, ScheduleQuery, ScheduleRecord, SignalWait, Transaction } from './storage-types.js';
+import type { StorageExport } from './job-transfer.js';
+
+/** Work that accompanies an adapter. It starts when the adapter has opened, and returns a function that `close` calls to stop it. */
+export const whileOpen = new WeakMap<StorageBackend, () => () => Promise<void>>();
 
 /**
  * The half of {@link StorageAdapter} that concerns the author of an adapter: the `do...` methods to implement, and the lifecycle around them.
@@ -26,6 +30,7 @@ export abstract class StorageBackend {
   #state: StorageState = 'closed';
   #opening: Promise<void> | null = null;
   #closing: Promise<void> | null = null;
+  #stopWork: (() => Promise<void>) | undefined;
   readonly #listeners = new Set<(event: StorageEvent) => void>();
 
   /**
@@ -112,6 +117,11 @@ export abstract class StorageBackend {
     const parts = pages.flatMap(({ jobs }) => jobs.map(({ queue, state }) => ({ queue, state, jobs: 1 })));
     const partial = JOB_STATES.filter((_, i) => pages[i]!.nextCursor !== null);
     return sumQueueStates(parts, partial);
+  }
+
+  /** Requires the `exports` capability. No job is active when it is called. */
+  protected doExportAll(): Promise<StorageExport> {
+    throw unsupported(this.capabilities, 'exports', 'from');
   }
 
   /** The default implementation lists the queues. */
@@ -315,6 +325,7 @@ export abstract class StorageBackend {
       await Promise.resolve();
       await this.doOpen();
       this.#state = 'open';
+      this.#stopWork = whileOpen.get(this)?.();
     } catch (error) {
       this.#state = 'closed';
       this.#opening = null;
@@ -329,7 +340,7 @@ export abstract class StorageBackend {
       await opening.catch(() => undefined);
       if (this.#state !== 'open') return;
       this.#state = 'closing';
-      await this.doClose();
+      await Promise.all([this.doClose(), this.#stopWork?.()]);
     } finally {
       this.#state = 'closed';
       this.#opening = null;

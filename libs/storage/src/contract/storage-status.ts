@@ -88,6 +88,8 @@ export interface StorageCapabilities {
   readonly broadcasts?: boolean;
   /** A job that dies because its lease expired or its process exited leaves a notice in the shared records (R34). */
   readonly deathNotices?: boolean;
+  /** `exportAll` returns everything that another storage needs to continue with the jobs. */
+  readonly exports?: boolean;
 }
 
 export type StorageState = 'closed' | 'opening' | 'open' | 'full' | 'failed' | 'closing';

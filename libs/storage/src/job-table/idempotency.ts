@@ -1,6 +1,7 @@
 import { OrchdError, type CheckedJob } from '../contract/index.js';
 import type { JobEntry } from './job-entry.js';
 import { isFinal } from './transitions.js';
+import { matchesFingerprint } from '../contract/fingerprint.js';
 
 /**
  * The ids, dedupe keys and unique keys in use. They are reserved before the job is durable, so that two concurrent equal requests create one job (R11,
@@ -36,7 +37,7 @@ export class IdempotencyIndex {
     const duplicate = byId ?? byKey;
     if (duplicate === undefined) return undefined;
     const fingerprint = duplicate.keys?.fingerprint ?? null;
-    const isEqual = fingerprint !== null && fingerprint === job.fingerprint && (byKey ?? duplicate) === duplicate;
+    const isEqual = matchesFingerprint(fingerprint, job.fingerprint) && (byKey ?? duplicate) === duplicate;
     if (isEqual) return duplicate;
     const what = byId === undefined ? `dedupe key ${JSON.stringify(job.dedupeKey)}` : `id ${job.id}`;
     throw new OrchdError('conflict', `a job with ${what} already exists and was created by a different request`);

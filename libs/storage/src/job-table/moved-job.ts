@@ -6,13 +6,16 @@ import type { Now } from './job-event.js';
 import type { JobStore } from './job-store.js';
 import { inOrder } from './state-index.js';
 import { restartDelay } from './transitions.js';
+import { followsParents } from '../contract/export-order.js';
 
 /** Returns all jobs for another storage, in the order that {@link JobExport} requires. */
 export function exportJobs(jobs: JobStore, now: Now): JobExport {
   const { ready, delayed, parked, finished } = inOrder(jobs.all());
   const timed = delayed.filter(({ waitsFor }) => waitsFor !== 'children');
   const parents = delayed.filter(({ waitsFor }) => waitsFor === 'children');
-  const entries = [...ready, ...timed, ...finished, ...parked, ...childrenFirst(parents, jobs)];
+  const isLast = ({ keys }: JobEntry): boolean => followsParents({ ...keys, waitsFor: 'group' });
+  const waiting = [...parked.filter((entry) => !isLast(entry)), ...childrenFirst(parents, jobs), ...parked.filter(isLast)];
+  const entries = [...ready, ...timed, ...finished, ...waiting];
   // Jobs are converted one at a time, because a million at once would use too much memory.
   function* convert(): Generator<MovedJob> {
     for (const entry of entries) yield toMovedJob(entry, jobs, now);

@@ -1,6 +1,7 @@
 import { RecordTable, type Clock, type RecordChange, type RecordQuery, type SharedRecord } from '../contract/index.js';
 import { RecordSweeper } from '../contract/record-sweeper.js';
 import type { Journal } from './journal.js';
+import type { MovedRecord } from '../contract/job-transfer.js';
 
 const DAY_MS = 86_400_000;
 
@@ -40,6 +41,13 @@ export class LocalRecords {
     this.#sweeper.onChange(ttlMs);
     await stored;
     return true;
+  }
+
+  *durable(): Generator<MovedRecord> {
+    for (const { kind, name, text, ttlMs, writtenAt } of this.journal.records?.all() ?? []) {
+      const leftMs = ttlMs && Math.ceil(ttlMs - Math.max(0, this.clock.wallMs() - writtenAt));
+      if ((leftMs ?? 1) > 0) yield { kind, name, text, ttlMs: leftMs };
+    }
   }
 
   close(): void {

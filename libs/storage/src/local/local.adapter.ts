@@ -6,7 +6,7 @@ import type { JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery, MovedJo
 import type { PrunePolicy, QueueCounts, QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage } from '../contract/index.js';
 import type { SavedQuery, ScheduleChange, ScheduleQuery, ScheduleRecord, SharedRecord } from '../contract/index.js';
 import type { CheckedSignalQuery, GroupList, MovedGroupHold, NewSignal, PendingJobs, SignalWait } from '../contract/index.js';
-import type { StorageCapabilities, StorageHealth, StoredSignal, Transaction } from '../contract/index.js';
+import type { StorageCapabilities, StorageHealth, StoredSignal, Transaction, StorageExport } from '../contract/index.js';
 import { exportJobs, JobTable, type Now, type SettleEvent } from '../job-table/index.js';
 import { DeprecatedHooks } from '../compat/deprecated-hooks.js';
 import { Enqueuer } from './enqueuer.js';
@@ -77,6 +77,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     // A lease cannot be moved.
     for (const lease of this.#leases.all()) this.#settle(lease, (now) => this.#table.requeue(lease, 'lease_expired', now));
     return exportJobs(this.#table.jobs, this.now());
+  }
+
+  protected override async doExportAll(): Promise<StorageExport> {
+    return { ...this.exportJobs(), records: this.#records.durable() };
   }
 
   /** @internal Returns the leases that other processes hold. */

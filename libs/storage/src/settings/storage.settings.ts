@@ -98,7 +98,7 @@ export interface StorageSettings extends RedisAccess {
    * module or with `shareDataDir`.
    */
   readonly lockWaitMs?: number;
-  /** Opens a WAL even if its jobs were migrated to another storage. Default: false. */
+  /** Opens a WAL even if its jobs were migrated to another storage. Jobs that have finished there then run again. Default: false. */
   readonly force?: boolean;
   /** A custom adapter. It replaces the built-in storages, so their settings are ignored. */
   readonly adapter?: StorageAdapter;
@@ -159,7 +159,7 @@ export const STORAGE_SETTINGS = withFlags<{ readonly [K in keyof StorageFlags]: 
       parse: durationOrForever,
       help: 'how long to wait for a locked data directory; 0 exits with 75 at once',
     },
-    force: { ...SWITCH, help: 'start on a data directory that is marked MIGRATED' },
+    force: { ...SWITCH, help: 'start on a data directory that is marked MIGRATED, and run its outdated jobs again' },
   }),
   ...usedBy('redis', {
     redisUrl: { ...SECRET, value: 'URL', default: 'redis://127.0.0.1:6379', help: 'Redis server for --storage redis' },

@@ -35,6 +35,7 @@ export type KitCondition =
   | 'manySchedules'
   | 'records'
   | 'deathNotices'
+  | 'exports'
   | 'importer';
 
 /** One rule and its test. It is plain data, so that any runner can run it, and so can the kit's own tests. */

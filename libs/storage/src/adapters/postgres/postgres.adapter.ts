@@ -6,7 +6,7 @@ import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Le
 import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs, PrunePolicy, QueueCounts } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
-import type { StoredSignal, Transaction } from '../../contract/index.js';
+import type { StoredSignal, Transaction, StorageExport } from '../../contract/index.js';
 import { sleep } from '../../contract/real-time.js';
 import { REQUEUE_MESSAGES } from '../../contract/retries.js';
 import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.js';
@@ -43,6 +43,8 @@ import { needOf } from './schema/composed-rows.js';
 import { prepareSchema, type PreparedServer } from './schema/migrations.js';
 import { SchemaState, type Need } from './schema/schema-state.js';
 import { CLEAN_UP_VERSION } from './schema/schema.sql.js';
+import { ServerExport } from '../../moving/server-export.js';
+import { PostgresExport } from './moving/postgres-export.js';
 
 const CAPABILITIES = { kind: 'postgres', shared: true, persistent: true, transactions: true, ...BUILT_IN_CAPABILITIES };
 
@@ -230,6 +232,14 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.call(async () => {
       if (holds.length > 0) await this.#prepareFor(['groupHolds', 3]).then(() => this.#groups.import(holds));
     });
+  }
+
+  protected override async doExportAll(): Promise<StorageExport> {
+    await this.#schema.require(['from', 3], this.#connections.run);
+    const source = new PostgresExport(this.#options, this.#connections.run, await this.doWallTime());
+    await source.drainHints(this.#reconciler.reconcile);
+    const jobs = new ServerExport(this, source, (id, query) => this.doSignals(id, query));
+    return { jobs, epochFloor: await source.epochFloor(), groupHolds: source.groupHolds(), records: source.records() };
   }
 
   async #prepareFor(need: Need | undefined, transaction?: Transaction): Promise<void> {

@@ -23,6 +23,8 @@ export interface RedisStorageOptions {
   readonly clock?: Clock;
   /** Returns a uniform number in [0, 1) for jitter. Defaults to `Math.random`. */
   readonly random?: () => number;
+  /** @internal Lets a migration open its source again. */
+  readonly ignoresMarker?: boolean;
 }
 
 export const DEFAULT_URL = 'redis://127.0.0.1:6379';

@@ -8,7 +8,7 @@ import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Le
 import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs, PrunePolicy, QueueCounts } from '../../contract/index.js';
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
-import type { StoredSignal, Transaction } from '../../contract/index.js';
+import type { StoredSignal, Transaction, StorageExport } from '../../contract/index.js';
 import { setImmediate } from '../../contract/real-time.js';
 import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
@@ -36,6 +36,8 @@ import { LastKnown, ReadCalls } from './management/read-calls.js';
 import { DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
 import { IndexRepair } from './repair/index-repair.js';
 import { KeyNames } from './schema/key-names.js';
+import { ServerExport } from '../../moving/server-export.js';
+import { RedisExport } from './moving/redis-export.js';
 
 const CAPABILITIES = { kind: 'redis', shared: true, persistent: true, pipelinesClaims: true, ...BUILT_IN_CAPABILITIES };
 
@@ -61,6 +63,7 @@ const READ_TIMEOUT_MS = 1000;
 export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #clock: Clock;
   readonly #random: () => number;
+  readonly #names: KeyNames;
   readonly #connections: RedisConnections;
   readonly #outage: OutageGate;
   readonly #runner: ScriptRunner;
@@ -90,7 +93,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     const { clock = realClock, random = Math.random, warn = () => undefined } = options;
     this.#clock = clock;
     this.#random = random;
-    const names = new KeyNames(options.prefix ?? DEFAULT_PREFIX);
+    const names = (this.#names = new KeyNames(options.prefix ?? DEFAULT_PREFIX));
     const processId = randomBytes(6).toString('hex');
     const held = (this.#held = new HeldLeases(clock));
     const repair = (): void => this.#repair.request();
@@ -202,6 +205,14 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   importGroupHolds(holds: readonly MovedGroupHold[]): Promise<void> {
     return this.call(() => importAllHolds(this.#runner, holds));
+  }
+
+  protected override async doExportAll(): Promise<StorageExport> {
+    // A job that is missing from its index would be left behind.
+    await this.#repair.runNow();
+    const source = new RedisExport(this.#connections.commands, this.#names, await this.doWallTime());
+    const jobs = new ServerExport(this, source, (id, query) => this.doSignals(id, query));
+    return { jobs, epochFloor: await source.epochFloor(), groupHolds: source.groupHolds(), records: source.records() };
   }
 
   /** Closes the storage. If `open()` is still waiting for Redis, it rejects. */

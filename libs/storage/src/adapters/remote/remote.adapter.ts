@@ -112,6 +112,6 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
 function capabilitiesOf(server: StorageCapabilities): StorageCapabilities {
   // All processes of an unshared storage are connected to the same server, so they all get its broadcasts.
   const broadcasts = server.broadcasts === true || !server.shared;
-  const { pipelinesClaims: _, ...inherited } = server;
+  const { pipelinesClaims: _, exports: _exports, ...inherited } = server;
   return { ...inherited, kind: 'remote', shared: true, leasesExpire: true, transactions: false, maintained: true, broadcasts };
 }

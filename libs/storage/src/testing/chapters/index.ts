@@ -14,6 +14,7 @@ import { earlierErrors } from './earlier-errors.js';
 import { deleteJob, updateJob } from './edits.js';
 import { enqueue } from './enqueue.js';
 import { events } from './events.js';
+import { exporting } from './exporting.js';
 import { extend } from './extend.js';
 import { filters } from './filters.js';
 import { forget } from './forget.js';
@@ -116,4 +117,5 @@ export const chapters: readonly KitChapter[] = [
   heldWalk,
   cleanUps,
   cleanUpWalk,
+  exporting,
 ];

@@ -12,7 +12,7 @@ const REQUESTED_SEEDS = process.env.ORCHD_KIT_SEED?.split(',').map(Number);
 /** ORCHD_TEST_SEED adds to the default seeds, so that a test run can try a new one each time. */
 const ADDED_SEEDS = process.env.ORCHD_TEST_SEED?.split(',').map(Number) ?? [];
 
-function seeds(...defaults: number[]): number[] {
+export function seeds(...defaults: number[]): number[] {
   return REQUESTED_SEEDS ?? [...defaults, ...ADDED_SEEDS];
 }
 

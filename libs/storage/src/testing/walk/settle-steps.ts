@@ -32,6 +32,11 @@ export const repeatSettle: Step = async (walk) => {
   return perform(walk, walk.random.chance(0.6) ? made[made.length - 1]! : walk.random.pick(made));
 };
 
+/** Keeps `repeatSettle` from repeating the calls so far. */
+export function forgetSettles(walk: Walk): void {
+  calls.delete(walk);
+}
+
 async function perform(walk: Walk, call: SettleCall): Promise<string> {
   // An emptied job has lost its result, so a storage need not distinguish a repeat from another call with the same lease.
   if (walk.model.find(call.lease.id)?.emptied) return `${call.lease.id} is emptied`;

@@ -33,8 +33,12 @@ export function parserOf(oid: number): (text: string) => unknown {
 }
 
 /** Opens a connection that does not depend on how the application has configured `pg`. Rejects with `storage_unavailable`. */
-export async function connectClient(database: Database): Promise<pg.Client> {
+export async function connectClient(database: Database, signal?: AbortSignal): Promise<pg.Client> {
+  signal?.throwIfAborted();
   const client = createClient(database);
+  const abort = (): unknown => client.connection.stream.destroy();
+  signal?.addEventListener('abort', abort);
+  client.once('end', () => signal?.removeEventListener('abort', abort));
   try {
     await client.connect();
     return client;

@@ -23,8 +23,12 @@ SELECT current_setting('server_version') AS version, current_setting('server_ver
   pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database`;
 
 /** Runs `work` on a temporary connection, after checking that orchd supports the server. */
-export async function onServer<T>(database: Database, work: (client: pg.Client, facts: ServerFacts) => Promise<T>): Promise<T> {
-  const client = await connectClient(database);
+export async function onServer<T>(
+  database: Database,
+  work: (client: pg.Client, facts: ServerFacts) => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T> {
+  const client = await connectClient(database, signal);
   try {
     const { rows } = await client.query<ServerFacts>(FACTS);
     const facts = rows[0]!;

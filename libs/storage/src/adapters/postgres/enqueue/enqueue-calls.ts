@@ -6,9 +6,10 @@ import { isDuplicate, isLocked } from '../connection/server-errors.js';
 import type { Reconcile } from '../delivery/reconciler.js';
 import { insertedJobs, leasedChild, mergedRequests, usesComposition, type ComposedRow, type InsertedJob } from '../schema/composed-rows.js';
 import { newJobArrays } from '../schema/row-codec.js';
-import { encodeJson, encodeText } from '../schema/text-codec.js';
+import { decodeText, encodeJson, encodeText } from '../schema/text-codec.js';
 import { ENQUEUE_COMPOSED, NO_LONGER_DELAYED } from './enqueue-composed.sql.js';
 import { ENQUEUE, ENQUEUE_ONE, FIND_KNOWN } from './enqueue.sql.js';
+import { matchesFingerprint } from '../../../contract/fingerprint.js';
 
 type EnqueueCall = readonly CheckedJob[];
 export type EnqueueReply = readonly EnqueueOutcome[];
@@ -140,7 +141,8 @@ class KnownJobs {
     }
     const isSameJob = sameId === undefined || sameKey === undefined || sameId === sameKey;
     const hasSameParent = parent === (known.parent ?? null) && (parent === null || parent_created_at === known.parent_created_at);
-    if (isSameJob && hasSameParent && fingerprint !== null && fingerprint === known.fingerprint) return { job: known, created: false };
+    const isSameRequest = matchesFingerprint(known.fingerprint && decodeText(known.fingerprint), job.fingerprint);
+    if (isSameJob && hasSameParent && isSameRequest) return { job: known, created: false };
     const what = sameId === undefined ? 'dedupe key' : `id ${job.id}`;
     throw new OrchdError('conflict', `a different request has already created a job with the same ${what}`);
   }

@@ -9,6 +9,8 @@ import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
 import { upgradeSchema } from './schema-upgrade.js';
 import { CLEAN_UP_VERSION, CREATE_TABLES, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+import { MIGRATED_VERSIONS } from '../../../moving/storage-site.js';
+import { assertNotMigrated } from '../moving/marker.js';
 
 export interface PreparedServer {
   readonly durability: Durability;
@@ -50,6 +52,7 @@ export function prepareSchema(database: CheckedOptions): Promise<PreparedServer>
       const { rows } = await client.query<{ name: string }>(MISSING_PRIVILEGES, [schema]);
       if (rows.length === 0) {
         const format = await readFormat(client, schema);
+        if (format.version > MIGRATED_VERSIONS) await assertNotMigrated(client, schema);
         const mayUpgrade = format.schema_version < SCHEMA_VERSION && (await ownsTables(client, schema));
         const missing = await addIfAllowed(client, schema);
         return {
@@ -141,7 +144,7 @@ GRANT SELECT, USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA ${schema} TO ${role};
 GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema} TO ${role};`;
 }
 
-async function ownsTables(client: pg.Client, schema: string): Promise<boolean> {
+export async function ownsTables(client: pg.Client, schema: string): Promise<boolean> {
   const owned = `SELECT FROM pg_class WHERE oid = $1::regclass AND pg_has_role(relowner, 'USAGE')`;
   return (await client.query(owned, [`${schema}.job`])).rows.length > 0;
 }
@@ -172,6 +175,6 @@ async function versionOf(client: pg.Client, schema: string): Promise<number | nu
     if (!VERSION_1_RELATIONS.every((name) => relations.has(name))) throw setupError(notOurs);
     await client.query(inSchema('INSERT INTO orchd.format VALUES (1) ON CONFLICT DO NOTHING', schema));
   }
-  if ((version ?? 1) <= CLEAN_UP_VERSION) return (await readFormat(client, schema)).schema_version;
+  if ((version ?? 1) % MIGRATED_VERSIONS <= CLEAN_UP_VERSION) return (await readFormat(client, schema)).schema_version;
   throw setupError(`the schema ${schema} has version ${version}, written by a newer orchd; this one supports up to ${CLEAN_UP_VERSION}`);
 }

@@ -19,6 +19,7 @@ import { parseRedisUrl } from './redis-url.js';
 import { isMoving } from './reply-errors.js';
 import { assertNoEviction, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
 import { readStatus, WriteProbe, type NamespaceStatus } from './write-probe.js';
+import { MIGRATED_VERSIONS, migratedError, parseMarker } from '../../../moving/storage-site.js';
 
 export interface ConnectionParts {
   readonly options: RedisStorageOptions;
@@ -62,7 +63,13 @@ export class RedisConnections {
     const target = parseRedisUrl(options.url ?? DEFAULT_URL);
     this.#urlWarnings = target.warnings;
     const connector = (role: string, timeoutMs: number): Connector =>
-      new Connector({ target, key: names.format, name: `orchd:${processId}:${role}`, timeoutMs, ...(ioredis && { ioredis }) });
+      new Connector({
+        target,
+        key: names.format,
+        name: `orchd:${names.prefix}:${processId}:${role}`,
+        timeoutMs,
+        ...(ioredis && { ioredis }),
+      });
     const base = { clock, random, key: names.format };
     const timeoutMs = commandTimeout(options);
     this.commands = new ReconnectingClient({
@@ -211,8 +218,10 @@ export class RedisConnections {
     return found.settings;
   }
 
-  #check({ version, wasEmpty, lastControlEntry, repairIsDue }: NamespaceStatus): void {
-    const { warn, repair } = this.parts;
+  #check({ version: stored, wasEmpty, lastControlEntry, repairIsDue, marker }: NamespaceStatus): void {
+    const { warn, repair, options, names } = this.parts;
+    if (marker && !options.ignoresMarker) throw migratedError(`the Redis prefix ${names.prefix}`, parseMarker(marker));
+    const version = marker ? String(Number(stored) - MIGRATED_VERSIONS) : stored;
     if (![FORMAT_VERSION, COMPOSED_FORMAT_VERSION, HOLDS_FORMAT_VERSION, CLEAN_UP_FORMAT_VERSION].includes(version)) {
       throw new OrchdError(
         'storage_damaged',
@@ -227,5 +236,5 @@ export class RedisConnections {
 }
 
 function isPermanent(error: unknown): error is OrchdError {
-  return error instanceof UnfitServerError || hasCode(error, 'storage_damaged');
+  return error instanceof UnfitServerError || hasCode(error, 'storage_damaged') || hasCode(error, 'storage_migrated');
 }

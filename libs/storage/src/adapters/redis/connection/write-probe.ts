@@ -16,12 +16,15 @@ export interface NamespaceStatus {
   readonly lastControlEntry: string;
   /** An index repair was requested, or the record of the last one is gone. */
   readonly repairIsDue: boolean;
+  /** Set if the jobs were moved to another storage. */
+  readonly marker: string | null;
 }
 
 /** Runs the `handshake` or the `probe` script. */
 export async function readStatus(runner: ScriptRunner, script: Script): Promise<NamespaceStatus> {
-  const [version, wasEmpty, lastControlEntry, wasRepaired] = (await runner.run(script, [])) as [string, number, string, number];
-  return { version, wasEmpty: wasEmpty === 1, lastControlEntry, repairIsDue: wasRepaired === 0 };
+  const reply = (await runner.run(script, [])) as [string, number, string, number, string | null];
+  const [version, wasEmpty, lastControlEntry, wasRepaired, marker] = reply;
+  return { version, wasEmpty: wasEmpty === 1, lastControlEntry, repairIsDue: wasRepaired === 0, marker };
 }
 
 /** The reason that an enqueue would be rejected now. `full` is true if Redis is only out of memory. */

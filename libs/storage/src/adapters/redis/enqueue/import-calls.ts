@@ -5,6 +5,7 @@ import { encodeOptions } from '../schema/format.js';
 import { ALL_ENTRIES, writeFields } from '../schema/job-fields.js';
 import { encodeSaved } from '../schema/record-codec.js';
 import { importJobs, stageSaved } from './import.lua.js';
+import { isFingerprintDigest } from '../../../contract/fingerprint.js';
 
 /** Bounds the saved values that one script call stages. */
 const STAGING_STEP = { values: 500, characters: 2 ** 19 };
@@ -35,7 +36,8 @@ function encodeImport(jobs: readonly MovedJob[], epochFloor: number): string[] {
     const { id, createdAt, state, runAt, delayMs, finishedForMs, log } = job;
     if (state === 'active') throw new InvalidArgumentError('state', `job ${id} is active: its lease cannot be moved`);
     const fields: string[] = [];
-    writeFields(ALL_ENTRIES, job, (name, value) => fields.push(name, value));
+    const hasDigest = isFingerprintDigest(job.fingerprint ?? '');
+    writeFields(ALL_ENTRIES, job, (name, value) => fields.push(name, name === 'print' && hasDigest ? job.fingerprint! : value));
     args.push(id, String(createdAt), state, String(runAt), rounded(delayMs), rounded(finishedForMs), encodeOptions(job));
     args.push((job.saved ?? job.signals) === undefined ? '0' : '1');
     for (const list of [fields, log]) args.push(String(list.length), ...list);

@@ -39,6 +39,8 @@ local function is_unique_key_taken(job)
   return unique_keys().holds_unique_key(job) and unique_keys().find_holder(unique_keys().unique_index_of(job))
 end
 
+local imported_ids = {}
+
 local function add_to_indexes(job, fields)
   local due = tonumber(job.due)
   if job.is == 'ready' then
@@ -50,7 +52,8 @@ local function add_to_indexes(job, fields)
     if job.delay_ms then due = math.min(due, now + job.delay_ms) end
     add_delayed_in_order(job, due)
   else
-    change_set(job.is, job.id, job.options, int(NOW_US - job.finished_for_ms * 1000))
+    -- The added microseconds keep the order of jobs that finished in the same millisecond.
+    change_set(job.is, job.id, job.options, int(NOW_US - job.finished_for_ms * 1000 + #imported_ids))
   end
   if job.is == 'delayed' or job.due ~= job.at then put(fields, 'due', int(due)) end
 
@@ -65,7 +68,6 @@ local function add_to_indexes(job, fields)
   if job.k then redis.call('SET', DEDUPE .. job.k, job.id) end
 end
 
-local imported_ids = {}
 local function import_job(job)
   local existing = read_job(job.id)
   if existing then return created_at(existing) == job.at and 'present' or 'taken' end

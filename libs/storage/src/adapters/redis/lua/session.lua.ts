@@ -5,7 +5,8 @@ import { CLOCK, NAMES } from './prelude.lua.js';
 const REPLY_WITH_STATUS = `
 local was_empty = redis.call('HSETNX', FORMAT, 'version', '${FORMAT_VERSION}')
 local last = redis.call('XREVRANGE', CONTROL, '+', '-', 'COUNT', 1)
-return { redis.call('HGET', FORMAT, 'version'), was_empty, last[1] and last[1][1] or '0-0', redis.call('HEXISTS', FORMAT, 'audited') }
+local status = redis.call('HMGET', FORMAT, 'version', 'audited', 'migrated')
+return { status[1], was_empty, last[1] and last[1][1] or '0-0', status[2] and 1 or 0, status[3] }
 `;
 
 /**
@@ -13,7 +14,8 @@ return { redis.call('HGET', FORMAT, 'version'), was_empty, last[1] and last[1][1
  *
  * - Reads: `fmt`, `ctl`, `lease`.
  * - Writes: the version in `fmt` if it is missing, and `lease` if the clock was set back.
- * - Reply: the format version, 1 if the version was missing, the last entry of `ctl`, and 0 if an index repair is due.
+ * - Reply: the format version, 1 if the version was missing, the last entry of `ctl`, 0 if an index repair is due, and the marker of a
+ *   migration.
  */
 export const handshake = script(
   'handshake',

@@ -35,6 +35,7 @@ export interface RepairParts {
 export class IndexRepair {
   #needed = false;
   #stopped = false;
+  #isPaced = true;
   #working: Promise<void> | null = null;
   readonly #sleep: InterruptibleSleep;
 
@@ -61,6 +62,13 @@ export class IndexRepair {
       const [next, flat] = (await client.call('zscan', names.delayed, cursor, 'COUNT', String(STEP))) as [string, string[]];
       return [next, flat.filter((_, at) => at % 2 === 0)];
     });
+  }
+
+  /** Resolves after a whole repair at full speed, which replaces one that is in progress. */
+  async runNow(): Promise<void> {
+    await this.stop();
+    [this.#stopped, this.#isPaced] = [false, false];
+    await this.#scan().finally(() => (this.#isPaced = true));
   }
 
   async stop(): Promise<void> {
@@ -160,7 +168,7 @@ export class IndexRepair {
     const { clock } = this.parts;
     const startedMs = clock.monoMs();
     const result = await work();
-    if (!this.#stopped) await this.#sleep.wait((clock.monoMs() - startedMs) * (1 / SHARE - 1));
+    if (!this.#stopped && this.#isPaced) await this.#sleep.wait((clock.monoMs() - startedMs) * (1 / SHARE - 1));
     return result;
   }
 }

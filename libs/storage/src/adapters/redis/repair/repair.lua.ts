@@ -10,7 +10,7 @@ import { REPAIR_COMPOSED } from './repair-composed.lua.js';
 const MAX_RUNNING = 10_000;
 
 /** Lists all streams in a stable order, so that a scan can continue in a later call. */
-const ALL_STREAMS = `
+export const ALL_STREAMS = `
 local function streams()
   local keys = {}
   local flat = redis.call('HGETALL', PRIORITIES)

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { fingerprintDigest } from '../../../contract/fingerprint.js';
 import type {
   CheckedJob,
   JobErrorCode,
@@ -190,7 +190,7 @@ function counter(name: string): Codec<number> {
 /** A fingerprint is only ever compared, so a long one is replaced by its digest to keep the hash small. */
 function shortFingerprint(fingerprint: string): string {
   const fits = fingerprint.length <= PIECE_BYTES && Buffer.byteLength(fingerprint) <= PIECE_BYTES;
-  return fits && !fingerprint.startsWith('#') ? fingerprint : `#${createHash('sha256').update(fingerprint).digest('base64url')}`;
+  return fits && !fingerprint.startsWith('#') ? fingerprint : fingerprintDigest(fingerprint);
 }
 
 function readGroup(hash: JobHash): JobGroup | undefined {

@@ -17,7 +17,7 @@ export class KeyNames {
   readonly composedPrefix: string;
   readonly #ns: string;
 
-  constructor(prefix: string) {
+  constructor(readonly prefix: string) {
     if (!PREFIX_PATTERN.test(prefix)) throw new InvalidArgumentError('redisPrefix', `must match ${PREFIX_PATTERN.source}`);
     this.#ns = `{${prefix}}:`;
     this.format = `${this.#ns}fmt`;
@@ -25,6 +25,10 @@ export class KeyNames {
     this.delayed = `${this.#ns}delayed`;
     this.jobPattern = `${this.#ns}j:*`;
     this.composedPrefix = `${this.#ns}c:`;
+  }
+
+  key(name: string): string {
+    return this.#ns + name;
   }
 
   stream(queue: string, priority: string): string {

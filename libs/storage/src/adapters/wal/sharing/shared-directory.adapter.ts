@@ -210,7 +210,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
   }
 
   #capabilitiesWith(owner: StorageCapabilities): StorageCapabilities {
-    return { ...owner, durability: this.#wal.capabilities.durability, shared: true, leasesExpire: false, broadcasts: true };
+    return { ...owner, durability: this.#wal.capabilities.durability, shared: true, leasesExpire: false, broadcasts: true, exports: false };
   }
 
   async #becomeOwner(sockets: DirectorySockets | null): Promise<void> {

@@ -1,6 +1,7 @@
 import { codeOf, LogMachine } from '../log.fixture.js';
-import { readMarker, writeMarker, type MigratedMarker } from './migrated-marker.js';
+import { readMarker, writeMarker } from './migrated-marker.js';
 import { MemoryFileSystem } from './memory-file-system.fixture.js';
+import type { MigratedMarker } from '../../../../moving/storage-site.js';
 
 const BEGUN: MigratedMarker = { to: 'redis://there', begunAt: '2026-01-01T00:00:00.000Z', finishedAt: null };
 const FINISHED: MigratedMarker = { ...BEGUN, finishedAt: '2026-01-01T00:00:01.000Z' };

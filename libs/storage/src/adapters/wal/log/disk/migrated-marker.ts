@@ -1,31 +1,24 @@
-import { OrchdError } from '../../../../contract/errors.js';
+import path from 'node:path';
+import { migratedError, parseMarker, type MigratedMarker } from '../../../../moving/storage-site.js';
 import { unavailable } from '../recovery/damage.js';
 import { MIGRATED_NAME } from '../segments/file-names.js';
 import { readFile, replaceFile, type FileSystem } from './file-system.js';
 
-/** The content of the MIGRATED file, which records where the jobs were moved, or are being moved. */
-export interface MigratedMarker {
-  /** Identifies the target in a readable form, without its password. */
-  readonly to: string;
-  readonly begunAt: string;
-  /** Null until all jobs have been moved. */
-  readonly finishedAt: string | null;
-}
-
-/** Resolves with null if there is no marker. An unreadable marker still counts, and gets a placeholder in `to`. */
+/** Resolves with null if there is no marker. */
 export async function readMarker(fs: FileSystem, dir: string): Promise<MigratedMarker | null> {
   try {
     const content = await readFile(fs, dir, MIGRATED_NAME);
-    return content && parse(content.toString());
+    return content && parseMarker(content.toString());
   } catch (error) {
     throw unavailable(`Cannot read ${MIGRATED_NAME} in ${dir}`, error);
   }
 }
 
-/** Replaces the marker atomically, and resolves when it would survive a power cut. */
-export async function writeMarker(fs: FileSystem, dir: string, marker: MigratedMarker): Promise<void> {
+/** Replaces the marker atomically, and resolves when it would survive a power cut. Null removes it. */
+export async function writeMarker(fs: FileSystem, dir: string, marker: MigratedMarker | null): Promise<void> {
   try {
-    await replaceFile(fs, dir, MIGRATED_NAME, Buffer.from(`${JSON.stringify(marker)}\n`));
+    if (marker === null) await fs.unlink(path.join(dir, MIGRATED_NAME));
+    else await replaceFile(fs, dir, MIGRATED_NAME, Buffer.from(`${JSON.stringify(marker)}\n`));
   } catch (error) {
     throw unavailable(`Cannot write ${MIGRATED_NAME} in ${dir}`, error);
   }
@@ -34,20 +27,5 @@ export async function writeMarker(fs: FileSystem, dir: string, marker: MigratedM
 /** Throws `storage_migrated` if the jobs were moved elsewhere, because they would run twice if the directory were opened. */
 export async function assertNotMigrated(fs: FileSystem, dir: string): Promise<void> {
   const marker = await readMarker(fs, dir);
-  if (marker === null) return;
-  const what =
-    marker.finishedAt === null
-      ? `a migration to ${marker.to} started at ${marker.begunAt} and has not finished, so run orchd migrate again`
-      : `its jobs were moved to ${marker.to} at ${marker.finishedAt}`;
-  throw new OrchdError('storage_migrated', `${dir} is marked ${MIGRATED_NAME}: ${what} (to open it anyway, use --force or force: true)`);
-}
-
-function parse(text: string): MigratedMarker {
-  try {
-    const { to, begunAt, finishedAt } = JSON.parse(text) as Partial<MigratedMarker>;
-    if (typeof to === 'string' && typeof begunAt === 'string') return { to, begunAt, finishedAt: finishedAt ?? null };
-  } catch {
-    // The placeholder below reports the problem.
-  }
-  return { to: 'an unknown target', begunAt: 'an unknown time', finishedAt: null };
+  if (marker !== null) throw migratedError(dir, marker);
 }

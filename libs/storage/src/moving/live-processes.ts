@@ -1,0 +1,51 @@
+// Two ways to find the processes that still use a server. Only workers send heartbeats, and not every server lists its connections.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { OrchdError, type StorageAdapter } from '../contract/index.js';
+import type { StorageSite } from './storage-site.js';
+
+const POLL_MS = 250;
+/** A server lists a connection for a moment after its process has closed it. */
+const CLIENT_POLLS = 6;
+
+export async function assertNoClients(site: StorageSite, place: string): Promise<void> {
+  for (let polls = 1; ; polls++) {
+    const [client] = await site.clients();
+    if (client === undefined) return;
+    if (polls === CLIENT_POLLS) throw inUse(place, `an orchd process that is connected from ${client}`);
+    await sleep(POLL_MS);
+  }
+}
+
+/** A killed worker leaves its last heartbeat behind, so this waits until each heartbeat has either been renewed or become too old. */
+export async function assertNoWorkers(
+  source: StorageAdapter,
+  place: string,
+  warn: (message: string, details: object) => void,
+): Promise<void> {
+  let earlier = await recentHeartbeats(source);
+  if (earlier.size > 0) warn(`waiting to see whether these processes have stopped: ${[...earlier.keys()].join(', ')}`, {});
+  while (earlier.size > 0) {
+    await sleep(POLL_MS);
+    const current = await recentHeartbeats(source);
+    for (const [name, ageMs] of current) if (ageMs <= (earlier.get(name) ?? Infinity)) throw inUse(place, `the process ${name}`);
+    earlier = current;
+  }
+}
+
+/** Resolves with the age of each heartbeat whose process does not count as missing yet. The queue's `writeHeartbeat` stores them. */
+async function recentHeartbeats(source: StorageAdapter): Promise<Map<string, number>> {
+  const ages = new Map<string, number>();
+  for (
+    let page = await source.listRecords('process');
+    page.length > 0;
+    page = await source.listRecords('process', { after: page.at(-1)!.name })
+  ) {
+    for (const { name, text, ageMs } of page)
+      if (ageMs <= (JSON.parse(text) as { missingAfterMs: number }).missingAfterMs) ages.set(name, ageMs);
+  }
+  return ages;
+}
+
+function inUse(place: string, user: string): OrchdError {
+  return new OrchdError('storage_locked', `${place} is in use by ${user}. Stop all workers and producers, and then run the command again`);
+}
