@@ -145,12 +145,11 @@ describe('a project without Nest, pg and ioredis', () => {
   });
 });
 
-it('a thread handler runs after nest build --webpack', async () => {
-  const cwd = install.emptyFolder('webpack');
-  writeWebpackProject(cwd);
+it.each(['project', 'monorepo'])('a thread handler runs with nest start --webpack in a %s', async (layout) => {
+  const cwd = install.emptyFolder(`webpack-${layout}`);
+  writeWebpackProject(cwd, layout === 'monorepo');
   symlinkSync(join((await nestProject('Nest 11')).cwd, 'node_modules'), join(cwd, 'node_modules'));
-  await run(cwd, 'npx', 'nest', 'build', '--webpack');
-  expect(await run(cwd, 'node', 'dist/main.js')).toBe('{"width":800}\n');
+  expect(await run(cwd, 'npx', 'nest', 'start', '--webpack')).toContain('{"width":800}\n');
 });
 
 describe('the application of the README', () => {

@@ -61,6 +61,14 @@ it('sends a mail', async () => {
   await app.close();
 });
 
+it('runs a job in a microservice, whose hooks Nest 11 calls twice', async () => {
+  const testing = await Test.createTestingModule({ imports: [OrchdTestingModule.forRoot()], providers: [SendEmail] }).compile();
+  const app = await testing.createNestMicroservice({}).init();
+  const { id } = await app.get(QueueService).enqueue({ type: 'email.send', payload: { to: 'ada@example.org' } });
+  expect(await app.get(OrchdTesting).waitFor(id)).toMatchObject({ state: 'done' });
+  await app.close();
+});
+
 it('answers probes', async () => {
   const imports = [StorageModule.forRoot({ storage: 'memory' }), QueueModule.forRoot(), WorkerPoolModule.forRoot(), HealthModule.forRoot()];
   const app = (await Test.createTestingModule({ imports }).compile()).createNestApplication();
@@ -212,6 +220,7 @@ const JEST = {
   testRegex: '.*\\.spec\\.ts$',
   transform: { '^.+\\.(t|j)s$': 'ts-jest' },
   testEnvironment: 'node',
+  testTimeout: 60_000,
 };
 
 /** The relevant parts of the projects that `nest new` creates: versions, module system, test runner and compiler options. */
@@ -264,7 +273,7 @@ const TEMPLATES = {
     },
     compilerOptions: {},
     types: ['vitest/globals', 'node'],
-    files: { 'vitest.config.mjs': "export default { test: { globals: true, include: ['src/**/*.spec.ts'] } };" },
+    files: { 'vitest.config.mjs': "export default { test: { globals: true, testTimeout: 60_000, include: ['src/**/*.spec.ts'] } };" },
     test: 'vitest',
   },
 };
@@ -273,8 +282,14 @@ export type Template = keyof typeof TEMPLATES;
 
 function nest(range: string) {
   return Object.fromEntries(
-    ['common', 'core', 'platform-express', 'platform-fastify', 'testing'].map((name) => [`@nestjs/${name}`, range]),
+    ['common', 'core', 'microservices', 'platform-express', 'platform-fastify', 'testing'].map((name) => [`@nestjs/${name}`, range]),
   );
+}
+
+/** Returns a spec of this repository that imports the installed package instead of the sources. */
+function ownSpec(library: string, file: string): string {
+  const source = readFileSync(join(WORKSPACE, 'libs', library, 'src', file), 'utf8');
+  return source.replaceAll(/'[./]+index.js'/g, `'orchd/${library}'`).replaceAll("'@orchd/", "'orchd/");
 }
 
 /** Writes a project whose `app.module.ts` is the example in the README. Returns the command of its test runner. */
@@ -291,6 +306,8 @@ export function writeNestProject(folder: string, template: Template): string {
     'src/main.ts': extension(MAIN),
     'src/email.spec.ts': extension(SPEC),
     'src/features.spec.ts': FEATURES_SPEC,
+    'src/application.spec.ts': ownSpec('queue', 'nest/application.spec.ts'),
+    'src/conventions.spec.ts': ownSpec('api', 'nest-conventions.spec.ts'),
     ...files,
   };
   for (const [name, text] of Object.entries(all)) {

@@ -31,17 +31,21 @@ void main();
  * Writes a CommonJS Nest project with the thread handler and the webpack configuration of docs/guides/handlers.md. It needs the packages of
  * Nest 11.
  */
-export function writeWebpackProject(directory: string): void {
+export function writeWebpackProject(directory: string, isMonorepo: boolean): void {
   const page = readFileSync(join(import.meta.dirname, '../../docs/guides/handlers.md'), 'utf8');
   const example = (name: string) => new RegExp(`^// ${name}\\n(.*?)^\`\`\`$`, 'ms').exec(page)![1]!;
   const compilerOptions = { module: 'nodenext', target: 'ES2023', experimentalDecorators: true, skipLibCheck: true, outDir: './dist' };
+  const root = isMonorepo ? 'apps/photos' : '.';
+  const sourceRoot = join(root, 'src');
+  const project = { type: 'application', root, sourceRoot, entryFile: 'main' };
+  const monorepo = { monorepo: true, root, projects: { photos: project } };
   const files = {
     'package.json': JSON.stringify({ name: 'photos', private: true }),
-    'nest-cli.json': JSON.stringify({ sourceRoot: 'src' }),
-    'tsconfig.json': JSON.stringify({ compilerOptions, include: ['src'] }),
+    'nest-cli.json': JSON.stringify({ sourceRoot, ...(isMonorepo && monorepo) }),
+    'tsconfig.json': JSON.stringify({ compilerOptions, include: [sourceRoot] }),
     'webpack.config.js': example('webpack.config.js'),
-    'src/resize.thread.ts': example('resize.thread.ts'),
-    'src/main.ts': MAIN,
+    [`${sourceRoot}/resize.thread.ts`]: example('resize.thread.ts'),
+    [`${sourceRoot}/main.ts`]: MAIN,
   };
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, name)), { recursive: true });

@@ -1,4 +1,4 @@
-import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
+import type { CanActivate, ConfigurableModuleAsyncOptions, ModuleMetadata, Type } from '@nestjs/common';
 import type { RemoteWorkerOptions } from '@orchd/queue';
 import { InvalidArgumentError } from '@orchd/storage/core';
 import { assertTokens, secretProblem, type ApiToken, type Caller } from './access/caller.js';
@@ -57,21 +57,21 @@ export type OrchdApiOptions = {
       }
   );
 
-const OPTION_NAMES = [
-  'path',
-  'takesJobs',
-  'payloads',
-  'decorators',
-  'swagger',
-  'redact',
-  'remoteWorkers',
-  'token',
-  'tokens',
-  'identify',
-  'guards',
-  'imports',
-  'isAccessChecked',
-];
+/** The options that the factory of `OrchdApiModule.forRootAsync` returns. */
+export interface OrchdApiFactoryOptions extends Pick<OrchdApiOptions, 'tokens' | 'identify' | 'payloads' | 'redact' | 'remoteWorkers'> {
+  /** The token that clients send as `Authorization: Bearer`: at least 16 printable ASCII characters. It has every scope. */
+  readonly token?: string;
+}
+
+/** The options of `OrchdApiModule.forRootAsync`. Nest needs those that define the routes before it can call a factory. */
+export interface OrchdApiAsyncOptions
+  extends ConfigurableModuleAsyncOptions<OrchdApiFactoryOptions>, Pick<OrchdApiOptions, 'path' | 'takesJobs' | 'decorators' | 'swagger'> {
+  /** The application's guards, all of which must allow a request. They can inject what `imports` export. */
+  readonly guards?: readonly Type<CanActivate>[];
+}
+
+export const ROUTE_OPTIONS = ['path', 'takesJobs', 'decorators', 'swagger', 'guards', 'imports', 'isAccessChecked'];
+const OPTION_NAMES = [...ROUTE_OPTIONS, 'payloads', 'redact', 'remoteWorkers', 'token', 'tokens', 'identify'];
 
 export function isAccessChecked(options: OrchdApiOptions): boolean {
   return 'isAccessChecked' in options && options.isAccessChecked;

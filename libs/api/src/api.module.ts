@@ -1,11 +1,12 @@
-import { Logger, Module, type DynamicModule, type Type } from '@nestjs/common';
+import { ConfigurableModuleBuilder, Logger, Module, type DynamicModule, type ModuleMetadata, type Type } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
 import { HandlerRegistry, QueueService, RemoteWorkers, WorkerPool } from '@orchd/queue';
-import { StorageAdapter } from '@orchd/storage/core';
+import { InvalidArgumentError, StorageAdapter } from '@orchd/storage/core';
 import { AccessController, AuditController } from './access/access.controller.js';
 import { AuditTrail } from './access/audit-trail.js';
 import { assertRedactPaths, Redaction } from './access/redaction.js';
-import { API_GUARDS, API_OPTIONS, assertAccessControl, ignoredOptions, type OrchdApiOptions } from './api-options.js';
+import { API_GUARDS, API_OPTIONS, assertAccessControl, ignoredOptions, ROUTE_OPTIONS } from './api-options.js';
+import type { OrchdApiAsyncOptions, OrchdApiFactoryOptions, OrchdApiOptions } from './api-options.js';
 import { FiguresController } from './fleet/figures.controller.js';
 import { FleetController } from './fleet/fleet.controller.js';
 import { mountController } from './http/api-controller.js';
@@ -15,6 +16,7 @@ import { JobActionsController } from './jobs/job-actions.controller.js';
 import { JobEventsController } from './jobs/job-events.controller.js';
 import { JobsController } from './jobs/jobs.controller.js';
 import { SignalsController } from './jobs/signals.controller.js';
+import { DashboardRedirect } from './monitoring/dashboard-redirect.js';
 import { DashboardController } from './monitoring/dashboard.controller.js';
 import { DeadJobs } from './monitoring/dead-jobs.js';
 import { DeliveryMetrics } from './monitoring/delivery-metrics.js';
@@ -46,6 +48,8 @@ export const JOB_CONTROLLERS: readonly Type[] = [
   DashboardController,
 ];
 
+const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<OrchdApiFactoryOptions>().build();
+
 /** Adds orchd's HTTP API, dashboard and metrics to a Nest application on Fastify or Express. It needs `StorageModule` and `QueueModule`. */
 @Module({})
 export class OrchdApiModule {
@@ -55,36 +59,69 @@ export class OrchdApiModule {
    * @throws `InvalidArgumentError` if no option controls access, or if a token or a `redact` path is invalid.
    */
   static forRoot(options: OrchdApiOptions): DynamicModule {
-    assertAccessControl(options);
-    assertRedactPaths(options.redact ?? []);
-    for (const warning of ignoredOptions(options)) new Logger(OrchdApiModule.name).warn(warning);
-    const { path = '', takesJobs = true } = options;
-    const guards = 'guards' in options ? [...options.guards] : [];
-    const controllers = [...MONITORING_CONTROLLERS, ...(takesJobs ? JOB_CONTROLLERS : [])];
-    return {
-      module: OrchdApiModule,
-      imports: [
-        ...('guards' in options ? (options.imports ?? []) : []),
-        ...(path === '' ? [] : [RouterModule.register([{ path, module: OrchdApiModule }])]),
-      ],
-      providers: [
-        ...guards,
-        DeliveryMetrics,
-        DeadJobs,
-        SlotWaits,
-        Redaction,
-        AuditTrail,
-        StorageStream,
-        {
-          provide: RemoteWorkers,
-          inject: [StorageAdapter, HandlerRegistry, QueueService, { token: WorkerPool, optional: true }],
-          useFactory: (storage: StorageAdapter, handlers: HandlerRegistry, queue: QueueService, pool?: WorkerPool) =>
-            new RemoteWorkers(storage, handlers, queue, pool ?? null, options.remoteWorkers),
-        },
-        { provide: API_OPTIONS, useValue: options },
-        { provide: API_GUARDS, inject: guards, useFactory: (...instances: unknown[]) => instances },
-      ],
-      controllers: controllers.map((controller) => mountController(controller, options)),
-    };
+    const imports = 'guards' in options ? options.imports : [];
+    return mount(options, { imports, providers: [{ provide: API_OPTIONS, useValue: checked(options) }] });
   }
+
+  /** Like {@link forRoot}, with options such as tokens from a factory. An invalid option makes the application fail to start. */
+  static forRootAsync(options: OrchdApiAsyncOptions): DynamicModule {
+    const { imports, inject, useFactory, useClass, useExisting, provideInjectionTokensFrom, ...routes } = options;
+    const factory = { inject, useFactory, useClass, useExisting, provideInjectionTokensFrom };
+    const { providers = [] } = ConfigurableModuleClass.registerAsync(factory);
+    const combine = (created: OrchdApiFactoryOptions = {}): OrchdApiOptions => {
+      const misplaced = ROUTE_OPTIONS.find((name) => name in created);
+      if (misplaced) throw new InvalidArgumentError(misplaced, 'must be passed to forRootAsync itself, and cannot come from its factory');
+      return checked({ ...routes, ...created } as OrchdApiOptions);
+    };
+    const combined = { provide: API_OPTIONS, inject: [MODULE_OPTIONS_TOKEN], useFactory: combine };
+    return mount(routes as OrchdApiOptions, { imports, providers: [...providers, combined] });
+  }
+}
+
+function createRemoteWorkers(
+  storage: StorageAdapter,
+  handlers: HandlerRegistry,
+  queue: unknown,
+  options: OrchdApiOptions,
+  pool: unknown,
+): RemoteWorkers {
+  // A test may have replaced the queue or the pool with a mock, which lacks their internal parts.
+  const realQueue = queue instanceof QueueService ? queue : new QueueService(storage, handlers);
+  return new RemoteWorkers(storage, handlers, realQueue, pool instanceof WorkerPool ? pool : null, options.remoteWorkers);
+}
+
+function checked(options: OrchdApiOptions): OrchdApiOptions {
+  assertAccessControl(options);
+  assertRedactPaths(options.redact ?? []);
+  for (const warning of ignoredOptions(options)) new Logger(OrchdApiModule.name).warn(warning);
+  return options;
+}
+
+/** Reads only the options that define the routes. The others come from `API_OPTIONS`, which must be among the providers. */
+function mount(options: OrchdApiOptions, { imports = [], providers = [] }: ModuleMetadata): DynamicModule {
+  const { path = '', takesJobs = true } = options;
+  const guards = 'guards' in options ? [...options.guards] : [];
+  const controllers = [...MONITORING_CONTROLLERS, ...(takesJobs ? JOB_CONTROLLERS : [])];
+  return {
+    module: OrchdApiModule,
+    imports: [...imports, ...(path === '' ? [] : [RouterModule.register([{ path, module: OrchdApiModule }])])],
+    providers: [
+      ...providers,
+      ...guards,
+      DashboardRedirect,
+      DeliveryMetrics,
+      DeadJobs,
+      SlotWaits,
+      Redaction,
+      AuditTrail,
+      StorageStream,
+      {
+        provide: RemoteWorkers,
+        inject: [StorageAdapter, HandlerRegistry, QueueService, API_OPTIONS, { token: WorkerPool, optional: true }],
+        useFactory: createRemoteWorkers,
+      },
+      { provide: API_GUARDS, inject: guards, useFactory: (...instances: unknown[]) => instances },
+    ],
+    controllers: controllers.map((controller) => mountController(controller, options)),
+  };
 }

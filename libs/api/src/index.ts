@@ -1,5 +1,5 @@
 export { isOrchdRoute } from './http/api-controller.js';
-export type { CallerOptions, OrchdApiOptions } from './api-options.js';
+export type { CallerOptions, OrchdApiAsyncOptions, OrchdApiFactoryOptions, OrchdApiOptions } from './api-options.js';
 export { OrchdApiModule } from './api.module.js';
 export type { ApiToken, Caller, NamedToken, Scope } from './access/caller.js';
 export type { HttpErrorCode } from './http/http-problem.js';

@@ -6,6 +6,7 @@ import { publisherWithoutPool } from './maintenance/shared-retention.js';
 import { HandlerModule } from './nest/handler.module.js';
 import { assertImportedOnce } from './nest/import-once.js';
 import { InjectedMiddleware } from './nest/injected-middleware.js';
+import { EDGE_MODULES, Lifecycle } from './nest/lifecycle.js';
 import type { QueueOptions } from './queue-options.js';
 import { QueueService } from './queue.service.js';
 import { WorkerPool } from './worker-pool.js';
@@ -34,7 +35,7 @@ class QueueFeatureModule {
     const declare = (declared: typeof queues, registry: HandlerRegistry, pool?: WorkerPool): void => {
       for (const { name, served, rules } of declared) {
         registry.queues.declare(name, rules, 'feature');
-        pool?.declareQueue(name, served);
+        if (pool instanceof WorkerPool) pool.declareQueue(name, served);
       }
     };
     return {
@@ -60,20 +61,25 @@ function retentionHooks(storage: StorageAdapter, { queues }: HandlerRegistry, { 
  * application also imports `WorkerPoolModule`, the queue accepts only jobs that this process or a remote handler can run.
  */
 @Module({
-  imports: [HandlerModule],
+  imports: [HandlerModule, ...EDGE_MODULES],
   providers: [
     {
       provide: QueueService,
-      inject: [StorageAdapter, HandlerRegistry, MODULE_OPTIONS_TOKEN, InjectedMiddleware, { token: WorkerPool, optional: true }],
+      inject: [StorageAdapter, HandlerRegistry, MODULE_OPTIONS_TOKEN, InjectedMiddleware, Lifecycle, { token: WorkerPool, optional: true }],
       useFactory: (
         storage: StorageAdapter,
         registry: HandlerRegistry,
         options: QueueOptions,
         injected: InjectedMiddleware,
+        lifecycle: Lifecycle,
         pool?: WorkerPool,
       ) => {
         const enqueueMiddleware = injected.resolve('enqueueMiddleware', options.enqueueMiddleware);
-        return new QueueService(storage, registry, { ...options, enqueueMiddleware }, pool ?? null);
+        // A test may have replaced the pool with a mock.
+        const queue = new QueueService(storage, registry, { ...options, enqueueMiddleware }, pool instanceof WorkerPool ? pool : null);
+        lifecycle.deferCalls(queue.schedules, { preview: true });
+        lifecycle.deferCalls(queue.fleet, {});
+        return lifecycle.deferCalls(queue, { expireAfterMsOf: true, processStats: true, onModuleDestroy: true });
       },
     },
     {

@@ -5,7 +5,6 @@ import type {
   DynamicModule,
   OnApplicationBootstrap,
   OnModuleDestroy,
-  Type,
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { StorageAdapter } from '@orchd/storage/core';
@@ -13,51 +12,75 @@ import { HandlerRegistry } from './handler/handler.registry.js';
 import { HandlerModule } from './nest/handler.module.js';
 import { assertImportedOnce } from './nest/import-once.js';
 import { InjectedMiddleware } from './nest/injected-middleware.js';
+import { EDGE_MODULES, Lifecycle } from './nest/lifecycle.js';
 import { nestLog } from './nest/nest-log.js';
+import { QueueService } from './queue.service.js';
 import { WorkerPool } from './worker-pool.js';
-import type { WorkerPoolOptions } from './worker-pool/pool-options.js';
+import { declareAll } from './worker-pool/claim/served-queues.js';
+import { poolSettings, type WorkerPoolOptions } from './worker-pool/pool-options.js';
 
 const builder = new ConfigurableModuleBuilder<WorkerPoolOptions>({ moduleName: 'OrchdWorkerPool' }).setClassMethodName('forRoot');
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = builder.build();
 
-/**
- * Notifies the worker pool of a shutdown before any of the application's hooks run. Nest destroys global modules last, so
- * `WorkerPoolModule` itself would find out only after the application has closed its database and jobs have failed because of it.
- */
-function earlyShutdownModule(distance: number): Type {
-  @Module({})
-  class EarlyShutdownModule implements OnModuleDestroy {
-    constructor(
-      private readonly pool: WorkerPool,
-      @Optional() modules?: ModulesContainer,
-    ) {
-      for (const module of modules?.values() ?? []) if (module.metatype === EarlyShutdownModule) module.distance = distance;
-    }
+function createPool(
+  storage: StorageAdapter,
+  registry: HandlerRegistry,
+  given: WorkerPoolOptions,
+  injected: InjectedMiddleware,
+): WorkerPool | null {
+  const options = { log: nestLog(WorkerPool.name), ...given, middleware: injected.resolve('middleware', given.middleware) };
+  if (options.workers !== 0) return new WorkerPool(storage, registry, options);
+  // The other options are validated anyway.
+  poolSettings({ ...options, workers: undefined });
+  declareAll(registry.queues, options.queues);
+  return null;
+}
 
-    onModuleDestroy(): void {
-      this.pool.stopClaiming();
-    }
-  }
-  return EarlyShutdownModule;
+/** Whether a handler's thread or process has created this application, and its workers would duplicate those of the main one. */
+function isCopyInSandbox(storage: StorageAdapter, registry: HandlerRegistry): boolean {
+  const file: unknown = Reflect.get(globalThis, Symbol.for('orchd.sandbox'));
+  if (file === undefined) return false;
+  return storage.capabilities.shared || Array.from(registry.all()).some(({ target }) => (target as URL).href === file);
+}
+
+function connectPool(
+  lifecycle: Lifecycle,
+  storage: StorageAdapter,
+  registry: HandlerRegistry,
+  { autoStart }: WorkerPoolOptions,
+  pool: Partial<WorkerPool> | null,
+  queue?: QueueService,
+): object {
+  if (!pool) return {};
+  // A mock of QueueService does not register itself with the pool.
+  pool.mayLackQueue = queue !== undefined;
+  const start = async (): Promise<void> => {
+    await storage.open();
+    if (!isCopyInSandbox(storage, registry)) pool.start?.();
+  };
+  lifecycle.workers = { start: autoStart === false ? undefined : start, stopClaiming: () => pool.stopClaiming?.() };
+  // A copy must not claim jobs even if the application calls `start()` itself.
+  return { onApplicationBootstrap: () => isCopyInSandbox(storage, registry) && pool.stopClaiming?.() };
 }
 
 /**
  * A global module that runs jobs in this process and provides the {@link WorkerPool}. Import it once, together with `StorageModule`.
  *
- * The workers start at bootstrap. On shutdown they stop claiming in `onModuleDestroy`, and running jobs get time to finish in
- * `beforeApplicationShutdown`. `StorageModule` then closes the storage in `onApplicationShutdown`.
+ * The workers start after all `onApplicationBootstrap` hooks. On shutdown they stop claiming before any `onModuleDestroy` hook, and running jobs
+ * get time to finish in `beforeApplicationShutdown`. `StorageModule` then closes the storage in `onApplicationShutdown`.
  */
 @Module({
-  // Nest destroys modules by their distance from the root module: the nearest first since Nest 11, and the farthest first in Nest 10.
-  imports: [HandlerModule, earlyShutdownModule(-1), earlyShutdownModule(Infinity)],
+  imports: [HandlerModule, ...EDGE_MODULES],
   providers: [
     {
       provide: WorkerPool,
       inject: [StorageAdapter, HandlerRegistry, MODULE_OPTIONS_TOKEN, InjectedMiddleware],
-      useFactory: (storage: StorageAdapter, registry: HandlerRegistry, options: WorkerPoolOptions, injected: InjectedMiddleware) => {
-        const middleware = injected.resolve('middleware', options.middleware);
-        return new WorkerPool(storage, registry, { log: nestLog(WorkerPool.name), ...options, middleware });
-      },
+      useFactory: createPool,
+    },
+    {
+      provide: 'orchd:connect-pool',
+      inject: [Lifecycle, StorageAdapter, HandlerRegistry, MODULE_OPTIONS_TOKEN, WorkerPool, { token: QueueService, optional: true }],
+      useFactory: connectPool,
     },
   ],
   exports: [WorkerPool, HandlerModule],
@@ -67,7 +90,8 @@ export class WorkerPoolModule
   implements OnApplicationBootstrap, OnModuleDestroy, BeforeApplicationShutdown
 {
   constructor(
-    private readonly pool: WorkerPool,
+    // It is null with `workers: 0`, and a test's mock may lack any method.
+    @Inject(WorkerPool) private readonly pool: Partial<WorkerPool> | null,
     private readonly storage: StorageAdapter,
     @Inject(MODULE_OPTIONS_TOKEN) private readonly options: WorkerPoolOptions,
     @Optional() modules?: ModulesContainer,
@@ -87,16 +111,14 @@ export class WorkerPoolModule
   }
 
   async onApplicationBootstrap(): Promise<void> {
-    if (this.options.autoStart === false) return;
-    await this.storage.open();
-    this.pool.start();
+    if (this.options.autoStart !== false) await this.storage.open();
   }
 
   onModuleDestroy(): void {
-    this.pool.drain();
+    this.pool?.drain?.();
   }
 
   async beforeApplicationShutdown(): Promise<void> {
-    await this.pool.finish();
+    await this.pool?.finish?.();
   }
 }

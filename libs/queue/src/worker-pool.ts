@@ -39,6 +39,8 @@ import { WorkerLoop } from './worker-pool/worker-loop.js';
 export class WorkerPool {
   /** @internal `QueueService` shares it. */
   readonly deliveryPublisher: LivePublisher;
+  /** @internal Whether schedules are skipped, instead of rejected, if no `QueueService` has registered itself. */
+  mayLackQueue = false;
   readonly #options: WorkerPoolOptions;
   readonly #settings: PoolSettings;
   readonly #counters: PoolCounters = { retried: 0, requeued: 0, staleRejected: 0, replaced: 0, zombies: 0 };
@@ -96,7 +98,7 @@ export class WorkerPool {
     addDeliveryListeners(storage, settings, this.#counters, this.figures, this.deliveryPublisher);
     this.#monitor = new Monitor(settings, registry, this.#loop);
     this.#keeper = new LeaseKeeper(settings, storage, this.#loop);
-    this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type));
+    this.#unserved = new UnservedJobsWatch(settings, storage, (queue, type) => this.#whyUnserved(queue, type), registry);
   }
 
   /** True once {@link drain} has been called. A drained pool cannot be started again. */
@@ -232,7 +234,7 @@ export class WorkerPool {
       counters: this.#counters,
       extendOwnLeases: () => this.#keeper.extendAll(),
       prunes: true,
-      schedules: this.#settings.schedules ? this.#scheduleHost() : null,
+      schedules: this.#settings.schedules && (this.#queue || !this.mayLackQueue) ? this.#scheduleHost() : null,
     });
     this.#warnAboutOptions();
     this.#state = 'running';
@@ -382,6 +384,7 @@ export class WorkerPool {
   async #close(): Promise<void> {
     this.#state = 'stopped';
     this.#settles.close();
+    this.registry.events.stopRunning();
     this.#onChange();
     this.#unsubscribe?.();
     await Promise.all([this.#monitor.stop(), this.#keeper.stop(), this.#runners.close()]);

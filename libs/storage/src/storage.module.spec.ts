@@ -10,6 +10,7 @@ import { OrchdError, StorageAdapter } from './contract/index.js';
 import { createStorage, migratePostgres } from './storage.factory.js';
 import { StorageModule } from './storage.module.js';
 import { resolveLockWait, resolveStorageSettings } from './settings/storage.settings.js';
+import { ManualClock } from './testing/index.js';
 
 @Module({})
 class Settings {}
@@ -98,6 +99,34 @@ describe('StorageModule', () => {
     }));
 
   it.each([
+    ['fails if that application keeps running', undefined, false, 'storage_locked'],
+    ['keeps waiting if that application is closing', undefined, true, 'started'],
+    ['keeps waiting with lockWaitMs', Infinity, false, 'started'],
+  ])('reports that another application of its process has the WAL, and %s', (_title, lockWaitMs, isClosing, expected) =>
+    withFolder(async (dataDir) => {
+      const clock = new ManualClock();
+      const compile = (options: object) =>
+        Test.createTestingModule({ imports: [StorageModule.forRoot({ storage: 'wal', dataDir, ...options })] }).compile();
+      const first = await (await compile({})).init();
+      const second = await compile({ clock, lockWaitMs });
+      const outcome = second.init().then(
+        () => 'started',
+        (error: OrchdError) => error.code,
+      );
+      while (!second.get(StorageAdapter).health().reason?.includes('waiting')) await turn();
+      if (isClosing) first.get(StorageModule).onModuleDestroy();
+      const write = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
+      clock.advance(60_000);
+      const printed = write.mock.calls.join();
+      write.mockRestore();
+      await first.close();
+      while (!(await Promise.race([outcome, turn()]))) clock.advance(1);
+      await second.close();
+      expect([await outcome, printed]).toEqual([expected, expect.stringContaining(`held by pid ${process.pid}`)]);
+    }),
+  );
+
+  it.each([
     ['fails when it is closed while it waits for its storage', undefined, 'not_open'],
     ['exits without an error when it receives a signal while it waits for its storage', 'SIGINT', 'nothing'],
   ])('%s', async (_, signal, expected) => {
@@ -180,6 +209,7 @@ describe('storage settings', () => {
   it('reject a schema name that is not a plain identifier, before connecting', async () => {
     const error = { code: 'invalid_argument', field: 'ORCHD_POSTGRES_SCHEMA' };
     await expect(createStorage({ storage: 'postgres', postgresSchema: 'my jobs' })).rejects.toMatchObject(error);
+    await expect(createStorage({ storage: 'postgres', postgresSchema: 'pg_jobs' })).rejects.toThrow(/pg_.*postgresSchema/);
     await expect(migratePostgres({ postgresSchema: 'my jobs' })).rejects.toMatchObject(error);
   });
 

@@ -1,9 +1,10 @@
 import { ConfigurableModuleBuilder, Inject, Logger, Module } from '@nestjs/common';
 import type { ConfigurableModuleAsyncOptions, DynamicModule, OnApplicationShutdown, OnModuleInit } from '@nestjs/common';
+import { resolve } from 'node:path';
 import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
-import { sleep } from './contract/real-time.js';
+import { realClock, sleep } from './contract/real-time.js';
 import { createStorage } from './storage.factory.js';
-import { resolveLockWait, type StorageSettings } from './settings/storage.settings.js';
+import { resolveLockWait, resolveSetting, type StorageSettings } from './settings/storage.settings.js';
 import { unusedSettingWarnings } from './settings/unused-settings.js';
 
 export interface StorageModuleOptions extends StorageSettings {
@@ -14,6 +15,25 @@ export interface StorageModuleOptions extends StorageSettings {
 }
 
 const LOCK_POLL_MS = 200;
+/** This is below the default timeout of Jest and Vitest, so that a test shows the reason before it fails. */
+const REPORT_WAIT_MS = 3000;
+/** How long an application waits for a data directory that its own process holds, unless `lockWaitMs` is set. */
+const OWN_LOCK_WAIT_MS = 10_000;
+
+/** The storages of this process's applications that are not shutting down, by data directory. */
+const running = new Map<string, StorageAdapter>();
+
+/** A handler's thread or process must not wait forever, because the application that has started it keeps its lock. */
+function lockWaitOf({ lockWaitMs }: StorageSettings): number {
+  return resolveLockWait(lockWaitMs, Symbol.for('orchd.sandbox') in globalThis ? OWN_LOCK_WAIT_MS : Infinity);
+}
+
+function exclusiveDirectoryOf(settings: StorageSettings): string | null {
+  const { env } = process;
+  const isExclusive =
+    !settings.adapter && resolveSetting('storage', settings, env) === 'wal' && !resolveSetting('shareDataDir', settings, env);
+  return isExclusive ? resolve(resolveSetting('dataDir', settings, env)) : null;
+}
 
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<StorageModuleOptions>()
   .setClassMethodName('forRoot')
@@ -25,7 +45,7 @@ function logWarning(message: string, details: object): void {
 
 async function createModuleStorage({ autoOpen, warnUnused = true, ...settings }: StorageModuleOptions): Promise<StorageAdapter> {
   const { warn = logWarning } = settings;
-  const storage = await createStorage({ ...settings, warn, lockWaitMs: resolveLockWait(settings.lockWaitMs, Infinity) });
+  const storage = await createStorage({ ...settings, warn, lockWaitMs: lockWaitOf(settings) });
   if (warnUnused) for (const message of unusedSettingWarnings(settings)) warn(message, {});
   return storage;
 }
@@ -49,6 +69,7 @@ async function createModuleStorage({ autoOpen, warnUnused = true, ...settings }:
 export class StorageModule extends ConfigurableModuleClass implements OnModuleInit, OnApplicationShutdown {
   #isStoppedBySignal = false;
   #isClosing = false;
+  #initialized: Promise<void> | undefined;
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -65,14 +86,23 @@ export class StorageModule extends ConfigurableModuleClass implements OnModuleIn
     return { ...super.forRootAsync(options), global: true };
   }
 
-  async onModuleInit(): Promise<void> {
+  onModuleInit(): Promise<void> {
+    return (this.#initialized ??= this.#initialize());
+  }
+
+  /** From now on, another application of this process waits for the data directory, however long the shutdown takes. */
+  onModuleDestroy(): void {
+    for (const [directory, storage] of running) if (storage === this.storage) running.delete(directory);
+  }
+
+  async #initialize(): Promise<void> {
     if (this.options.autoOpen === false) return;
     this.storage.subscribe((event) => {
       if (event.type === 'failed')
         new Logger(StorageModule.name).error(`${event.error.message}; this process accepts no more jobs and must be restarted`);
     });
     try {
-      await this.#open();
+      await this.#openOrExplain();
     } catch (error) {
       if (!this.#isStoppedBySignal) throw error;
       // A signal interrupted the wait. Nest terminates the process with that signal, so there is no error to report.
@@ -80,9 +110,37 @@ export class StorageModule extends ConfigurableModuleClass implements OnModuleIn
     }
   }
 
+  async #openOrExplain(): Promise<void> {
+    const { clock = realClock, lockWaitMs, warn } = this.options;
+    const directory = exclusiveDirectoryOf(this.options);
+    let deadlock: OrchdError | undefined;
+    const cancelReport = clock.setTimer(REPORT_WAIT_MS, () => {
+      const { reason } = this.storage.health();
+      // Nest's logger is off in most commands and tests, and `bufferLogs` holds its output back until the application has started.
+      if (reason && !warn) process.stderr.write(`orchd: the application starts when its storage is open: ${reason}\n`);
+    });
+    const cancelCheck = clock.setTimer(OWN_LOCK_WAIT_MS, () => {
+      if (directory === null || running.get(directory)?.health().state !== 'open' || resolveLockWait(lockWaitMs, 0) > 0) return;
+      const remedy = 'Call close() on that application first, or give each one its own dataDir';
+      deadlock = new OrchdError('storage_locked', `${directory} is already open in another Nest application of this process. ${remedy}`);
+      this.storage.close().catch(() => undefined);
+    });
+    try {
+      await this.#open();
+    } catch (error) {
+      throw deadlock ?? error;
+    } finally {
+      cancelReport();
+      cancelCheck();
+    }
+    // The lock may have been released just after the check.
+    if (deadlock) throw deadlock;
+    if (directory !== null) running.set(directory, this.storage);
+  }
+
   /** The WAL adapter waits for its own lock. This loop does the same for custom adapters that reject with `storage_locked` instead. */
   async #open(): Promise<void> {
-    const giveUpAt = performance.now() + resolveLockWait(this.options.lockWaitMs, Infinity);
+    const giveUpAt = performance.now() + lockWaitOf(this.options);
     for (let hasWarned = false; ; hasWarned = true) {
       try {
         return await this.storage.open();

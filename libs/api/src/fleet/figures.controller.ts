@@ -29,9 +29,10 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   ) {}
 
   onModuleInit(): void {
-    this.#timer = setInterval(() => {
+    this.#timer ??= setInterval(() => {
       // An idle process without workers must not keep a serverless database awake, so it samples only on request.
-      if (!this.storage.capabilities.shared || this.queue.processStats().workers.configured > 0) void this.#sampleQueues();
+      // A test's mock of the queue has no statistics.
+      if (!this.storage.capabilities.shared || this.queue.processStats?.()?.workers.configured > 0) void this.#sampleQueues();
     }, SAMPLE_MS).unref();
   }
 

@@ -18,7 +18,7 @@ import { catchError, EMPTY, ignoreElements, tap, type Observable } from 'rxjs';
 import { AccessGuard, PAGE } from '../access/access.guard.js';
 import { AuditInterceptor } from '../access/audit.interceptor.js';
 import { isAccessChecked, type OrchdApiOptions } from '../api-options.js';
-import { HttpErrorFilter, markAnswered } from './http-error.filter.js';
+import { HttpErrorFilter, markAnswered, RouteErrorFilter } from './http-error.filter.js';
 import type { HttpReply } from './http-message.js';
 import { InputGuard } from './input.guard.js';
 import { requiredScope } from './operation.js';
@@ -76,7 +76,7 @@ export function ApiController(path: string, { tag, isPage = false }: ControllerO
   return applyDecorators(
     Controller({ path, version: VERSION_NEUTRAL }),
     UseGuards(AccessGuard, InputGuard),
-    UseFilters(HttpErrorFilter),
+    UseFilters(RouteErrorFilter),
     SetMetadata(PAGE, isPage),
     SetMetadata(TAG, tag),
   );

@@ -1,5 +1,6 @@
 import { Catch, HttpException, Logger, type ArgumentsHost, type ExceptionFilter } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
+import { STATUS_CODES } from 'node:http';
 import { errorAnswer } from './error-answer.js';
 import { keepUntilRead, type HttpReply, type HttpRequest } from './http-message.js';
 
@@ -33,7 +34,22 @@ export class HttpErrorFilter implements ExceptionFilter {
     }
     keepUntilRead(reply);
     for (const [name, value] of Object.entries(headers)) reply.header(name, value);
-    reply.status(body.statusCode).send(body);
+    reply.status(body.statusCode).send({ ...body, message: this.messageOf(error) ?? body.message });
+  }
+
+  /** Returns the message that replaces the standard one, if any. */
+  protected messageOf(_error: unknown): string | undefined {
+    return undefined;
+  }
+}
+
+/** Inside a route, an `HttpException` comes from the application, usually from a guard, so its message is meant for the user. */
+@Catch()
+export class RouteErrorFilter extends HttpErrorFilter {
+  protected override messageOf(error: unknown): string | undefined {
+    if (!(error instanceof HttpException) || error.getStatus() === 500) return undefined;
+    const nestDefaults = [STATUS_CODES[error.getStatus()], 'Forbidden resource', ''];
+    return nestDefaults.includes(error.message) ? undefined : error.message;
   }
 }
 

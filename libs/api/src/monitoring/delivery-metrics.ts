@@ -26,7 +26,8 @@ export class DeliveryMetrics {
 
   constructor(@Optional() @Inject(WorkerPool) pool: WorkerPool | null, remote: RemoteWorkers) {
     for (const source of [pool, remote]) {
-      source?.deliveryEvents.subscribe((event) => {
+      // A test's mock of the pool has no events.
+      source?.deliveryEvents?.subscribe((event) => {
         const { queue, type } = event.job;
         if (event.state === 'dead') this.#died.inc({ queue, type });
         if (event.kind === 'expired') this.#expired.inc({ queue, type });

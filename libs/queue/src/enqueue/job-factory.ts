@@ -114,12 +114,16 @@ export class JobFactory {
     }
     if (defaults || this.registry.remoteTypes.has(job.type)) return job;
     if (this.#isStrict && options === NO_OPTIONS) {
-      throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`);
+      throw (
+        this.registry.whyMissing?.(job.type) ?? invalid('type', `'${job.type}' has no handler in this process and is not in remoteHandlers`)
+      );
     }
     if (!this.pool || this.#remoteOptions.has(job.type)) return job;
     if (this.pool.serves(job.queue) && this.pool.handles(job.type)) return job;
+    const reason = this.registry.whyMissing?.(job.type);
+    if (reason) throw reason;
     const elsewhere = `If another process runs '${job.type}', list it in remoteHandlers (--remote-types in the service)`;
-    if (this.pool.serves(job.queue)) throw new InvalidArgumentError('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
+    if (this.pool.serves(job.queue)) throw invalid('type', `'${job.type}' has no handler in this process. ${elsewhere}`);
     const problem = `'${job.queue}' is not served by this process. Add it to the queues of the workers. ${elsewhere}`;
     throw new InvalidArgumentError('queue', problem);
   }

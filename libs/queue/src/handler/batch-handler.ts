@@ -2,6 +2,7 @@ import { isNativeError } from 'node:util/types';
 import type { Job } from '../job/job.js';
 import type { Handler } from './handler.js';
 import type { JobContext } from './job-context.js';
+import { lastValue, type OrObservable } from './observable.js';
 import { DiscardJob } from './thrown-outcomes.js';
 
 /** The context of one call of a batch handler. */
@@ -18,20 +19,23 @@ export interface BatchContext extends Pick<JobContext, 'shutdown'> {
  */
 export type BatchResults<R = unknown> = readonly (R | Error)[] | readonly (PromiseSettledResult<R | Error> | Error)[] | void;
 
-/** Runs several jobs of one type in one call. Register it with the option `batch`. */
-export interface BatchHandler<P = unknown, R = unknown> {
+/** Runs several jobs of one type in one call. Register it with the option `batch`. To return an Observable, pass its type as `Returned`. */
+export interface BatchHandler<P = unknown, R = unknown, Returned = BatchResults<R>> {
   /**
    * Runs up to `batch.size` jobs. An `Error` among the results counts as thrown by that job alone, which includes `DiscardJob`, `SnoozeJob`
    * and `RateLimited`. So does the reason of a rejected entry of `Promise.allSettled`. Throwing fails all jobs. Returning the wrong number of
    * results makes all jobs dead, because another attempt could repeat work that has succeeded.
    */
-  handleBatch(jobs: readonly Job<P>[], ctx: BatchContext): BatchResults<R> | PromiseLike<BatchResults<R>>;
+  handleBatch(jobs: readonly Job<P>[], ctx: BatchContext): Returned | PromiseLike<Returned>;
 }
+
+/** A {@link BatchHandler} that may return an Observable of its results, or one for each job. */
+export type AnyBatchHandler<P, R> = BatchHandler<P, R, OrObservable<BatchResults<OrObservable<R>>>>;
 
 /** Calls the handler, and resolves with one promise for each job. Rejects unless the handler returns one entry for each job or nothing. */
 export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchContext): Promise<Promise<unknown>[]> {
   // Outcomes are matched by position, so a handler that sorted the jobs in place would give them each other's results.
-  const returned: unknown = resultOrThrow(await handler.handleBatch(Object.freeze(jobs), ctx));
+  const returned: unknown = resultOrThrow(await lastValue(handler.handleBatch(Object.freeze(jobs), ctx), ctx));
   if (returned === undefined) return jobs.map(async () => undefined);
   if (!Array.isArray(returned) || returned.length !== jobs.length) {
     const actual = Array.isArray(returned) ? `an array of ${returned.length}` : 'a value that is not an array';
@@ -41,10 +45,10 @@ export async function runBatch(handler: BatchHandler, jobs: Job[], ctx: BatchCon
   const entries = Array.from<unknown>(returned);
   const areSettled = entries.every((entry) => isSettled(entry) || isError(entry));
   return entries.map(async (entry) => {
-    if (!isSettled(entry)) return resultOrThrow(await entry);
+    if (!isSettled(entry)) return resultOrThrow(await lastValue(entry, ctx));
     // Among other results, an entry such as `{ status: 'rejected', reason: 'spam' }` is a result too.
     if (entry.status === 'rejected' && (areSettled || isError(entry.reason))) throw entry.reason;
-    return entry.status === 'fulfilled' && areSettled ? resultOrThrow(entry.value) : entry;
+    return entry.status === 'fulfilled' && areSettled ? resultOrThrow(await lastValue(entry.value, ctx)) : entry;
   });
 }
 

@@ -4,10 +4,11 @@ import type { JobRequest, RequestDefaults } from '../job/job-request.js';
 import type { DefinedType, JsonOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
-import type { BatchHandler } from './batch-handler.js';
+import type { AnyBatchHandler, BatchHandler } from './batch-handler.js';
 import type { CancelHandler, DefinedWorkflowContext } from './durable-context.js';
 import { checkHandlerOptions, REQUEST_DEFAULTS } from './handler-options.js';
 import type { BatchOptions, Handler, HandlerOptions } from './handler.js';
+import type { Eventual } from './observable.js';
 import { carrying } from './payload-rules.js';
 
 /** The options that take effect where the job runs. They reach the worker through `definition.handler`. */
@@ -75,13 +76,13 @@ export interface JobDefinition<Input = unknown, Returned = unknown, Payload = Js
    */
   handler(
     this: void,
-    handle: ((job: Job<Payload>, ctx: DefinedWorkflowContext) => Returned | Promise<Returned>) | URL,
+    handle: ((job: Job<Payload>, ctx: DefinedWorkflowContext) => Eventual<Returned>) | URL,
     options?: Omit<HandlerOptions, 'payload' | 'result' | 'batch' | 'onCancel'> & { readonly onCancel?: CancelHandler<Payload> },
   ): DefinedHandler;
   /** Like {@link handler}, but for a function that runs several jobs at a time. The schemas validate each job and each result separately. */
   batchHandler(
     this: void,
-    handleBatch: BatchHandler<Payload, Returned>['handleBatch'],
+    handleBatch: AnyBatchHandler<Payload, Returned>['handleBatch'],
     options: Omit<HandlerOptions, 'payload' | 'result'> & { readonly batch: BatchOptions },
   ): DefinedHandler;
 }
@@ -120,7 +121,7 @@ export function defineJob(type: string, options: JobDefinitionOptions = {}): Job
     },
     batchHandler(handleBatch, handlerOptions) {
       if (!handlerOptions?.batch) throw new InvalidArgumentError('batch', `of '${type}' is missing, and batchHandler requires it`);
-      return { type, options: combinedOptions({ type, options: own }, handlerOptions), handleBatch };
+      return { type, options: combinedOptions({ type, options: own }, handlerOptions), handleBatch } as DefinedHandler;
     },
   };
 }

@@ -4,6 +4,7 @@ import type { ChildRequest, DefinedType, JsonOf, ResultOf } from '../job/job-typ
 import type { Job } from '../job/job.js';
 import type { Schema } from '../job/schema.js';
 import type { JobContext, TransactionalContext } from './job-context.js';
+import type { Eventual } from './observable.js';
 import type { StepOptions } from './step-options.js';
 
 /**
@@ -16,6 +17,8 @@ import type { StepOptions } from './step-options.js';
  */
 export interface WorkflowContext extends HandlerContext {
   /** Runs a step like {@link DurableContext.step}. Its function also receives a `signal` and the number of its attempt. */
+  step<T>(this: void, name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions): Promise<T>;
+  /** This form lets a test's own context implement `step` without supporting Observables. */
   step<T>(this: void, name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
    * Waits like {@link HandlerContext.waitForSignal} for a signal of `defineSignal`, and skips the values that its schema rejects. To wait for it
@@ -69,7 +72,7 @@ export interface DefinedSignalWait {
 /** The context of a definition's handler. It differs from {@link WorkflowContext} only in the types that it infers. */
 export interface DefinedWorkflowContext extends WorkflowContext {
   /** Runs a step like {@link WorkflowContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
-  readonly step: (<T>(name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
+  readonly step: (<T>(name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     WorkflowContext['step'];
   /** See {@link DefinitionContext.children}. */
   readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
@@ -105,7 +108,7 @@ export interface HandlerContext extends DurableContext, TransactionalContext {
 /** The part of {@link DefinedWorkflowContext} that version 0.4.0 had. */
 export interface DefinitionContext extends HandlerContext {
   /** Runs a step like {@link DurableContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
-  readonly step: (<T>(name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
+  readonly step: (<T>(name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     HandlerContext['step'];
   /** Enqueues children like {@link DurableContext.children}. With requests of several definitions, the results are a union. */
   readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
@@ -128,6 +131,8 @@ export interface DurableContext extends JobContext {
    *
    * The step runs again if the process dies before the value is saved. {@link StepContext.complete} closes that gap on PostgreSQL.
    */
+  step<T>(this: void, name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions): Promise<T>;
+  /** This form lets a test's own context implement `step` without supporting Observables. */
   step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
    * Saves how far the job has come, as a JSON value of up to 1 MiB, and resolves when it is durable. It replaces the previous cursor.

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, TYPE_PATTERN } from '@orchd/storage/core';
-import { singleJobHandler, type BatchHandler } from './batch-handler.js';
+import { singleJobHandler, type AnyBatchHandler, type BatchHandler } from './batch-handler.js';
 import { checkHandlerOptions } from './handler-options.js';
 import type { WorkflowContext, HandlerFunction } from './durable-context.js';
 import type { Handler, HandlerOptions, RunIn } from './handler.js';
@@ -7,6 +7,7 @@ import type { PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Log } from '../logging/log.js';
 import { DeclaredQueues } from '../queue-rules.js';
 import { JobEvents } from './job-events.js';
+import type { OrObservable } from './observable.js';
 import { RemoteTypes } from './remote-types.js';
 import { withSchemas } from './with-schemas.js';
 
@@ -32,6 +33,8 @@ export class HandlerRegistry {
   readonly remoteTypes = new RemoteTypes();
   /** @internal The defaults and the retention of the queues that this process declares. */
   readonly queues = new DeclaredQueues();
+  /** @internal Returns the reason why a type is not registered although the application declares its handler. */
+  whyMissing: ((type: string) => Error | undefined) | undefined;
   readonly #handlers = new Map<string, RegisteredHandler>();
   readonly #ungroupedTypes = new Set<string>();
   readonly #listeners = new Set<(handler: RegisteredHandler) => void>();
@@ -50,9 +53,9 @@ export class HandlerRegistry {
   register<P, R, T extends string = string>(
     type: T,
     handler:
-      | Handler<PayloadOf<T, P>, ResultOf<T, R>>
-      | HandlerFunction<PayloadOf<T, P>, ResultOf<T, R>, WorkflowContext>
-      | BatchHandler<PayloadOf<T, P>, ResultOf<T, R>>
+      | Handler<PayloadOf<T, P>, OrObservable<ResultOf<T, R>>>
+      | HandlerFunction<PayloadOf<T, P>, OrObservable<ResultOf<T, R>>, WorkflowContext>
+      | AnyBatchHandler<PayloadOf<T, P>, ResultOf<T, R>>
       | URL,
     options: HandlerOptions = {},
   ): void {

@@ -11,7 +11,7 @@ import type { StepOptions } from './step-options.js';
 export interface Handler<P = unknown, R = unknown> {
   /**
    * Runs one job. The returned JSON value, if any, becomes the job's result. Throwing fails the attempt. Declare `ctx` as a `WorkflowContext`
-   * to use all of its methods.
+   * to use all of its methods. If `R` is an Observable, its last value becomes the result.
    */
   handle(job: Job<P>, ctx: JobContext): R | PromiseLike<R>;
 }

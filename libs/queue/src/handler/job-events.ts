@@ -3,6 +3,7 @@ import { inCleanContext, InvalidArgumentError, type JobRecord, type StorageAdapt
 import { IgnoredOptions } from '../ignored-options.js';
 import { parseStored, toJob, type Job } from '../job/job.js';
 import { defaultLog, inWords, jobLog, type Log } from '../logging/log.js';
+import { lastValue } from './observable.js';
 
 /**
  * - `started`: the handler or its middleware has started.
@@ -51,6 +52,7 @@ export class JobEvents {
   readonly #cancelled = new WeakSet<JobRecord>();
   readonly #log: Log;
   readonly #ignored: IgnoredOptions;
+  #stop = new AbortController();
   #running = 0;
   /** @internal Called when the last running listener has finished, because a shutdown waits for that. */
   onIdle: (() => void) | null = null;
@@ -79,6 +81,12 @@ export class JobEvents {
     this.#ignored.check(`a listener of '${event}'`, options, ['type', 'queue']);
     this.#subscriptions.push({ event, listener, type: options.type, queue: options.queue });
     this.onListener?.(event);
+  }
+
+  /** @internal Unsubscribes from the Observables of the listeners that have outlasted a shutdown. */
+  stopRunning(): void {
+    this.#stop.abort(new Error('the worker pool has stopped'));
+    this.#stop = new AbortController();
   }
 
   /** @internal Whether any of the events has a listener for this job. Without a job, every listener counts. */
@@ -143,7 +151,8 @@ export class JobEvents {
     // Listeners run concurrently, so that a slow one does not delay the others.
     const calls = matching.map(async ({ event, listener }) => {
       try {
-        await inCleanContext(() => listener({ ...current(), ...change }, ...(change.error ? [errorOf(thrown, change.error.message)] : [])));
+        const errors = change.error ? [errorOf(thrown, change.error.message)] : [];
+        await inCleanContext(() => lastValue(listener({ ...current(), ...change }, ...errors), this.#stop));
       } catch (failure) {
         jobLog(this.#log, record).error(`a listener of '${event}' failed for job ${record.id} (${record.type}): ${inWords(failure)}`);
       }

@@ -6,6 +6,7 @@ import { fatal } from './context-errors.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from './handler-outcome.js';
 import type { Handler, HandlerOptions } from './handler.js';
 import type { Completion, JobContext, TransactionalContext } from './job-context.js';
+import { lastValue } from './observable.js';
 
 /** The method of a context that logs a warning once per topic. It is a symbol so that handlers do not see it. A test's own context lacks it. */
 export const WARN_ONCE = Symbol('warnOnce');
@@ -40,7 +41,7 @@ export function withSchemas(handler: Handler, options: HandlerOptions): Handler 
         await complete!({ ...completion, result: await outputOf(completion.result) });
         isCompleted = true;
       };
-      const returned = await handler.handle(valid, ctx);
+      const returned = await lastValue(handler.handle(valid, ctx), ctx);
       return isCompleted ? returned : outputOf(returned);
     },
   };

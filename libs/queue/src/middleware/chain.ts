@@ -1,4 +1,5 @@
 import { InvalidArgumentError, OrchdError, type EnqueueOutcome, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { lastValue } from '../handler/observable.js';
 import type { JobRequest } from '../job/job-request.js';
 import { ownMeta } from '../job/job.js';
 import type { EnqueueContext } from './middleware.js';
@@ -32,7 +33,12 @@ export function layersOf<L>(field: string, entries: readonly unknown[] = []): L[
  *
  * The chain never settles while `core` is running, because the caller would reuse a worker or a transaction that is still busy.
  */
-export function runChain<S, C, R>(layers: readonly Layer<S, C, R>[], subject: S, ctx: C, core: (subject: S) => R | Promise<R>): Promise<R> {
+export function runChain<S, C extends object, R>(
+  layers: readonly Layer<S, C, R>[],
+  subject: S,
+  ctx: C,
+  core: (subject: S) => R | Promise<R>,
+): Promise<R> {
   async function call(position: number, current: S): Promise<R> {
     const layer = layers[position];
     if (layer === undefined) return core(current);
@@ -47,7 +53,7 @@ export function runChain<S, C, R>(layers: readonly Layer<S, C, R>[], subject: S,
       return outcome;
     };
     try {
-      const value = await layer(current, ctx, next);
+      const value = await lastValue(layer(current, ctx, next), ctx);
       hasReturned = true;
       return (value === undefined ? await inner : value) as R;
     } finally {
@@ -105,7 +111,7 @@ export class EnqueueChain {
       // These are copies, so that middleware which assigns to a request does not change the caller's object.
       const copies = requests.map((request) => ({ ...request, queue: this.queueOf(request) }));
       let problem: string | null = 'must call next(), or throw to reject the jobs';
-      await layer(copies, ctx, (changed = copies) => {
+      const returned = layer(copies, ctx, (changed = copies) => {
         if (!isSameShape(changed, requests)) {
           problem = `must pass next() an array with one request for each of the ${requests.length} that it received`;
           throw new InvalidArgumentError(field, problem);
@@ -113,6 +119,7 @@ export class EnqueueChain {
         problem = null;
         return next(changed);
       });
+      await lastValue(returned);
       if (problem !== null) throw new InvalidArgumentError(field, problem);
     };
   }

@@ -14,13 +14,14 @@ import {
 import type { JobEventMetadata, JobHandlerMetadata } from '../handler/handler-metadata.js';
 import type { BatchOptions, JobHandlerOptions } from '../handler/handler.js';
 import type { JobEventFilter, JobEventName } from '../handler/job-events.js';
+import type { Eventual, OrObservable } from '../handler/observable.js';
 import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
 
 /** Implement this in a handler class whose options are known only at startup, for example from Nest's `ConfigService`. */
-export interface HandlerOptionsFactory {
+export interface HandlerOptionsFactory<Returned extends OrObservable<JobHandlerOptions> = JobHandlerOptions> {
   /** Called once, before the workers start. Returned options override those of the decorator, unless they are undefined. */
-  createHandlerOptions(): JobHandlerOptions | Promise<JobHandlerOptions>;
+  createHandlerOptions(): Returned | Promise<Returned>;
 }
 
 /**
@@ -44,7 +45,7 @@ export function JobHandler<Input, Returned, Payload, Result>(
 export function JobHandler<Input, Returned, Payload, Result>(
   definition: JobDefinition<Input, Returned, Payload, Result>,
   options?: JobHandlerOptions,
-): CheckedDecorator<'handle', (job: Job<Payload>, ctx: DefinedWorkflowContext) => Returned | PromiseLike<Returned>>;
+): CheckedDecorator<'handle', (job: Job<Payload>, ctx: DefinedWorkflowContext) => Eventual<Returned>>;
 export function JobHandler<const T extends string>(type: T, options?: JobHandlerOptions): HandlerDecorator<T>;
 export function JobHandler(subject: string | Pick<JobDefinition, 'type' | 'options'>, options: JobHandlerOptions = {}): unknown {
   // A circular import leaves a definition undefined.
@@ -74,13 +75,13 @@ function declareMethod(prototype: object, declared: JobHandlerMetadata): void {
 
 /** The decorator that {@link JobHandler} returns. For a type in {@link JobTypes}, it accepts only a method or a `handle` that matches. */
 export type HandlerDecorator<T extends string> = T extends keyof JobTypes
-  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: WorkflowContext) => ResultOf<T> | PromiseLike<ResultOf<T>>>
+  ? CheckedDecorator<'handle', (job: JobOf<T>, ctx: WorkflowContext) => Eventual<ResultOf<T>>>
   : ClassDecorator & MethodDecorator;
 
 /** The decorator that {@link JobHandler} returns with the option `batch`. */
 export type BatchDecorator<P, R> = CheckedDecorator<
   'handleBatch',
-  (jobs: readonly Job<P>[], ctx: BatchContext) => BatchResults<R> | PromiseLike<BatchResults<R>>
+  (jobs: readonly Job<P>[], ctx: BatchContext) => Eventual<BatchResults<OrObservable<R>>>
 >;
 
 /** Accepts a method of the type `F`, or a class whose method `Name` has that type. */

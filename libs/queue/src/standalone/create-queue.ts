@@ -1,13 +1,14 @@
 import { inCleanContext, InvalidArgumentError, unusedSettingWarnings } from '@orchd/storage/core';
 import type { Clock, StorageAdapter, StorageSettings } from '@orchd/storage/core';
 import { checkObject, createStorageFor, leaveLoadingContext } from '@orchd/storage/internal';
-import type { BatchHandler } from '../handler/batch-handler.js';
+import type { AnyBatchHandler, BatchHandler } from '../handler/batch-handler.js';
 import type { DefinedHandler } from '../handler/define-job.js';
 import type { CancelHandler, DurableContext, WorkflowContext, HandlerFunction } from '../handler/durable-context.js';
 import type { BatchOptions, Handler, HandlerOptions } from '../handler/handler.js';
 import type { TransactionalContext } from '../handler/job-context.js';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobEvents } from '../handler/job-events.js';
+import type { OrObservable } from '../handler/observable.js';
 import type { DeclaredType, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import { defaultLog, type Log } from '../logging/log.js';
 import { publisherWithoutPool, type RetentionPublisher } from '../maintenance/shared-retention.js';
@@ -26,11 +27,14 @@ const CLOCK_IS_NOT_SHARED = 'The option clock does not affect delays, because a 
  * function as `handle` or the URL as `module`. A batch handler is an object with `batch` and `handleBatch`.
  */
 export type HandlerDefinition<P = unknown, R = unknown, Context = DurableContext & TransactionalContext> =
-  | HandlerFunction<P, R, Context>
+  | HandlerFunction<P, OrObservable<R>, Context>
   | URL
-  | (Omit<HandlerOptions, 'onCancel'> & { readonly handle: HandlerFunction<P, R, Context>; readonly onCancel?: CancelHandler<P> })
+  | (Omit<HandlerOptions, 'onCancel'> & {
+      readonly handle: HandlerFunction<P, OrObservable<R>, Context>;
+      readonly onCancel?: CancelHandler<P>;
+    })
   | (HandlerOptions & { readonly module: URL })
-  | (HandlerOptions & BatchHandler<P, R> & { readonly batch: BatchOptions });
+  | (HandlerOptions & AnyBatchHandler<P, R> & { readonly batch: BatchOptions });
 
 /**
  * Handlers by job type. The payload is checked for the types that `JobTypes` declares, and is `any` for the others. If `JobTypes` is strict,

@@ -2,6 +2,7 @@ import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { StorageModule } from '@orchd/storage';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { IgnoredOptions } from '../ignored-options.js';
+import { Lifecycle } from '../nest/lifecycle.js';
 import type { QueueOptions } from '../queue-options.js';
 import { QueueModule } from '../queue.module.js';
 import { QueueService } from '../queue.service.js';
@@ -46,9 +47,9 @@ export class OrchdTestingModule {
         { provide: TestSetup, useValue: { onModuleDestroy: () => setup.startClock(), onApplicationShutdown: () => setup.stopClock() } },
         {
           provide: OrchdTesting,
-          inject: [QueueService, HandlerRegistry, WorkerPool],
-          useFactory: (service: QueueService, registry: HandlerRegistry, pool: WorkerPool) =>
-            new OrchdTesting(clock, storage, service, registry, pool),
+          inject: [QueueService, HandlerRegistry, WorkerPool, Lifecycle],
+          useFactory: (service: QueueService, registry: HandlerRegistry, pool: WorkerPool | null, lifecycle: Lifecycle) =>
+            lifecycle.deferCalls(new OrchdTesting(clock, storage, service, registry, pool), { enqueued: true }),
         },
       ],
       exports: [OrchdTesting],

@@ -21,7 +21,7 @@ export interface WorkerPoolOptions {
    * have `defaults` for its jobs and its own retention. Cannot be combined with `workers`.
    */
   readonly queues?: Readonly<Record<string, number | QueueDeclaration>>;
-  /** How many jobs of the queue `default` run at a time. Defaults to 16. */
+  /** How many jobs of the queue `default` run at a time. Defaults to 16. With 0, the module serves no queue and its `WorkerPool` is null. */
   readonly workers?: number;
   /**
    * How many jobs each queue may claim ahead of its free workers, from 0 to 10,000. This speeds up jobs that take a few milliseconds. A
@@ -56,7 +56,7 @@ export interface WorkerPoolOptions {
   readonly keepDead?: number;
   /** Set this to false to leave declared and stored schedules to other processes. Defaults to true. */
   readonly schedules?: boolean;
-  /** Whether the module opens the storage and starts the workers at bootstrap. If false, call `WorkerPool.start()`. Defaults to true. */
+  /** Whether the module opens the storage and starts the workers after bootstrap. If false, call `WorkerPool.start()`. Defaults to true. */
   readonly autoStart?: boolean;
   /** Identifies this process in leases and in the `place` of errors. Defaults to the host name, the process id and a random suffix. */
   readonly owner?: string;

@@ -11,6 +11,7 @@ describe('storage settings that have no effect', () => {
     [{}, { ORCHD_POSTGRES_URL: URL }, /^ORCHD_POSTGRES_URL has no effect: the storage is wal.*ORCHD_STORAGE=postgres$/],
     [{}, { ORCHD_REDIS_URL_FILE: '/run/secrets/url' }, /^ORCHD_REDIS_URL_FILE has no effect/],
     [{ storage: 'redis', postgresUrl: URL }, {}, /^The option postgresUrl .*storage: 'postgres'$/],
+    [{ dataDir: './jobs', postgresUrl: URL }, {}, /^The option postgresUrl /],
     [{ fsync: 'never' }, { ORCHD_STORAGE: 'postgres' }, /^The option fsync /],
     [{ storage: 'redis' }, { ORCHD_LOCK_WAIT: '5s' }, /^ORCHD_LOCK_WAIT /],
     [{ outageWaitMs: 5000 }, {}, /^The option outageWaitMs .*no server/],
@@ -20,6 +21,11 @@ describe('storage settings that have no effect', () => {
     const warnings = unusedSettingWarnings(settings, env);
     expect(warnings).toEqual([expect.stringMatching(expected)]);
     expect(warnings.join()).not.toContain('s3cret');
+  });
+
+  it.each([undefined, 'wal', 'redis', 'postgres'] as const)('do not include the locations of a swappable storage (%s)', (storage) => {
+    const settings = { storage, dataDir: './jobs', redisUrl: 'redis://cache', postgresUrl: URL, postgresSchema: 'jobs' };
+    expect(unusedSettingWarnings(settings, { ORCHD_POSTGRES_URL: URL })).toEqual([]);
   });
 
   it('do not include settings that are used, empty, or copied from their variable', () => {

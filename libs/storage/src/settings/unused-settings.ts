@@ -19,11 +19,19 @@ export function unusedSettingWarnings(settings: StorageSettings, env: NodeJS.Pro
     const variables =
       flag === undefined ? [] : [environmentName(flag), `${environmentName(flag)}_FILE`].filter((name) => environmentText(env, name));
     const reason = whyUnused(option, settings, env);
+    if (reason !== null && isInCode && isSwappable(settings, env)) return [];
     if (reason !== null)
       return [...(isInCode ? [`The option ${option}`] : []), ...variables].map((name) => `${name} has no effect: ${reason}`);
     if (variables.length === 0 || !isOverridden(option, settings, env)) return [];
     return [`${variables[0]} has no effect: the option ${option} is set in code and takes precedence`];
   });
+}
+
+/** Whether the code passes the locations of several storages on purpose. With only two, it may have forgotten to select one. */
+function isSwappable(settings: StorageSettings, env: NodeJS.ProcessEnv): boolean {
+  const locations = ['dataDir', 'redisUrl', 'postgresUrl', 'remoteUrl'].filter((option) => option in settings);
+  const selects = 'storage' in settings || Boolean(environmentText(env, 'ORCHD_STORAGE'));
+  return settings.adapter === undefined && locations.length >= (selects ? 2 : 3);
 }
 
 function whyUnused(option: Option, settings: StorageSettings, env: NodeJS.ProcessEnv): string | null {

@@ -2,6 +2,7 @@ import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, runAgain } from '../../handler/context-errors.js';
 import { causesOf } from '../../handler/failure-text.js';
 import { outcomeOf, type HandlerOutcome } from '../../handler/handler-outcome.js';
+import { lastValue } from '../../handler/observable.js';
 import type { StepOptions } from '../../handler/step-options.js';
 import type { Job } from '../../job/job.js';
 import type { SavedAttempts, SavedFailure } from '../../saved/step-format.js';
@@ -148,7 +149,7 @@ export class Steps {
       await port.call('startStep', { name, timeoutMs, isNested: call.depth > 0 });
       port.signals.throwIfStopped(call.depth > 0);
       return await runAndSave(name, { save, reread: () => log.reread('step', name) }, (complete) =>
-        withTimeout(port, timeoutMs, (signal) => call.run({ complete, attempt, signal })),
+        withTimeout(port, timeoutMs, (signal) => lastValue(call.run({ complete, attempt, signal }), { signal })),
       );
     } finally {
       if (log.get('step', name) === undefined) void handled(port.call('leaveStep', { name }));

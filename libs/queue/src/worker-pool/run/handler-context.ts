@@ -2,6 +2,7 @@ import type { AnyTransaction } from '@orchd/storage/core';
 import type { CancelContext, WorkflowContext } from '../../handler/durable-context.js';
 import type { Handler, HandlerOptions } from '../../handler/handler.js';
 import type { Completion } from '../../handler/job-context.js';
+import { lastValue } from '../../handler/observable.js';
 import { WARN_ONCE, withSchemas } from '../../handler/with-schemas.js';
 import type { Job } from '../../job/job.js';
 import { warnOnce, type ContextPort } from './context-port.js';
@@ -29,11 +30,12 @@ export class DeliveryContext implements WorkflowContext {
   /** Calls the handler, or its `onCancel` if the job has been cancelled (W5). This is static, so that handlers do not see it. */
   static run(ctx: DeliveryContext, job: Job, handler: Handler, options: HandlerOptions): unknown {
     const { onCancel } = options;
-    if (ctx.#job.cleanUp === undefined) return onCancel ? ctx.#arm().then(() => handler.handle(job, ctx)) : handler.handle(job, ctx);
+    if (ctx.#job.cleanUp === undefined)
+      return lastValue(onCancel ? ctx.#arm().then(() => handler.handle(job, ctx)) : handler.handle(job, ctx), ctx);
     if (!onCancel) throw new Error(NO_CLEAN_UP);
     const cancelCtx = Object.assign(ctx, { stepValue: ctx.#durable.stepValue as CancelContext['stepValue'] });
     const cleanUp = withSchemas({ handle: (valid) => onCancel(valid, cancelCtx) }, options);
-    return ctx.#port.call('actedOnChildren', {}).then(() => cleanUp.handle(job, ctx));
+    return ctx.#port.call('actedOnChildren', {}).then(() => lastValue(cleanUp.handle(job, ctx), ctx));
   }
 
   async #arm(): Promise<void> {

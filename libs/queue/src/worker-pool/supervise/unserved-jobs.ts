@@ -1,4 +1,5 @@
 import type { Backlog, StorageAdapter } from '@orchd/storage/core';
+import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { PeriodicService, type PeriodicSettings } from '../../time/periodic-service.js';
 
 /** The first scan is early, to find jobs that a previous version of the application left behind. */
@@ -43,6 +44,7 @@ export class UnservedJobsWatch extends PeriodicService {
     settings: PeriodicSettings,
     private readonly storage: StorageAdapter,
     private readonly reasonFor: (queue: string, type: string) => UnservedReason | null,
+    private readonly handlers?: Pick<HandlerRegistry, 'whyMissing'>,
   ) {
     super(settings);
   }
@@ -92,7 +94,8 @@ export class UnservedJobsWatch extends PeriodicService {
   #warn({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): void {
     const count = `${ready}${hasMore ? ' or more' : ''}`;
     const age = `${Math.max(0, Math.round((this.clock.wallMs() - oldestAt) / 1000))} s`;
-    this.log.warn(`jobs of type '${type}' are waiting in the queue '${queue}' (${count}, the oldest for ${age}): ${REASONS[reason]}`);
+    const why = this.handlers?.whyMissing?.(type)?.message ?? REASONS[reason];
+    this.log.warn(`jobs of type '${type}' are waiting in the queue '${queue}' (${count}, the oldest for ${age}): ${why}`);
   }
 }
 

@@ -100,6 +100,8 @@ export function checkPostgresUrl(url: string): string {
 }
 
 export function checkSchema(schema: string, field = 'schema'): string {
+  if (String(schema).startsWith('pg_'))
+    throw new InvalidArgumentError(field, 'must not start with pg_, which PostgreSQL reserves. Choose another postgresSchema');
   if (SCHEMA.test(schema)) return schema;
   throw new InvalidArgumentError(field, 'must be 1 to 40 lowercase letters, digits or underscores, and must not start with a digit');
 }

@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { failureText, stackOf } from '../../../handler/failure-text.js';
 import type { Handler, HandlerOptions } from '../../../handler/handler.js';
+import { lastValue } from '../../../handler/observable.js';
 import { mergeStepOptions } from '../../../handler/step-options.js';
 import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
@@ -34,6 +35,8 @@ export class HandlerHost {
     this.parent.listen((message) => this.#receive(message));
     const { loopBeatMs } = this.settings;
     if (loopBeatMs !== null) setInterval(() => this.parent.beat(), loopBeatMs).unref();
+    // The Nest modules read this, because the file may create a second copy of the application.
+    Reflect.set(globalThis, Symbol.for('orchd.sandbox'), this.settings.module);
     try {
       this.#use((await import(this.settings.module)) as HandlerModule);
     } catch (error) {
@@ -107,7 +110,7 @@ export class HandlerHost {
 
   async #exit(): Promise<void> {
     try {
-      await this.#close();
+      await lastValue(this.#close());
     } finally {
       exit(0);
     }
