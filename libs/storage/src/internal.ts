@@ -11,3 +11,4 @@ export { duration, folder, integer, oneOf, onOff, plainText } from './settings/s
 export { BadSetting, environmentName, readVariable, withFlags } from './settings/setting-text.js';
 export type { SettingDefinition, SettingParser } from './settings/setting-text.js';
 export { STORAGE_SETTINGS, type StorageFlags, type StorageSetting } from './settings/storage.settings.js';
+export { unfinishedMove } from './moving/unfinished-moves.js';

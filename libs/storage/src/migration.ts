@@ -9,6 +9,7 @@ import { assertNoClients, assertNoWorkers } from './moving/live-processes.js';
 import { MIGRATION_RECORDS, StorageCopy } from './moving/storage-copy.js';
 import { describeStorage, migratedError, type MigratedMarker, type StorageSite } from './moving/storage-site.js';
 import { createAdapter, locateStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
+import { recordMove, unfinishedMove } from './moving/unfinished-moves.js';
 import { resolveStorageSettings, type PlaceSettings, type ResolvedStorageSettings } from './settings/storage.settings.js';
 
 export { migratePostgres, OrchdError, postgresMigrationScript };
@@ -61,6 +62,8 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
     if (origin.storage === 'wal' && settings.storage === 'wal') await assertApart(origin.dataDir, settings.dataDir);
     const found = await site.marker();
     if (found !== null && found.to !== to && !force) throw migratedError(from, found);
+    const unfinished = !force && (await unfinishedMove(source));
+    if (unfinished) throw new InvalidArgumentError('from', unfinished);
     await assertNoWorkers(source, from, warn);
     await open(target);
     if (origin.storage === settings.storage) await assertDifferent(source, target);
@@ -71,10 +74,15 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
     // A finished migration is only checked for newer jobs, so that whatever was deleted from the target since then stays deleted.
     const movedUntil = earlier && (await readRecord(target, earlier.begunAt));
     const isFinished = earlier !== null && movedUntil !== undefined;
-    if (earlier?.finishedAt && !isFinished) warn(`${to} has no record of the earlier move, so every job that it lacks is moved again`, {});
+    if (earlier?.finishedAt && !isFinished)
+      warn(
+        `${to} has no record of the earlier move, so it receives every job that it lacks. Jobs that have finished since then run again`,
+        {},
+      );
     if (earlier === null || (earlier.finishedAt && !isFinished)) await copy.pauses();
     const marker = isFinished ? earlier : { to, begunAt: await timestamp(source), finishedAt: null };
     await mark(site, marker, found);
+    if (!isFinished) await recordMove(target, from, 'started');
 
     const exported = await source.exportAll();
     const counts = await source.counts();
@@ -86,6 +94,7 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
       throw new OrchdError('storage_locked', `a process has changed ${from}. Stop it, and run the command again`);
     if (report.total < total) warn(`${total - report.total} jobs of ${from} are damaged, and were not moved`, {});
 
+    await recordMove(target, from, 'finished');
     if (report.taken.length === 0) {
       const finishedAt = await timestamp(source);
       await target.changeRecord({ kind: MIGRATION_RECORDS, name: marker.begunAt, text: finishedAt, durable: true });
@@ -103,7 +112,7 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
 export function unmark(options: Pick<Migration<string | PlaceSettings>, 'from' | 'force' | 'warn'>): Promise<string | null> {
   return withSource(options, async ({ site, from }) => {
     const found = await site.marker();
-    if (found?.finishedAt && !options.force) throw migratedError(from, found);
+    if (found?.finishedAt && !options.force) throw migratedError(`only an unfinished move can be abandoned, but ${from}`, found);
     if (found !== null) await mark(site, null, found);
     return found?.to ?? null;
   });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
+import { homedir } from 'node:os';
 import { readMigration, summary } from './migrate-command.js';
 
 describe('the flags of orchd migrate', () => {
@@ -7,6 +8,7 @@ describe('the flags of orchd migrate', () => {
     ['redis://h:1/2', { storage: 'redis', redisUrl: 'redis://h:1/2' }],
     ['rediss://u:p@h', { storage: 'redis', redisUrl: 'rediss://u:p@h' }],
     ['redis+sentinel://h/m', { storage: 'redis', redisUrl: 'redis+sentinel://h/m' }],
+    ['wal:~/jobs', { storage: 'wal', dataDir: `${homedir()}/jobs` }],
     ['redis:', { storage: 'redis' }],
     ['postgres:postgres://h/db', { storage: 'postgres', postgresUrl: 'postgres://h/db' }],
     ['postgresql://u:p@h/db', { storage: 'postgres', postgresUrl: 'postgresql://u:p@h/db' }],

@@ -1,5 +1,6 @@
 import type { MigrationReport, PlaceSettings } from '@orchd/storage/migration';
 import type { Command } from 'commander';
+import { homedir } from 'node:os';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { print, progressReporter, report, warn } from '../cli/output.js';
 import { abbreviatedList } from '../cli/text.js';
@@ -125,7 +126,8 @@ function readStorage(flag: string, text = ''): PlaceSettings {
   if (/^postgres:?$/.test(text)) return { storage: 'postgres' };
   if (/^postgres(ql)?:\/\//.test(text)) return { storage: 'postgres', postgresUrl: text };
   if (text.startsWith('postgres:')) return { storage: 'postgres', postgresUrl: text.slice('postgres:'.length) };
-  if (/^wal:./s.test(text)) return { storage: 'wal', dataDir: text.slice('wal:'.length) };
+  // A shell does not expand a tilde in the middle of an argument.
+  if (/^wal:./s.test(text)) return { storage: 'wal', dataDir: text.slice('wal:'.length).replace(/^~(?=[/\\]|$)/, () => homedir()) };
   const reason = /^memory\b/.test(text) ? ', because jobs in memory would be lost when their process exits' : '';
   throw new UsageError(`${flag} must be wal:DIR, redis:URL or postgres:URL${reason}`);
 }

@@ -55,7 +55,10 @@ describe('the start of an application', () => {
   it('starts the workers after every bootstrap hook, even if the hooks enqueue', async () => {
     const seen: number[] = [];
     const seed = hook('onApplicationBootstrap', async () => {
-      await queue.get((await queue.enqueue({ type: 'echo' })).id);
+      const id = `seed-${seen.length}`;
+      await queue.get(id);
+      await queue.enqueue({ type: 'echo', id });
+      await queue.get(id);
       seen.push(healthyWorkers());
     });
     await start({ imports: [nested(seed)], providers: [Echo, seed] }, { workers: 2 });
@@ -89,6 +92,11 @@ describe('the start of an application', () => {
     class Settings {}
     await start({ imports: [Settings, nested(hook('onModuleInit', () => queue.enqueue({ type: 'echo' })))], providers: [Echo] });
     expect((await queue.list()).jobs.map((job) => job.maxAttempts)).toEqual([7, 7]);
+  });
+
+  it('warns if an onModuleInit hook waits for jobs', async () => {
+    await start({ providers: [hook('onModuleInit', () => queue.untilEmpty())] });
+    expect(warnings).toContainEqual(expect.stringContaining('Wait for jobs in onApplicationBootstrap'));
   });
 
   it('does not call createHandlerOptions early, and lets it use the queue', async () => {

@@ -12,7 +12,10 @@ const HOOK_WAIT_MS = 5000;
 const WAITING_METHODS = ['enqueueAndWait', 'waitFor', 'result', 'untilEmpty'];
 /** A hook that only sets up schedules and queues does not wait for a job. */
 const SETUP_METHODS = ['put', 'pause', 'resume', 'delete'];
-const NOT_INITIALIZED = 'the Nest application has not been initialized. Call app.init() or app.listen() before using the queue';
+const NOT_INITIALIZED =
+  'the Nest application has not been initialized. Call app.init() or app.listen() before using the queue. ' +
+  'A provider must use it in a hook such as onModuleInit instead of its factory';
+const EARLY_WAIT = 'No worker of this process runs during onModuleInit. Wait for jobs in onApplicationBootstrap instead';
 const SLOW_HOOKS = `The onApplicationBootstrap hooks have not finished after ${HOOK_WAIT_MS} ms`;
 
 type Methods = Record<string, (...args: unknown[]) => unknown>;
@@ -96,10 +99,15 @@ export class Lifecycle {
       this.#isUsedByHooks = true;
       this.#hookTimer?.refresh();
     }
-    if (this.#phase === 'init') return this.#prepare();
+    if (this.#phase === 'init') {
+      if (this.workers && !this.#hasConsumers && WAITING_METHODS.includes(method)) nestLog('WorkerPool').warn(EARLY_WAIT);
+      return this.#prepare();
+    }
     if (this.#hasConsumers) return undefined;
     const isPolling = method === 'get' && this.#readIds.has(id);
     if (method === 'get') this.#readIds.add(id);
+    // Reading a job before and after creating it is not polling.
+    else if (method.startsWith('enqueue')) this.#readIds.clear();
     return isPolling || WAITING_METHODS.includes(method) ? this.workers?.start?.() : undefined;
   }
 

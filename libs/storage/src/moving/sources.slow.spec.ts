@@ -6,6 +6,7 @@ import { migrate, migratePostgres, unmark, type PlaceSettings } from '../migrati
 import { resolveStorageSettings, type StorageSettings } from '../settings/storage.settings.js';
 import { locateStorage } from '../storage.factory.js';
 import { describePlaces, KINDS } from './places.fixture.js';
+import { unfinishedMove } from './unfinished-moves.js';
 import { hasPgBouncer, PgBouncer } from '../adapters/postgres/connection/pgbouncer.fixture.js';
 
 const JOB = { queue: 'default', type: 't', payload: '{}' };
@@ -87,7 +88,9 @@ describePlaces('Moving and swapping', (places) => {
       await expect(migrate({ from, to, onProgress: interrupt })).rejects.toBe(FAULT);
       await expect(places.open(from)).rejects.toMatchObject({ code: 'storage_migrated', message: expect.stringContaining('not finished') });
       expect(await warnings({ ...from, ...to }, true)).toContain('has not finished');
+      await expect(migrate({ from: to, to: target() })).rejects.toThrow('has not finished, so jobs are missing');
       expect(await migrate({ from, to })).toMatchObject({ total: 300, present: 250, imported: 50 });
+      expect(await places.use(to, unfinishedMove)).toBeUndefined();
       expect(await warnings({ ...from, ...to })).toBe('');
       expect(await places.use(to, drain)).toEqual(idsOf(300));
     });

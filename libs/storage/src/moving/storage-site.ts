@@ -45,7 +45,7 @@ export function migratedError(subject: string, { to, begunAt, finishedAt }: Migr
   const explanation =
     finishedAt === null
       ? `a migration to ${to} started at ${begunAt} and has not finished, so its jobs could run in both storages. ` +
-        'Run the same orchd migrate command again, or abandon the move: orchd migrate --from SOURCE --unmark'
+        'Run the same orchd migrate command again, or abandon the move by running it with --unmark instead of --to'
       : `its jobs were moved to ${to} at ${finishedAt}. It has only outdated copies, so jobs that have since finished or been cancelled ` +
         `would run again. Use that storage, or move the jobs back to an empty location: orchd migrate ${flagsOf('from', to)} --to TARGET`;
   return new OrchdError('storage_migrated', `${subject} is marked MIGRATED: ${explanation}`);

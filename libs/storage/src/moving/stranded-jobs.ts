@@ -48,5 +48,5 @@ async function problemOf(site: StorageSite, other: string, selected: string): Pr
   const found =
     work === null ? 'is too large to check, and may have unfinished jobs' : `has ${work[0]} unfinished jobs and ${work[1]} schedules`;
   const command = `orchd migrate ${flagsOf('from', other)} ${flagsOf('to', selected)}`;
-  return `${other} ${found}. They will not run here, because the storage is ${selected}. To move them, stop the application and run: ${command}`;
+  return `${other} ${found}. They will not run here, because the storage is ${selected}. To move them, stop the application, add any user and password to the URL, and run: ${command}`;
 }

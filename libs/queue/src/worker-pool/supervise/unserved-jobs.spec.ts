@@ -33,6 +33,15 @@ describe('UnservedJobsWatch', () => {
     ]);
   });
 
+  it('warns once about a move into its storage that has not finished', async () => {
+    fixture = await PoolFixture.create();
+    fixture.storage.capabilities = { ...fixture.storage.capabilities, records: true };
+    await fixture.storage.changeRecord({ kind: 'migration-unfinished', name: 'source', text: 'wal:/data' });
+    fixture.pool.start();
+    await pass(60_000);
+    expect(fixture.logged.filter((line) => line.includes('the move from wal:/data has not finished'))).toHaveLength(1);
+  });
+
   it('warns about each type once, and again after an hour or when it reappears', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');

@@ -1,4 +1,5 @@
 import type { Backlog, StorageAdapter } from '@orchd/storage/core';
+import { unfinishedMove } from '@orchd/storage/internal';
 import type { HandlerRegistry } from '../../handler/handler.registry.js';
 import { PeriodicService, type PeriodicSettings } from '../../time/periodic-service.js';
 
@@ -33,11 +34,12 @@ interface Waiting {
   warnedAtMs: number;
 }
 
-/** Finds jobs whose handler or queue is missing in this process, and warns about them once an hour. */
+/** Finds jobs whose handler or queue is missing in this process, and warns about them once an hour. It also reports an unfinished move. */
 export class UnservedJobsWatch extends PeriodicService {
   protected readonly name = 'unserved jobs';
   protected override readonly jitter = 0.5;
   #waiting = new Map<string, Waiting>();
+  #hasCheckedMoves = false;
   #last: { readonly jobs: readonly UnservedJobs[]; readonly atMs: number } = { jobs: [], atMs: -Infinity };
 
   constructor(
@@ -68,6 +70,11 @@ export class UnservedJobsWatch extends PeriodicService {
       waiting.warnedAtMs = nowMs;
       this.#warn(jobs);
     }
+    // A service reports this for its remote clients.
+    if (this.#hasCheckedMoves || this.storage.capabilities.maintained) return;
+    this.#hasCheckedMoves = true;
+    const unfinished = await unfinishedMove(this.storage);
+    if (unfinished) this.log.warn(unfinished);
   }
 
   async #scan(): Promise<readonly UnservedJobs[]> {
