@@ -34,8 +34,9 @@ void main();
 export function writeWebpackProject(directory: string, isMonorepo: boolean): void {
   const page = readFileSync(join(import.meta.dirname, '../../docs/guides/handlers.md'), 'utf8');
   const example = (name: string) => new RegExp(`^// ${name}\\n(.*?)^\`\`\`$`, 'ms').exec(page)![1]!;
-  const compilerOptions = { module: 'nodenext', target: 'ES2023', experimentalDecorators: true, skipLibCheck: true, outDir: './dist' };
   const root = isMonorepo ? 'apps/photos' : '.';
+  const outDir = join('dist', root);
+  const compilerOptions = { module: 'nodenext', target: 'ES2023', experimentalDecorators: true, skipLibCheck: true, outDir };
   const sourceRoot = join(root, 'src');
   const project = { type: 'application', root, sourceRoot, entryFile: 'main' };
   const monorepo = { monorepo: true, root, projects: { photos: project } };
