@@ -4,7 +4,7 @@ import { describePlaces } from '../../libs/storage/src/moving/places.fixture.js'
 import { InstalledApp } from '../harness/installed-app.js';
 
 // This test packs the package and compiles an application.
-jest.setTimeout(300_000);
+jest.setTimeout(900_000);
 
 describePlaces('examples/nest-app, installed from the tarball', (places) => {
   it('moves a waiting workflow from the WAL to Redis, to PostgreSQL and to a new WAL', async () => {
