@@ -79,7 +79,7 @@ export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' 
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
 const WAIT_OPTIONS = ['timeoutMs', 'signal', 'type'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
-const LIST_FIELDS = [...LIST_FILTERS, 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
+const LIST_FIELDS = [...LIST_FILTERS, 'states', 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
 
 /**
  * Enqueues, reads and manages jobs. `QueueModule` provides it.

@@ -1,62 +1,59 @@
 import { Injectable } from '@nestjs/common';
-import { QueueService, type Job } from '@orchd/queue';
-import { LIMITS } from '@orchd/storage/core';
+import { QueueService } from '@orchd/queue';
 import { CostlyAnswer } from './costly-answer.js';
+import { RecentDeaths, type Death } from './recent-deaths.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
 
 const HOUR_MS = 3_600_000;
 /** An error with this many variants, or with several that occurred once, contains something job-specific such as an id. */
 const MANY_WORDINGS = 5;
-const MAX_ERROR_LENGTH = 300;
 /** Matches email addresses, numbers and anything that looks like an id. */
 const VARIES = /[\w.+-]{1,64}@[\w.-]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?=[a-z]*[0-9])[0-9a-z_-]{16,}|[0-9]+([.,:][0-9]+)*/gi;
-
-const MAX_JOBS_SCANNED = 10_000;
 
 /** Summarizes the errors of the jobs that died most recently. */
 @Injectable()
 export class DeadJobs {
   readonly #errors = new CostlyAnswer(() => this.#scan());
+  readonly #deaths: RecentDeaths;
+  #count = 0;
 
-  constructor(private readonly queue: QueueService) {}
+  constructor(private readonly queue: QueueService) {
+    this.#deaths = new RecentDeaths(queue);
+  }
 
   async errors(): Promise<ErrorsDto> {
     const { dead } = (await this.queue.stats()).counts;
+    this.#count = dead;
     return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead);
   }
 
   async #scan(): Promise<ErrorsDto> {
-    const dead: Job[] = [];
-    let cursor: string | undefined;
-    do {
-      const page = await this.queue.list({ state: 'dead', order: 'ended', limit: LIMITS.list, brief: true, ...(cursor && { cursor }) });
-      dead.push(...page.jobs);
-      cursor = page.nextCursor ?? undefined;
-    } while (cursor !== undefined && dead.length < MAX_JOBS_SCANNED);
+    await this.#deaths.refresh(this.#count);
+    const { jobs: dead, hasMore } = this.#deaths;
     const errors = groupDeadJobs(dead, Date.now());
     return {
       errors,
       last_hour: errors.reduce((sum, group) => sum + group.last_hour, 0),
       looked_at: dead.length,
-      has_more: cursor !== undefined,
+      has_more: hasMore,
     };
   }
 }
 
 interface Cause {
   readonly error: string;
-  readonly jobs: readonly Job[];
+  readonly jobs: readonly Death[];
 }
 
 /** Groups dead jobs by cause, because 5,000 failures may have only one. Groups are sorted by size in the last hour, then in total. */
-export function groupDeadJobs(jobs: readonly Job[], now: number): ErrorGroupDto[] {
+export function groupDeadJobs(jobs: readonly Death[], now: number): ErrorGroupDto[] {
   const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`)
     .flatMap((ofType) => mergeWords(mergeNumbers(ofType)))
     .map((cause) => group(cause, now));
   return groups.sort((a, b) => b.last_hour - a.last_hour || b.jobs - a.jobs);
 }
 
-function mergeNumbers(jobs: readonly Job[]): Cause[] {
+function mergeNumbers(jobs: readonly Death[]): Cause[] {
   const wordings = groupsOf(jobs, firstLine).map((same) => ({ error: firstLine(same[0]!), jobs: same }));
   const patternOf = ({ error }: Cause): string => error.replaceAll(VARIES, '…');
   return groupsOf(wordings, patternOf).flatMap((similar) => {
@@ -90,8 +87,8 @@ function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
   return [...groups.values()];
 }
 
-function firstLine({ error }: Job): string {
-  return (error?.message.split('\n', 1)[0] ?? '').slice(0, MAX_ERROR_LENGTH);
+function firstLine({ error }: Death): string {
+  return error?.message.split('\n', 1)[0] ?? '';
 }
 
 function group({ error, jobs }: Cause, now: number): ErrorGroupDto {

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage/core';
-import type { JobPage, JobRecord, JobState, ListQuery, StorageAdapter } from '@orchd/storage/core';
+import type { JobRecord, ListQuery } from '@orchd/storage/core';
 import { checkChoice, checkDuration, checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
 import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
@@ -105,7 +105,10 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
 
 /** Visits the jobs in the order of their ids, so a job that returns to a selected state is not changed twice. */
 async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: BulkReport) => void): Promise<BulkReport> {
-  const { context, query } = plan;
+  const { context } = plan;
+  const { states } = context;
+  // One scan covers all states, so it is linear, and it does not miss a job that moves between them. Older adapters index only `state`.
+  const query: ListQuery = { ...plan.query, limit: PAGE_SIZE, ...(states.length === 1 ? { state: states[0] } : { states }) };
   const { dryRun, limit = Infinity, cursor = '', signal, onPage } = options;
   const report: Mutable<BulkReport> = { count: 0, skipped: 0, asOf: context.asOf, nextCursor: cursor };
   // The storage's own error may promise that nothing was done, so it is passed on only if that is true.
@@ -113,7 +116,7 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
     isUncertain || (report.count > 0 && !dryRun) ? new BulkActionError(report, error) : error;
   while (report.nextCursor !== null && !signal?.aborted) {
     const after = report.nextCursor;
-    const { jobs, nextCursor } = await listStates(context.host.storage, context.states, query, after).catch((error: unknown) => {
+    const { jobs, nextCursor } = await context.host.storage.list({ ...query, cursor: after || undefined }).catch((error: unknown) => {
       throw failed(error);
     });
     const page = new BulkPage(plan, limit - report.count);
@@ -129,21 +132,6 @@ async function walk(plan: BulkPlan, options: BulkOptions, onProgress?: (report: 
     await nextTurn();
   }
   return report;
-}
-
-/**
- * Merges the next pages of several states into one. The states are read one after another, in the order in which jobs pass through them, so
- * a job that advances in the meantime is not missed.
- */
-async function listStates(storage: StorageAdapter, states: readonly JobState[], query: ListQuery, after: string): Promise<JobPage> {
-  const pages: JobPage[] = [];
-  for (const state of states)
-    pages.push(await storage.list({ ...query, state, limit: PAGE_SIZE, cursor: after === '' ? undefined : after }));
-  if (pages.length === 1) return pages[0]!;
-  const [end = null] = pages.flatMap(({ nextCursor }) => nextCursor ?? []).sort();
-  const byId = new Map(pages.flatMap(({ jobs }) => jobs.map((job) => [job.id, job] as const)));
-  const ids = [...byId.keys()].filter((id) => end === null || id <= end).sort();
-  return { jobs: ids.slice(0, PAGE_SIZE).map((id) => byId.get(id)!), nextCursor: ids.length > PAGE_SIZE ? ids[PAGE_SIZE - 1]! : end };
 }
 
 /** A bulk action with its checked filter. */

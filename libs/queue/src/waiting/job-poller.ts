@@ -14,6 +14,12 @@ export function pollMs(waitedMs: number): number {
   return Math.min(Math.max(waitedMs / 4, MIN_POLL_MS), MAX_POLL_MS);
 }
 
+/** Shortens a delay by up to half, so that polls that started at different times coincide, and the storage can read their jobs together. */
+export function aligned(delayMs: number, nowMs: number): number {
+  const gridMs = MAX_POLL_MS / 2 ** Math.ceil(Math.log2((2 * MAX_POLL_MS) / delayMs));
+  return Math.ceil(delayMs - ((nowMs + delayMs) % gridMs));
+}
+
 /** The clock's timers do not keep the process alive, so a process without workers would exit during a wait. Returns a function that stops. */
 export function keepAlive(): () => void {
   const timer = setInterval(() => undefined, MAX_TIMER_MS);

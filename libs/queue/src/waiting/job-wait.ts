@@ -2,7 +2,7 @@ import { OrchdError, realClock, type Clock, type JobRecord, type StorageAdapter 
 import { isTransient } from '../backoff/storage-retry.js';
 import { toJob, type Job } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
-import { keepAlive, MIN_POLL_MS, pollMs, type JobPoller } from './job-poller.js';
+import { aligned, keepAlive, MIN_POLL_MS, pollMs, type JobPoller } from './job-poller.js';
 import { markOf } from './marks.js';
 import { KEEP_MS, keptOutcomes, withResult, type Outcome } from './outcomes.js';
 import type { RecentOutcome, RecentOutcomes } from './recent-outcomes.js';
@@ -136,7 +136,8 @@ export class JobWait {
     if (isLast) this.#giveUp();
     if (this.#settle === null) return null;
     if (this.#goneAtMs !== null) return ASK.everyMs;
-    return storage.capabilities.shared || isFailing ? pollMs(clock.monoMs() - this.#startMs) : Infinity;
+    const nowMs = clock.monoMs();
+    return storage.capabilities.shared || isFailing ? aligned(pollMs(nowMs - this.#startMs), nowMs) : Infinity;
   }
 
   /** Resolves with undefined if the wait must continue. */

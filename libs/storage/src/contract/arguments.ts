@@ -119,6 +119,11 @@ export function checkSavedQuery(query: SavedQuery): Required<SavedQuery> {
 
 export function checkList({ lastEndedFirst }: StorageCapabilities, query: ListQuery): void {
   if (query.state !== undefined) checkChoice('state', query.state, JOB_STATES);
+  if (query.states !== undefined) {
+    if (query.state !== undefined) throw new InvalidArgumentError('states', 'cannot be combined with state');
+    if (!Array.isArray(query.states) || query.states.length === 0) throw new InvalidArgumentError('states', 'must be a non-empty array');
+    for (const state of query.states) checkChoice('states', state, JOB_STATES);
+  }
   if (query.queue !== undefined) checkQueue(query.queue);
   if (query.type !== undefined) checkPattern('type', query.type, TYPE_PATTERN);
   if (query.limit !== undefined) checkLimit('limit', query.limit, LIMITS.list);

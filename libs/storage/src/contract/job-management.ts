@@ -101,3 +101,17 @@ export function readEndCursor(text: string): EndCursor {
   const colon = text.indexOf(':');
   return { position: Number(text.slice(0, colon)), id: text.slice(colon + 1) };
 }
+
+interface StateQuery {
+  readonly state?: JobState;
+  readonly states?: readonly JobState[];
+}
+
+/** Returns the distinct states that a list is limited to, or undefined if it includes all. */
+export function listedStates({ state, states }: StateQuery): JobState[] | undefined {
+  return state ? [state] : states && [...new Set(states)];
+}
+
+export function isListedState(actual: JobState, { state = actual, states }: StateQuery): boolean {
+  return states ? states.includes(actual) : state === actual;
+}

@@ -6,7 +6,15 @@ import { requireCapability } from './capabilities.js';
 import type { GroupList, GroupQuery } from './composition.js';
 import type { Backlog, QueueStates } from './counts.js';
 import { hasCode } from './errors.js';
-import { hasFilters, matchesFilters, type CancelOptions, type DeleteOptions, type JobUpdate, type RemoveOption } from './job-management.js';
+import {
+  hasFilters,
+  isListedState,
+  matchesFilters,
+  type CancelOptions,
+  type DeleteOptions,
+  type JobUpdate,
+  type RemoveOption,
+} from './job-management.js';
 import { LIMITS, type JobError, type JobRecord, type Lease } from './job-record.js';
 import { checkEnqueue } from './new-job.js';
 import { scanPending, type PendingJobs } from './pending-jobs.js';
@@ -150,8 +158,10 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => {
       checkList(this.capabilities, query);
       const page = this.doList(query.order === 'ended' && !this.capabilities.lastEndedFirst ? { ...query, order: 'newest' } : query);
-      if (this.capabilities.filters || !hasFilters(query)) return page;
-      return page.then(({ jobs, nextCursor }) => ({ jobs: jobs.filter((job) => matchesFilters(job, query)), nextCursor }));
+      const isFiltered = this.capabilities.filters === true || !hasFilters(query);
+      if (isFiltered && query.states === undefined) return page;
+      const matches = (job: JobRecord): boolean => isListedState(job.state, query) && (isFiltered || matchesFilters(job, query));
+      return page.then(({ jobs, nextCursor }) => ({ jobs: jobs.filter(matches), nextCursor }));
     });
   }
 

@@ -193,6 +193,8 @@ export interface PauseOptions {
 /** Selects jobs. On an adapter without the `filters` capability, the {@link JobFilters} are applied to each page, so pages can be short. */
 export interface ListQuery extends JobFilters {
   readonly state?: JobState;
+  /** Selects several states instead of `state`. An adapter's `doList` may ignore it, and its pages can then be short. */
+  readonly states?: readonly JobState[];
   readonly queue?: string;
   readonly type?: string;
   /** Defaults to 100, and is at most 1,000. */

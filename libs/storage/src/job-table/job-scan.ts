@@ -1,4 +1,5 @@
 import { endCursorText, hasFilters, matchesFilters, readEndCursor, type JobState, type ListQuery } from '../contract/index.js';
+import { isListedState, listedStates } from '../contract/job-management.js';
 import type { JobEntry } from './job-entry.js';
 import type { JobStore } from './job-store.js';
 import { isFinal, isPrunable } from './transitions.js';
@@ -33,8 +34,8 @@ export function scanJobs(
     return { matches, rest };
   }
   // A dashboard lists the active jobs every two seconds, possibly among a million others.
-  const few = jobs.states.few(query.state, budget);
-  if (few !== null) afterCursor(few, cursor, query.order === 'newest').every(visit);
+  const few = listedStates(query)?.map((state) => jobs.states.few(state, budget));
+  if (few?.every((entries) => entries !== null)) afterCursor(few.flat(), cursor, query.order === 'newest').every(visit);
   else if (query.order === 'newest') jobs.walkDown(cursor, visit);
   else jobs.walk(cursor, visit);
   return { matches, rest };
@@ -67,6 +68,7 @@ function passesFilters({ keys, createdAt }: JobEntry, query: ListQuery): boolean
   return matchesFilters(job, query);
 }
 
-function matchesQuery(entry: JobEntry, { state, queue, type }: ListQuery): boolean {
-  return (state ?? entry.state) === entry.state && (queue ?? entry.queue) === entry.queue && (type ?? entry.type) === entry.type;
+function matchesQuery(entry: JobEntry, query: ListQuery): boolean {
+  const { queue = entry.queue, type = entry.type } = query;
+  return isListedState(entry.state, query) && queue === entry.queue && type === entry.type;
 }

@@ -36,6 +36,7 @@ import { OperatorCalls } from './management/operator-calls.js';
 import { Pruner } from './management/pruner.js';
 import { RecordCalls } from './management/record-calls.js';
 import { ScheduleCalls } from './management/schedule-calls.js';
+import { SharedReads } from './management/shared-reads.js';
 import { Bookmarks } from './old-snapshots/bookmarks.js';
 import { checkPostgresOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
 import { RECORD_TABLE } from './schema/additions.sql.js';
@@ -77,6 +78,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   #enqueuer!: Enqueuer;
   #claims!: ClaimCalls;
   #deliveries!: DeliveryCalls;
+  #reads!: SharedReads;
   #saved!: SavedCalls;
   #signals!: SignalCalls;
   #groups!: GroupCalls;
@@ -158,11 +160,12 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#enqueuer = new Enqueuer(run, locks, reconcile);
     this.#deliveries = new DeliveryCalls(run, locks, reconcile);
     this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks);
-    this.#saved = new SavedCalls(run, locks);
-    this.#signals = new SignalCalls(run, locks, reconcile);
+    this.#reads = new SharedReads(run);
+    this.#saved = new SavedCalls(this.#reads.run, locks);
+    this.#signals = new SignalCalls(this.#reads.run, locks, reconcile);
     this.#groups = new GroupCalls(this.#connections, reconcile, (queue) => this.#pending.wake(queue));
     this.#changes = new JobChanges(run, locks, reconcile);
-    this.#operator = new OperatorCalls(run, reconcile);
+    this.#operator = new OperatorCalls(this.#reads.run, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
     this.#pruner = new Pruner(run, this.#clock, bookmarks);
     this.#schedules = new ScheduleCalls(run);
@@ -194,7 +197,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#pending.close();
     this.#records.close();
     await this.#outage.close();
-    const batching = [this.#enqueuer, this.#deliveries, this.#saved, this.#changes, this.#broadcaster];
+    const batching = [this.#enqueuer, this.#deliveries, this.#saved, this.#changes, this.#reads, this.#broadcaster];
     await Promise.all([...batching.map((calls) => calls.idle()), this.#notifier!.stop(), this.#schema.close()]);
     await this.#reconciler.idle();
     await this.#connections.close();
@@ -421,7 +424,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doList(query: ListQuery): Promise<JobPage> {
-    return this.#outage.read(() => listJobs(this.#connections, this.#clock, query));
+    return this.#outage.read(() => listJobs(this.#connections, this.#reads.run, this.#clock, query));
   }
 
   protected override doWallTime(): Promise<number> {

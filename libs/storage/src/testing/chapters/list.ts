@@ -241,6 +241,20 @@ export const list: KitChapter = {
       },
     },
     {
+      title: 'lists several states in one order, whether they have few or many jobs',
+      async run(bench) {
+        const ids = await bench.addAll(4);
+        await bench.adapter.ack(await bench.take());
+        await bench.take();
+        const listed = async (query: ListQuery) => (await bench.all({ states: ['ready', 'done', 'ready'], ...query })).map(({ id }) => id);
+        assert.deepEqual(await listed({ limit: 2 }), ids.toSpliced(1, 1).sort());
+        ids.push(...(await bench.addAll(1100)));
+        assert.deepEqual(await listed({ limit: 500 }), ids.toSpliced(1, 1).sort());
+        await rejects(bench.adapter.list({ states: [] }), 'invalid_argument');
+        await rejects(bench.adapter.list({ states: ['done'], state: 'dead' }), 'invalid_argument');
+      },
+    },
+    {
       title: 'finds a few matching jobs among many others',
       async run(bench) {
         await bench.addAll(3000);

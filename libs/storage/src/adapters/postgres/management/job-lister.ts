@@ -1,13 +1,14 @@
-import { endCursorText, hasFilters, matchesFilters, readEndCursor } from '../../../contract/index.js';
+import { endCursorText, hasFilters, JOB_STATES, matchesFilters, readEndCursor } from '../../../contract/index.js';
+import { listedStates } from '../../../contract/job-management.js';
 import type { Clock, JobFilters, JobPage, JobRecord, JobState, ListQuery } from '../../../contract/index.js';
-import type { PostgresConnections } from '../connection/postgres-connections.js';
+import type { PostgresConnections, Run } from '../connection/postgres-connections.js';
 import { matches, prepare, sinceVersion2, type Statement } from '../connection/statement.sql.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob, JOB_COLUMNS } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
 
 /*
- * $1 and $2 are the id and the turn of the cursor. $3 is the state, $4 the queue, $5 the type and $6 the dedupe key, and each may be null. $7
+ * $1 and $2 are the id and the turn of the cursor. $3 has the states, $4 the queue, $5 the type and $6 the dedupe key, and each may be null. $7
  * is the limit. If $8 is true, the payload and the result are omitted.
  */
 
@@ -25,9 +26,13 @@ const LISTED = JOB_COLUMNS.replace('job.payload', `CASE WHEN $8 THEN '' ELSE job
   'CASE WHEN $8 THEN NULL ELSE job.result END AS result',
 );
 
-const SELECTED = ['state', 'queue', 'type', 'dedupe_key']
-  .map((name, i) => `($${i + 3}::text IS NULL OR ${name} = $${i + 3})`)
-  .join(' AND ');
+/** Unlike `= ANY`, separate comparisons let the planner combine the partial indexes of the states. */
+const IN_STATES = JOB_STATES.map((state) => `'${state}' = ANY ($3) AND state = '${state}'`).join(' OR ');
+
+const SELECTED = [
+  `($3::text[] IS NULL OR ${IN_STATES})`,
+  ...['queue', 'type', 'dedupe_key'].map((name, i) => `($${i + 4}::text IS NULL OR ${name} = $${i + 4})`),
+].join(' AND ');
 
 /** $9 has LIKE patterns for the metadata. Parsing it as JSON would be much slower, and would fail on an escaped U+0000. */
 const FILTERS = `
@@ -61,16 +66,16 @@ const LIST_ENDED = { done: listEnded('done'), dead: listEnded('dead'), cancelled
 const BY_INDEX: Statement = { lane: 'scan', text: `SELECT set_config('enable_sort', 'off', true)` };
 
 /** A bulk retry looks up one key per job, and nearly all of them are free. Unlike a listing, this statement is planned only once. */
-const HAS_KEY = prepare('orchd_has_dedupe_key', 'read').as('SELECT 1 FROM orchd.job WHERE dedupe_key = $1');
+export const HAS_KEY = prepare('orchd_has_dedupe_key', 'read').as('SELECT 1 FROM orchd.job WHERE dedupe_key = $1');
 
 type ListedRow = JobRow & { readonly id: string; readonly turn: number; readonly place?: number };
 
 const FIRST_PAGE = { position: Number.MAX_SAFE_INTEGER, id: '' };
 
 /** Lists a page of jobs. A filter without an index is applied in steps, so that no statement runs for long. */
-export async function listJobs(connections: PostgresConnections, clock: Clock, query: ListQuery): Promise<JobPage> {
+export async function listJobs(connections: PostgresConnections, read: Run, clock: Clock, query: ListQuery): Promise<JobPage> {
   const { limit = 100, patienceMs = Infinity, dedupeKey } = query;
-  if (dedupeKey && (await connections.run(HAS_KEY, [encodeText(dedupeKey)])).length === 0) return { jobs: [], nextCursor: null };
+  if (dedupeKey && (await read(HAS_KEY, [encodeText(dedupeKey)])).length === 0) return { jobs: [], nextCursor: null };
   const untilMs = clock.monoMs() + patienceMs;
   const jobs: JobRecord[] = [];
   let { cursor } = query;
@@ -89,7 +94,15 @@ export async function listJobs(connections: PostgresConnections, clock: Clock, q
 function readStep(connections: PostgresConnections, query: ListQuery): Promise<ListedRow[]> {
   const { cursor, state, queue, type, dedupeKey, order, limit, brief = false } = query;
   const isSearch = dedupeKey === undefined && hasFilters(query);
-  const values = [state, queue, type, dedupeKey && encodeText(dedupeKey), limit, brief, ...(isSearch ? filterValues(query) : [])];
+  const values = [
+    listedStates(query),
+    queue,
+    type,
+    dedupeKey && encodeText(dedupeKey),
+    limit,
+    brief,
+    ...(isSearch ? filterValues(query) : []),
+  ];
   const kind = isSearch ? 'search' : 'page';
   if (order !== 'ended') return connections.run((order === 'newest' ? LIST_NEWEST : LIST_OLDEST)[kind], [cursor, null, ...values]);
   const from = cursor === undefined ? FIRST_PAGE : readEndCursor(cursor);

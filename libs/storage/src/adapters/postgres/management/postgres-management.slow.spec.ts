@@ -35,6 +35,30 @@ describePostgres('managing jobs on PostgreSQL', () => {
     return (rows[0] as { calls: number }).calls;
   }
 
+  it('reads many jobs with one statement, except for large ones, and finishes those reads before it closes', async () => {
+    const adapter = await open('together');
+    const ids = Array.from({ length: 40 }, (_, i) => `job-${i}`);
+    await adapter.enqueue(ids.map((id, i) => ({ ...JOB, id, dedupeKey: `"{${id}\\`, payload: 'x'.repeat(i === 7 ? 20_000 : i) })));
+    for (let i = 0; i < 20; i++) await adapter.signal(i < 17 ? 'job-1' : 'job-2', 'go', String(i));
+    await adapter.enqueue([
+      { ...JOB, id: 'parent' },
+      { ...JOB, id: 'child', parent: 'parent' },
+    ]);
+    await adapter.cancel('child');
+    const read = (id: string) =>
+      Promise.all([adapter.get(id), adapter.signals(id), adapter.saved(id, { of: 'outcomes' }), adapter.list({ dedupeKey: `"{${id}\\` })]);
+    const wanted = ['parent', ...ids, 'missing', 'job-2'];
+    const alone = [];
+    for (const id of wanted) alone.push(await read(id));
+    expect(alone[0]![2].values).toHaveLength(1);
+    await server.do('SELECT pg_stat_statements_reset()');
+    expect(await Promise.all(wanted.map(read))).toEqual(alone);
+    expect(await calls('%wanted_key%')).toBe(4);
+    expect(await calls('%AS children FROM together.job%')).toBe(2);
+    const [last] = await Promise.all([Promise.all(wanted.map((id) => adapter.get(id))), adapter.close()]);
+    expect(last).toEqual(alone.map(([job]) => job));
+  });
+
   it('deletes any number of expired records within a minute of a durable write', async () => {
     const clock = new ManualClock();
     const adapter = new PostgresStorageAdapter({ url: server.url(), schema: 'swept', clock });

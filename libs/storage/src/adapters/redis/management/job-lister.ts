@@ -1,4 +1,5 @@
 import { matchesFilters, type Clock, type JobPage, type JobRecord, type ListQuery } from '../../../contract/index.js';
+import { isListedState, listedStates } from '../../../contract/job-management.js';
 import type { ReadCalls } from './read-calls.js';
 
 /** The number of ids that one script call examines. A state with at most this many jobs is listed from its own index. */
@@ -11,8 +12,9 @@ export async function listJobs(calls: ReadCalls, query: ListQuery, clock: Clock)
     const { jobs } = await pick(calls, query, await calls.idsWithDedupeKey(query.dedupeKey));
     return { jobs, nextCursor: null };
   }
-  const ids = query.state === undefined || query.order === 'ended' ? null : await calls.idsInState(query.state, STEP);
-  return ids === null ? scan(calls, query, clock) : pick(calls, query, ids);
+  const states = query.order === 'ended' ? undefined : listedStates(query);
+  const ids = states && (await Promise.all(states.map((state) => calls.idsInState(state, STEP))));
+  return ids?.every((some) => some !== null) ? pick(calls, query, [...new Set(ids.flat())]) : scan(calls, query, clock);
 }
 
 async function scan(calls: ReadCalls, query: ListQuery, clock: Clock): Promise<JobPage> {
@@ -48,6 +50,6 @@ async function pick(calls: ReadCalls, query: ListQuery, ids: readonly string[]):
 }
 
 function matches(job: JobRecord, query: ListQuery): boolean {
-  const { state = job.state, queue = job.queue, type = job.type } = query;
-  return job.state === state && job.queue === queue && job.type === type && matchesFilters(job, query);
+  const { queue = job.queue, type = job.type } = query;
+  return isListedState(job.state, query) && job.queue === queue && job.type === type && matchesFilters(job, query);
 }

@@ -85,8 +85,9 @@ export class ReadCalls {
     return { groups, isPartial: isPartial === 1 };
   }
 
-  async list({ cursor, limit, budget, state, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
-    const args = [cursor ?? '', String(limit), String(budget), state ?? '', queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
+  async list({ cursor, limit, budget, state, states, queue, type, brief, order, ...filters }: ListStep): Promise<JobPage> {
+    const listed = state ?? states?.join() ?? '';
+    const args = [cursor ?? '', String(limit), String(budget), listed, queue ?? '', type ?? '', brief ? '1' : '0', order ?? 'oldest'];
     const [jobs, nextCursor] = (await this.runner.run(list, [...args, ...encodeFilters(filters)])) as [JobReply[], string];
     return { jobs: jobs.map(decodeRecord).filter((job) => matchesFilters(job, filters)), nextCursor: nextCursor || null };
   }

@@ -143,7 +143,7 @@ return { found, math.max(#ids, #held) == tonumber(ARGV[2]) and 1 or 0 }
 /**
  * Performs one step of a listing.
  *
- * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the state, queue and type
+ * - Arguments: the cursor (empty at the start), the maximum number of jobs, the maximum number of ids to examine, the states, queue and type
  *   (empty for any), 1 to omit long payloads and results, the order, the range of creation times (empty for any), and pairs of a
  *   string field and a string that it must contain.
  * - Reads: the id index or the sorted set of the state, and the jobs.
@@ -173,7 +173,7 @@ local function matches(id)
   end
   if state == '' and not is_filtered_by_options and not created_from then return true end
   local found = redis.call('HMGET', JOB .. id, 'is', 'new', 'at')
-  if not found[2] or state ~= '' and (found[1] or 'ready') ~= state then return false end
+  if not found[2] or state ~= '' and not string.find(state, found[1] or 'ready', 1, true) then return false end
   local created = created_from and tonumber(found[3] or string.match(found[2], '^%d+'))
   if created and (created < created_from or created >= created_before) then return false end
   local options = is_filtered_by_options and options_of(JOB .. id, found[2])

@@ -1,0 +1,68 @@
+import type { Job, QueueService } from '@orchd/queue';
+import { LIMITS } from '@orchd/storage/core';
+
+export type Death = Pick<Job, 'id' | 'epoch' | 'queue' | 'type' | 'finishedAt'> & { readonly error: { readonly message: string } | null };
+
+const MAX_JOBS = 10_000;
+const MAX_ERROR_LENGTH = 300;
+/** Each further page is ten times as large. */
+const FIRST_PAGE = 10;
+/** This many jobs are cheap enough to be read again whenever their count is unexpected. */
+const FEW_JOBS = 100;
+/** While jobs keep dying, one that was retried or deleted can stay in the list for this long. */
+const DOUBT_MS = 30_000;
+
+/** Remembers the jobs that died most recently, so that a refresh reads only the new ones. */
+export class RecentDeaths {
+  /** The newest is first. */
+  jobs: readonly Death[] = [];
+  hasMore = false;
+  #count = 0;
+  /** When the count first differed from what the new deaths explain. */
+  #doubtSinceMs: number | undefined;
+
+  constructor(
+    private readonly queue: QueueService,
+    private readonly nowMs: () => number = () => performance.now(),
+  ) {}
+
+  /** Calls must not overlap. `count` is the number of dead jobs, which reveals that some were retried or deleted. */
+  async refresh(count: number): Promise<void> {
+    const expected = this.#count;
+    const added = await this.#readUntil(this.jobs[0]);
+    if (added !== null && count !== expected + added) this.#doubtSinceMs ??= this.nowMs();
+    this.#count = count;
+    if (this.#doubtSinceMs === undefined) return;
+    // While jobs die, the count lags behind the list, and retention keeps removing a few of the oldest.
+    const isIncident = added !== 0 && count > FEW_JOBS && count >= 0.9 * expected;
+    if (!isIncident || this.nowMs() - this.#doubtSinceMs >= DOUBT_MS) await this.#readUntil(undefined);
+  }
+
+  /** Resolves with the number of jobs that died after `known`, or with null if it was not found and the list was replaced. */
+  async #readUntil(known: Death | undefined): Promise<number | null> {
+    const read = new Map<string, Death>();
+    let cursor: string | null | undefined;
+    for (let size = known ? FIRST_PAGE : LIMITS.list; cursor !== null && read.size < MAX_JOBS; size *= 10) {
+      const limit = Math.min(size, LIMITS.list, MAX_JOBS - read.size);
+      const page = await this.queue.list({ state: 'dead', order: 'ended', limit, brief: true, cursor });
+      for (const job of page.jobs) {
+        if (job.id === known?.id && job.epoch === known.epoch && job.finishedAt === known.finishedAt) {
+          const all = [...read.values(), ...this.jobs.filter(({ id }) => !read.has(id))];
+          this.jobs = all.slice(0, MAX_JOBS);
+          this.hasMore ||= all.length > MAX_JOBS;
+          return read.size;
+        }
+        read.set(job.id, toDeath(job));
+      }
+      cursor = page.nextCursor;
+    }
+    this.jobs = [...read.values()];
+    this.hasMore = cursor !== null;
+    this.#doubtSinceMs = undefined;
+    return null;
+  }
+}
+
+function toDeath({ id, epoch, queue, type, finishedAt, error }: Job): Death {
+  return { id, epoch, queue, type, finishedAt, error: error && { message: error.message.slice(0, MAX_ERROR_LENGTH) } };
+}
