@@ -85,6 +85,17 @@ describePostgres('managing jobs on PostgreSQL', () => {
     ]);
   });
 
+  it('counts each kept job at most once while the limit is far, and enforces the limit when it is reached', async () => {
+    const adapter = await open('kept');
+    const finishAndPrune = async (length: number): Promise<number> => {
+      await Promise.all((await adapter.enqueue(Array.from({ length }, () => JOB))).map(({ id }) => adapter.cancel(id)));
+      return adapter.prune({ keepFinished: 1500, keepFinishedMs: 0, keepDeadMs: 0 });
+    };
+    for (let i = 0; i < 4; i++) expect(await finishAndPrune(100)).toBe(0);
+    expect(await calls('%WITH cutoffs%kept.job%')).toBe(1);
+    expect([await finishAndPrune(1000), await finishAndPrune(103)]).toEqual([0, 3]);
+  });
+
   it('sends concurrent actions in few statements, and a locked job delays no other', async () => {
     const adapter = await open('bulk');
     const [locked, ...ids] = (await adapter.enqueue(Array.from({ length: 1000 }, () => JOB))).map(({ id }) => id);

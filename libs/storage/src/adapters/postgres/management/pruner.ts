@@ -37,7 +37,11 @@ SELECT (SELECT count(*) FROM old) AS expired, (SELECT count(*) FROM deleted) AS 
  */
 export const PRUNE = prepare('orchd_prune', 'scan').as(pruneText(finished('$5'), dead('$6'), String(LIMITS.prune)));
 
-const ends = (jobs: string, name: string): string => `
+/** An entry in the index of turns takes 20 bytes, and PostgreSQL fills its pages to 90%. The index's size therefore limits the number of jobs. */
+const ENTRY_BYTES = 21;
+
+const ends = (jobs: string, name: Kind): string => `
+  pg_relation_size('orchd.job_${name}') / ${ENTRY_BYTES} AS most_${name},
   (SELECT turn FROM orchd.job WHERE ${jobs} ORDER BY turn DESC LIMIT 1) AS newest_${name},
   (SELECT turn FROM orchd.job WHERE ${jobs} ORDER BY turn LIMIT 1) AS oldest_${name},
   (SELECT ${AGE} FROM orchd.job WHERE ${jobs} ORDER BY turn LIMIT 1) AS ${name}_age`;
@@ -59,6 +63,12 @@ export const PRUNE_RULE = prepare('orchd_prune_rule', 'scan').as(
 export const RULE_ENDS = prepare('orchd_rule_ends', 'scan').as(`
 SELECT ${ends(ofRule(finished('$1'), '$3', '$5', '$6'), 'finished')}, ${ends(ofRule(dead('$2'), '$4', '$5', '$6'), 'dead')}`);
 
+/** Counts up to $5 jobs of the rule $4 that have turns from $1 to $2. $3 lists the queues with a rule. */
+const tallyText = (jobs: string): string =>
+  `SELECT count(*) AS jobs FROM (SELECT FROM orchd.job WHERE ${ofRule(jobs, '$2', '$3', '$4')} ORDER BY turn LIMIT $5) AS added`;
+const TALLY_FINISHED = prepare('orchd_tally_finished', 'scan').as(tallyText(finished('$1')));
+const TALLY_DEAD = prepare('orchd_tally_dead', 'scan').as(tallyText(dead('$1')));
+
 /** The order keeps the planner from reading all dead jobs through their other index. */
 const spans = (jobs: string, kind: Kind): string => `
   SELECT '${kind}' AS kind, ${ruleOf('$3')} AS rule, min(turn) AS first, max(turn) AS last
@@ -79,7 +89,7 @@ interface Span {
 
 const NO_JOBS: Span = { first: 0, last: -1 };
 
-type Ends = Readonly<Record<`newest_${Kind}` | `oldest_${Kind}` | `${Kind}_age`, number | null>>;
+type Ends = Readonly<Record<`newest_${Kind}` | `oldest_${Kind}` | `${Kind}_age`, number | null> & Record<`most_${Kind}`, number>>;
 
 interface Pruned {
   readonly expired: number;
@@ -93,6 +103,8 @@ interface Pruned {
 const SHARE_COUNT_MS = 5000;
 /** A job that is imported, or whose transaction commits late, does not change the ends. It is counted after this time at the latest. */
 const RECOUNT_MS = 300_000;
+/** A tally misses jobs that commit late, so it is not trusted within this many jobs of a limit. */
+const TALLY_MARGIN = 1000;
 
 /** What earlier calls have found out about the jobs of one rule. */
 interface RuleState {
@@ -100,6 +112,8 @@ interface RuleState {
   completeKey?: string;
   /** Set if the last call deleted a full batch. `atMs` is the time of its count. */
   incomplete?: { readonly policy: string; readonly cutoffs: Pruned; readonly atMs: number };
+  /** How many jobs were counted below the turn `next`. Deleted jobs are not subtracted. */
+  readonly tallies: Record<Kind, { jobs: number; next: number }>;
   /** The turns between which the rule has jobs. They are only tracked if there are several rules. */
   readonly spans: Record<Kind, Span>;
 }
@@ -116,7 +130,7 @@ interface Survey {
 }
 
 /**
- * Deletes the jobs that a policy does not keep (R16). It counts the jobs of a rule only if one has finished or expired since the last count.
+ * Deletes the jobs that a policy does not keep (R16). It counts the jobs of a rule only near its limit, and if one has finished or expired since.
  * No index has the finished jobs by queue, so it remembers where the jobs of each rule are, and scans only between those turns.
  */
 export class Pruner {
@@ -146,7 +160,12 @@ export class Pruner {
   #surveyOf(queues: readonly string[]): Survey {
     const nowMs = this.clock.monoMs();
     if (this.#survey?.queues.join() === queues.join() && nowMs - this.#survey.startedMs < RECOUNT_MS) return this.#survey;
-    const rules = new Map(queues.map((queue) => [queue, { spans: { finished: NO_JOBS, dead: NO_JOBS } }]));
+    const rules = new Map(
+      queues.map((queue) => [
+        queue,
+        { spans: { finished: NO_JOBS, dead: NO_JOBS }, tallies: { finished: { jobs: 0, next: 0 }, dead: { jobs: 0, next: 0 } } },
+      ]),
+    );
     return (this.#survey = { queues, startedMs: nowMs, seen: { finished: 0, dead: 0 }, next: { finished: 0, dead: 0 }, rules });
   }
 
@@ -162,8 +181,7 @@ export class Pruner {
   }
 
   async #pruneRule(rule: RetentionRule, { queues, rules }: Survey, bookmarks: Turns, limit: number): Promise<number> {
-    const { keepFinishedMs, keepFinished, keepDeadMs, keepDead } = rule;
-    const policy = limitsOf(rule);
+    const { keepFinishedMs, keepDeadMs } = rule;
     const state = rules.get(rule.queue)!;
     const spans = { ...state.spans };
     const isAlone = rules.size === 1;
@@ -177,6 +195,8 @@ export class Pruner {
       if (state.spans[kind] === spans[kind]) state.spans[kind] = first === null || last === null ? NO_JOBS : { first, last };
     }
     if (ends.newest_finished === null && ends.newest_dead === null) return 0;
+    const { finished: keepFinished, dead: keepDead } = await this.#limitsInReach(rule, state, ends, queues);
+    const policy = limitsOf({ ...rule, keepFinished, keepDead });
     const key = [...policy, keepFinished && ends.newest_finished, keepDead && ends.newest_dead].join();
     if (state.completeKey === key && !isOlder(ends.finished_age, keepFinishedMs) && !isOlder(ends.dead_age, keepDeadMs)) return 0;
     const atMs = this.clock.monoMs();
@@ -188,6 +208,30 @@ export class Pruner {
     state.incomplete = isFull ? (known ?? { policy: policy.join(), cutoffs: pruned, atMs }) : undefined;
     state.completeKey = known === null && !isFull && pruned.deleted === pruned.expired ? key : undefined;
     return pruned.deleted;
+  }
+
+  /** Returns the number limits, with 0 for one that the jobs are far below. It reads at most the jobs that have finished since the last call. */
+  async #limitsInReach(rule: RetentionRule, { tallies }: RuleState, ends: Ends, queues: readonly string[]): Promise<Record<Kind, number>> {
+    const limits = { finished: rule.keepFinished, dead: rule.keepDead };
+    const isFar = (kind: Kind, jobs: number): boolean => jobs + TALLY_MARGIN < limits[kind];
+    for (const kind of KINDS) {
+      const tally = tallies[kind];
+      const [first, last] = [Math.max(tally.next, ends[`oldest_${kind}`] ?? 0), ends[`newest_${kind}`] ?? -1];
+      const most = ends[`most_${kind}`];
+      if (!isFar(kind, most) && isFar(kind, tally.jobs) && first <= last) {
+        const [added] = await this.run<{ jobs: number }>(kind === 'dead' ? TALLY_DEAD : TALLY_FINISHED, [
+          first,
+          last,
+          queues,
+          rule.queue,
+          limits[kind],
+        ]);
+        tally.jobs += added!.jobs;
+        tally.next = last + 1;
+      }
+      if (isFar(kind, Math.min(most, tally.jobs))) limits[kind] = 0;
+    }
+    return limits;
   }
 }
 
