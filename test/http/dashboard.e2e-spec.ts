@@ -326,6 +326,26 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('[name=token]').waitFor();
   });
 
+  it('pauses a queue and deletes jobs while the counts fail, and shows the age of old counts', async () => {
+    const service = await orchd.start();
+    await service.post('/jobs', { work_ms: 0, delay_ms: 3_600_000 });
+    const stats = (await (await fetch(`${service.url}/stats`)).json()) as object;
+    const { page } = await open('about:blank');
+    await page.route(/\/(stats|queues)$/, (route) => route.fulfill({ status: 503, json: { code: 'storage_busy' } }));
+    await page.goto(`${service.url}/dashboard`);
+    await page.locator('h1', { hasText: 'The jobs could not be counted' }).waitFor();
+    await page.locator('.queues').getByRole('button', { name: 'Pause' }).click();
+    await page.locator('.queues').getByRole('button', { name: 'Resume' }).waitFor();
+    await page.goto(`${service.url}/dashboard#/jobs?state=delayed`);
+    await page.locator('thead [type=checkbox]').check();
+    await page.click('.picked >> text=Delete…');
+    await page.locator('#ask').getByRole('button', { name: 'Delete' }).click();
+    await page.locator('text=No matching jobs').waitFor();
+    await page.route('**/stats', (route) => route.fulfill({ json: { ...stats, counts_age_ms: 300_000 } }));
+    await page.click('.rail >> text=Overview');
+    await page.locator('h1', { hasText: /The job counts are 5\smin old/ }).waitFor();
+  });
+
   it('keeps its data while the service is down', async () => {
     const service = await orchd.start();
     const { page } = await open(`${service.url}/dashboard`);

@@ -257,10 +257,11 @@ function rail(): TemplateResult {
 
 function foot(): TemplateResult | typeof nothing {
   if (shown === null) return nothing;
-  const { storage, uptime_s: uptime } = shown.stats;
+  const { stats } = shown;
   const { name, scopes } = shown.access;
-  return html`<span>storage ${storage.kind}, ${storage.durability}</span><span>up for ${duration(uptime * 1000)}</span
-    ><span>as of ${clock(shown.now)}</span>
+  const ageMs = stats?.counts_age_ms ?? 0;
+  return html`${stats && html`<span>storage ${stats.storage.kind}, ${stats.storage.durability}</span><span>up for ${duration(stats.uptime_s * 1000)}</span>`}
+    <span>as of ${clock(shown.now)}${ageMs < REFRESH_MS ? '' : `, counts are ${duration(ageMs)} old`}</span>
     ${name === 'anonymous' ? nothing : html`<span>signed in as <bdi>${name}</bdi>${scopes.includes('operate') ? '' : ', read-only'}</span>`}
     ${hasToken() ? button('Sign out', signOut, 'bare') : nothing}`;
 }

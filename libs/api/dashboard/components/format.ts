@@ -10,8 +10,8 @@ const NO_BREAK_SPACE = '\u00a0';
 const CLOCK = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
 const DATE_TIME = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'medium' });
 
-export function count(value: number): string {
-  return value.toLocaleString('en-US');
+export function count(value: number | undefined): string {
+  return value?.toLocaleString('en-US') ?? '…';
 }
 
 export function jobs(value: number): string {

@@ -37,7 +37,7 @@ export interface PageData extends QueueListDto {
   /** When the data arrived. */
   readonly now: number;
   readonly access: AccessDto;
-  readonly stats: StatsDto;
+  readonly stats: StatsDto | null;
   readonly processes: readonly ProcessDto[] | null;
   readonly settings: readonly QueueSettingsDto[] | null;
   readonly errors: ErrorsDto | null;
@@ -67,10 +67,10 @@ export interface OpenJob extends JobDto {
 export async function loadFastParts(address: Address, earlier: PageData | null, keepsList: boolean): Promise<PageData> {
   const { view, job, text, cursor } = address;
   const showsActive = view === 'overview' || view === 'workers';
-  const [access, stats, { queues, partial }, fleet, settings, overdue, active, schedules, audit, details] = await Promise.all([
+  const [access, stats, list, fleet, settings, overdue, active, schedules, audit, details] = await Promise.all([
     loadAccess(),
-    call<StatsDto>('GET', 'stats'),
-    earlier ?? call<QueueListDto>('GET', 'queues'),
+    counted(call<StatsDto>('GET', 'stats')).then((stats) => stats ?? agedStats(earlier)),
+    earlier ?? counted(call<QueueListDto>('GET', 'queues')),
     optional(call<ProcessListDto>('GET', 'processes')),
     optional(call<QueueSettingsListDto>('GET', 'queue-settings')),
     optional(call<SchedulesDto>('GET', 'schedules', { overdue: 'true' })),
@@ -80,20 +80,20 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     job ? loadJob(job).catch(missingJobReason) : null,
   ]);
   // If no listed process is alive, only the owners of running jobs reveal whether an older version is doing the work.
-  const needsOwners = stats.active > 0 && fleet?.processes.every(({ state }) => state !== 'alive');
+  const needsOwners = stats?.active !== 0 && fleet?.processes.every(({ state }) => state !== 'alive');
   // If the first jobs have died since the earlier data was loaded, their errors are unknown.
   const knownErrors = earlier?.errors?.looked_at ? earlier.errors : null;
   return {
     address,
     access,
     // The two requests see different moments, and the count must not contradict the list next to it.
-    stats: active !== null && active.length < MAX_ACTIVE ? { ...stats, active: active.length } : stats,
-    queues,
-    partial,
+    stats: stats && active !== null && active.length < MAX_ACTIVE ? { ...stats, active: active.length } : stats,
+    queues: list?.queues ?? [],
+    partial: list?.partial,
     processes: fleet?.processes ?? null,
     settings: settings?.queues ?? null,
     overdue: overdue?.schedules ?? [],
-    errors: stats.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors,
+    errors: stats?.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors,
     activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
@@ -114,15 +114,15 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
   const { view } = address;
   // The errors are newer than the count, which must not be lower than the number of jobs that died in the last hour.
   const updateErrors = (errors: ErrorsDto | null) =>
-    update({ errors, stats: { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
+    update({ errors, stats: stats && { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
   await Promise.all([
     view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
-    call<QueueListDto>('GET', 'queues', { states: 'all' }).then(async (list) => {
-      if (update(list) && view === 'overview') update({ groups: await loadGroups(mostParked(list), { limit: GROUPS.onOverview }) });
+    counted(call<QueueListDto>('GET', 'queues', { states: 'all' })).then(async (list) => {
+      if (list && update(list) && view === 'overview') update({ groups: await loadGroups(mostParked(list), { limit: GROUPS.onOverview }) });
     }),
     view === 'groups' &&
       loadGroups([address.queue ?? 'default'], { limit: GROUPS.listed, key: address.group }).then((groups) => update({ groups })),
-    stats.dead > 0 && optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
+    stats !== null && stats.dead > 0 && optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
     (view === 'overview' || view === 'queues' || view === 'groups') &&
       optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
   ]);
@@ -146,6 +146,18 @@ function chartedQueue({ view, queue }: Address): string | undefined {
 /** The rest of the page must still work if a storage lacks a feature, or if a slow request times out. */
 function optional<T>(request: Promise<T>): Promise<T | null> {
   return request.catch(() => null);
+}
+
+/** Counting is the first thing to time out under a large backlog, which is when an operator needs Pause and the bulk actions. */
+function counted<T>(request: Promise<T>): Promise<T | null> {
+  return request.catch((error: unknown) => {
+    if (error instanceof ApiError ? error.status >= 500 : error instanceof DOMException) return null;
+    throw error;
+  });
+}
+
+function agedStats(earlier: PageData | null): StatsDto | null {
+  return earlier?.stats ? { ...earlier.stats, counts_age_ms: (earlier.stats.counts_age_ms ?? 0) + Date.now() - earlier.now } : null;
 }
 
 async function loadActive(): Promise<readonly ListedJobDto[]> {

@@ -132,9 +132,10 @@ function tabs({ address, stats }: PageData): TemplateResult {
     html`<a
       href=${listWith(address, { state, waits, order: undefined })}
       aria-current=${state === address.state && (waits === 'group') === (address.waits === 'group') ? 'page' : nothing}
-      >${label} ${isNarrowed(address) ? nothing : html`<b>${count(state ? tabCount(stats, state, waits) : stats.jobs)}</b>`}</a
+      >${label}
+      ${stats === null || isNarrowed(address) ? nothing : html`<b>${count(state ? tabCount(stats, state, waits) : stats.jobs)}</b>`}</a
     >`;
-  const hasParked = Boolean(stats.waiting_for_slot) || address.waits === 'group';
+  const hasParked = Boolean(stats?.waiting_for_slot) || address.waits === 'group';
   const labelOf = (state: State) => (state === 'ready' && hasParked ? 'Waiting for a worker' : STATES[state].label);
   const [scheduled, ...others] = STATE_NAMES.map((state) => tab(labelOf(state), state));
   const parked = hasParked ? tab(WAIT_LABELS.group, 'delayed', 'group') : nothing;
@@ -220,7 +221,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
 function empty({ address, stats, found }: PageData): TemplateResult {
   const { state, text, waits, cursor } = address;
   const label = isState(state) && !waits ? `${STATES[state].label.toLowerCase()} ` : '';
-  const title = stats.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
+  const title = stats?.jobs === 0 ? 'No jobs yet' : cursor ? 'No more jobs' : 'No matching jobs';
   const none = `There are no ${label}jobs${isWaitReason(waits) ? ` ${WAIT_LABELS[waits].toLowerCase()}` : ''}${isNarrowed(address) ? ' that match the filters' : ''}.`;
   const scope = text ? ' The search covers meta, IDs, keys, types and errors, but not payloads.' : '';
   return html`<div class="empty">
@@ -263,7 +264,7 @@ function selectionBar(
     (verb) => !(isAll && verb === 'force') && allowed.every((ofJob) => ofJob.includes(verb)),
   );
   const isCounted = !isNarrowed(address) && isState(address.state) && (address.waits ?? 'group') === 'group';
-  const total = isCounted ? count(tabCount(stats, address.state, address.waits)) : '';
+  const total = isCounted && stats ? count(tabCount(stats, address.state, address.waits)) : '';
   const hasMore = found.next_cursor !== null || address.cursor !== undefined;
   const canTakeAll = !isAll && (isState(address.state) || isNarrowed(address)) && hasMore && ids.size >= rows.jobs.length;
   return html`<div class="picked row">

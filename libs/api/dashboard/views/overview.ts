@@ -41,11 +41,11 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
       <div class="two">
         ${lastHour(activity, minute, actions.readMinute, queuePicker(data))} ${queueTable(data, actions.perform)}
         <section>
-          ${heading('Why jobs died', html`<a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats.dead)}</a>`)}
+          ${heading('Why jobs died', html`<a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats?.dead)}</a>`)}
           ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5))}
         </section>
         <section>
-          ${heading('Running longest', html`<a href=${linkTo({ view: 'workers' })}>All ${count(stats.active)}</a>`)}
+          ${heading('Running longest', html`<a href=${linkTo({ view: 'workers' })}>All ${count(stats?.active)}</a>`)}
           ${
             active.length === 0
               ? html`<p><small>No jobs are running.</small></p>`
@@ -72,9 +72,9 @@ function allClear({ now, queues, stats, errors }: PageData): TemplateResult {
   if (errors === null)
     return banner('scheduled', 'Checking the dead jobs…', 'It is not known yet whether jobs have died in the last hour.');
   const oldest = Math.min(...queues.map((queue) => waitingSince(queue) ?? now));
-  const idle = stats.waiting_for_slot ? '' : 'No jobs are waiting.';
+  const idle = stats?.waiting_for_slot ? '' : 'No jobs are waiting.';
   const waiting = oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : idle;
-  if (stats.jobs > 0) return banner('done', 'All queues are keeping up', `No jobs died in the last hour. ${waiting}`);
+  if (stats?.jobs !== 0) return banner('done', 'All queues are keeping up', `No jobs died in the last hour. ${waiting}`);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
   return banner('done', 'Ready for the first job', advice);
 }
@@ -124,7 +124,8 @@ function pauseOrResume(queue: string, isPaused: boolean, isMain: boolean, { perf
 }
 
 /** Shows the count of each state in life-cycle order, linked to its jobs. */
-function flow({ now, queues, stats, errors, active, processes }: PageData): TemplateResult {
+function flow({ now, queues, stats, errors, active, processes }: PageData): Content {
+  if (stats === null) return nothing;
   const waiting = queues
     .filter(({ paused }) => !paused)
     .flatMap((queue) => waitingSince(queue) ?? [])

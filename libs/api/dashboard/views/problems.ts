@@ -22,13 +22,15 @@ export interface Problem {
 }
 
 export interface Facts extends Pick<PageData, 'now' | 'queues' | 'errors' | 'processes' | 'settings' | 'active'> {
-  readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved'>;
+  readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved' | 'counts_age_ms'> | null;
   readonly groups?: PageData['groups'];
   readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
 }
 
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
+/** Counts are only older than this if counting fails. */
+const OLD_COUNTS_MS = 30_000;
 const MAX_ERRORS = 3;
 /** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
 const INCIDENT_DEATHS = 5;
@@ -36,13 +38,19 @@ const INCIDENT_DEATHS = 5;
 /** Lists the current problems, worst first. Jobs that died more than an hour ago are ignored. */
 export function findProblems(facts: Facts): Problem[] {
   const { now, stats, queues, errors, overdue, settings } = facts;
-  const { workers, storage, unserved } = stats;
+  const { workers = { configured: 0, healthy: 0 }, storage, unserved = [], counts_age_ms: ageMs = 0 } = stats ?? {};
   const found: Problem[] = [];
-  if (!storage.writable)
+  if (storage?.writable === false)
     found.push({
       tone: 'dead',
       title: 'orchd is not accepting jobs',
       text: 'Its storage is not writable. See the service logs for the reason.',
+    });
+  if (stats === null || ageMs > OLD_COUNTS_MS)
+    found.push({
+      tone: 'waiting',
+      title: stats === null ? 'The jobs could not be counted' : `The job counts are ${duration(ageMs)} old`,
+      text: 'The storage did not count them in time. Pausing queues and deleting jobs do not depend on the counts.',
     });
   const unclaimed = noProcessClaims(facts);
   found.push(...[unclaimed, missingProcesses(facts)].filter((problem) => problem !== null));

@@ -59,7 +59,7 @@ function processRow(process: ProcessDto, { now, settings, active, stats }: PageD
   const served = queues.slice(0, MAX_QUEUES).map(({ queue, workers: own }) => `${queue}\u00a0${count(workersOf(queue, own))}`);
   const isMissing = state === 'missing';
   // The stored jobs are more recent than the last heartbeat, but only the first 1,000 of them are loaded.
-  const held = stats.active > active.length && !isMissing ? process.busy : active.filter(({ owner }) => owner === id).length;
+  const held = stats && stats.active > active.length && !isMissing ? process.busy : active.filter(({ owner }) => owner === id).length;
   const origin = pid === null ? 'remote worker' : `${host}, pid ${pid}, version ${version}`;
   return html`<tr>
     <th scope="row" class="wrap">
@@ -106,11 +106,12 @@ function processButton({ id, state, stopped }: ProcessDto, perform: Perform): Co
 
 function runningSection(data: PageData, perform: Perform): TemplateResult {
   const { active, stats, processes } = data;
+  const total = stats?.active ?? active.length;
   const stranded = strandedNote(active, processes);
-  const running = `${jobs(stats.active)} ${stats.active === 1 ? 'is' : 'are'} ${stranded ? `marked as running, ${stranded}` : 'running'}`;
+  const running = `${jobs(total)} ${total === 1 ? 'is' : 'are'} ${stranded ? `marked as running, ${stranded}` : 'running'}`;
   if (active.length === 0) return html`<h2>No jobs are running</h2>`;
   return html`<section>
-    ${heading(running, stats.active > active.length ? html`<small>Showing the first ${count(active.length)}</small>` : nothing)}
+    ${heading(running, total > active.length ? html`<small>Showing the first ${count(active.length)}</small>` : nothing)}
     <table class="stack work" aria-label="Running jobs by queue, longest first">
       ${tableHead({ Job: 'lead', Started: 'n when', 'Process and progress': 'text far' }, 'Action')}
       ${[...Map.groupBy(active, ({ queue }) => queue)].map(

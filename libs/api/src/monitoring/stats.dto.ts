@@ -18,6 +18,8 @@ export type StatsDto = {
   done: number;
   dead: number;
   cancelled: number;
+  /** How long ago the jobs were counted, in ms. It is absent if they were counted for this request. */
+  counts_age_ms?: number;
   /** How many jobs this process has enqueued since it started. */
   submitted: number;
   /** How many failures in this process led to another attempt. */
