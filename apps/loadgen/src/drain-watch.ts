@@ -26,7 +26,7 @@ const STATS_TIMEOUT_MS = 5_000;
 /** A target that reports no count for this long is considered unreachable. The counts of the others then apply to the shared queue. */
 const UNREACHABLE_MS = 1_000;
 
-const STATS: Request = { method: 'GET', path: '/stats', headers: null, body: null, timeoutMs: STATS_TIMEOUT_MS };
+const STATS: Request = { method: 'GET', path: '/stats', headers: ['cache-control', 'no-cache'], body: null, timeoutMs: STATS_TIMEOUT_MS };
 
 interface Watched {
   readonly connection: Connection;

@@ -35,7 +35,7 @@ export function backlogOf(counts: Pick<StatsDto, 'ready' | 'delayed' | 'waiting_
   return { waiting: ready + parked, parked, delayed: Math.max(0, delayed - parked) };
 }
 
-export function queueTable({ queues, partial }: AllQueuesDto): string {
+export function queueTable({ queues, partial, counts_age_ms: ageMs = 0 }: AllQueuesDto): string {
   const hasParked = queues.some((queue) => queue.waiting_for_slot);
   const rows = queues.map((counts) => {
     const { queue, active, done, dead, paused } = counts;
@@ -45,7 +45,12 @@ export function queueTable({ queues, partial }: AllQueuesDto): string {
     return [plain(queue), waiting, ...(hasParked ? [parked] : []), oldest, active, delayed, done, dead, paused ? pauseText(counts) : ''];
   });
   const note = partial.length === 0 ? '' : `The counts of ${partial.join(', ')} jobs are lower bounds.\n`;
-  return table(['QUEUE', 'WAITING', ...(hasParked ? ['FOR A SLOT'] : []), 'OLDEST', 'RUNNING', 'DELAYED', 'DONE', 'DEAD', ''], rows) + note;
+  const counted = ageMs < 1000 ? '' : `The jobs were counted ${age(ageMs)} ago.\n`;
+  return (
+    table(['QUEUE', 'WAITING', ...(hasParked ? ['FOR A SLOT'] : []), 'OLDEST', 'RUNNING', 'DELAYED', 'DONE', 'DEAD', ''], rows) +
+    note +
+    counted
+  );
 }
 
 function pauseText({ paused_until: until, rate_limited: isLimited }: Pick<QueueDto, 'paused_until' | 'rate_limited'>): string {

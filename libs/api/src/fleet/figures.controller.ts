@@ -78,8 +78,9 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   /** Workers report a wait only when they start a job, so jobs that are still waiting must be sampled. */
   async #sampleQueues(): Promise<void> {
     try {
-      const queues = await this.slotWaits.addTo(await listQueues(this.storage));
-      this.#trend.add(queues);
+      const recent = await this.storage.recentCounts();
+      const queues = await this.slotWaits.addTo(await listQueues(this.storage, recent));
+      if (recent?.counts !== null) this.#trend.add(queues, recent?.ageMs);
       for (const { queue, paused, oldest_at: readyAt, oldest_slot_wait_at: parkedAt } of queues) {
         const at = Math.min(readyAt ?? Infinity, parkedAt ?? Infinity);
         if (!paused && at !== Infinity) this.queue.fleet.figures.waiting(queue, Date.now() - at);

@@ -24,8 +24,8 @@ export class BacklogTrend {
 
   constructor(private readonly nowMs: () => number = () => performance.now()) {}
 
-  add(queues: readonly QueueDto[]): void {
-    const atMs = this.nowMs();
+  add(queues: readonly QueueDto[], ageMs = 0): void {
+    const atMs = this.nowMs() - ageMs;
     this.#queues = queues;
     this.#latest = { atMs, backlogs: new Map(queues.map(({ queue, ready, waiting_for_slot: parked = 0 }) => [queue, ready + parked])) };
     this.#samples = this.#samples.filter((sample) => atMs - sample.atMs <= WINDOW_MS.max);

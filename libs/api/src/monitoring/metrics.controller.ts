@@ -58,6 +58,7 @@ const LABELLED = {
     'Jobs stored, by state. Jobs that wait for a slot in their group count as waiting_for_slot, not as delayed.',
     ['state'],
   ],
+  countsAge: ['orchd_counts_age_seconds', 'How long ago the jobs were counted on PostgreSQL.', []],
   queueJobs: ['orchd_queue_jobs', 'Jobs that are ready, active or waiting_for_slot, by queue.', ['queue', 'state']],
   queuePaused: ['orchd_queue_paused', '1 while a queue is paused.', ['queue']],
   oldestReady: ['orchd_queue_oldest_ready_seconds', 'How long the oldest ready job of a queue has waited.', ['queue']],
@@ -102,10 +103,16 @@ export class MetricsController {
   @Operation({ id: 'getMetrics', scope: 'read', lenient: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
-    const [counts, queues, unserved, dead, overdue, processes] = await Promise.all([
-      this.#read(this.storage.counts(), null),
+    const reading = this.storage.recentCounts();
+    const [cached, counts, queues, unserved, dead, overdue, processes] = await Promise.all([
+      this.#read(reading, null),
       this.#read(
-        listQueues(this.storage).then((listed) => this.slotWaits.addTo(listed)),
+        reading.then((recent) => (recent ? recent.counts : this.storage.counts())),
+        null,
+      ),
+      this.#read(
+        // Lower bounds would look like a backlog that has shrunk.
+        reading.then(async (recent) => (recent?.counts === null ? [] : this.slotWaits.addTo(await listQueues(this.storage, recent)))),
         [],
       ),
       this.#read(this.queue.unserved(), []),
@@ -115,6 +122,8 @@ export class MetricsController {
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
+    if (cached?.counts) gauges.countsAge.set(cached.ageMs / MS_PER_S);
+    else gauges.countsAge.remove();
     for (const [state, count] of Object.entries(counts ? byState(counts, queues) : {})) gauges.jobs.set({ state }, count);
     for (const queue of mostRelevant(queues)) this.#setQueue(queue);
     const kinds = new Set<string>();

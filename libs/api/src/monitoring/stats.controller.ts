@@ -1,8 +1,9 @@
-import { Get } from '@nestjs/common';
+import { Get, Req } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
-import { StorageAdapter } from '@orchd/storage/core';
+import { StorageAdapter, type RecentCounts } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import type { StatsDto, UnservedJobsDto } from './stats.dto.js';
+import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
 
 const MS_PER_S = 1000;
@@ -15,14 +16,21 @@ export class StatsController {
     private readonly remote: RemoteWorkers,
   ) {}
 
-  /** Get job counts and process statistics. The request never waits for the disk. */
+  /**
+   * Get job counts and process statistics. The request never waits for the disk. On PostgreSQL, the counts are cached from 10,000 jobs, or from
+   * 250,000 jobs if the request has `Cache-Control: no-cache`.
+   */
   @Get()
   @Operation({ id: 'getStats', scope: 'read', lenient: true, responses: { 200: 'The statistics.' } })
-  async get(): Promise<StatsDto> {
-    const [stats, unserved] = await Promise.all([this.queue.stats(), this.queue.unserved()]);
+  async get(@Req() { headers }: HttpRequest): Promise<StatsDto> {
+    const recent = headers['cache-control']?.includes('no-cache') ? null : await this.storage.recentCounts();
+    const [stats, unserved] = await Promise.all([
+      recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),
+      this.queue.unserved(),
+    ]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = this.remote.addTo(stats);
     const { ready, delayed, active, done, dead, cancelled } = counts;
-    const parked = delayed === 0 ? 0 : await this.#waitingForSlot();
+    const parked = delayed === 0 ? 0 : await this.#waitingForSlot(recent);
     const { configured, healthy, busy, replaced, zombies, longestRunMs } = workers;
     const { kind, durability } = this.storage.capabilities;
     const { writable, figures } = this.storage.health();
@@ -35,6 +43,7 @@ export class StatsController {
       done,
       dead,
       cancelled,
+      ...(recent?.ageMs && { counts_age_ms: recent.ageMs }),
       submitted,
       retried,
       requeued,
@@ -58,8 +67,9 @@ export class StatsController {
     };
   }
 
-  async #waitingForSlot(): Promise<number> {
-    const queues = this.storage.capabilities.groups ? await this.queue.queues() : [];
+  async #waitingForSlot(recent: RecentCounts | null): Promise<number> {
+    if (!this.storage.capabilities.groups) return 0;
+    const queues = recent?.counts ? recent.queues : await this.queue.queues();
     return queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
   }
 }

@@ -1,13 +1,13 @@
 import type { Fleet } from '@orchd/queue';
-import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage/core';
+import { noJobs, type JobCounts, type QueueStates, type RecentCounts, type StorageAdapter } from '@orchd/storage/core';
 import type { AllQueuesDto, QueueDto } from './queue.dto.js';
 
 /** A pause and the heartbeat that reports it are separate writes, so their times differ slightly. */
 const SAME_PAUSE_MS = 2000;
 
 /** Lists the queues that are paused or have jobs that are ready, active or waiting for a slot, sorted by name. */
-export async function listQueues(storage: StorageAdapter): Promise<QueueDto[]> {
-  const [queues, backlogs] = await Promise.all([storage.queues(), storage.backlog()]);
+export async function listQueues(storage: StorageAdapter, recent: RecentCounts | null): Promise<QueueDto[]> {
+  const [queues, backlogs] = recent ? [recent.queues, recent.backlog] : await Promise.all([storage.queues(), storage.backlog()]);
   const oldest = new Map<string, number>();
   // The time is capped at now, because a job may have been made ready ahead of time.
   for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));

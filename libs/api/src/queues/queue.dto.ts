@@ -35,6 +35,8 @@ export interface QueueListDto {
   readonly queues: readonly QueueDto[];
   /** The states whose counts are lower bounds. Present with `states=all`. */
   readonly partial?: readonly JobState[];
+  /** How long ago the jobs were counted, in ms. It is absent if they were counted for this request. */
+  readonly counts_age_ms?: number;
 }
 
 /** The response to `GET /queues?states=all`. */
@@ -42,6 +44,8 @@ export interface AllQueuesDto {
   readonly queues: readonly (QueueDto & JobCounts)[];
   /** The states whose counts are lower bounds. */
   readonly partial: readonly JobState[];
+  /** How long ago the jobs were counted, in ms. It is absent if they were counted for this request. */
+  readonly counts_age_ms?: number;
 }
 
 /** Whether a queue is paused. */

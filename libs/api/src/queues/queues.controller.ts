@@ -1,6 +1,6 @@
 import { Get, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
-import { StorageAdapter, type JobState } from '@orchd/storage/core';
+import { StorageAdapter, type JobState, type RecentCounts } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import type { QueueCountsDto } from '../jobs/job.dto.js';
@@ -39,11 +39,13 @@ export class QueuesController {
   @Get()
   @Operation({ id: 'listQueues', scope: 'read', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
-    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues() };
+    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues(null) };
+    const recent = await this.storage.recentCounts();
     // The dead count is the cache key, because it must not lag during an incident.
-    const allStates = this.storage.counts().then(({ dead }) => this.#states.get(dead));
-    const busy = this.#busyQueues().then((queues) => this.slotWaits.addTo(queues));
-    return withAllStates(...(await Promise.all([busy, allStates])));
+    const allStates = recent?.states ?? this.storage.counts().then(({ dead }) => this.#states.get(dead));
+    const busy = this.#busyQueues(recent).then((queues) => this.slotWaits.addTo(queues));
+    const all = withAllStates(...(await Promise.all([busy, allStates])));
+    return recent ? { ...all, partial: recent.states.partial, counts_age_ms: recent.ageMs || undefined } : all;
   }
 
   /** Count the jobs of one queue by state. */
@@ -71,7 +73,13 @@ export class QueuesController {
       `the queue '${queue}' is paused${forMs === undefined ? '' : ` for ${forMs} ms`}${known ? '' : ', but it has no jobs, workers or schedule'}`,
     );
     // An earlier pause may last longer than this one.
-    const queues = forMs === undefined ? [] : await this.queue.queues().catch(() => []);
+    const queues =
+      forMs === undefined
+        ? []
+        : await this.storage
+            .recentCounts()
+            .then((recent) => recent?.queues ?? this.queue.queues())
+            .catch(() => []);
     return { queue, paused: true, known, paused_until: queues.find((counts) => counts.queue === queue)?.pausedUntil };
   }
 
@@ -84,8 +92,8 @@ export class QueuesController {
     return { queue, paused: false };
   }
 
-  async #busyQueues(): Promise<QueueDto[]> {
-    return withRateLimits(await listQueues(this.storage), this.queue.fleet, this.storage);
+  async #busyQueues(recent: RecentCounts | null): Promise<QueueDto[]> {
+    return withRateLimits(await listQueues(this.storage, recent), this.queue.fleet, this.storage);
   }
 
   /** Checks whether anything other than the pause uses this name, which may be a typo. */

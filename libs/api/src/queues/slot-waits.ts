@@ -1,10 +1,12 @@
 import { Injectable } from '@nestjs/common';
-import { StorageAdapter } from '@orchd/storage/core';
+import { LIMITS, StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import type { QueueDto } from './queue.dto.js';
 
 const MAX_QUEUES = 20;
 const PAGE = 200;
+/** So few jobs are found faster through their groups than among all delayed jobs. */
+const FEW_JOBS = 1000;
 /** How long the search in one queue may take. */
 const PATIENCE_MS = 100;
 
@@ -28,23 +30,33 @@ export class SlotWaits {
   }
 
   async #sample(): Promise<ReadonlyMap<string, number | undefined>> {
-    const longest = (await this.storage.queues())
+    const longest = ((await this.storage.recentCounts())?.queues ?? (await this.storage.queues()))
       .filter(({ waitingForSlot }) => waitingForSlot)
       .sort((a, b) => b.waitingForSlot! - a.waitingForSlot!)
       .slice(0, MAX_QUEUES);
-    return new Map(await Promise.all(longest.map(async ({ queue }) => [queue, await this.#oldestIn(queue)] as const)));
+    return new Map(
+      await Promise.all(longest.map(async ({ queue, waitingForSlot }) => [queue, await this.#oldestIn(queue, waitingForSlot!)] as const)),
+    );
   }
 
-  async #oldestIn(queue: string): Promise<number | undefined> {
+  async #oldestIn(queue: string, jobs: number): Promise<number | undefined> {
+    if (jobs <= FEW_JOBS && this.storage.capabilities.groupHolds) {
+      const { groups } = await this.storage.groups(queue, { limit: LIMITS.groups });
+      return earliest(groups.flatMap(({ oldestAt }) => oldestAt ?? []));
+    }
     const startMs = performance.now();
     let cursor: string | undefined;
     do {
       const page = await this.storage.list({ state: 'delayed', queue, cursor, limit: PAGE, brief: true, patienceMs: PATIENCE_MS });
       const dueTimes = page.jobs.filter(({ waitsFor }) => waitsFor === 'group').map(({ runAt }) => runAt);
-      // The time is capped at now, because a job may have been run ahead of time.
-      if (dueTimes.length > 0) return Math.min(...dueTimes, Date.now());
+      if (dueTimes.length > 0) return earliest(dueTimes);
       cursor = page.nextCursor ?? undefined;
     } while (cursor !== undefined && performance.now() - startMs < PATIENCE_MS);
     return undefined;
   }
+}
+
+/** The time is capped at now, because a job may have been run ahead of time. */
+function earliest(dueTimes: readonly number[]): number | undefined {
+  return dueTimes.length === 0 ? undefined : Math.min(...dueTimes, Date.now());
 }

@@ -14,13 +14,14 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   if (!('call' in adapter) || (adapter as object) instanceof StorageAdapter) return adapter;
   addAckBroadcast(adapter);
-  if ('doRefund' in (adapter as object)) return adapter;
+  const knowsAllOptions = 'doRefund' in (adapter as object);
   const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {
     for (const [name, method] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
       if (!(name in adapter)) Object.defineProperty(adapter, name, method);
     }
   }
+  if (knowsAllOptions) return adapter;
   for (const name of ['enqueue', 'release', 'prune'] as const) {
     checkFirst(adapter, name, (...args) => {
       const option = newerOption(name, args);

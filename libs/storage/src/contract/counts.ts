@@ -1,5 +1,5 @@
 import type { JobState } from './job-record.js';
-import type { JobCounts } from './storage-types.js';
+import type { JobCounts, QueueCounts } from './storage-types.js';
 
 /** The number of jobs by queue and state. */
 export interface QueueStates {
@@ -7,6 +7,17 @@ export interface QueueStates {
   readonly queues: readonly { readonly queue: string; readonly counts: JobCounts }[];
   /** The states that have too many jobs to count them all. Their counts are lower bounds. */
   readonly partial: readonly JobState[];
+}
+
+/** The results of `counts`, `queues`, `queueStates` and `backlog`, derived from one count that may be cached. */
+export interface RecentCounts {
+  /** How long ago the jobs were counted, or 0 if they were counted for this call. Pauses are always current. */
+  readonly ageMs: number;
+  /** It is null if no count has finished yet. The numbers in the other fields are then lower bounds. */
+  readonly counts: JobCounts | null;
+  readonly queues: QueueCounts[];
+  readonly states: QueueStates;
+  readonly backlog: Backlog[];
 }
 
 /** A partial count of the jobs in one queue and state. */

@@ -4,7 +4,7 @@ import { withQuery, type AnyTransaction } from './orm-transactions.js';
 import { checkRelease, checkSavedQuery, checkTransaction, checkUpdate } from './arguments.js';
 import { requireCapability } from './capabilities.js';
 import type { GroupList, GroupQuery } from './composition.js';
-import type { Backlog, QueueStates } from './counts.js';
+import type { Backlog, QueueStates, RecentCounts } from './counts.js';
 import { hasCode } from './errors.js';
 import {
   hasFilters,
@@ -261,6 +261,11 @@ export abstract class StorageAdapter extends StorageCoordination {
       }
       return this.doExportAll();
     });
+  }
+
+  /** Returns cached counts for monitoring, or null if the adapter has no such cache and its other methods should be used. */
+  recentCounts(): Promise<RecentCounts | null> {
+    return this.call(() => this.doRecentCounts());
   }
 
   /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */

@@ -3,7 +3,7 @@ import { unsupported } from './capabilities.js';
 import { inCleanContext } from './clean-context.js';
 import { MAX_TIMER_MS, systemClock } from './clock.js';
 import type { GroupList } from './composition.js';
-import { sumBacklogs, sumQueueStates, type Backlog, type QueueStates } from './counts.js';
+import { sumBacklogs, sumQueueStates, type Backlog, type QueueStates, type RecentCounts } from './counts.js';
 import { hasCode, OrchdError } from './errors.js';
 import { jobIsRunning, type JobUpdate } from './job-management.js';
 import { JOB_STATES, LIMITS, type JobError, type JobRecord, type JobState, type Lease } from './job-record.js';
@@ -122,6 +122,11 @@ export abstract class StorageBackend {
   /** Requires the `exports` capability. No job is active when it is called. */
   protected doExportAll(): Promise<StorageExport> {
     throw unsupported(this.capabilities, 'exports', 'from');
+  }
+
+  /** Override this if counting has to read every job. The default implementation returns null. */
+  protected doRecentCounts(): Promise<RecentCounts | null> {
+    return Promise.resolve(null);
   }
 
   /** The default implementation lists the queues. */

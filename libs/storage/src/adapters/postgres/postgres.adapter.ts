@@ -4,7 +4,16 @@ import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSigna
 import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
 import type { JobError, JobImporter, JobPage, JobRecord, JobState, JobUpdate, Lease, ListQuery } from '../../contract/index.js';
 import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs, PrunePolicy, QueueCounts } from '../../contract/index.js';
-import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
+import type {
+  QueueStates,
+  RecentCounts,
+  RecordChange,
+  RecordQuery,
+  RequeueReason,
+  SavedPage,
+  SavedQuery,
+  ScheduleChange,
+} from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
 import type { StoredSignal, Transaction, StorageExport } from '../../contract/index.js';
 import { sleep } from '../../contract/real-time.js';
@@ -437,6 +446,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override doQueues(): Promise<QueueCounts[]> {
     return this.#counter.queues();
+  }
+
+  protected override doRecentCounts(): Promise<RecentCounts> {
+    return this.#counter.recentCounts();
   }
 
   protected override doIsPaused(queue: string): Promise<boolean> {

@@ -21,6 +21,17 @@ export const queueStates: KitChapter = {
         const busy = { queue: 'default', counts: { delayed: 3, ready: 2, active: 1, done: 1, dead: 0, cancelled: 1 } };
         const mail = { queue: 'mail', counts: { ...noJobs(), dead: 1 } };
         assert.deepEqual(await bench.adapter.queueStates(), { queues: [busy, mail], partial: [] });
+        const { adapter } = bench;
+        const recent = await adapter.recentCounts();
+        if (recent?.ageMs === 0) {
+          const [counts, queues, states, backlog] = await Promise.all([
+            adapter.counts(),
+            adapter.queues(),
+            adapter.queueStates(),
+            adapter.backlog(),
+          ]);
+          assert.deepEqual(recent, { ageMs: 0, counts, queues, states, backlog });
+        }
         for (const name of ['default', 'mail', 'unused']) {
           const isWanted = ({ queue }: { queue: string }): boolean => queue === name;
           assert.deepEqual((await bench.adapter.queueStates(name)).queues.filter(isWanted), [busy, mail].filter(isWanted));

@@ -1,4 +1,4 @@
-import { noJobs, sumBacklogs, sumPending, sumQueueStates } from '../../../contract/index.js';
+import { JOB_STATES, noJobs, sumBacklogs, sumPending, sumQueueStates } from '../../../contract/index.js';
 import type {
   Backlog,
   Clock,
@@ -7,11 +7,13 @@ import type {
   PendingJobs,
   QueueCounts,
   QueueStates,
+  RecentCounts,
   StateCount,
 } from '../../../contract/index.js';
 import type { Run } from '../connection/postgres-connections.js';
 import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
 import { NEVER } from '../schema/composition-schema.sql.js';
+import { CountCache, FEW_JOBS, MANY_JOBS, STALE_MS, total } from './count-cache.js';
 
 const IS_PARKED = sinceVersion2(`state = 'delayed' AND run_at = ${NEVER} AND waits_for IS NOT DISTINCT FROM 'group'`, 'false');
 
@@ -89,11 +91,10 @@ SELECT queue, ${sinceVersion2('until', 'NULL')} AS until FROM orchd.paused WHERE
 
 type Group = StateCount & Pick<Backlog, 'type' | 'oldestAt'> & { readonly parked: number };
 
-/** From this many jobs, counts are cached. */
-const MANY_JOBS = 250_000;
-const CACHE_MS = 10_000;
-/** While the jobs are counted again, a result of up to this age is returned, so that the dashboard does not wait for the scan. */
-const STALE_MS = 30_000;
+interface Pause {
+  readonly queue: string;
+  readonly until: number | null;
+}
 
 /** Counts jobs by reading their rows. With a table of counters, all of the application's transactions would wait for the same row. */
 export class JobCounter {
@@ -101,13 +102,14 @@ export class JobCounter {
   #isLarge: boolean | null = null;
   /** If most jobs are delayed or finished, reading the table is faster than reading them through their indexes. */
   #areMostJobsBusy = true;
-  #last: { readonly groups: Group[]; readonly atMs: number } | null = null;
-  #counting: Promise<Group[]> | null = null;
+  readonly #cache: CountCache<Group>;
 
   constructor(
     private readonly run: Run,
     private readonly clock: Clock,
-  ) {}
+  ) {
+    this.#cache = new CountCache(() => this.#countAll(), clock);
+  }
 
   async wallTime(): Promise<number> {
     const [row] = await this.run<{ now: number }>(WALL_TIME);
@@ -115,9 +117,25 @@ export class JobCounter {
   }
 
   async counts(): Promise<JobCounts> {
-    const counts = noJobs();
-    for (const { state, jobs } of await this.#groups<StateCount>(COUNT_STATES)) counts[state] += jobs;
-    return counts;
+    return sumStates(await this.#groups<StateCount>(COUNT_STATES));
+  }
+
+  async recentCounts(): Promise<RecentCounts> {
+    const calledMs = this.clock.monoMs();
+    const last = await this.#cache.lastKnown();
+    const ageMs = last === null || last.atMs >= calledMs ? 0 : Math.ceil(this.clock.monoMs() - last.atMs);
+    const ready = last?.rows.filter(({ state }) => state === 'ready') ?? [];
+    // An old count would make a queue that keeps up look late, so it only replaces reading a long backlog.
+    const knowsBacklog = last !== null && (ageMs === 0 || (ageMs < STALE_MS && total(ready) >= FEW_JOBS));
+    const [pauses, backlog] = await Promise.all([
+      this.run<Pause>(PAUSED),
+      knowsBacklog
+        ? sumBacklogs(ready.map(({ queue, type, jobs, oldestAt }) => ({ queue, type, ready: jobs, oldestAt, hasMore: false })))
+        : this.backlog(),
+    ]);
+    const rows = last?.rows ?? backlog.map((front): Group => ({ ...front, state: 'ready', jobs: front.ready, parked: 0 }));
+    const states = sumQueueStates(rows, last === null ? JOB_STATES : []);
+    return { ageMs, counts: last && sumStates(rows), queues: sumQueues(rows, pauses), states, backlog };
   }
 
   async queueStates(queue?: string): Promise<QueueStates> {
@@ -128,16 +146,7 @@ export class JobCounter {
   }
 
   async queues(): Promise<QueueCounts[]> {
-    const [groups, pauses] = await Promise.all([this.#groups(COUNT_BUSY), this.run<{ queue: string; until: number | null }>(PAUSED)]);
-    const queues = new Map<string, QueueCounts>();
-    for (const { queue, until } of pauses)
-      queues.set(queue, { queue, paused: true, ...(until !== null && { pausedUntil: until }), ready: 0, active: 0 });
-    for (const { queue, state, jobs, parked } of groups) {
-      const counts = queues.get(queue) ?? { queue, paused: false, ready: 0, active: 0 };
-      if (state === 'ready' || state === 'active') queues.set(queue, { ...counts, [state]: counts[state] + jobs });
-      else if (parked > 0) queues.set(queue, { ...counts, waitingForSlot: (counts.waitingForSlot ?? 0) + parked });
-    }
-    return [...queues.keys()].sort().map((queue) => queues.get(queue)!);
+    return sumQueues(...(await Promise.all([this.#groups(COUNT_BUSY), this.run<Pause>(PAUSED)])));
   }
 
   async isPaused(queue: string): Promise<boolean> {
@@ -154,18 +163,8 @@ export class JobCounter {
 
   /** Returns the groups that the statement selects. A cached result may contain additional ones, and is also divided by type. */
   async #groups<Row extends StateCount = Group>(statement: Statement): Promise<(Row | Group)[]> {
-    if (this.#isLarge === null) await this.#cached();
-    return this.#isLarge ? this.#cached() : this.#count<Row>(statement);
-  }
-
-  async #cached(): Promise<Group[]> {
-    const last = this.#last;
-    const ageMs = this.clock.monoMs() - (last?.atMs ?? -Infinity);
-    if (last !== null && ageMs < CACHE_MS) return last.groups;
-    this.#counting ??= this.#countAll().finally(() => (this.#counting = null));
-    if (last === null || ageMs >= STALE_MS) return this.#counting;
-    this.#counting.catch(() => (this.#last = null)); // The next call reports the error.
-    return last.groups;
+    const cached = this.#isLarge === false ? null : await this.#cache.recent();
+    return cached !== null && cached.jobs >= MANY_JOBS ? cached.rows : this.#count<Row>(statement);
   }
 
   async #count<Row extends StateCount>(statement: Statement, values?: readonly unknown[]): Promise<Row[]> {
@@ -175,14 +174,26 @@ export class JobCounter {
   }
 
   async #countAll(): Promise<Group[]> {
-    const atMs = this.clock.monoMs();
     const groups = await this.run<Group>(COUNT_ALL);
     this.#isLarge = total(groups) >= MANY_JOBS;
-    this.#last = this.#isLarge ? { groups, atMs } : null;
     return groups;
   }
 }
 
-function total(counts: readonly StateCount[]): number {
-  return counts.reduce((sum, { jobs }) => sum + jobs, 0);
+function sumStates(rows: readonly StateCount[]): JobCounts {
+  const counts = noJobs();
+  for (const { state, jobs } of rows) counts[state] += jobs;
+  return counts;
+}
+
+function sumQueues(groups: readonly Group[], pauses: readonly Pause[]): QueueCounts[] {
+  const queues = new Map<string, QueueCounts>();
+  for (const { queue, until } of pauses)
+    queues.set(queue, { queue, paused: true, ...(until !== null && { pausedUntil: until }), ready: 0, active: 0 });
+  for (const { queue, state, jobs, parked } of groups) {
+    const counts = queues.get(queue) ?? { queue, paused: false, ready: 0, active: 0 };
+    if (state === 'ready' || state === 'active') queues.set(queue, { ...counts, [state]: counts[state] + jobs });
+    else if (parked > 0) queues.set(queue, { ...counts, waitingForSlot: (counts.waitingForSlot ?? 0) + parked });
+  }
+  return [...queues.keys()].sort().map((queue) => queues.get(queue)!);
 }
