@@ -8,8 +8,8 @@ export type PostgresPassword = string | (() => string | Promise<string>);
 
 export interface PostgresStorageOptions {
   /**
-   * `postgres://[user[:password]@]host[:port]/database`, followed by any parameters that `pg` accepts, `connect_timeout`, `notify` or
-   * `pool_mode`. Default: `postgres://127.0.0.1:5432/postgres`.
+   * `postgres://[user[:password]@]host[:port]/database`, followed by any parameters that `pg` accepts, `connect_timeout`, `notify`,
+   * `pipeline` or `pool_mode`. Default: `postgres://127.0.0.1:5432/postgres`.
    */
   readonly url?: string;
   /** Overrides the password in the URL. Pass a function for short-lived tokens. */
@@ -60,6 +60,7 @@ export interface Database {
 export interface CheckedOptions extends Database {
   readonly connections: number;
   readonly notify: boolean;
+  readonly pipeline: boolean;
   readonly durability: PostgresDurability;
   readonly outageWaitMs: number;
 }
@@ -73,7 +74,7 @@ const URL_FORM = 'must have the form postgres://user:password@host:5432/database
 /** Applies the defaults. Throws `invalid_argument` for a bad option. */
 export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOptions {
   const url = checkPostgresUrl(options.url ?? DEFAULT_URL);
-  const { password, schema = DEFAULT_SCHEMA, connections = DEFAULT_CONNECTIONS, notify = notifyParameter(url) } = options;
+  const { password, schema = DEFAULT_SCHEMA, connections = DEFAULT_CONNECTIONS, notify = flagParameter(url, 'notify') } = options;
   const { durability = 'auto' } = options;
   if (!['undefined', 'string', 'function'].includes(typeof password))
     throw new InvalidArgumentError('password', 'must be a string or a function that returns one');
@@ -83,6 +84,7 @@ export function checkPostgresOptions(options: PostgresStorageOptions): CheckedOp
     password,
     connections: checkInteger('connections', connections, 1),
     notify: checkFlag('notify', notify),
+    pipeline: flagParameter(url, 'pipeline'),
     durability: checkChoice('durability', durability, POSTGRES_DURABILITIES),
     outageWaitMs: checkOutageWait(options.outageWaitMs),
   };
@@ -116,8 +118,8 @@ export function poolModeOf(url: string): PoolMode | null {
   return mode === 'session' || mode === 'transaction' ? mode : null;
 }
 
-function notifyParameter(url: string): boolean {
-  const notify = trueOrFalse(urlParameters(url).get('notify') ?? 'true');
-  if (notify === null) throw new InvalidArgumentError('postgresUrl', 'the parameter notify must be true or false');
-  return notify;
+function flagParameter(url: string, name: string): boolean {
+  const flag = trueOrFalse(urlParameters(url).get(name) ?? 'true');
+  if (flag === null) throw new InvalidArgumentError('postgresUrl', `the parameter ${name} must be true or false`);
+  return flag;
 }

@@ -22,8 +22,10 @@ import { PendingClaims, type ClaimReply } from '../../long-poll/pending-claims.j
 import { OutageGate } from '../../outage/outage-gate.js';
 import { Broadcaster } from './connection/broadcaster.js';
 import { LockWaits } from './connection/lock-waits.js';
+import { forwardsNotifications } from './connection/poolers.js';
 import { PostgresConnections } from './connection/postgres-connections.js';
 import { isTransient, leaseLost } from './connection/server-errors.js';
+import { durabilityOf } from './connection/server-facts.js';
 import { unusedParameterWarnings } from './connection/url-parameters.js';
 import { ClaimCalls } from './delivery/claim-calls.js';
 import { WAIT } from './delivery/claim.sql.js';
@@ -50,7 +52,7 @@ import { Bookmarks } from './old-snapshots/bookmarks.js';
 import { checkPostgresOptions, type CheckedOptions, type PostgresStorageOptions, type Warn } from './postgres-options.js';
 import { RECORD_TABLE } from './schema/additions.sql.js';
 import { needOf } from './schema/composed-rows.js';
-import { prepareSchema, type PreparedServer } from './schema/migrations.js';
+import { openSchema, type OpenedServer } from './schema/open-schema.js';
 import { SchemaState, type Need } from './schema/schema-state.js';
 import { CLEAN_UP_VERSION } from './schema/schema.sql.js';
 import { ServerExport } from '../../moving/server-export.js';
@@ -59,9 +61,6 @@ import { PostgresExport } from './moving/postgres-export.js';
 const CAPABILITIES = { kind: 'postgres', shared: true, persistent: true, transactions: true, ...BUILT_IN_CAPABILITIES };
 
 const RETRY_OPEN_MS = 250;
-const SHARED_SESSIONS = 'a pooler in transaction mode does not forward notifications, so workers poll for jobs';
-const UNPROVEN_SESSIONS =
-  'a pooler or proxy may share its sessions, so each call takes three round trips; if it does not, add pool_mode=session to the PostgreSQL URL';
 
 /**
  * Stores jobs in a PostgreSQL table that any number of processes can share. Each state transition is one statement. Short statements are
@@ -76,6 +75,9 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   readonly #warn: Warn;
   /** Resolves when the process listens for jobs. Only a process that claims jobs needs the connection for that. */
   #listening: Promise<unknown> | 'done' | null = null;
+  #canListen = false;
+  /** Resolves when `#canListen` is final. Behind a pooler that takes several round trips, for which an enqueue need not wait. */
+  #poolerCheck = Promise.resolve();
   readonly #schema: SchemaState;
   readonly #watch: ServerWatch;
   readonly #outage: OutageGate;
@@ -143,26 +145,20 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override async doOpen(): Promise<void> {
     const server = await openServer(this.#options, this.#watch, this.#warn, () => this.isClosing);
-    const { durability, sessions } = server;
-    const sharesSessions = sessions === 'shared';
+    const { client, facts, ownsSession } = server;
+    const durability = this.#options.durability === 'auto' ? durabilityOf(facts) : this.#options.durability;
     await this.#schema.open(server);
     this.#capabilities = { ...CAPABILITIES, durability, records: this.#schema.has(RECORD_TABLE) };
     this.#connections = new PostgresConnections({
       ...this.#options,
+      first: client && { client, ownsSession },
       outage: this.#outage,
       schemaVersion: () => this.#schema.version,
       onCall: this.#watch.onCall,
     });
     const { run } = this.#connections;
-    const isNotified = this.#options.notify && !sharesSessions;
     const bookmarks = (this.#bookmarks = new Bookmarks(run, this.#clock, () => this.#watch.snapshot.ageMs));
-    this.#pending = new PendingClaims({
-      clock: this.#clock,
-      ask: (request) => this.#claimNow(request),
-      giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0))), // If a release fails, the lease expires instead.
-      announce: isNotified ? (queue, forMs) => run(WAIT, [queue, this.#watch.process, forMs]) : null,
-      sweep: this.#watch.sweep(this.#connections, isNotified),
-    });
+    this.#setUpWaiting(ownsSession);
     this.#reconciler = new Reconciler(run, bookmarks, (queue) => this.#pending.wake(queue), this.#warn);
     const { reconcile } = this.#reconciler;
     const locks = new LockWaits(this.#clock);
@@ -182,7 +178,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#notifier = new JobNotifier({
       database: this.#options,
       clock: this.#clock,
-      canListen: !sharesSessions,
+      canListen: () => this.#canListen,
       wasInUse: this.#watch.wasInUse,
       onReconnect: () => this.#pending.wakeAll(),
     });
@@ -190,8 +186,23 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     await this.#watch.start(this.#connections, bookmarks);
     await this.#reconciler.idle();
     this.#listening = null;
-    this.#pending.open();
     this.#outage.open();
+    if (!ownsSession) this.#poolerCheck = forwardsNotifications(this.#options, run, this.#warn).then((does) => this.#setUpWaiting(does));
+  }
+
+  /** Chooses between notifications and polling. Claims wait for `#poolerCheck`, so none is pending yet. */
+  #setUpWaiting(canListen: boolean): void {
+    const { run } = this.#connections;
+    const isNotified = this.#options.notify && canListen;
+    this.#canListen = canListen;
+    this.#pending = new PendingClaims({
+      clock: this.#clock,
+      ask: (request) => this.#claimNow(request),
+      giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0))), // If a release fails, the lease expires instead.
+      announce: isNotified ? (queue, forMs) => run(WAIT, [queue, this.#watch.process, forMs]) : null,
+      sweep: this.#watch.sweep(this.#connections, isNotified),
+    });
+    this.#pending.open();
   }
 
   #onNotification(payload: string): void {
@@ -203,6 +214,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override async doClose(): Promise<void> {
     this.#watch.stop();
+    await this.#poolerCheck;
     this.#pending.close();
     this.#records.close();
     await this.#outage.close();
@@ -265,7 +277,9 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
 
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     if (this.#listening === 'done') return this.#pending.claim(request);
-    this.#listening ??= this.#notifier!.listen(`${this.#schema.name}.jobs`, (payload) => this.#onNotification(payload));
+    this.#listening ??= this.#poolerCheck.then(() =>
+      this.#notifier!.listen(`${this.#schema.name}.jobs`, (payload) => this.#onNotification(payload)),
+    );
     return this.#listening.then(() => {
       this.#listening = 'done';
       return this.#pending.claim(request);
@@ -537,7 +551,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doOnBroadcast(channel: string, listener: BroadcastListener): Promise<() => void> {
-    return this.#broadcaster.listen(channel, listener);
+    return this.#poolerCheck.then(() => this.#broadcaster.listen(channel, listener));
   }
 }
 
@@ -546,15 +560,12 @@ export function postgres(options: PostgresStorageOptions = {}): PostgresStorageA
   return new PostgresStorageAdapter(options);
 }
 
-/** Waits for an unreachable server until the storage is closed, prepares the schema, and warns about the way in which it is connected. */
-async function openServer(options: CheckedOptions, watch: ServerWatch, warn: Warn, isClosing: () => boolean): Promise<PreparedServer> {
+/** Waits for an unreachable server until the storage is closed, and prepares the schema. */
+async function openServer(options: CheckedOptions, watch: ServerWatch, warn: Warn, isClosing: () => boolean): Promise<OpenedServer> {
   for (const message of unusedParameterWarnings(options.url)) warn(message, {});
   for (;;) {
     try {
-      const server = await prepareSchema(options);
-      if (server.sessions === 'shared' && options.notify) warn(SHARED_SESSIONS, {});
-      if (server.sessions === 'unproven') warn(UNPROVEN_SESSIONS, {});
-      return server;
+      return await openSchema(options);
     } catch (error) {
       if (!isTransient(error) || isClosing()) throw error;
       watch.failed(error, { isOpening: true });

@@ -22,7 +22,7 @@ interface Waiter<C> {
 }
 
 const TICK_MS = 1000;
-/** This exceeds the intervals of the periodic calls, because each new connection costs four statements. */
+/** This exceeds the intervals of the periodic calls, because each new connection costs several statements. */
 const MAX_IDLE_TICKS = 30;
 export const MAX_WAIT_TICKS = 30;
 export const MAX_WAITERS_PER_LANE = 20_000;

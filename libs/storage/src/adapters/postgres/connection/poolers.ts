@@ -1,15 +1,18 @@
 import type pg from 'pg';
 import { closeClient, connectClient } from './client.js';
-import { poolModeOf, type Database } from '../postgres-options.js';
+import { messageOf } from './server-errors.js';
+import type { Statement } from './statement.sql.js';
+import { poolModeOf, type CheckedOptions, type Database, type Warn } from '../postgres-options.js';
 
-/**
- * What lies between orchd and the server.
- *
- * - `own`: nothing that shares sessions. Either the connection is direct, or the URL declares a pooler in session mode.
- * - `shared`: a pooler in transaction mode. It forwards no notifications.
- * - `unproven`: a pooler or proxy that was not seen to share sessions.
- */
-export type Sessions = 'own' | 'shared' | 'unproven';
+/** Runs a statement on one of the storage's connections. */
+type RunInPool = (statement: Statement) => Promise<{ pid: number }[]>;
+
+const SHARED_SESSIONS = 'a pooler in transaction mode does not forward notifications, so workers poll for jobs';
+const UNPROVEN_SESSIONS =
+  'a pooler or proxy may share its sessions, so statements are not prepared; if it does not, add pool_mode=session to the PostgreSQL URL';
+const UNKNOWN_SESSIONS = 'the mode of the pooler could not be detected, so workers poll for jobs; add pool_mode to the PostgreSQL URL';
+
+const BACKEND: Statement = { lane: 'read', text: 'SELECT pg_backend_pid() AS pid' };
 
 /** In a single probe, a busy pooler in transaction mode can look like one in session mode by chance. */
 const PROBES = 20;
@@ -21,34 +24,48 @@ const PROBES = 20;
  * At startup, a server sends the id of its process, with which a client cancels queries. A pooler that moves a client between sessions has to
  * make that id up, so a session with that id belongs to this client.
  */
-export async function setUpOwnSession(client: pg.Client, { url }: Database, select = 'SELECT'): Promise<boolean> {
+export async function setUpOwnSession(client: pg.Client, database: Database, select = 'SELECT'): Promise<boolean> {
+  return poolModeOf(database.url) !== 'transaction' && (await client.query(inOwnSession(client, database, select))).rows.length > 0;
+}
+
+/** Returns the statement of {@link setUpOwnSession}, which selects a row only if the client owns its session. */
+export function inOwnSession(client: pg.Client, { url }: Database, select: string): string {
   const mode = poolModeOf(url);
-  if (mode === 'transaction') return false;
+  if (mode !== null) return mode === 'session' ? select : 'SELECT WHERE false';
   const { processID } = client as unknown as { processID: number | null };
-  const { rows } = await client.query(mode === 'session' ? select : `${select} WHERE pg_backend_pid() = ${Number(processID)}`);
-  return rows.length > 0;
+  return `${select} WHERE pg_backend_pid() = ${Number(processID)}`;
 }
 
-/** A pooler cannot be proven to be in session mode, so the result must only decide whether listening for notifications is worthwhile. */
-export async function classifySessions(client: pg.Client, database: Database): Promise<Sessions> {
-  if (await setUpOwnSession(client, database)) return 'own';
-  return poolModeOf(database.url) === 'transaction' || (await isSeenSharing(client, database)) ? 'shared' : 'unproven';
+/**
+ * Resolves with whether listening for notifications through a pooler is worthwhile, and warns about what the pooler costs. A pooler cannot be
+ * proven to be in session mode, so the result must decide nothing else. After a failure it is false, because polling always works.
+ */
+export async function forwardsNotifications(options: CheckedOptions, run: RunInPool, warn: Warn): Promise<boolean> {
+  try {
+    const isShared = poolModeOf(options.url) === 'transaction' || (await isSeenSharing(options, run));
+    if (!isShared) warn(UNPROVEN_SESSIONS, {});
+    else if (options.notify) warn(SHARED_SESSIONS, {});
+    return !isShared;
+  } catch (error) {
+    warn(UNKNOWN_SESSIONS, { reason: messageOf(error) });
+    return false;
+  }
 }
 
-async function isSeenSharing(client: pg.Client, database: Database): Promise<boolean> {
-  const other = await connectClient(database);
+async function isSeenSharing(database: Database, run: RunInPool): Promise<boolean> {
+  const client = await connectClient(database);
   try {
     const first = await backendOf(client);
     for (let probe = 0; probe < PROBES; probe++) {
-      // A pooler that rotates its sessions gives this client another one. One that reuses the latest gives this client's to the other.
-      if ((await backendOf(client)) !== first || (await backendOf(other)) === first) return true;
+      // A pooler that rotates its sessions gives this client another one. One that reuses the latest gives this client's to the pool.
+      if ((await backendOf(client)) !== first || (await run(BACKEND))[0]!.pid === first) return true;
     }
     return false;
   } finally {
-    await closeClient(other);
+    await closeClient(client);
   }
 }
 
 async function backendOf(client: pg.Client): Promise<number> {
-  return (await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')).rows[0]!.pid;
+  return (await client.query<{ pid: number }>(BACKEND.text)).rows[0]!.pid;
 }

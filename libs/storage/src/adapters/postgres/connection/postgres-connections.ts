@@ -4,14 +4,18 @@ import type { OutageGate } from '../../../outage/outage-gate.js';
 import { closeClient, connectClient } from './client.js';
 import { ConnectionPool } from './connection-pool.js';
 import { setUpOwnSession } from './poolers.js';
-import { runPrepared, shapeOf, type RowShape } from './prepared-call.js';
+import { runPrepared, runScript, runTogether, shapeOf, type RowShape } from './prepared-call.js';
 import type { Database } from '../postgres-options.js';
-import { connectionError, isOutage, isReadOnly, isRejection, isWorthRetrying, statementError } from './server-errors.js';
-import { applySettings, FREE_PLANS, RAISE_TICK, RAISE_TICK_ALONE } from './session.sql.js';
+import { connectionError, isOutage, isReadOnly, isRejection, isUnsent, isWorthRetrying, statementError } from './server-errors.js';
+import { COMMIT_LOCALLY, FREE_PLANS, raiseTick, SESSION_SETTINGS, TRANSACTION_SETTINGS } from './session.sql.js';
 import { forVersion, inSchema, type Lane, type Statement } from './statement.sql.js';
 
 export interface ConnectionOptions extends Database {
   readonly connections: number;
+  /** Whether a statement is sent together with the `BEGIN` and `COMMIT` around it. Default: true. */
+  readonly pipeline?: boolean;
+  /** The connection that has checked the server. If it owns its session, it already has the settings. The first call takes it over. */
+  readonly first?: Pick<Connection, 'client' | 'ownsSession'>;
   readonly outage: Pick<OutageGate, 'blockedBy' | 'lost'>;
   readonly schemaVersion: () => number;
   /** Called when a statement or a transaction starts. */
@@ -43,19 +47,18 @@ interface Queries {
 }
 
 const MAX_TRIES = 5;
-const SESSION_SETTINGS = applySettings('session');
-const TRANSACTION_SETTINGS = applySettings('transaction');
-/** The statements of one message run as one transaction. */
-const OWN_TRANSACTION = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ${TRANSACTION_SETTINGS}`;
+const NO_SERVER = 0;
 
 /** Runs statements and transactions on pooled connections. Every error is an {@link OrchdError} whose code says what happened (R15). */
 export class PostgresConnections {
   readonly #pool: ConnectionPool<Connection>;
   readonly #queries = new WeakMap<Statement, Queries>();
   /** Behind a pooler, the server on which the epochs were last raised. */
-  #server: string | null = null;
+  #server = NO_SERVER;
+  #first: ConnectionOptions['first'];
 
   constructor(private readonly options: ConnectionOptions) {
+    this.#first = options.first;
     this.#pool = new ConnectionPool({ size: options.connections, connect: (onLost) => this.#connect(onLost) });
   }
 
@@ -63,10 +66,12 @@ export class PostgresConnections {
   readonly run: Run = (statement, values = []) => {
     const { lane } = statement;
     return this.#withConnection(lane, (connection) => {
-      const needsTransaction = connection.ownsSession ? lane === 'scan' && statement.name === undefined : !statement.isSelfContained;
-      if (needsTransaction) return this.#transact(connection, lane, (run) => run(statement, values));
+      const needsBegin = !connection.ownsSession || needsTick(connection, lane);
+      const isPlannedScan = lane === 'scan' && statement.name === undefined;
+      const mayPipeline = this.options.pipeline !== false || statement.isSelfContained;
+      if (isPlannedScan || (needsBegin && !mayPipeline)) return this.#transact(connection, lane, (run) => run(statement, values));
       connection.mayHaveCommitted = lane !== 'read';
-      return this.#send(connection, statement, values);
+      return needsBegin ? this.#transactAtOnce(connection, statement, values) : this.#send(connection, statement, values);
     });
   };
 
@@ -91,30 +96,46 @@ export class PostgresConnections {
   async #transact<T>(connection: Connection, lane: Lane, work: (run: Run) => Promise<T>): Promise<T> {
     const { client } = connection;
     try {
-      await this.#begin(connection, lane);
+      this.#recordTick(connection, lane, await runScript(client, this.#begin(connection, lane)));
       const result = await work((statement, values = []) => this.#send(connection, statement, values));
       connection.mayHaveCommitted = lane !== 'read';
       await client.query('COMMIT');
       return result;
     } catch (error) {
-      // After any other error the connection is closed, which also rolls back.
-      if (isRejection(error)) await client.query('ROLLBACK').catch(() => connection.close());
-      throw error;
+      return rollBack(connection, error);
     }
   }
 
-  async #begin({ client, ownsSession }: Connection, lane: Lane): Promise<void> {
-    const plans = lane === 'scan' ? FREE_PLANS : '';
-    if (ownsSession) {
-      await client.query(`BEGIN; ${plans}`);
-      return;
+  async #transactAtOnce<R>(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    const { text } = this.#queriesFor(statement).sharedSession;
+    // On its own session the statement commits by itself. `orchd migrate` recognizes a session by the schema in its last statement.
+    const [before, after] = connection.ownsSession ? [this.#raiseTickAlone(), []] : [this.#begin(connection, statement.lane), ['COMMIT']];
+    try {
+      const results = await runTogether(connection.client, before, text, values, after);
+      this.#recordTick(connection, statement.lane, results);
+      return results.at(-1 - after.length) as R[];
+    } catch (error) {
+      return rollBack(connection, error);
     }
-    // A connection to a pooler survives a failover, so each transaction checks which server it is on.
-    const results: unknown = await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; ${TRANSACTION_SETTINGS}; ${plans}`);
-    const { server } = (results as pg.QueryResult<{ server: string }>[])[1]!.rows[0]!;
-    if (server === this.#server || !usesTick(lane)) return;
-    await client.query(inSchema(RAISE_TICK, this.options.schema));
-    this.#server = server;
+  }
+
+  /** Returns the statements that start a transaction. */
+  #begin(connection: Connection, lane: Lane): string[] {
+    const begin = connection.ownsSession ? ['BEGIN'] : ['BEGIN ISOLATION LEVEL READ COMMITTED', TRANSACTION_SETTINGS];
+    if (!needsTick(connection, lane)) return lane === 'scan' ? [...begin, ...FREE_PLANS] : begin;
+    if (connection.ownsSession) return [...this.#raiseTickAlone(), ...begin];
+    return [...begin, inSchema(raiseTick(this.#server), this.options.schema)];
+  }
+
+  #raiseTickAlone(): string[] {
+    return ['BEGIN', COMMIT_LOCALLY, inSchema(raiseTick(NO_SERVER), this.options.schema), 'COMMIT'];
+  }
+
+  /** Both lists above raise the tick in their third statement. */
+  #recordTick(connection: Connection, lane: Lane, [, , raised]: unknown[][]): void {
+    if (!needsTick(connection, lane)) return;
+    this.#server = (raised as [{ server: number }])[0].server;
+    connection.hasRaisedTick = true;
   }
 
   async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
@@ -137,13 +158,12 @@ export class PostgresConnections {
       connection.skippedStandby = false;
       let isBroken = false;
       try {
-        if (!connection.hasRaisedTick && usesTick(lane) && connection.ownsSession) await this.#raiseTick(connection);
         const result = await work(connection);
         if (!connection.skippedStandby) return result;
         throw new OrchdError('outcome_unknown', 'PostgreSQL committed locally, but the wait for its synchronous standby was cancelled');
       } catch (error) {
         isBroken = !isRejection(error);
-        if (isBroken) throw connection.mayHaveCommitted ? statementError(error) : connectionError(error);
+        if (isBroken) throw connection.mayHaveCommitted && !isUnsent(error) ? statementError(error) : connectionError(error);
         // After a switchover, the old primary may keep running read-only while the address already leads to the new one.
         if (isReadOnly(error)) this.#pool.renew();
         const mayRetry = isReadOnly(error) ? tries === 1 : isWorthRetrying(error) && tries < MAX_TRIES;
@@ -155,7 +175,9 @@ export class PostgresConnections {
   }
 
   async #connect(onLost: (connection: Connection) => void): Promise<Connection> {
-    const client = await connectClient(this.options);
+    const first = this.#first;
+    this.#first = undefined;
+    const client = first?.client ?? (await connectClient(this.options));
     const connection: Connection = {
       client,
       ownsSession: false,
@@ -169,7 +191,7 @@ export class PostgresConnections {
     // The message may be translated, but the name of the C function is not.
     client.on('notice', ({ routine }) => (connection.skippedStandby ||= routine === 'SyncRepWaitForLSN'));
     try {
-      connection.ownsSession = await setUpOwnSession(client, this.options, SESSION_SETTINGS);
+      connection.ownsSession = first?.ownsSession ?? (await setUpOwnSession(client, this.options, SESSION_SETTINGS));
     } catch (error) {
       await connection.close();
       throw connectionError(error);
@@ -178,16 +200,10 @@ export class PostgresConnections {
     return connection;
   }
 
-  /** This waits for the connection's first write, so that reads keep working on a read-only server. */
-  async #raiseTick(connection: Connection): Promise<void> {
-    await connection.client.query(inSchema(RAISE_TICK_ALONE, this.options.schema));
-    connection.hasRaisedTick = true;
-  }
-
   #send<R>(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
     const query = this.#queriesFor(statement)[connection.ownsSession ? 'ownSession' : 'sharedSession'];
     const shape = query.name && connection.prepared.get(query.name);
-    return shape ? runPrepared(connection.client, query.name!, shape, values) : this.#sendInFull(connection, query, values);
+    return shape ? runPrepared(connection.client, query, shape, values) : this.#sendInFull(connection, query, values);
   }
 
   async #sendInFull<R>({ client, prepared }: Connection, query: pg.QueryConfig, values: readonly unknown[]): Promise<R[]> {
@@ -204,13 +220,23 @@ export class PostgresConnections {
       const text = inSchema(forVersion(version, statement.text), this.options.schema);
       // A connection outlives an upgrade, so the versions of a statement need different names.
       const ownSession = { name: statement.name?.concat(`_v${version}`), text };
-      queries = { version, ownSession, sharedSession: { text: statement.isSelfContained ? `${OWN_TRANSACTION}; ${text}` : text } };
+      queries = { version, ownSession, sharedSession: { text } };
       this.#queries.set(statement, queries);
     }
     return queries;
   }
 }
 
-function usesTick(lane: Lane): boolean {
-  return lane === 'worker' || lane === 'write';
+/**
+ * Only writes raise the tick, so that reads keep working on a read-only server. A connection to a pooler survives a failover, so each of its
+ * transactions checks which server it is on.
+ */
+function needsTick({ ownsSession, hasRaisedTick }: Connection, lane: Lane): boolean {
+  return (lane === 'worker' || lane === 'write') && !(ownsSession && hasRaisedTick);
+}
+
+/** Rethrows the error. Unless the server has rejected a statement, the pool closes the connection, which also rolls back. */
+async function rollBack(connection: Connection, error: unknown): Promise<never> {
+  if (isRejection(error)) await connection.client.query('ROLLBACK').catch(() => connection.close());
+  throw error;
 }

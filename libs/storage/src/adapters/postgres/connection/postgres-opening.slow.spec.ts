@@ -15,6 +15,7 @@ describe('a PostgreSQL storage with bad options', () => {
     ['postgresUrl', { url: `mysql://me:${SECRET}@host/db` }],
     ['postgresUrl', { url: `postgres://me:${SECRET}/x@host/db` }],
     ['postgresUrl', { url: `postgres://me:${SECRET}#x@host/db` }],
+    ['postgresUrl', { url: `postgres://me:${SECRET}@host/db?pipeline=maybe` }],
     ['schema', { schema: 'my jobs' }],
     ['connections', { connections: 0 }],
     ['password', { password: 1234 as unknown as string }],

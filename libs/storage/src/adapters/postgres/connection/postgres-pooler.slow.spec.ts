@@ -1,4 +1,5 @@
 import { jest } from '@jest/globals';
+import type { Socket } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
 import type { JobRecord } from '../../../contract/index.js';
@@ -16,16 +17,19 @@ import { schedules } from '../../../testing/chapters/schedules.js';
 import { settle } from '../../../testing/chapters/settle.js';
 import { steps } from '../../../testing/chapters/steps.js';
 import { unique } from '../../../testing/chapters/unique.js';
+import { ManualClock } from '../../../testing/index.js';
 import { runCase } from '../../../testing/kit-case.js';
 import { hasPgBouncer, PgBouncer } from './pgbouncer.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
-import { ServerProxy } from './server-proxy.fixture.js';
+import { migrateSchema } from '../schema/migrations.js';
+import { poolerError, ServerProxy } from './server-proxy.fixture.js';
 
 /** One test runs a whole chapter of the kit. */
 jest.setTimeout(300_000);
 
 const JOB = { queue: 'default', type: 'noop', payload: '{}' };
+const CLAIM = { queue: 'default', limit: 1, owner: 'spec', leaseMs: 60_000 };
 
 describePostgres('behind PgBouncer', () => {
   let server: PostgresServer;
@@ -126,6 +130,78 @@ describePostgres('behind PgBouncer', () => {
     const sent = wire.links.map((link) => link.sent).join();
     expect({ prepares: sent.includes('orchd_get'), listens: sent.includes('LISTEN') }).toEqual({ prepares, listens });
     expect(warnings).toEqual(warning.map((text): unknown => expect.stringContaining(text)));
+  });
+
+  /** Opens a storage on an existing schema. Its clock never advances, so it sends no periodic probes. */
+  async function withWire(url: string, query: string, test: (adapter: PostgresStorageAdapter, wire: ServerProxy) => Promise<void>) {
+    await migrateSchema({ url: server.url(), schema: 'trips' });
+    const wire = new ServerProxy(Number(new URL(url).port));
+    const adapter = new PostgresStorageAdapter({
+      url: (await wire.open()) + query,
+      schema: 'trips',
+      clock: new ManualClock(),
+      outageWaitMs: 0,
+    });
+    try {
+      await adapter.open();
+      await test(adapter, wire);
+    } finally {
+      await wire.close();
+      await adapter.close();
+    }
+  }
+
+  itWithPgBouncer.each([
+    { route: 'direct', query: '', start: 4, call: 1 },
+    { route: 'pooled', query: '?pool_mode=transaction', start: 4, call: 1 },
+    { route: 'pooled', query: '?pool_mode=transaction&pipeline=false', start: 8, call: 3 },
+  ])('takes $start round trips to connect and enqueue, and $call for each call ($route$query)', async ({ route, query, start, call }) => {
+    await withWire(route === 'direct' ? server.url() : await pooler('transaction'), query, async (adapter, { links }) => {
+      await adapter.enqueue([JOB]);
+      expect(links.map(({ roundTrips }) => roundTrips)).toEqual([start]);
+      const [job] = await adapter.claim(CLAIM);
+      await adapter.ack(job!);
+      expect(await adapter.get(job!.id)).toMatchObject({ state: 'done' });
+      expect(links[0]!.roundTrips).toBe(start + 3 * call);
+    });
+  });
+
+  itWithPgBouncer("enqueues before it has detected the pooler's mode, and polls if the detection fails", async () => {
+    await withWire(await pooler('session'), '?connect_timeout=0', async (adapter, wire) => {
+      const detection = new Promise<Socket>((resolve) => {
+        wire.accept = (client) => {
+          resolve(client);
+          return false;
+        };
+      });
+      await adapter.enqueue([JOB]);
+      expect(wire.links.map(({ roundTrips }) => roundTrips)).toEqual([4]);
+      (await detection).destroy();
+      expect(await adapter.claim(CLAIM)).toHaveLength(1);
+      expect(adapter.health().missesBroadcasts).toBe(true);
+    });
+  });
+
+  itWithPgBouncer('raises the epochs before the first statement on a restarted server, and not before later ones', async () => {
+    await withWire(await pooler('transaction'), '?pool_mode=transaction', async (adapter) => {
+      await adapter.enqueue([JOB, JOB, JOB]);
+      const [first] = await adapter.claim(CLAIM);
+      await server.do(`SELECT setval('trips.tick', 1)`);
+      await server.crash();
+      await server.begin();
+      expect((await adapter.claim(CLAIM))[0]!.epoch).toBeGreaterThan(first!.epoch);
+      await server.do(`SELECT setval('trips.tick', 1)`);
+      expect((await adapter.claim(CLAIM))[0]!.epoch).toBeLessThan(first!.epoch);
+    });
+  });
+
+  itWithPgBouncer('knows that a write had no effect if the pooler found no server for it', async () => {
+    await withWire(server.url(), '?pool_mode=transaction', async (adapter, { links }) => {
+      const { client } = links[0]!;
+      client.unpipe().resume();
+      client.once('data', () => client.end(poolerError('FATAL', '08P01', 'query_wait_timeout')));
+      await expect(adapter.enqueue([JOB])).rejects.toMatchObject({ code: 'storage_unavailable' });
+    });
   });
 
   const chapters = [enqueue, dedupe, claim, settle, extend, rate, schedules, steps, groups, maxActive, unique, children, outcomes];

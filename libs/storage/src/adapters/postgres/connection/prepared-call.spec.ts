@@ -1,9 +1,9 @@
 import type pg from 'pg';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { closeClient, connectClient } from './client.js';
-import { runPrepared, shapeOf } from './prepared-call.js';
+import { runPrepared, runTogether, shapeOf } from './prepared-call.js';
 
-describePostgres('runPrepared', () => {
+describePostgres('calls that write their own protocol messages', () => {
   let server: PostgresServer;
   let client: pg.Client;
   beforeAll(async () => {
@@ -22,14 +22,39 @@ describePostgres('runPrepared', () => {
       const values = [[...strings, null, undefined], string || null, 2 ** 53 - 1, string === '', [1, -2]];
       const { fields, rows } = await client.query({ name: 'values', text, values });
       expect(rows).toHaveLength(strings.length + 2);
-      expect(await runPrepared(client, 'values', shapeOf(fields), values)).toEqual(rows);
+      expect(await runPrepared(client, { name: 'values', text }, shapeOf(fields), values)).toEqual(rows);
     }
   });
 
   it('rejects if the commit fails after the rows were sent, and leaves the connection usable', async () => {
     await client.query('CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)');
-    const { fields } = await client.query({ name: 'insert', text: 'INSERT INTO once VALUES ($1) RETURNING n', values: [1] });
-    await expect(runPrepared(client, 'insert', shapeOf(fields), [1])).rejects.toMatchObject({ code: '23505' });
-    expect(await runPrepared(client, 'insert', shapeOf(fields), [2])).toEqual([{ n: 2 }]);
+    const insert = { name: 'insert', text: 'INSERT INTO once VALUES ($1) RETURNING n' };
+    const { fields } = await client.query({ ...insert, values: [1] });
+    await expect(runPrepared(client, insert, shapeOf(fields), [1])).rejects.toMatchObject({ code: '23505' });
+    expect(await runPrepared(client, insert, shapeOf(fields), [2])).toEqual([{ n: 2 }]);
+  });
+
+  it('applies a timeout that is set in the same flush', async () => {
+    const sleeping = runTogether(client, ['BEGIN', 'SET LOCAL statement_timeout = 50'], 'SELECT pg_sleep($1)', [10]);
+    await expect(sleeping).rejects.toMatchObject({ code: '57014' });
+    await client.query('ROLLBACK');
+  });
+
+  it('shows its statement to a tracer, and finishes through the callback that the tracer has wrapped', async () => {
+    const divide = { name: 'divide', text: 'SELECT 6 / $1::int AS n' };
+    const shape = shapeOf((await client.query({ ...divide, values: [1] })).fields);
+    const spans: unknown[] = [];
+    const query = (call: pg.QueryConfig, callback: (error: unknown, result: unknown) => void): void =>
+      client.query(call, (error, result) => {
+        spans.push([call.name, call.text, error?.message]);
+        callback(error, result);
+      });
+    const traced = { query } as pg.Client;
+    expect(await runTogether(traced, ['BEGIN'], divide.text, [2], ['COMMIT'])).toEqual([[], [{ n: 3 }], []]);
+    await expect(runPrepared(traced, divide, shape, [0])).rejects.toThrow('division by zero');
+    expect(spans).toEqual([
+      ['', divide.text, undefined],
+      ['divide', divide.text, 'division by zero'],
+    ]);
   });
 });

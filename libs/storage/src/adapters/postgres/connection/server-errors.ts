@@ -27,6 +27,8 @@ const TRANSIENT = /^(08|53|57P|XX000|25006)/;
 /** The driver, TLS and poolers have no specific SQLSTATE for these errors. */
 const WRONG_SETTING = /SASL:|authentication failed|no such (user|database)|user not found|does not support SSL|certificate/i;
 const POOLER_IS_FULL = /max_client_conn|max(imum)? ?clients?|too many (clients|connections)/i;
+/** PgBouncer only reports these errors to a client for which it has found no server. */
+const POOLER_HAS_NO_SERVER = /^(query_wait_timeout|server login has been failing)/;
 const NO_PASSWORD = /^SASL: .*client password must be a.*string$/;
 
 const REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
@@ -64,6 +66,7 @@ export const isDuplicate = (error: unknown): boolean => causeState(error) === UN
 export const isLocked = (error: unknown): boolean => causeState(error) === LOCK_NOT_AVAILABLE;
 export const isOverLimit = (error: unknown): boolean => causeState(error) === PROGRAM_LIMIT_EXCEEDED;
 export const isReadOnly = (error: unknown): boolean => sqlState(error) === READ_ONLY;
+export const isUnsent = (error: unknown): boolean => POOLER_HAS_NO_SERVER.test(messageOf(error));
 export const isWorthRetrying = (error: unknown): boolean => [DEADLOCK, SERIALIZATION_FAILURE].includes(sqlState(error));
 export const isConnectionLimit = (error: unknown): boolean =>
   causeState(error) === TOO_MANY_CONNECTIONS || POOLER_IS_FULL.test(messageOf(error));

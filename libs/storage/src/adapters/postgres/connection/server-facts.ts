@@ -17,7 +17,7 @@ export interface ServerFacts {
 
 const OLDEST = { number: 140_000, name: '14' };
 
-const FACTS = `
+export const FACTS = `
 SELECT current_setting('server_version') AS version, current_setting('server_version_num')::int AS number, current_setting('fsync') = 'on' AS fsync,
   current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') IN ('on', 'remote_apply') AS replicated,
   pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database`;

@@ -8,6 +8,8 @@ export interface Link {
   readonly server: Socket;
   /** Everything that the client has sent. */
   sent: string;
+  /** How often the client has started to send, either at first or after a reply. */
+  roundTrips: number;
 }
 
 /** A loopback address in front of a PostgreSQL server. Tests use it to play a DNS name, a NAT or a pooler. */
@@ -22,9 +24,15 @@ export class ServerProxy {
     this.#sockets.push(client.on('error', () => undefined));
     if (!this.accept(client)) return;
     const server = connect(this.port, '127.0.0.1').on('error', () => undefined);
-    const link: Link = { client, server, sent: '' };
+    const link: Link = { client, server, sent: '', roundTrips: 0 };
     this.#sockets.push(server);
     this.links.push(link);
+    let wasAnswered = true;
+    server.on('data', () => (wasAnswered = true));
+    client.on('data', () => {
+      if (wasAnswered) link.roundTrips++;
+      wasAnswered = false;
+    });
     client.on('data', (chunk: Buffer) => (link.sent += chunk.toString('latin1'))).pipe(server);
     server.on('data', (chunk: Buffer) => this.forward(chunk, link) && client.write(chunk));
     client.on('close', () => server.destroy());

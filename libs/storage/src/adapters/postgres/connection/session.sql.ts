@@ -29,31 +29,39 @@ const SETTINGS = {
   [ATTENDS_HINTS]: 'on',
 };
 
-/** Applies orchd's settings. The `server` column changes after a restart or a failover. */
 export function applySettings(scope: 'session' | 'transaction'): string {
   const isLocal = scope === 'transaction';
   const settings = Object.entries(SETTINGS).map(([name, value]) => `set_config('${name}', '${value}', ${isLocal})`);
   return `
-SELECT pg_postmaster_start_time()::text AS server, ${settings.join(', ')},
+SELECT ${settings.join(', ')},
   CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', ${isLocal}) END`;
 }
 
+export const SESSION_SETTINGS = applySettings('session');
+export const TRANSACTION_SETTINGS = applySettings('transaction');
+
 /** Lets the planner choose freely for the rest of the transaction, for statements that read many rows. */
-export const FREE_PLANS = Object.keys(FIXED_PLANS)
-  .map((name) => `SET LOCAL ${name} TO DEFAULT`)
-  .join('; ');
+export const FREE_PLANS = Object.keys(FIXED_PLANS).map((name) => `SET LOCAL ${name} TO DEFAULT`);
 
 /** Other sessions draw fewer values than this between the read of the sequence and its update. */
 const TICK_MARGIN = 100_000;
 
+const micros = (timestamp: string): string => `(date_part('epoch', ${timestamp}) * 1000000)::bigint`;
+
 /**
  * Advances the sequence of epochs to the clock, in microseconds, because a promoted replica may have missed the last epochs that were issued
- * (R3). The margin keeps the sequence from moving backwards. Both statements run in one transaction, which releases the lock.
+ * (R3). The margin keeps the sequence from moving backwards, and `CASE` takes the lock before the sequence is read.
+ *
+ * The column `server` changes after a restart or a failover. The statement does nothing if that column equals `unlessServer`.
  */
-export const RAISE_TICK = `
-SELECT pg_advisory_xact_lock(hashtextextended('orchd.tick', 0));
-SELECT setval('orchd.tick', micros) FROM orchd.tick, (SELECT (date_part('epoch', clock_timestamp()) * 1000000)::bigint AS micros) AS clock
-WHERE micros > last_value + ${TICK_MARGIN}`;
+export const raiseTick = (unlessServer: number): string => `
+SELECT server, CASE
+  WHEN server = ${unlessServer} THEN NULL
+  WHEN pg_advisory_xact_lock(hashtextextended('orchd.tick', 0))::text = '' THEN (
+    SELECT setval('orchd.tick', micros) FROM orchd.tick, (SELECT ${micros('clock_timestamp()')} AS micros) AS clock
+    WHERE micros > last_value + ${TICK_MARGIN}
+  )
+END FROM (SELECT ${micros('pg_postmaster_start_time()')} AS server) AS started`;
 
-/** As a transaction of its own, this need not wait for a standby: any commit that uses a new epoch comes later in the WAL, and waits. */
-export const RAISE_TICK_ALONE = `SELECT set_config('synchronous_commit', 'local', true); ${RAISE_TICK}`;
+/** A transaction that only raises the tick need not wait for a standby: any commit that uses a new epoch comes later in the WAL, and waits. */
+export const COMMIT_LOCALLY = 'SET LOCAL synchronous_commit = local';

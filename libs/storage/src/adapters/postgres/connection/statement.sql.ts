@@ -15,7 +15,7 @@ export interface Statement {
   readonly name?: string;
   readonly lane: Lane;
   readonly text: string;
-  /** Behind a pooler, the statement and its commit are sent as one message, so its locks are not held during a round trip. It has no values. */
+  /** Even with `pipeline=false`, the statement is sent with its commit, so its locks are not held during a round trip. It has no values. */
   readonly isSelfContained?: true;
 }
 

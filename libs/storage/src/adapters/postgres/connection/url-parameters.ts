@@ -7,7 +7,7 @@ const SECONDS = /^\d{1,6}$/;
 const SUPPORTED = new Set([
   ...['host', 'port', 'user', 'password', 'options', 'application_name', 'client_encoding', 'query_timeout'],
   ...['ssl', 'sslmode', 'sslcert', 'sslkey', 'sslrootcert', 'sslnegotiation', 'uselibpqcompat'],
-  ...['connect_timeout', 'notify', 'pool_mode'],
+  ...['connect_timeout', 'notify', 'pipeline', 'pool_mode'],
 ]);
 
 /** Other drivers' parameters are not adopted: honoring Prisma's `schema`, for example, would hide the jobs that are already stored. */

@@ -8,7 +8,7 @@ export interface JobNotifierOptions {
   readonly database: Database;
   readonly clock: Clock;
   /** False behind a pooler in transaction mode, which forwards no notifications. */
-  readonly canListen: boolean;
+  readonly canListen: () => boolean;
   /** Whether the process has used the database since the last call. If not, there are no heartbeats, so that the database can sleep. */
   readonly wasInUse: () => boolean;
   /** Notifications may have been missed. */
@@ -42,12 +42,12 @@ export class JobNotifier {
   constructor(private readonly options: JobNotifierOptions) {}
 
   get missesNotifications(): boolean {
-    return !this.options.canListen || this.#isLost;
+    return !this.options.canListen() || this.#isLost;
   }
 
   /** Resolves after the first attempt to listen. If that fails, it keeps trying in the background. A channel keeps its first receiver. */
   listen(name: string, receive: Channel['receive']): Promise<unknown> {
-    if (!this.options.canListen) return this.#last;
+    if (!this.options.canListen()) return this.#last;
     const channel = this.#channels.get(name) ?? {
       receive,
       subscribed: this.#inTurn(() => (this.#client === null && !this.#isLost ? this.#connect() : this.#query(`LISTEN "${name}"`))),

@@ -1,10 +1,9 @@
 import pg from 'pg';
-import type { Durability } from '../../../contract/index.js';
-import { classifySessions, type Sessions } from '../connection/poolers.js';
+import { setUpOwnSession } from '../connection/poolers.js';
 import { sqlState } from '../connection/server-errors.js';
-import { durabilityOf, onServer, setupError } from '../connection/server-facts.js';
+import { onServer, setupError, type ServerFacts } from '../connection/server-facts.js';
 import { inSchema } from '../connection/statement.sql.js';
-import { DEFAULT_SCHEMA, type CheckedOptions, type Database, type SchemaMigration } from '../postgres-options.js';
+import { DEFAULT_SCHEMA, type Database, type SchemaMigration } from '../postgres-options.js';
 import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
 import { copyPrivileges, type Addition, type SchemaObject } from './objects.sql.js';
 import { upgradeSchema } from './schema-upgrade.js';
@@ -13,8 +12,9 @@ import { MIGRATED_VERSIONS } from '../../../moving/storage-site.js';
 import { assertNotMigrated } from '../moving/marker.js';
 
 export interface PreparedServer {
-  readonly durability: Durability;
-  readonly sessions: Sessions;
+  readonly facts: ServerFacts;
+  /** False behind a pooler, unless the URL declares session mode. */
+  readonly ownsSession: boolean;
   readonly format: FormatRow;
   /** Whether the schema needs an upgrade that this user may perform. */
   readonly mayUpgrade: boolean;
@@ -27,7 +27,7 @@ const PERMISSION_DENIED = '42501';
 const VERSION_1_RELATIONS = ['format', 'tick', 'job', 'schedule', 'paused', 'idle', 'handed_out'];
 
 /** Lists the tables and sequences of schema $1 for which this user lacks a privilege that orchd needs. */
-const MISSING_PRIVILEGES = `
+export const MISSING_PRIVILEGES = `
 SELECT relname AS name FROM pg_class WHERE relnamespace = $1::regnamespace AND CASE relkind
   WHEN 'r' THEN NOT (has_table_privilege(oid, 'SELECT') AND has_table_privilege(oid, 'INSERT') AND has_table_privilege(oid, 'UPDATE')
     AND has_table_privilege(oid, 'DELETE'))
@@ -40,7 +40,7 @@ export function migrateCommand(schema: string): string {
 }
 
 /** Checks the server and creates the schema if necessary. If the user lacks a privilege, the error gives the command that grants it. */
-export function prepareSchema(database: CheckedOptions): Promise<PreparedServer> {
+export function prepareSchema(database: Database): Promise<PreparedServer> {
   return onServer(database, async (client, facts) => {
     const { user } = facts;
     const { schema } = database;
@@ -55,13 +55,7 @@ export function prepareSchema(database: CheckedOptions): Promise<PreparedServer>
         if (format.version > MIGRATED_VERSIONS) await assertNotMigrated(client, schema);
         const mayUpgrade = format.schema_version < SCHEMA_VERSION && (await ownsTables(client, schema));
         const missing = await addIfAllowed(client, schema);
-        return {
-          durability: database.durability === 'auto' ? durabilityOf(facts) : database.durability,
-          sessions: await classifySessions(client, database),
-          format,
-          mayUpgrade,
-          missing,
-        };
+        return { facts, ownsSession: await setUpOwnSession(client, database), format, mayUpgrade, missing };
       }
     } catch (error) {
       if (sqlState(error) !== PERMISSION_DENIED) throw error;
@@ -124,8 +118,11 @@ async function addIfAllowed(client: pg.Client, schema: string): Promise<readonly
 }
 
 async function missingAdditions(client: pg.Client, schema: string): Promise<Addition[]> {
-  const { rows } = await client.query<SchemaObject>(LIST_OBJECTS, [schema]);
-  return ADDITIONS.filter((addition) => !rows.some(({ kind, name }) => kind === addition.kind && name === addition.name));
+  return additionsNotIn((await client.query<SchemaObject>(LIST_OBJECTS, [schema])).rows);
+}
+
+export function additionsNotIn(objects: readonly SchemaObject[]): Addition[] {
+  return ADDITIONS.filter((addition) => !objects.some(({ kind, name }) => kind === addition.kind && name === addition.name));
 }
 
 async function grant(client: pg.Client, schema: string, to: string): Promise<void> {

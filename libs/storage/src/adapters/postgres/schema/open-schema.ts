@@ -1,0 +1,49 @@
+import type pg from 'pg';
+import { closeClient, connectClient } from '../connection/client.js';
+import { inOwnSession } from '../connection/poolers.js';
+import { runScript } from '../connection/prepared-call.js';
+import { connectionError, isRejection } from '../connection/server-errors.js';
+import { checkServer, FACTS, type ServerFacts } from '../connection/server-facts.js';
+import { SESSION_SETTINGS } from '../connection/session.sql.js';
+import { inSchema } from '../connection/statement.sql.js';
+import type { Database } from '../postgres-options.js';
+import { LIST_OBJECTS } from './additions.sql.js';
+import { additionsNotIn, MISSING_PRIVILEGES, prepareSchema, type PreparedServer } from './migrations.js';
+import type { SchemaObject } from './objects.sql.js';
+import { CLEAN_UP_VERSION, READ_FORMAT, SCHEMA_VERSION, type FormatRow } from './schema.sql.js';
+
+export interface OpenedServer extends PreparedServer {
+  /** The connection that made the checks, if it is still open. The caller takes it over. */
+  readonly client?: pg.Client;
+}
+
+/** Checks the server and the schema in one round trip. If anything is missing or unusual, `prepareSchema` fixes or reports it. */
+export async function openSchema(database: Database): Promise<OpenedServer> {
+  const client = await connectClient(database);
+  let server: OpenedServer | null = null;
+  try {
+    server = await checkAtOnce(client, database);
+  } catch (error) {
+    if (!isRejection(error)) throw connectionError(error);
+  } finally {
+    // The session may already have orchd's timeouts, which do not suit a migration.
+    if (server === null) await closeClient(client);
+  }
+  return server ?? prepareSchema(database);
+}
+
+async function checkAtOnce(client: pg.Client, database: Database): Promise<OpenedServer | null> {
+  const { schema } = database;
+  const [[facts], [format], forbidden, objects, ownSession] = (await runScript(client, [
+    FACTS,
+    inSchema(`${READ_FORMAT} WHERE EXISTS (SELECT FROM orchd.format)`, schema),
+    MISSING_PRIVILEGES.replaceAll('$1', `'${schema}'`),
+    LIST_OBJECTS.replaceAll('$1', `'${schema}'`),
+    inOwnSession(client, database, SESSION_SETTINGS),
+  ])) as [[ServerFacts], FormatRow[], unknown[], SchemaObject[], unknown[]];
+  checkServer(facts);
+  // The MIGRATED marker also raises the version above the supported ones.
+  const isCurrent = format !== undefined && format.version <= CLEAN_UP_VERSION && format.schema_version >= SCHEMA_VERSION;
+  if (!isCurrent || forbidden.length > 0 || additionsNotIn(objects).length > 0) return null;
+  return { client, facts, ownsSession: ownSession.length > 0, format, mayUpgrade: false, missing: [] };
+}
