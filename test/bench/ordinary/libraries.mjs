@@ -44,9 +44,9 @@ export const LIBRARIES = {
     };
   },
 
-  async BullMQ({ redisUrl, redisPrefix: name = 'job', postgresUrl }) {
+  async BullMQ({ redisUrl, redisPrefix: name = 'job', postgresUrl }, { migrate = true } = {}) {
     const { createPostgresBackend, Queue, QueueEvents, Worker } = await import('bullmq');
-    const options = { connection: redisUrl ? { url: redisUrl } : { connectionString: postgresUrl, migrate: true } };
+    const options = { connection: redisUrl ? { url: redisUrl } : { connectionString: postgresUrl, migrate } };
     const backend = redisUrl ? [] : [createPostgresBackend];
     const queue = new Queue(name, options, ...backend);
     await queue.waitUntilReady();
@@ -71,7 +71,7 @@ export const LIBRARIES = {
     };
   },
 
-  'graphile-worker': (settings) => graphile(settings, {}),
+  'graphile-worker': (settings, connection) => graphile(settings, {}, connection),
   'graphile-worker, batched': (settings) =>
     graphile(settings, { preset: { worker: { localQueue: { size: 128 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } } }),
 
@@ -90,17 +90,17 @@ export const LIBRARIES = {
   },
 };
 
-async function graphile({ postgresUrl: connectionString }, options) {
+async function graphile({ postgresUrl: connectionString }, options, { migrate = true, isPooled: noPreparedStatements = false } = {}) {
   const { Logger, makeWorkerUtils, run } = await import('graphile-worker');
   const logger = new Logger(() => () => undefined);
-  const utils = await makeWorkerUtils({ connectionString, logger });
-  await utils.migrate();
+  const utils = await makeWorkerUtils({ connectionString, logger, noPreparedStatements });
+  if (migrate) await utils.migrate();
   return {
     enqueue: (transaction) =>
       transaction?.query("SELECT graphile_worker.add_job('job', $1::json)", [JSON.stringify(PAYLOAD)]) ?? utils.addJob('job', PAYLOAD),
     enqueueMany: (count) => utils.addJobs(Array(count).fill({ identifier: 'job', payload: PAYLOAD })),
     async work(concurrency, job) {
-      const runner = await run({ connectionString, concurrency, logger, taskList: { job }, ...options });
+      const runner = await run({ connectionString, concurrency, logger, noPreparedStatements, taskList: { job }, ...options });
       return () => runner.stop();
     },
     close: () => utils.release(),

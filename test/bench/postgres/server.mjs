@@ -54,7 +54,7 @@ function programFolder() {
 
 const idOf = (flag) => Number(execFileSync('id', [flag, 'postgres'], { encoding: 'utf8' }));
 
-async function reachable(port) {
+export async function reachable(port) {
   for (;;) {
     const client = new pg.Client({ connectionString: urlOf(port) });
     client.on('error', () => undefined);
@@ -68,7 +68,7 @@ async function reachable(port) {
   }
 }
 
-async function freePort() {
+export async function freePort() {
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
   const { port } = probe.address();
