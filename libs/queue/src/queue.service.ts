@@ -505,8 +505,8 @@ export class QueueService {
   }
 
   /** Lists the ready jobs that this process cannot run, by queue and type. The list is empty in a process without workers. */
-  async unserved(): Promise<readonly UnservedJobs[]> {
-    return (await this.pool?.unserved()) ?? [];
+  async unserved(options?: { readonly sample?: boolean }): Promise<readonly UnservedJobs[]> {
+    return (await this.pool?.unserved(options?.sample)) ?? [];
   }
 
   /** Returns the part of {@link stats} that needs no call to the storage. */

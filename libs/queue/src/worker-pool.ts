@@ -182,8 +182,8 @@ export class WorkerPool {
   /**
    * Lists the ready jobs that this process cannot run, because it does not serve their queue or their handler is missing or fails to load.
    */
-  unserved(): Promise<readonly UnservedJobs[]> {
-    return this.#unserved.jobs();
+  unserved(sample = false): Promise<readonly UnservedJobs[]> {
+    return sample ? this.#unserved.sample() : this.#unserved.jobs();
   }
 
   /** Adds a listener that is called after every delivery, like the `onDelivered` option. */

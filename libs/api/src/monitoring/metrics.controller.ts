@@ -115,7 +115,7 @@ export class MetricsController {
         reading.then(async (recent) => (recent?.counts === null ? [] : this.slotWaits.addTo(await listQueues(this.storage, recent)))),
         [],
       ),
-      this.#read(this.queue.unserved(), []),
+      this.#read(this.queue.unserved({ sample: true }), []),
       this.#read(this.dead.errors(), null),
       this.#read(this.queue.schedules.overdue(), []),
       this.#read(this.queue.fleet.processes(), null),

@@ -26,7 +26,7 @@ export class StatsController {
     const recent = headers['cache-control']?.includes('no-cache') ? null : await this.storage.recentCounts();
     const [stats, unserved] = await Promise.all([
       recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),
-      this.queue.unserved(),
+      this.queue.unserved({ sample: true }),
     ]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = this.remote.addTo(stats);
     const { ready, delayed, active, done, dead, cancelled } = counts;

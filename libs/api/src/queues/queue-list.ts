@@ -7,7 +7,9 @@ const SAME_PAUSE_MS = 2000;
 
 /** Lists the queues that are paused or have jobs that are ready, active or waiting for a slot, sorted by name. */
 export async function listQueues(storage: StorageAdapter, recent: RecentCounts | null): Promise<QueueDto[]> {
-  const [queues, backlogs] = recent ? [recent.queues, recent.backlog] : await Promise.all([storage.queues(), storage.backlog()]);
+  const [queues, backlogs] = recent
+    ? [recent.queues, recent.backlog]
+    : await Promise.all([storage.queues(), storage.backlog({ sample: true })]);
   const oldest = new Map<string, number>();
   // The time is capped at now, because a job may have been made ready ahead of time.
   for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));

@@ -273,9 +273,13 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => this.doIsPaused(checkQueue(queue)));
   }
 
-  /** Returns the number of ready jobs by queue and type. It may count only the front of a long queue. It never waits for the disk. */
-  backlog(): Promise<Backlog[]> {
-    return this.call(() => this.doBacklog());
+  /**
+   * Returns the number of ready jobs by queue and type. It may count only the front of a long queue. It never waits for the disk.
+   *
+   * Monitoring sets `sample`, which allows the storage to examine as little as the next job of each queue and priority.
+   */
+  backlog(options?: { readonly sample?: boolean }): Promise<Backlog[]> {
+    return this.call(() => (options?.sample ? this.doSampleBacklog() : this.doBacklog()));
   }
 
   /** Counts the jobs that are running or will run soon, at one moment and without a cache (R35). It never waits for the disk. */

@@ -140,6 +140,11 @@ export abstract class StorageBackend {
     return sumBacklogs(jobs.map(({ queue, type, runAt }) => ({ queue, type, ready: 1, oldestAt: runAt, hasMore: nextCursor !== null })));
   }
 
+  /** Override this if `doBacklog` is too expensive to be called every few seconds. */
+  protected doSampleBacklog(): Promise<Backlog[]> {
+    return this.doBacklog();
+  }
+
   /** Override this for the `promotes` capability. */
   protected doPromote(_id: string): Promise<JobRecord> {
     return Promise.reject(unsupported(this.capabilities, 'promotes', 'id'));

@@ -41,6 +41,7 @@ export class UnservedJobsWatch extends PeriodicService {
   #waiting = new Map<string, Waiting>();
   #hasCheckedMoves = false;
   #last: { readonly jobs: readonly UnservedJobs[]; readonly atMs: number } = { jobs: [], atMs: -Infinity };
+  #counted: { readonly sample: readonly UnservedJobs[]; readonly jobs: Promise<readonly UnservedJobs[]> } | null = null;
 
   constructor(
     settings: PeriodicSettings,
@@ -51,8 +52,16 @@ export class UnservedJobsWatch extends PeriodicService {
     super(settings);
   }
 
-  /** Returns the last known result if the storage call fails. */
+  /** Like `sample`, but counts the jobs if the sample has covered only some of them. */
   async jobs(): Promise<readonly UnservedJobs[]> {
+    const sample = await this.sample();
+    if (!sample.some(({ hasMore }) => hasMore)) return sample;
+    if (this.#counted?.sample !== sample) this.#counted = { sample, jobs: this.#count(sample).catch(() => sample) };
+    return this.#counted.jobs;
+  }
+
+  /** Returns the unserved jobs at the front of each queue, or the last known result if the storage call fails. */
+  async sample(): Promise<readonly UnservedJobs[]> {
     const { shared } = this.storage.capabilities;
     if (shared && this.clock.monoMs() - this.#last.atMs < FRESH_MS) return this.#last.jobs;
     return this.#scan().catch(() => this.#last.jobs);
@@ -78,7 +87,7 @@ export class UnservedJobsWatch extends PeriodicService {
   }
 
   async #scan(): Promise<readonly UnservedJobs[]> {
-    const backlogs = await this.storage.backlog();
+    const backlogs = await this.storage.backlog({ sample: true });
     const patienceMs = this.storage.capabilities.shared ? PATIENCE_MS : 0;
     const nowMs = this.clock.monoMs();
     const waiting = new Map<string, Waiting>();
@@ -96,6 +105,17 @@ export class UnservedJobsWatch extends PeriodicService {
     this.#waiting = waiting;
     this.#last = { jobs, atMs: nowMs };
     return jobs;
+  }
+
+  async #count(sample: readonly UnservedJobs[]): Promise<UnservedJobs[]> {
+    const [keys, queues] = [new Set(sample.map(keyOf)), new Set(sample.map(({ queue }) => queue))];
+    return (await this.storage.backlog()).flatMap((backlog) => {
+      const reason = this.reasonFor(backlog.queue, backlog.type);
+      // The scans cannot watch a type that waits behind other unserved jobs, so its age decides.
+      const isHidden = queues.has(backlog.queue) && !this.#waiting.has(keyOf(backlog));
+      const isUnserved = isHidden ? this.clock.wallMs() - backlog.oldestAt >= PATIENCE_MS : keys.has(keyOf(backlog));
+      return reason !== null && isUnserved ? [{ ...backlog, reason }] : [];
+    });
   }
 
   #warn({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): void {

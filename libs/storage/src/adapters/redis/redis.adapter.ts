@@ -82,6 +82,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   readonly #counts: LastKnown<JobCounts>;
   readonly #queues: LastKnown<QueueCounts[]>;
   readonly #backlog: LastKnown<Backlog[]>;
+  readonly #backlogSample: LastKnown<Backlog[]>;
   /** The kinds in which this process has written durable records that expire. */
   readonly #sweptKinds = new Set<string>();
   #sweeper!: RecordSweeper;
@@ -131,6 +132,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     // The timeout applies to each step, because the steps take turns with those of listings.
     const backlogReads = new ReadCalls({ run: (script, args) => lists.run(() => this.#timedReads.run(script, args)) });
     this.#backlog = new LastKnown(clock, () => backlogReads.backlog());
+    this.#backlogSample = new LastKnown(clock, () => backlogReads.sampleBacklog());
 
     const limiter = new ConcurrencyLimiter(() => (connections.durability === 'fsync' ? MAX_IN_FLIGHT_SYNCED : MAX_IN_FLIGHT));
     const shared = { limiter, limit: MAX_WEIGHT };
@@ -375,6 +377,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override doBacklog(): Promise<Backlog[]> {
     return this.#backlog.get();
+  }
+
+  protected override doSampleBacklog(): Promise<Backlog[]> {
+    return this.#backlogSample.get();
   }
 
   protected override doPendingJobs(withinMs: number): Promise<PendingJobs> {

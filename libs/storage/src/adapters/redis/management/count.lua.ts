@@ -8,7 +8,7 @@ export const RECOUNT_STEP = 1000;
 /** A process probes within a second of a write. This long after the last probe of an older version, its changes are assumed to be over. */
 const OLDER_VERSION_MS = 10_000;
 
-const COUNTERS = `
+export const COUNTERS = `
 local COUNTS, STATES = NS .. 'counts', { 'delayed', 'done', 'dead', 'cancelled' }
 
 -- Returns the fields of "counts", or nil if they disagree with the sets or an older version may have changed jobs since they were built.
@@ -39,9 +39,13 @@ local function empty_counters()
   return counters
 end
 
+local function lanes_of(only_queue)
+  return only_queue == '' and redis.call('HGETALL', NS .. 'lanes') or { only_queue, redis.call('HGET', NS .. 'lanes', only_queue) or '' }
+end
+
 local function reply_with(counters, only_queue)
   local found, uncounted, partial = {}, 0, {}
-  local lanes = only_queue == '' and redis.call('HGETALL', NS .. 'lanes') or { only_queue, redis.call('HGET', NS .. 'lanes', only_queue) or '' }
+  local lanes = lanes_of(only_queue)
   for at = 1, #lanes, 2 do
     local ready, active = count_entries(lanes[at], lanes[at + 1])
     found[at], found[at + 1] = { lanes[at], 'ready', ready }, { lanes[at], 'active', active }

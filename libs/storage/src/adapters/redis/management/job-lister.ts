@@ -2,7 +2,7 @@ import { matchesFilters, type Clock, type JobPage, type JobRecord, type ListQuer
 import { isListedState, listedStates } from '../../../contract/job-management.js';
 import type { ReadCalls } from './read-calls.js';
 
-/** The number of ids that one script call examines. A state with at most this many jobs is listed from its own index. */
+/** The number of ids that one script call examines. A state or queue with at most this many jobs is listed from its own index. */
 const STEP = 1000;
 const DEFAULT_LIMIT = 100;
 
@@ -12,9 +12,13 @@ export async function listJobs(calls: ReadCalls, query: ListQuery, clock: Clock)
     const { jobs } = await pick(calls, query, await calls.idsWithDedupeKey(query.dedupeKey));
     return { jobs, nextCursor: null };
   }
-  const states = query.order === 'ended' ? undefined : listedStates(query);
-  const ids = states && (await Promise.all(states.map((state) => calls.idsInState(state, STEP))));
-  return ids?.every((some) => some !== null) ? pick(calls, query, [...new Set(ids.flat())]) : scan(calls, query, clock);
+  const states = listedStates(query);
+  const { queue, order } = query;
+  if (queue === undefined && (states === undefined || order === 'ended')) return scan(calls, query, clock);
+  // Ids do not give the order in which jobs finished. For that order, they can only show that a queue has no such jobs.
+  const limit = order === 'ended' ? 0 : STEP;
+  const ids = await Promise.all((states ?? [undefined]).map((state) => calls.candidateIds({ state, queue }, limit)));
+  return ids.every((some) => some !== null) ? pick(calls, query, [...new Set(ids.flat())]) : scan(calls, query, clock);
 }
 
 async function scan(calls: ReadCalls, query: ListQuery, clock: Clock): Promise<JobPage> {

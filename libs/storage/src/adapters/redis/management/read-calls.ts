@@ -9,10 +9,13 @@ import { readSignals } from '../lua/signals.lua.js';
 import { decodeRecord, decodeSaved, nameRange, type JobReply } from '../schema/record-codec.js';
 import { readCounters, recount, RECOUNT_STEP } from './count.lua.js';
 import { largestGroups } from './groups.lua.js';
-import { backlog, counts, get, idOfDedupeKey, idsInState, list, pending, queues, wallTime } from './read.lua.js';
+import { candidateIds } from './list-ids.lua.js';
+import { backlog, counts, get, idOfDedupeKey, list, pending, queues, sampleBacklog, wallTime } from './read.lua.js';
 
 /** Bounds the work for a backlog: the number of queues, the script calls per queue, and the entries per call. */
 const BACKLOG = { queues: 1000, steps: 10, stepSize: 500 };
+/** How many jobs a sample of the backlog examines in all queues together. */
+const SAMPLED_JOBS = 150;
 /** How many script calls a count of all queues spends on rebuilding the counters. */
 const RECOUNT_STEPS = 40;
 /** How many delayed jobs are examined for the pending jobs. That takes one script call, which blocks Redis. */
@@ -97,9 +100,9 @@ export class ReadCalls {
     return id === null ? [] : [id];
   }
 
-  /** Resolves with the unsorted ids of all jobs in a state, or with null if there are more than `limit`. */
-  async idsInState(state: JobState, limit: number): Promise<string[] | null> {
-    return (await this.runner.run(idsInState, [state, String(limit)])) as string[] | null;
+  /** Resolves with the unsorted ids that can match a state and a queue, or with null if there are more than `limit`. */
+  async candidateIds({ state, queue }: ListQuery, limit: number): Promise<string[] | null> {
+    return (await this.runner.run(candidateIds, [state ?? '', queue ?? '', String(limit)])) as string[] | null;
   }
 
   async counts(): Promise<JobCounts> {
@@ -154,9 +157,26 @@ export class ReadCalls {
 
   /** Covers the busiest queues, and in each of them the jobs that will be delivered next. */
   async backlog(): Promise<Backlog[]> {
-    const busy = (await this.queues()).filter(({ ready }) => ready > 0).sort((left, right) => right.ready - left.ready);
-    const found = await Promise.all(busy.slice(0, BACKLOG.queues).map(({ queue }) => this.#backlogOf(queue)));
+    const found = await Promise.all((await this.#busiestQueues()).map(({ queue }) => this.#backlogOf(queue)));
     return sumBacklogs(found.flat());
+  }
+
+  /** Shares one budget among the queues. The short queues come first, and leave the rest of their shares to the long ones. */
+  async sampleBacklog(): Promise<Backlog[]> {
+    const busy = (await this.#busiestQueues()).reverse();
+    let budget = SAMPLED_JOBS;
+    const samples = busy.map(async ({ queue, ready }, index) => {
+      const share = Math.floor(budget / (busy.length - index));
+      budget -= Math.min(ready, share);
+      const [parts, priority] = (await this.runner.run(sampleBacklog, [queue, String(share)])) as [BacklogPart[], string];
+      return decodeBacklog(queue, parts, priority !== '');
+    });
+    return sumBacklogs((await Promise.all(samples)).flat());
+  }
+
+  async #busiestQueues(): Promise<QueueCounts[]> {
+    const busy = (await this.queues()).filter(({ ready }) => ready > 0);
+    return busy.sort((left, right) => right.ready - left.ready).slice(0, BACKLOG.queues);
   }
 
   async #backlogOf(queue: string): Promise<Backlog[]> {
@@ -168,8 +188,12 @@ export class ReadCalls {
       found.push(...parts);
       [priority, after] = next;
     }
-    return found.map(([type, ready, oldestAt]) => ({ queue, type, ready, oldestAt: Number(oldestAt), hasMore: priority !== '' }));
+    return decodeBacklog(queue, found, priority !== '');
   }
+}
+
+function decodeBacklog(queue: string, parts: readonly BacklogPart[], hasMore: boolean): Backlog[] {
+  return parts.map(([type, ready, oldestAt]) => ({ queue, type, ready, oldestAt: Number(oldestAt), hasMore }));
 }
 
 /** The script only searches for substrings, which is cheaper than parsing the metadata. `list` drops the few jobs that it lets through wrongly. */

@@ -207,38 +207,28 @@ return { jobs, #ids == budget and cursor_at(ids[#ids]) or '' }
 `,
 );
 
-/**
- * Returns the ids of a state that has few jobs, so that ten dead jobs among a million are found without a scan. The caller sorts the ids,
- * because Lua compares strings by the server's locale.
- *
- * - Arguments: the state and the maximum number of ids.
- * - Reads: the sorted set of the state, or `lanes` and the streams.
- * - Reply: the ids, or nil if there are too many.
- */
-export const idsInState = script(
-  'ids-in-state',
-  'read',
-  [NAMES],
-  `
-local state, max_ids = ARGV[1], tonumber(ARGV[2])
-local indexes = { delayed = DELAYED, active = LEASES, done = DONE, dead = DEAD, cancelled = CANCELLED }
-if indexes[state] then
-  return redis.call('ZCARD', indexes[state]) <= max_ids and redis.call('ZRANGE', indexes[state], 0, -1) or false
+const COUNT_BY_TYPE = `
+local found, by_type = {}, {}
+
+-- Returns true if the job is ready.
+local function count(id)
+  local job = redis.pcall('HMGET', JOB .. (id or ''), 'is', 'new', 'due', 'at')
+  local options = not job.err and (job[1] or 'ready') == 'ready' and options_of(JOB .. id, job[2])
+  if not options then return end
+  local total = by_type[options.type]
+  if not total then
+    total = { options.type, 0, math.huge }
+    found[#found + 1], by_type[options.type] = total, total
+  end
+  total[2], total[3] = total[2] + 1, math.min(total[3], tonumber(job[3] or job[4] or string.match(job[2], '^%d+')))
+  return true
 end
 
--- The streams also contain active jobs, which the caller filters out.
-local ids = {}
-local lanes = redis.call('HGETALL', PRIORITIES)
-for at = 1, #lanes, 2 do
-  for priority in string.gmatch(lanes[at + 1], '%d') do
-    local key = STREAM .. lanes[at] .. ':' .. priority
-    if redis.call('XLEN', key) > max_ids - #ids then return false end
-    for _, entry in ipairs(redis.call('XRANGE', key, '-', '+')) do ids[#ids + 1] = entry[2][2] end
-  end
+local function reply(priority, entry)
+  for _, total in ipairs(found) do total[3] = string.format('%.0f', total[3]) end
+  return { found, priority, entry }
 end
-return ids
-`,
-);
+`;
 
 /**
  * Counts the ready jobs of a queue by type, in delivery order.
@@ -250,27 +240,9 @@ return ids
 export const backlog = script(
   'backlog',
   'read',
-  [NAMES, FIELDS, READ_JOB, STREAMS],
+  [NAMES, FIELDS, READ_JOB, STREAMS, COUNT_BY_TYPE],
   `
 local queue, budget, from, after = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[4]
-local found, by_type = {}, {}
-
-local function count(id)
-  local job = redis.pcall('HMGET', JOB .. (id or ''), 'is', 'new', 'due', 'at')
-  local options = not job.err and (job[1] or 'ready') == 'ready' and options_of(JOB .. id, job[2])
-  if not options then return end
-  local total = by_type[options.type]
-  if not total then
-    total = { options.type, 0, math.huge }
-    found[#found + 1], by_type[options.type] = total, total
-  end
-  total[2], total[3] = total[2] + 1, math.min(total[3], tonumber(job[3] or job[4] or string.match(job[2], '^%d+')))
-end
-
-local function reply(priority, entry)
-  for _, total in ipairs(found) do total[3] = string.format('%.0f', total[3]) end
-  return { found, priority, entry }
-end
 
 for priority in string.gmatch(priorities_of(queue), '%d') do
   if from == '' or priority <= from then
@@ -282,6 +254,39 @@ for priority in string.gmatch(priorities_of(queue), '%d') do
   end
 end
 return reply('', '')
+`,
+);
+
+/**
+ * Counts the next few ready jobs of a queue by type. It includes the first job of every priority, which gives the age of the backlog.
+ *
+ * - Arguments: the queue and the number of jobs.
+ * - Reads: `lanes`, the streams and the job hashes.
+ * - Reply: the types as for `backlog`, and a priority that has more entries (empty if there is none).
+ */
+export const sampleBacklog = script(
+  'sample-backlog',
+  'read',
+  [NAMES, FIELDS, READ_JOB, STREAMS, COUNT_BY_TYPE],
+  `
+local queue, budget, unfinished = ARGV[1], tonumber(ARGV[2]), ''
+for priority in string.gmatch(priorities_of(queue), '%d') do
+  local stream, start, active = STREAM .. queue .. ':' .. priority, '-', 0
+  for _, group in ipairs(redis.pcall('XINFO', 'GROUPS', stream)) do
+    if group[2] == CONSUMER_GROUP then active, start = group[6], '(' .. group[8] end
+  end
+  budget = math.max(budget, 1)
+  -- A claim for some types can leave active jobs after the position of the group.
+  local limit = budget + active + 1
+  for index, entry in ipairs(redis.pcall('XRANGE', stream, start, '+', 'COUNT', limit)) do
+    if budget == 0 or index == limit then
+      unfinished = priority
+      break
+    end
+    if count(entry[2][2]) then budget = budget - 1 end
+  end
+end
+return reply(unfinished)
 `,
 );
 
