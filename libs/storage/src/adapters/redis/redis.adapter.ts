@@ -225,7 +225,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override async doOpen(): Promise<void> {
     await this.#connections.open();
-    await this.#reaper.observeClock();
+    await Promise.all([this.#connections.startProbing(), this.#reaper.observeClock()]);
     this.#sweeper = new RecordSweeper(this.#clock, () => sweepExpired(this.#connections, this.#sweptKinds));
     this.#repair.start();
     this.#pending.open();

@@ -106,6 +106,8 @@ export class Connector {
     }, timeoutMs);
     try {
       await redis.connect();
+      // ioredis would wait for this reply before it sends INFO. The name is optional, and some users may not set it.
+      redis.client('SETNAME', this.options.name).catch(() => undefined);
       const facts = parseInfo(await redis.info());
       assertVersion(facts);
       // If the server rejects the user or the database number, ioredis would continue without a user, or in database 0.
@@ -139,7 +141,7 @@ export class Connector {
   }
 
   #redisOptions(node: Address | null): RedisOptions {
-    const { target, name, timeoutMs } = this.options;
+    const { target, timeoutMs } = this.options;
     const { username, password, db, tls } = target;
     const ioredis = typeof this.options.ioredis === 'function' ? this.options.ioredis() : this.options.ioredis;
     const sentinel = {
@@ -162,7 +164,6 @@ export class Connector {
       ...(username !== null && { username }),
       ...(password !== null && { password }),
       db,
-      connectionName: name,
       protocol: 2,
       lazyConnect: true,
       // ioredis must never delay or repeat a command, and must not reconnect. ReconnectingClient creates a new connection instead.

@@ -51,6 +51,7 @@ export class RedisConnections {
   #durability: Durability = 'unknown';
   /** Whether this user may read the server's settings with CONFIG. */
   #mayUseConfig = true;
+  #hasFreshSettings = false;
   /** The server's run id at the last connection. A different one means that the server was restarted or replaced. */
   #runId: string | null = null;
   /** Aborts the wait for Redis. It is set only during `open`. */
@@ -143,7 +144,13 @@ export class RedisConnections {
       this.#giveUp = null;
     }
     this.outage.open();
+  }
+
+  /** Call this right after `open`. It resolves after the first probe, which relies on the settings that `open` has just read. */
+  async startProbing(): Promise<void> {
+    this.#hasFreshSettings = true;
     await this.probe.start();
+    this.#hasFreshSettings = false;
   }
 
   stopWaiting(): void {
@@ -167,10 +174,13 @@ export class RedisConnections {
   }
 
   async #prepare(connection: Connection): Promise<void> {
-    const settings = await this.#readSettings(connection, true);
+    // The handshake writes, so it is not sent to a server that is already known to evict keys.
+    const fromInfo = connection.facts.settings;
+    assertNoEviction(fromInfo);
+    const [settings, status] = await Promise.all([this.#readSettings(connection, true, fromInfo), readStatus(connection, handshake)]);
     assertNoEviction(settings);
     this.#durability = durabilityOf(settings);
-    this.#check(await readStatus(connection, handshake));
+    this.#check(status);
     if (this.#runId !== null) await this.#releaseLostClaims(connection);
     else if (this.#durability === 'memory')
       this.parts.warn('Redis has no append-only file, so restarting it loses jobs', { appendonly: 'no' });
@@ -201,6 +211,7 @@ export class RedisConnections {
     try {
       this.#check(status);
       this.broadcaster.check();
+      if (this.#hasFreshSettings) return;
       const before = this.#durability;
       const settings = await this.#readSettings(this.commands, this.#mayUseConfig);
       assertNoEviction(settings);
@@ -212,8 +223,8 @@ export class RedisConnections {
     }
   }
 
-  async #readSettings(server: CommandCaller, mayUseConfig: boolean): Promise<ServerSettings> {
-    const found = await readSettings(server, mayUseConfig);
+  async #readSettings(server: CommandCaller, mayUseConfig: boolean, fromInfo?: ServerSettings): Promise<ServerSettings> {
+    const found = await readSettings(server, mayUseConfig, fromInfo);
     this.#mayUseConfig = found.mayUseConfig;
     return found.settings;
   }

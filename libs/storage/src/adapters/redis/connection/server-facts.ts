@@ -9,6 +9,7 @@ export interface ServerFacts {
   readonly runId: string;
   readonly cluster: boolean;
   readonly loading: boolean;
+  readonly settings: ServerSettings;
 }
 
 /** The server cannot store jobs safely. Retrying does not help until its version or configuration changes. */
@@ -33,6 +34,10 @@ export function parseInfo(info: string): ServerFacts {
     runId: field('run_id'),
     cluster: field('cluster_enabled') === '1' || field('redis_mode') === 'cluster',
     loading: field('loading') === '1' || field('async_loading') === '1',
+    settings: new Map([
+      ['maxmemory-policy', field('maxmemory_policy')],
+      ['appendonly', { '0': 'no', '1': 'yes' }[field('aof_enabled')] ?? ''],
+    ]),
   };
 }
 
@@ -56,18 +61,16 @@ const SETTING_NAMES = ['appendonly', 'appendfsync', 'no-appendfsync-on-rewrite',
  * Reads the settings with CONFIG and falls back to INFO, because many managed servers forbid CONFIG but still evict keys.
  *
  * @param mayUseConfig false once CONFIG has been denied, because repeated attempts would fill the server's ACL LOG
+ * @param fromInfo the settings from an INFO that has just been read
  */
 export async function readSettings(
   server: CommandCaller,
   mayUseConfig: boolean,
+  fromInfo?: ServerSettings,
 ): Promise<{ settings: ServerSettings; mayUseConfig: boolean }> {
   const config = mayUseConfig ? await readConfig(server) : null;
   if (config?.size === SETTING_NAMES.length) return { settings: config, mayUseConfig };
-  const field = infoFields(String(await server.call('info', 'memory', 'persistence')));
-  const fromInfo = new Map([
-    ['maxmemory-policy', field('maxmemory_policy')],
-    ['appendonly', { '0': 'no', '1': 'yes' }[field('aof_enabled')] ?? ''],
-  ]);
+  fromInfo ??= parseInfo(String(await server.call('info', 'memory', 'persistence'))).settings;
   const settings = new Map([...fromInfo, ...(config ?? [])].filter(([, value]) => value !== ''));
   return { settings, mayUseConfig: config !== null };
 }
