@@ -504,7 +504,11 @@ export class QueueService {
     return { counts: await this.storage.counts(), ...this.processStats() };
   }
 
-  /** Lists the ready jobs that this process cannot run, by queue and type. The list is empty in a process without workers. */
+  /**
+   * Lists the ready jobs that this process cannot run, by queue and type. The list is empty in a process without workers.
+   *
+   * With `sample`, the storage may count only the first few jobs of a long queue, which is cheaper for frequent calls.
+   */
   async unserved(options?: { readonly sample?: boolean }): Promise<readonly UnservedJobs[]> {
     return (await this.pool?.unserved(options?.sample)) ?? [];
   }

@@ -1,6 +1,7 @@
 import { LIMITS, type ClaimRequest, type Clock, type JobRecord, type Lease } from '../contract/index.js';
 import type { JobEntry, JobTable, Now } from '../job-table/index.js';
 import { selectionOf } from '../long-poll/claim-lines.js';
+import { AWAITED_BATCHES } from '../long-poll/promoter.js';
 import type { Journal, WriteReceipt } from './journal.js';
 import type { StoredLeases } from './stored-leases.js';
 
@@ -34,6 +35,7 @@ export class PendingClaims {
   #isAtMaxActive = false;
   #wakesAtMs = Infinity;
   #stopTimer = (): void => undefined;
+  #stopCatchingUp: (() => void) | null = null;
 
   constructor(private readonly options: PendingClaimsOptions) {}
 
@@ -80,6 +82,7 @@ export class PendingClaims {
 
   /** Resolves all waiting claims with no jobs. */
   close(): void {
+    this.#stopCatchingUp?.();
     this.#stopTimer();
     for (const claims of this.#queues.values()) for (const claim of claims) claim.end([]);
   }
@@ -102,13 +105,8 @@ export class PendingClaims {
     // No job is started on a full disk.
     if (!journal.accepts('enqueue')) return null;
     const now = this.options.now();
-    const promoted = table.promote(now);
-    if (promoted !== null) {
-      journal.append(promoted);
-      // The promoted jobs may belong to other queues, and more jobs may be due.
-      this.wake();
-    }
-    this.options.reconcile();
+    if (request.waitMs) this.#catchUp(now);
+    else this.#promote(now);
     const pausedMs = table.jobs.pauses.restMs(request.queue, now);
     if (pausedMs > 0) {
       this.#wakeIn(pausedMs);
@@ -130,6 +128,30 @@ export class PendingClaims {
     this.#rates.record(request, claimed.leases, now.mono);
     const jobs = claimed.leases.map((entry) => entry.toRecord());
     return this.#deliver(jobs, journal.append(claimed), request.signal);
+  }
+
+  #promote(now: Now): void {
+    const promoted = this.options.table.promote(now);
+    if (promoted !== null) {
+      this.options.journal.append(promoted);
+      // The promoted jobs may belong to other queues, and more jobs may be due.
+      this.wake();
+    }
+    this.options.reconcile();
+  }
+
+  /** Promotes all due jobs. If there are very many, it continues in later turns of the event loop, and claims no longer wait for it. */
+  #catchUp(now: Now): void {
+    const { table, journal, clock } = this.options;
+    for (let batch = 0; batch < AWAITED_BATCHES; batch++) {
+      this.#promote(now);
+      const { duration, instant } = table.untilDue(now);
+      if (Math.min(duration, instant) > 0 || this.#stopCatchingUp !== null) return;
+    }
+    this.#stopCatchingUp = clock.setTimer(1, () => {
+      this.#stopCatchingUp = null;
+      if (journal.accepts('enqueue')) this.#catchUp(this.options.now());
+    });
   }
 
   /** Resolves once the claim is written, so that a delivery is counted even if the job kills the process. */

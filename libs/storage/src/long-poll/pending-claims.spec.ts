@@ -1,6 +1,7 @@
 import { OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
 import { ManualClock } from '../testing/index.js';
 import { PendingClaims, type ClaimReply, type PendingClaimsOptions } from './pending-claims.js';
+import { AWAITED_BATCHES, type Promotion } from './promoter.js';
 
 const JOB = { id: 'job' } as JobRecord;
 const NOTHING: ClaimReply = { jobs: [], lookAgainInMs: null };
@@ -19,7 +20,14 @@ describe('PendingClaims', () => {
       if (reply instanceof Error) return Promise.reject(reply);
       return Promise.resolve(typeof reply === 'function' ? reply() : reply);
     };
-    const claims = new PendingClaims({ clock, ask, giveBack: () => Promise.resolve(), announce: () => Promise.resolve(), ...options });
+    const claims = new PendingClaims({
+      clock,
+      ask,
+      promote: async () => ({}),
+      giveBack: () => Promise.resolve(),
+      announce: () => Promise.resolve(),
+      ...options,
+    });
     claims.open();
     return claims;
   }
@@ -32,6 +40,50 @@ describe('PendingClaims', () => {
     await turn();
     clock.advance(70);
     expect(await claiming).toEqual([JOB]);
+  });
+
+  it('promotes once for all queues when a job is due, retries a failure, and polls no queue for it', async () => {
+    const calls = { ask: 0, promote: 0 };
+    const claims = pending([], {
+      announce: null,
+      sweep: { everyMs: 60_000, run: async () => [] },
+      ask: async () => ({ ...NOTHING, dueInMs: 70 + calls.ask++ }),
+      promote: () => (++calls.promote === 1 ? Promise.reject(new Error('gone')) : Promise.resolve({})),
+    });
+    for (const queue of ['a', 'b', 'c']) void claims.claim({ ...REQUEST, queue });
+    for (const [ms, promote] of [
+      [69, 0],
+      [1, 1],
+      [1000, 2],
+      [5000, 2],
+    ] as const) {
+      await turn();
+      clock.advance(ms);
+      expect(calls).toEqual({ ask: 3, promote });
+    }
+    claims.close();
+  });
+
+  it('delivers jobs during a very long promotion, which continues until the storage closes', async () => {
+    let batches = 0;
+    const promote = async (): Promise<Promotion> => {
+      await turn();
+      batches++;
+      return { isBehind: true };
+    };
+    const claims = pending(
+      [
+        { ...NOTHING, isBehind: true },
+        { ...NOTHING, jobs: [JOB] },
+      ],
+      { promote },
+    );
+    expect(await claims.claim(REQUEST)).toEqual([JOB]);
+    expect(batches).toBe(AWAITED_BATCHES);
+    await turn();
+    claims.close();
+    for (let i = 0; i < 5; i++) await turn();
+    expect(batches).toBe(AWAITED_BATCHES + 2);
   });
 
   it('either returns a job or releases it, at whichever moment the claim is aborted', async () => {

@@ -1,15 +1,19 @@
 import { hasCode, type ClaimRequest, type Clock, type JobRecord } from '../contract/index.js';
 import { ClaimLines, selectionOf } from './claim-lines.js';
+import { Promoter, type Promotion } from './promoter.js';
 
-export interface ClaimReply {
+export interface ClaimReply extends Promotion {
   readonly jobs: readonly JobRecord[];
-  /** When to poll again without a notification, because a delayed job is due or a limit allows another job. Null means no such time. */
+  /** When to poll again without a notification, because a pause expires or a limit allows another job. Null means no such time. */
   readonly lookAgainInMs: number | null;
 }
 
 export interface PendingClaimsOptions {
   readonly clock: Clock;
-  readonly ask: (request: ClaimRequest) => Promise<ClaimReply>;
+  /** With `mayDefer`, a claim that has promoted a full batch of due jobs delivers nothing and reports `isBehind`. */
+  readonly ask: (request: ClaimRequest, mayDefer: boolean) => Promise<ClaimReply>;
+  /** Makes one batch of due jobs ready, which must wake the queues that receive them. */
+  readonly promote: () => Promise<Promotion>;
   /** Releases jobs that arrived after their claim was aborted. Resolves when other claims can take them. */
   readonly giveBack: (jobs: readonly JobRecord[]) => Promise<unknown>;
   /** Asks other processes to notify this one of new jobs in a queue for the given time. If null, claims poll more often instead. */
@@ -53,6 +57,7 @@ interface Handover {
 /** Implements waiting claims for a storage that is shared with other processes. */
 export class PendingClaims {
   readonly #lines: ClaimLines;
+  readonly #promoter: Promoter;
   readonly #waiters = new Set<Waiter>();
   /** For each queue, the time until which other processes notify this one. */
   readonly #announced = new Map<string, number>();
@@ -64,6 +69,7 @@ export class PendingClaims {
 
   constructor(private readonly options: PendingClaimsOptions) {
     this.#lines = new ClaimLines(options.clock);
+    this.#promoter = new Promoter(options.clock, async () => (this.#open ? options.promote() : {}));
   }
 
   open(): void {
@@ -91,6 +97,11 @@ export class PendingClaims {
     for (const waiter of [...this.#waiters]) waiter.wake();
   }
 
+  /** Call this when a job may be due earlier than the storage last reported. */
+  checkDue(): void {
+    this.#promoter.runIn(0);
+  }
+
   claim(request: ClaimRequest): Promise<JobRecord[]> {
     const deadlineMs = this.options.clock.monoMs() + (request.waitMs ?? 0);
     return this.#lines.run(request, (hasWaited) => this.#pollUntil(request, deadlineMs, hasWaited));
@@ -109,6 +120,7 @@ export class PendingClaims {
         if (isWaiting && (hasCode(error, 'storage_unavailable') || hasCode(error, 'outcome_unknown'))) return RETRY;
         throw error;
       });
+      this.#promoter.runIn(reply.dueInMs ?? Infinity);
       if (reply.jobs.length > 0) return [...reply.jobs];
       if (clock.monoMs() >= deadlineMs || signal?.aborted) break;
       // Other processes sent no notifications before the announcement, so poll once more.
@@ -170,11 +182,19 @@ export class PendingClaims {
     }
   }
 
+  async #ask(request: ClaimRequest): Promise<ClaimReply> {
+    const { waitMs = 0, signal } = request;
+    const reply = await this.options.ask(request, waitMs > 0);
+    if (!reply.isBehind) return reply;
+    await this.#promoter.catchUp(waitMs);
+    return this.#open && !signal?.aborted ? this.options.ask(request, false) : NOTHING;
+  }
+
   /** Resolves with no jobs if the claim is aborted, and releases any jobs that arrive afterwards. */
   #poll(request: ClaimRequest): Promise<ClaimReply> {
-    const { clock, ask, giveBack } = this.options;
+    const { clock, giveBack } = this.options;
     const { signal } = request;
-    const polling = ask(request);
+    const polling = this.#ask(request);
     if (signal === undefined) return polling;
     return new Promise((resolve, reject) => {
       let isAborted = false;
@@ -225,6 +245,7 @@ export class PendingClaims {
         cancelTimer();
         listeners?.delete(waiter.wake);
         this.#waiters.delete(waiter);
+        this.#promoter.setHasWaiters(this.#waiters.size > 0);
         // This runs synchronously, so that no notification can fall between the wait and its handover.
         if (hasTimedOut) onTimeout?.();
         resolve(hasTimedOut);
@@ -233,6 +254,7 @@ export class PendingClaims {
       const cancelTimer = this.options.clock.setTimer(ms, () => finish(true));
       this.#waiters.add(waiter);
       const listeners = signal && abortListeners(signal).add(waiter.wake);
+      this.#promoter.setHasWaiters(true);
       this.#scheduleSweep();
     });
   }

@@ -80,6 +80,26 @@ describe('UnservedJobsWatch', () => {
     expect(await fixture.queue.unserved()).toMatchObject([{ type: 'theirs', ready: 1, reason: 'no_handler' }]);
   });
 
+  it('scans only samples, and counts all jobs and types when a program asks', async () => {
+    fixture = await PoolFixture.create();
+    fixture.storage.share();
+    fixture.handle('job');
+    fixture.pool.start();
+    const front = { queue: 'default', type: 'lost', ready: 900, oldestAt: fixture.clock.wallMs(), hasMore: false };
+    const all = [front, { ...front, type: 'behind' }];
+    let fullCounts = 0;
+    fixture.storage.backlog = async (options) => {
+      if (options?.sample) return [{ ...front, ready: 10, hasMore: true }];
+      fullCounts++;
+      return all;
+    };
+    await pass(120_000);
+    expect(await fixture.queue.unserved({ sample: true })).toMatchObject([{ ready: 10, hasMore: true }]);
+    expect(fullCounts).toBe(0);
+    expect([await fixture.queue.unserved(), await fixture.queue.unserved()]).toMatchObject([all, all]);
+    expect(fullCounts).toBe(1);
+  });
+
   it('reports the last known values while the storage does not respond', async () => {
     fixture = await PoolFixture.create();
     fixture.handle('job');

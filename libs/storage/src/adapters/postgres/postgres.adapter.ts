@@ -159,16 +159,17 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     const { run } = this.#connections;
     const bookmarks = (this.#bookmarks = new Bookmarks(run, this.#clock, () => this.#watch.snapshot.ageMs));
     this.#setUpWaiting(ownsSession);
-    this.#reconciler = new Reconciler(run, bookmarks, (queue) => this.#pending.wake(queue), this.#warn);
+    const wake = (queue: string): void => this.#pending.wake(queue);
+    this.#reconciler = new Reconciler(run, bookmarks, wake, this.#warn);
     const { reconcile } = this.#reconciler;
     const locks = new LockWaits(this.#clock);
     this.#enqueuer = new Enqueuer(run, locks, reconcile);
     this.#deliveries = new DeliveryCalls(run, locks, reconcile);
-    this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks);
+    this.#claims = new ClaimCalls(this.#connections, reconcile, bookmarks, this.#deliveries.sharedAcks, wake);
     this.#reads = new SharedReads(run);
     this.#saved = new SavedCalls(this.#reads.run, locks);
     this.#signals = new SignalCalls(this.#reads.run, locks, reconcile);
-    this.#groups = new GroupCalls(this.#connections, reconcile, (queue) => this.#pending.wake(queue));
+    this.#groups = new GroupCalls(this.#connections, reconcile, wake);
     this.#changes = new JobChanges(run, locks, reconcile);
     this.#operator = new OperatorCalls(this.#reads.run, reconcile);
     this.#counter = new JobCounter(run, this.#clock);
@@ -197,7 +198,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#canListen = canListen;
     this.#pending = new PendingClaims({
       clock: this.#clock,
-      ask: (request) => this.#claimNow(request),
+      ask: (request, mayDefer) => this.#claimNow(request, mayDefer),
+      promote: () => this.#claims.promoteDue(),
       giveBack: (jobs) => Promise.all(jobs.map((job) => this.doRelease(job, 0))), // If a release fails, the lease expires instead.
       announce: isNotified ? (queue, forMs) => run(WAIT, [queue, this.#watch.process, forMs]) : null,
       sweep: this.#watch.sweep(this.#connections, isNotified),
@@ -286,8 +288,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     });
   }
 
-  async #claimNow(request: ClaimRequest): Promise<ClaimReply> {
-    const reply = await this.#claims.claim(request);
+  async #claimNow(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
+    const reply = await this.#claims.claim(request, mayDefer);
     for (const job of reply.jobs) this.#leases.set(job.id, { epoch: job.epoch, isPlain: isPlain(job) });
     return reply;
   }

@@ -160,6 +160,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
       commands,
       onJobs: (queue) => this.#pending.wake(queue),
       onAnyQueue: () => this.#pending.wakeAll(),
+      onDue: () => this.#pending.checkDue(),
       onCancelRequested: (lease) => held.has(lease) && this.emit({ type: 'cancel_requested', lease }),
     });
     const release = (job: JobRecord): Promise<void> => this.doRelease(job, 0);

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import pg from 'pg';
+import { claimBehindDueJobs } from '../../../long-poll/due-jobs.fixture.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
 
@@ -56,5 +57,23 @@ describePostgres('claims that find the same jobs due', () => {
     await Promise.all(claims);
 
     expect(free).toEqual([{ id: first.id }]);
+  });
+
+  it('promote all of them before a worker receives a job', async () => {
+    expect(await claimBehindDueJobs(adapter)).toBe('urgent');
+  });
+
+  it('notify other processes of only the queues that have received jobs', async () => {
+    const client = new pg.Client({ connectionString: server.url() });
+    clients.push(client);
+    await client.connect();
+    await (await heldDueJob('filled')).release();
+    await client.query(`INSERT INTO orchd.idle (queue, process, until) VALUES ('empty', 'other', 1e15), ('filled', 'other', 1e15)`);
+    await client.query('LISTEN "orchd.jobs"');
+    const payloads: unknown[] = [];
+    client.on('notification', ({ payload }) => payloads.push(payload));
+    await claim('a');
+    while (payloads.length === 0) await client.query('SELECT');
+    expect(payloads).toEqual(['queue filled']);
   });
 });

@@ -1,6 +1,7 @@
 import { CommandBatcher } from '../../../batching/command-batcher.js';
 import { LIMITS, type ClaimRequest, type JobRecord } from '../../../contract/index.js';
 import type { ClaimReply } from '../../../long-poll/pending-claims.js';
+import type { Promotion } from '../../../long-poll/promoter.js';
 import type { PostgresConnections, Run } from '../connection/postgres-connections.js';
 import type { Statement } from '../connection/statement.sql.js';
 import type { Heads, Bookmarks } from '../old-snapshots/bookmarks.js';
@@ -9,7 +10,7 @@ import { decodeJob } from '../schema/row-codec.js';
 import { ackColumns, runAcks } from './ack-statements.js';
 import { CLAIM, CLAIM_AND_ACK, CLAIM_FROM_BOOKMARKS, CLAIM_ONE_TYPE, CLAIM_ONE_TYPE_AND_ACK } from './claim.sql.js';
 import { FLAT_CLAIM, FLAT_CLAIM_AND_ACK, FLAT_ONE_TYPE, FLAT_ONE_TYPE_AND_ACK } from './claim.sql.js';
-import { COUNT_ACTIVE, LOCK_RATE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
+import { COUNT_ACTIVE, LOCK_RATE, NEXT_DUE, promote, RATE_ROOM, RATE_USED } from './claim.sql.js';
 import type { Reconcile } from './reconciler.js';
 import type { SharedAcks } from './shared-acks.js';
 
@@ -22,6 +23,12 @@ type ClaimRow = JobRow & {
   readonly heads?: string | null;
   readonly acked?: string[];
 };
+
+interface PromotedRow {
+  readonly is_composed: boolean | null;
+  readonly is_full: boolean;
+  readonly queues: string[] | null;
+}
 
 type FlatRow = ClaimRow & { readonly priority: number; readonly turn: number };
 
@@ -49,6 +56,7 @@ export class ClaimCalls {
     private readonly reconcile: Reconcile,
     private readonly bookmarks: Bookmarks,
     private readonly sharedAcks: SharedAcks,
+    private readonly onJobs: (queue: string) => void,
   ) {}
 
   /** Calls `wake` for each queue in which a claim has reached `maxActive` since the last call. */
@@ -58,13 +66,14 @@ export class ClaimCalls {
     this.#queuesAtLimit.clear();
   }
 
-  async claim(request: ClaimRequest): Promise<ClaimReply> {
+  async claim(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
     const { queue, types, leaseMs, owner, rate, maxActive } = request;
-    if (rate !== undefined) return this.#claimPrepared(request);
-    const key = [queue, leaseMs, maxActive, owner, ...(types ?? ['*'])].join(' ');
+    if (rate !== undefined) return this.#claimPrepared(request, mayDefer);
+    const key = [queue, leaseMs, maxActive, mayDefer, owner, ...(types ?? ['*'])].join(' ');
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
-      batcher = new CommandBatcher({ send: (requests) => this.#claimTogether(requests), weigh: ({ limit }) => limit, limit: LIMITS.claim });
+      const send = (requests: readonly ClaimRequest[]): Promise<ClaimReply[]> => this.#claimTogether(requests, mayDefer);
+      batcher = new CommandBatcher({ send, weigh: ({ limit }) => limit, limit: LIMITS.claim });
       this.#batchers.set(key, batcher);
     }
     try {
@@ -74,22 +83,40 @@ export class ClaimCalls {
     }
   }
 
-  async #claimTogether(requests: readonly ClaimRequest[]): Promise<ClaimReply[]> {
+  /** Makes one batch of due jobs ready without claiming any. */
+  async promoteDue(): Promise<Promotion> {
+    await this.bookmarks.refresh();
+    const { delayed, hint } = this.bookmarks.latest;
+    const [next] = await this.connections.run<{ until_due: number | null; has_hints: boolean }>(NEXT_DUE, [delayed, hint]);
+    if ((next!.until_due ?? 1) > 0) return { dueInMs: next!.until_due };
+    if (next!.has_hints) await this.reconcile();
+    return { isBehind: await this.#promote(), dueInMs: 0 };
+  }
+
+  /** Resolves with true if the batch was full. */
+  async #promote(): Promise<boolean> {
+    const rows = await this.connections.run<PromotedRow>(promote(this.bookmarks.latest.delayed));
+    if (rows.some(({ is_composed }) => is_composed)) await this.reconcile();
+    for (const queue of rows.flatMap(({ queues }) => queues ?? [])) this.onJobs(queue);
+    return rows.some(({ is_full }) => is_full);
+  }
+
+  async #claimTogether(requests: readonly ClaimRequest[], mayDefer: boolean): Promise<ClaimReply[]> {
     const limit = requests.reduce((sum, request) => sum + request.limit, 0);
-    const { jobs, lookAgainInMs } = await this.#claimPrepared({ ...requests[0]!, limit });
+    const reply = await this.#claimPrepared({ ...requests[0]!, limit }, mayDefer);
     let at = 0;
-    return requests.map((request) => ({ jobs: jobs.slice(at, (at += request.limit)), lookAgainInMs }));
+    return requests.map((request) => ({ ...reply, jobs: reply.jobs.slice(at, (at += request.limit)) }));
   }
 
   /** Promoting and reconciling take a lock for the whole schema, so they run outside the transaction of a limited claim. */
-  async #claimPrepared(request: ClaimRequest): Promise<ClaimReply> {
+  async #claimPrepared(request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
     await this.bookmarks.refresh();
     const first = await this.#attempt(request, false);
     if (!first.isDue && !first.hasHints) return first;
     // Hints come first, because a merged request may postpone a job that is due.
     if (first.hasHints) await this.reconcile();
-    const promoted = first.isDue ? await this.connections.run<{ is_composed: boolean }>(promote(this.bookmarks.latest.delayed)) : [];
-    if (promoted.some(({ is_composed }) => is_composed)) await this.reconcile();
+    const isBehind = first.isDue && (await this.#promote());
+    if (isBehind && mayDefer) return { jobs: [], lookAgainInMs: null, isBehind };
     return this.#attempt(request, true);
   }
 
@@ -99,7 +126,8 @@ export class ClaimCalls {
     return this.connections.transaction('worker', async (run) => {
       await run(LOCK_RATE, [queue]);
       const [allowed] = rate ? await run<{ room: number; until_room: number | null }>(RATE_ROOM, [queue, rate.jobs, rate.perMs]) : [];
-      if (allowed !== undefined && allowed.room <= 0) return { jobs: [], lookAgainInMs: allowed.until_room };
+      // This claim has not read the next due time, so it leaves that to the promoter.
+      if (allowed !== undefined && allowed.room <= 0) return { jobs: [], lookAgainInMs: allowed.until_room, dueInMs: 0 };
       const [active] = maxActive === undefined ? [] : await run<{ jobs: number }>(COUNT_ACTIVE, [queue, this.bookmarks.latest.active]);
       const room = Math.max(0, (maxActive ?? Infinity) - (active?.jobs ?? 0));
       const reply = await this.#claimJobs(run, { ...request, limit: Math.min(request.limit, room, allowed?.room ?? Infinity) }, isPrepared);
@@ -119,8 +147,8 @@ export class ClaimCalls {
     const { queue, limit } = request;
     if (jobs.length < limit) this.#fullClaims.delete(queue);
     else this.#fullClaims.set(queue, (this.#fullClaims.get(queue) ?? 0) + 1);
-    const lookAgainInMs = contended ? CONTENDED_MS : (until_resumed ?? until_due);
-    return { jobs, lookAgainInMs, isDue: (until_due ?? 1) <= 0, hasHints: has_hints };
+    const lookAgainInMs = contended ? CONTENDED_MS : (until_resumed ?? null);
+    return { jobs, lookAgainInMs, dueInMs: until_due, isDue: (until_due ?? 1) <= 0, hasHints: has_hints };
   }
 
   async #send(run: Run, request: ClaimRequest, isPrepared: boolean): Promise<ClaimRow[]> {

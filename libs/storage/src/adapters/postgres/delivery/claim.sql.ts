@@ -1,5 +1,15 @@
 import { LIMITS } from '../../../contract/index.js';
-import { matches, NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3, type Statement } from '../connection/statement.sql.js';
+import {
+  matches,
+  NOTIFIED,
+  notifyWaiting,
+  NOW,
+  PAUSE_LASTS,
+  prepare,
+  sinceVersion2,
+  sinceVersion3,
+  type Statement,
+} from '../connection/statement.sql.js';
 import { activeJobs, hasUnattendedHint, nextRunAt } from '../old-snapshots/bookmarks.sql.js';
 import { CLEAN_UP_OWED } from '../schema/clean-up-marks.js';
 import { CLAIMED_JOB_COLUMNS } from '../schema/row-codec.js';
@@ -180,10 +190,18 @@ WITH due AS MATERIALIZED (
 ),
 promoted AS MATERIALIZED (SELECT id, nextval('orchd.tick') AS turn FROM due),
 made_ready AS (
-  UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')} RETURNING ${IS_COMPOSED}
-)
-SELECT bool_or(is_composed) AS is_composed FROM made_ready${sinceVersion3(` UNION ALL SELECT orchd.wake_groups(${bookmark}, ${LIMITS.promote})`)}`,
+  UPDATE orchd.job SET state = 'ready', turn = promoted.turn FROM promoted WHERE ${matches('job.id', 'promoted.id')}
+  RETURNING job.queue, job.state, ${IS_COMPOSED}
+),
+${notifyWaiting(`made_ready WHERE state = 'ready'`)}
+SELECT bool_or(is_composed) AS is_composed, count(*) = ${LIMITS.promote} AS is_full,
+  array_agg(DISTINCT queue) FILTER (WHERE state = 'ready') AS queues, ${NOTIFIED}
+FROM made_ready${sinceVersion3(` UNION ALL SELECT orchd.wake_groups(${bookmark}, ${LIMITS.promote}), false, NULL, 0`)}`,
 });
+
+/** Returns `until_due` and `has_hints` as {@link CLAIM} does. $1 and $2 are the bookmarks of delayed jobs and hints. */
+export const NEXT_DUE = prepare('orchd_next_due', 'worker').as(`
+SELECT ${nextRunAt('$1')} - ${NOW} AS until_due, ${hasUnattendedHint('$2')} AS has_hints`);
 
 /** Registers process $2 to be notified of new jobs in queue $1 for the next $3 ms. */
 export const WAIT = prepare('orchd_wait', 'worker').as(`

@@ -11,13 +11,13 @@ import type { Warn } from '../postgres-options.js';
 import { READ_FORMAT, SCHEMA_VERSION, type FormatRow } from '../schema/schema.sql.js';
 
 /**
- * Selects the queues in $1 whose waiting claims should poll. That is all of them if a claim has to reconcile, or if a delayed job is due
- * within $2 ms, so that the claims learn its exact time. $3 and $4 are the bookmarks of delayed jobs and hints. $5 holds the turn from which to
- * look in each queue, or null to poll it anyway.
+ * Selects the queues in $1 whose waiting claims should poll. That is all of them if a claim has to reconcile. If a delayed job is due
+ * within $2 ms, the first queue polls, so that the process learns the exact time. $3 and $4 are the bookmarks of delayed jobs and hints. $5
+ * holds the turn from which to look in each queue, or null to poll it anyway.
  */
 const QUEUES_TO_POLL = `ARRAY(
   SELECT waiting.queue FROM unnest($1::text[], $5::bigint[]) AS waiting (queue, bookmark)
-  WHERE ${nextRunAt('$3')} <= ${NOW} + $2::bigint OR ${hasUnattendedHint('$4')} OR CASE
+  WHERE (waiting.queue = ($1::text[])[1] AND ${nextRunAt('$3')} <= ${NOW} + $2::bigint) OR ${hasUnattendedHint('$4')} OR CASE
     WHEN EXISTS (SELECT FROM orchd.paused WHERE queue = waiting.queue AND ${PAUSE_LASTS}) THEN false
     WHEN bookmark IS NULL THEN true
     ELSE (SELECT type FROM orchd.job WHERE state = 'ready' AND queue = waiting.queue AND turn >= bookmark ORDER BY type LIMIT 1) IS NOT NULL

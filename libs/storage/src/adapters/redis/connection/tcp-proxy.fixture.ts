@@ -5,6 +5,8 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 export class TcpProxy {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
+  /** How often a client has sent data after a reply, or as its first message. */
+  roundTrips = 0;
   #cut = false;
   #deaf = false;
   #mute = false;
@@ -70,8 +72,11 @@ export class TcpProxy {
     const server = connect(this.targetPort, '127.0.0.1');
     this.#keep(server);
     let silent = false;
+    let lastSender = server;
     const forward = (from: Socket, to: Socket): void => {
       from.on('data', (chunk) => {
+        if (from === client && lastSender === server) this.roundTrips++;
+        lastSender = from;
         silent ||= this.#deaf || (this.#mute && from === server);
         if (!to.destroyed && !(silent && (this.#deaf || from === server))) to.write(chunk);
       });

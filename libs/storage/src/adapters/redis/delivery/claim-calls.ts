@@ -12,19 +12,25 @@ const SWEEP_MS = 2500;
 /** How often a process that only waits for jobs checks the server and the namespace. */
 const IDLE_PROBE_MS = 9000;
 
+/** A claim for no jobs, which only promotes. The notifier then reports the streams that have received jobs. */
+const PROMOTION: ClaimStep = { request: { queue: '', limit: 0, leaseMs: 0, owner: '' }, limit: 0, promote: true, mayDefer: true };
+
 /** One request to `serve_claims`. A large or waiting claim consists of several. */
 export interface ClaimStep {
   readonly request: ClaimRequest;
   readonly limit: number;
   /** Whether to promote due jobs first. Only the first step of a large claim does. */
   readonly promote: boolean;
+  /** Whether to deliver nothing if more jobs are due than one step promotes. */
+  readonly mayDefer?: boolean;
 }
 
 /**
  * The reply to one step. An empty duration means never. Null means that the step must be repeated, because earlier steps filled the reply
  * or too many jobs of other types were in the way.
  */
-export type RawClaimReply = readonly [jobs: readonly ClaimedJob[], untilDue: string, ends: readonly string[], untilAllowed: string] | null;
+export type RawClaimReply =
+  readonly [jobs: readonly ClaimedJob[], untilDue: string, ends: readonly string[], untilAllowed: string, isBehind?: 1] | null;
 
 export interface ClaimStepReply {
   readonly raw: RawClaimReply;
@@ -51,7 +57,8 @@ export function createClaims(parts: ClaimerParts): PendingClaims {
   let lastPolled = '';
   return new PendingClaims({
     clock,
-    ask: (request) => claimNow(parts, request),
+    ask: (request, mayDefer) => claimNow(parts, request, mayDefer),
+    promote: async () => decodeStep(await parts.send(PROMOTION), '') ?? { isBehind: true },
     // If the release fails, the lease expires instead.
     giveBack: (jobs) => Promise.all(jobs.map((job) => release(job).catch(() => held.ended(job)))),
     announce: null, // The notifier watches the streams, so other processes need not know which claims wait.
@@ -68,7 +75,7 @@ export function createClaims(parts: ClaimerParts): PendingClaims {
 }
 
 /** Splits a large claim into steps so that no script blocks Redis. It stops at the first step that finds fewer jobs than requested. */
-async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: ClaimRequest): Promise<ClaimReply> {
+async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: ClaimRequest, mayDefer: boolean): Promise<ClaimReply> {
   notifier.start();
   const jobs: JobRecord[] = [];
   for (;;) {
@@ -76,7 +83,7 @@ async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: 
     const sentAtMs = clock.monoMs();
     let reply: DecodedStep | null;
     try {
-      reply = decodeStep(await send({ request, limit, promote: jobs.length === 0 }), request.owner);
+      reply = decodeStep(await send({ request, limit, promote: jobs.length === 0, mayDefer }), request.owner);
     } catch (error) {
       if (jobs.length > 0) return { jobs, lookAgainInMs: null };
       throw error;
@@ -86,32 +93,34 @@ async function claimNow({ send, notifier, held, clock }: ClaimerParts, request: 
     for (const job of reply.jobs) held.add(job, request.leaseMs, sentAtMs, limitedQueue);
     jobs.push(...reply.jobs);
     if (jobs.length === 0 && request.waitMs) notifier.watch(request.queue, reply.ends);
-    if (reply.jobs.length < limit || jobs.length === request.limit) return { jobs, lookAgainInMs: reply.lookAgainInMs };
+    if (reply.jobs.length < limit || jobs.length === request.limit) return { ...reply, jobs };
   }
 }
 
 /** Returns the arguments of `serve_claims` in claim.lua.ts. */
 export function encodeClaims(processId: string, steps: readonly ClaimStep[]): string[] {
   const args = [processId];
-  for (const { request, limit, promote } of steps) {
+  for (const { request, limit, promote, mayDefer } of steps) {
     const { queue, leaseMs, owner, rate, maxActive, types } = request;
     const limits = [String(rate?.jobs ?? 0), String(rate?.perMs ?? 0), String(maxActive ?? 0)];
     const typeList = types === undefined ? '' : ` ${types.toSorted().join(' ')} `;
-    args.push(queue, String(limit), String(leaseMs), encodeOwner(owner), promote ? '1' : '0', ...limits, typeList);
+    const promotion = mayDefer ? 'defer' : '1';
+    args.push(queue, String(limit), String(leaseMs), encodeOwner(owner), promote ? promotion : '0', ...limits, typeList);
   }
   return args;
 }
 
 function decodeStep({ raw, claimedAt }: ClaimStepReply, owner: string): DecodedStep | null {
   if (raw === null) return null;
-  const [jobs, untilDue, flatEnds, untilAllowed] = raw;
+  const [jobs, untilDue, flatEnds, untilAllowed, isBehind] = raw;
   const ends: [string, string][] = [];
   for (let i = 0; i + 1 < flatEnds.length; i += 2) ends.push([flatEnds[i]!, flatEnds[i + 1]!]);
-  const waits = [untilDue, untilAllowed].filter((wait) => wait !== '');
   const storedOwner = encodeOwner(owner).replace('\t', '');
   return {
     jobs: jobs.map((job) => decodeClaimed(job, claimedAt, storedOwner)),
-    lookAgainInMs: waits.length === 0 ? null : Math.min(...waits.map(Number)),
+    lookAgainInMs: untilAllowed === '' ? null : Number(untilAllowed),
+    dueInMs: untilDue === '' ? null : Number(untilDue),
+    isBehind: isBehind === 1,
     ends,
   };
 }

@@ -126,13 +126,14 @@ local function last_entries(queue)
 end
 
 local function serve_claim(queue)
-  local limit, lease_ms, owner, promotes = tonumber(next_arg()), next_arg(), next_arg(), next_arg() == '1'
+  local limit, lease_ms, owner, promotion = tonumber(next_arg()), next_arg(), next_arg(), next_arg()
   local rate_jobs, rate_per_ms, max_active, type_names = tonumber(next_arg()), tonumber(next_arg()), tonumber(next_arg()), next_arg()
   if reply_bytes_left <= 0 or type_names ~= '' and scans_left <= 0 then return false end
 
-  if promotes then
+  if promotion ~= '0' then
     promote_due()
     admit_due()
+    if promotion == 'defer' and (may_have_due_jobs or next_timer() <= now) then return { {}, '', {}, '', 1 } end
   end
   local is_paused = redis.pcall('SISMEMBER', PAUSED, queue) == 1
   local ms_until_allowed = nil

@@ -27,6 +27,7 @@ it.each<[string, () => Promise<unknown>]>([
     clock: { ...systemClock, setTimer },
     onJobs: () => undefined,
     onAnyQueue: () => undefined,
+    onDue: () => undefined,
     onCancelRequested: () => undefined,
   });
   notifier.watch('default', [['5', '0-0']]);

@@ -18,6 +18,8 @@ export interface NotifierOptions {
   readonly clock: Clock;
   readonly onJobs: (queue: string) => void;
   readonly onAnyQueue: () => void;
+  /** Called when a delayed job or a held group has become the earliest one. */
+  readonly onDue: () => void;
   readonly onCancelRequested: (lease: Lease) => void;
 }
 
@@ -162,7 +164,7 @@ export class JobNotifier {
     this.#controlAfter = id;
     if (kind === 'cancel') this.options.onCancelRequested({ id: subject, epoch: Number(epoch) });
     else if (kind === 'lane') this.options.onJobs(subject);
-    else if (kind === 'due') this.options.onAnyQueue();
+    else if (kind === 'due') this.options.onDue();
   }
 
   /** Interrupts the blocked XREAD, so that the next one includes the newly watched streams. */

@@ -1,0 +1,81 @@
+import type { ListQuery, NewJob, StorageAdapter } from '../../contract/index.js';
+import { claimBehindDueJobs } from '../../long-poll/due-jobs.fixture.js';
+import { ManualClock } from '../../testing/index.js';
+import { add, eventually, LEASE_MS, newJob, take, useRedis } from './adapter.fixture.js';
+import { describeRedis } from './redis-server.fixture.js';
+
+const CLAIM = { limit: 1, owner: 'test', leaseMs: LEASE_MS, waitMs: 600_000 };
+
+describeRedis('the work that calls cause in Redis', () => {
+  const redis = useRedis();
+  let adapter: StorageAdapter;
+  let clock: ManualClock;
+
+  beforeEach(async () => {
+    // Neither an index repair nor a timer may add commands.
+    await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
+    clock = new ManualClock();
+    ({ adapter } = await redis.space.opened({ clock }));
+  });
+
+  const fill = (length: number, fields: Partial<NewJob> = {}) => adapter.enqueue(Array.from({ length }, () => newJob(fields)));
+  const reset = () => redis.server.do('config', 'resetstat');
+  const stat = async (prefix: string) => Number(new RegExp(`${prefix}(\\d+)`).exec(String(await redis.server.do('info', 'all')))?.[1] ?? 0);
+  const commands = () => stat('total_commands_processed:');
+
+  it('is bounded for a sample of the backlog, which covers short queues and every priority, and skips active jobs', async () => {
+    const { runAt } = (await adapter.get(await add(adapter, { type: 'starved', priority: 0 })))!;
+    await Promise.all([fill(900), fill(500, { queue: 'long' }), fill(9, { queue: 'short' })]);
+    await take(adapter, 300);
+    await reset();
+    expect(await adapter.backlog({ sample: true })).toMatchObject([
+      { queue: 'default', type: 'fault', hasMore: true },
+      { queue: 'default', type: 'starved', oldestAt: runAt },
+      { queue: 'long', hasMore: true },
+      { queue: 'short', ready: 9, hasMore: false },
+    ]);
+    expect(await commands()).toBeLessThan(200);
+    expect((await adapter.backlog()).map(({ ready }) => ready)).toEqual([600, 1, 500, 9]);
+  });
+
+  it('does not include the jobs of other queues when a short queue is listed', async () => {
+    for (const delayMs of [0, 0, LEASE_MS, LEASE_MS]) await fill(501, { queue: 'long', delayMs });
+    const ids = (await fill(3)).map(({ id }) => id);
+    await take(adapter);
+    await adapter.cancel(ids[2]!);
+    const list = async (query: ListQuery) => (await adapter.list({ queue: 'default', ...query })).jobs.map(({ id }) => id);
+    await reset();
+    expect(await list({})).toEqual(ids);
+    expect(await list({ state: 'ready' })).toEqual([ids[1]]);
+    expect(await list({ state: 'delayed' })).toEqual([]);
+    expect(await commands()).toBeLessThan(100);
+
+    await redis.server.do('del', redis.space.key('counts'));
+    expect(await list({})).toEqual(ids);
+  });
+
+  it('does not include a poll of every queue when a job comes due', async () => {
+    const claims = Array.from({ length: 50 }, (_, i) => adapter.claim({ ...CLAIM, queue: `q${i}` }));
+    await eventually(async () => expect(await stat('blocked_clients:')).toBe(1));
+    await take(adapter);
+    await reset();
+    const id = await add(adapter, { queue: 'q7', delayMs: 20 });
+    let delivered: string | undefined;
+    void claims[7]!.then(([job]) => (delivered = job?.id));
+    await eventually(() => {
+      clock.advance(20);
+      expect(delivered).toBe(id);
+    });
+    // Every poll reads the priorities of its queue.
+    expect(await stat('cmdstat_hget:calls=')).toBeLessThan(25);
+  });
+
+  it('includes promoting all due jobs before a worker receives one', async () => {
+    expect(await claimBehindDueJobs(adapter)).toBe('urgent');
+  });
+
+  it('takes three round trips to open the storage', async () => {
+    const { wire } = await redis.space.opened({ clock });
+    expect(wire.roundTrips).toBe(3);
+  });
+});
