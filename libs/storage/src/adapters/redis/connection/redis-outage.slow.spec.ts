@@ -34,7 +34,10 @@ describeRedis('the adapter during a Redis outage', () => {
   });
 
   it('repeats a write that a former master has rejected, once the server is a master again', async () => {
+    // If a write of the index repair were rejected first, the connection could close before the enqueue has its reply.
+    await redis.server.do('hset', redis.space.key('fmt'), 'audited', Date.now());
     const { adapter } = await redis.space.opened({ outageWaitMs: 3_600_000 });
+    await adapter.counts();
     await redis.server.do('replicaof', '127.0.0.1', '1');
     const adding = add(adapter);
     await eventually(() => expect(adapter.health().writable).toBe(false));
