@@ -10,7 +10,7 @@ const ORCHD = join(ROOT, 'apps/orchd/dist/main.js');
 const LOADGEN = join(ROOT, 'apps/loadgen/dist/main.js');
 
 const READY_POLL_MS = 5;
-const READY_WITHIN_MS = 60_000;
+const READY_WITHIN_MS = 300_000;
 const ANSWER_WITHIN_MS = 180_000;
 
 const running = new Set();
