@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
+import { StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from './costly-answer.js';
 import { RecentDeaths, type Death } from './recent-deaths.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
@@ -15,20 +16,30 @@ const VARIES = /[\w.+-]{1,64}@[\w.-]+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|
 export class DeadJobs {
   readonly #errors = new CostlyAnswer(() => this.#scan());
   readonly #deaths: RecentDeaths;
-  #count = 0;
+  #count: number | undefined;
+  #isCountCached = false;
+  #scannedCount: number | undefined;
 
-  constructor(private readonly queue: QueueService) {
+  constructor(
+    private readonly queue: QueueService,
+    private readonly storage: StorageAdapter,
+  ) {
     this.#deaths = new RecentDeaths(queue);
   }
 
   async errors(): Promise<ErrorsDto> {
-    const { dead } = (await this.queue.stats()).counts;
+    const recent = await this.storage.recentCounts();
+    const dead = (recent ?? (await this.queue.stats())).counts?.dead;
+    this.#isCountCached = recent !== null && recent.ageMs > 0;
     this.#count = dead;
     return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead);
   }
 
   async #scan(): Promise<ErrorsDto> {
-    await this.#deaths.refresh(this.#count);
+    // A cached count does not include the latest deaths, so it is compared with the list only once.
+    const count = this.#isCountCached && this.#count === this.#scannedCount ? undefined : this.#count;
+    this.#scannedCount = this.#count;
+    await this.#deaths.refresh(count);
     const { jobs: dead, hasMore } = this.#deaths;
     const errors = groupDeadJobs(dead, Date.now());
     return {

@@ -26,10 +26,11 @@ export class RecentDeaths {
     private readonly nowMs: () => number = () => performance.now(),
   ) {}
 
-  /** Calls must not overlap. `count` is the number of dead jobs, which reveals that some were retried or deleted. */
-  async refresh(count: number): Promise<void> {
+  /** Calls must not overlap. `count` is the number of dead jobs, if it is known. It reveals that some were retried or deleted. */
+  async refresh(count: number | undefined): Promise<void> {
     const expected = this.#count;
     const added = await this.#readUntil(this.jobs[0]);
+    count ??= added === null ? this.jobs.length : expected + added;
     if (added !== null && count !== expected + added) this.#doubtSinceMs ??= this.nowMs();
     this.#count = count;
     if (this.#doubtSinceMs === undefined) return;
