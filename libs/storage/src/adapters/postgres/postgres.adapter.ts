@@ -477,7 +477,11 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
   }
 
   protected override doBacklog(): Promise<Backlog[]> {
-    return this.#counter.backlog();
+    return this.#counter.backlog('full');
+  }
+
+  protected override doSampleBacklog(): Promise<Backlog[]> {
+    return this.#counter.backlog('sample');
   }
 
   protected override doPendingJobs(withinMs: number): Promise<PendingJobs> {

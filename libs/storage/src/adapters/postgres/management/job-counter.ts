@@ -65,22 +65,29 @@ WHERE state = 'delayed' AND run_at BETWEEN (SELECT 0) AND (SELECT ${NOW} + $1::b
   AND (run_at <= (SELECT ${NOW}) OR started_at IS NOT NULL ${sinceVersion2(`OR parent IS NOT NULL OR waits_for = 'children'`)})
 GROUP BY queue ${sinceVersion2(HINTED)}${sinceVersion3(HELD_GROUPS)}`);
 
-/** Every worker process reads the backlog periodically, so its cost must not grow with the length of a queue. */
-const BACKLOG_FRONT = 10_000;
+/** How many jobs of each queue and type are counted. Every worker process takes a sample periodically, so that has to be cheap. */
+const BACKLOG_FRONT = { full: 10_000, sample: 1000 };
+const READY_OF_TYPE = `orchd.job WHERE state = 'ready' AND job.queue = types.queue AND job.type = types.type`;
 
 const nextReadyType = (condition: string): string =>
   `SELECT queue, type FROM orchd.job WHERE state = 'ready' ${condition} ORDER BY queue, type LIMIT 1`;
 
-/** Finds each queue and type with one index lookup, and counts the jobs that would be delivered first. */
+/**
+ * Finds each queue and type with one index lookup, and counts up to $1 jobs that would be delivered first. If there are more, the oldest may
+ * be the first job of a lower priority.
+ */
 const COUNT_BACKLOG = prepare('orchd_count_backlog', 'scan').as(`
 WITH RECURSIVE types AS (
   (${nextReadyType('')})
   UNION ALL SELECT next.* FROM types, LATERAL (${nextReadyType('AND (queue, type) > (types.queue, types.type)')}) AS next
 )
-SELECT queue, type, least(jobs, ${BACKLOG_FRONT}) AS ready, "oldestAt", jobs > ${BACKLOG_FRONT} AS "hasMore" FROM types, LATERAL (
-  SELECT count(*) AS jobs, min(run_at) AS "oldestAt" FROM (
-    SELECT run_at FROM orchd.job WHERE state = 'ready' AND job.queue = types.queue AND job.type = types.type
-    ORDER BY priority DESC, turn LIMIT ${BACKLOG_FRONT + 1}
+SELECT queue, type, least(jobs, $1::int) AS ready, jobs > $1::int AS "hasMore", least(oldest, (
+  SELECT min(run_at) FROM generate_series(0, 9) AS level, LATERAL (SELECT run_at FROM ${READY_OF_TYPE} AND priority = level ORDER BY turn LIMIT 1) AS head
+  WHERE jobs > $1::int
+)) AS "oldestAt"
+FROM types, LATERAL (
+  SELECT count(*) AS jobs, min(run_at) AS oldest FROM (
+    SELECT run_at FROM ${READY_OF_TYPE} ORDER BY priority DESC, turn LIMIT $1::int + 1
   ) AS front
 ) AS counted`);
 
@@ -131,7 +138,7 @@ export class JobCounter {
       this.run<Pause>(PAUSED),
       knowsBacklog
         ? sumBacklogs(ready.map(({ queue, type, jobs, oldestAt }) => ({ queue, type, ready: jobs, oldestAt, hasMore: false })))
-        : this.backlog(),
+        : this.backlog('sample'),
     ]);
     const rows = last?.rows ?? backlog.map((front): Group => ({ ...front, state: 'ready', jobs: front.ready, parked: 0 }));
     const states = sumQueueStates(rows, last === null ? JOB_STATES : []);
@@ -153,8 +160,8 @@ export class JobCounter {
     return (await this.run<{ queue: string }>(PAUSED)).some((pause) => pause.queue === queue);
   }
 
-  async backlog(): Promise<Backlog[]> {
-    return sumBacklogs(await this.run<Backlog>(COUNT_BACKLOG));
+  async backlog(extent: keyof typeof BACKLOG_FRONT): Promise<Backlog[]> {
+    return sumBacklogs(await this.run<Backlog>(COUNT_BACKLOG, [BACKLOG_FRONT[extent]]));
   }
 
   async pendingJobs(withinMs: number): Promise<PendingJobs> {

@@ -85,6 +85,13 @@ describePostgres('managing jobs on PostgreSQL', () => {
     ]);
   });
 
+  it('finds the age of a job that waits behind the sample of a backlog', async () => {
+    const adapter = await open('starved');
+    await adapter.enqueue(Array.from({ length: 1002 }, (_, i) => ({ ...JOB, priority: i === 0 ? 0 : 9 })));
+    await server.do('UPDATE starved.job SET run_at = 5 WHERE priority = 0');
+    expect(await adapter.backlog({ sample: true })).toMatchObject([{ ready: 1000, hasMore: true, oldestAt: 5 }]);
+  });
+
   it('counts each kept job at most once while the limit is far, and enforces the limit when it is reached', async () => {
     const adapter = await open('kept');
     const finishAndPrune = async (length: number): Promise<number> => {
