@@ -21,6 +21,7 @@ import { readQuery } from '../validation/dto-check.js';
 
 /** How long a pause searches for a job in its queue. If the search is inconclusive, the queue counts as known. */
 const PATIENCE_MS = 1000;
+const LOOKUP_MS = 3000;
 
 @ApiController('queues', { tag: 'Queues' })
 export class QueuesController {
@@ -67,19 +68,13 @@ export class QueuesController {
     const { queue } = http.params;
     const { for_ms: forMs } = readQuery(PauseQueueQueryDto, http);
     await this.queue.pause(queue, { forMs });
-    // The pause has taken effect, so a failed lookup must not turn the response into an error.
-    const known = await this.#isKnown(queue).catch(() => true);
+    const known = await orElse(this.#isKnown(queue), true);
     this.#log.log(
       `the queue '${queue}' is paused${forMs === undefined ? '' : ` for ${forMs} ms`}${known ? '' : ', but it has no jobs, workers or schedule'}`,
     );
     // An earlier pause may last longer than this one.
-    const queues =
-      forMs === undefined
-        ? []
-        : await this.storage
-            .recentCounts()
-            .then((recent) => recent?.queues ?? this.queue.queues())
-            .catch(() => []);
+    const read = async () => (await this.storage.recentCounts())?.queues ?? this.queue.queues();
+    const queues = forMs === undefined ? [] : await orElse(read(), []);
     return { queue, paused: true, known, paused_until: queues.find((counts) => counts.queue === queue)?.pausedUntil };
   }
 
@@ -104,4 +99,12 @@ export class QueuesController {
     const { jobs, nextCursor } = await this.queue.list({ queue, limit: 1, brief: true, patienceMs: PATIENCE_MS });
     return jobs.length > 0 || nextCursor !== null;
   }
+}
+
+/** A pause has already taken effect, so a lookup that fails or waits behind slow counts must not hold up its response. */
+function orElse<T>(lookup: Promise<T>, fallback: T): Promise<T> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, LOOKUP_MS, fallback);
+    void lookup.then(resolve, () => resolve(fallback)).finally(() => clearTimeout(timer));
+  });
 }
