@@ -13,7 +13,12 @@ export interface ObservableLike<T> {
 export type OrObservable<T> = T | ObservableLike<T>;
 
 /** What a function can return to produce a `T`: the value, an Observable, or a promise of either. */
-export type Eventual<T> = T | ObservableLike<T> | PromiseLike<T | ObservableLike<T>>;
+export type Eventual<T> =
+  | T
+  | ObservableLike<T>
+  // Without this member, a wrong result of an async function causes a very long type error.
+  | Promise<T | ObservableLike<T>>
+  | PromiseLike<T | ObservableLike<T>>;
 
 /**
  * Subscribes if user code has returned an Observable or a promise of one, and resolves with its last value. Other values pass through.

@@ -127,7 +127,8 @@ describeRedis('the plain path', () => {
     });
     const { adapter } = await redis.space.opened();
     plainJobs = 0;
-    for (let round = 0; round < 20; round++) {
+    // Timing decides when the delayed jobs are due, and so how many claims take the plain path.
+    for (let round = 0; round < (plainJobs > 10 ? 20 : 60); round++) {
       const jobs = Array.from({ length: pick(1, 3, 20) }, newJob);
       const calls = [jobs.map((job) => checkNewJob(job))];
       await (comparing = comparing.then(() =>
