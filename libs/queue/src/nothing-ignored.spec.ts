@@ -61,7 +61,7 @@ describe('a class with two @JobHandler decorators', () => {
 });
 
 it.each<[string, (queue: Queue) => unknown]>([
-  ["'states'", (q) => q.list({ states: ['dead'] } as never)],
+  ["'statuses'", (q) => q.list({ statuses: ['dead'] } as never)],
   ["'text'", (q) => q.retryMany({ text: 'timeout' } as never)],
   ["'recursive'", (q) => q.cancel('a', { recursive: true } as never)],
   ["'step'", (q) => q.saved('a', { of: 'steps', step: 'charge' } as never)],
