@@ -1,4 +1,4 @@
-import type { Job, Timeline } from '@orchd/queue';
+import { lastFailure, type Job, type Timeline } from '@orchd/queue';
 import { toGroupDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto, ListedJobDto } from './job.dto.js';
 import type { TimelineDto } from './timeline.dto.js';
@@ -30,6 +30,7 @@ export function toJobDto(job: Job): JobDto {
 }
 
 export function toListedJobDto(job: Job): ListedJobDto {
+  const retrying = job.state !== 'dead' && lastFailure(job);
   return {
     id: job.id,
     queue: job.queue,
@@ -52,6 +53,7 @@ export function toListedJobDto(job: Job): ListedJobDto {
     finished_at: job.finishedAt,
     progress: job.progress,
     error: job.error,
+    ...(retrying && { retrying }),
     ...(job.cleanUp && { clean_up: job.cleanUp }),
     ...(job.waitsFor && { waits_for: job.waitsFor }),
     ...(job.awaitedSignal && { awaited_signal: job.awaitedSignal }),

@@ -20,7 +20,7 @@ export async function findJobs(queue: QueueService, query: ListJobsQueryDto, mas
   const filter = toJobFilter(query);
   const { meta, group, uniqueKey, createdFrom, createdBefore, text, waitsFor, parent, error, exceptErrors } = filter;
   const storageScans = (meta ?? group ?? uniqueKey ?? createdFrom ?? createdBefore) !== undefined;
-  const processScans = (text ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined;
+  const processScans = (text ?? filter.retrying ?? waitsFor ?? parent ?? error ?? exceptErrors) !== undefined;
   const patienceMs = processScans ? PATIENCE_MS.inProcess : storageScans ? PATIENCE_MS.inStorage : undefined;
   const { jobs, nextCursor, exact, scannedTo } = await queue.search({
     ...filter,
@@ -54,6 +54,7 @@ export function toJobFilter(query: JobFilterQueryDto): JobFilter {
     dedupeKey: query.dedupe_key,
     parent: query.parent,
     waitsFor: query.waits_for?.split(',') as JobFilter['waitsFor'],
+    retrying: query.retrying && query.retrying === 'true',
     createdFrom: toInstant(query.created_from),
     createdBefore: toInstant(query.created_before),
   };

@@ -46,6 +46,8 @@ export type ListedJobDto = {
   progress: JobProgressDto | null;
   /** The most recent failure. It is kept even if the job succeeds later. */
   error: JobErrorDto | null;
+  /** Present while the job is waiting for a retry after a failed attempt, either its own or that of a step. */
+  retrying?: JobFailureDto;
   /** Present if a delayed job waits for its group, its children or a signal, rather than for its run time. */
   waits_for?: 'group' | 'children' | 'signal';
   /** The name of the signal that the job is waiting for. */
@@ -159,6 +161,16 @@ export interface JobErrorDto {
   readonly at: number;
   /** The file, line and process in which the failure occurred, if known. */
   readonly place?: string;
+}
+
+/** A failed attempt of a job, or of one of its steps. */
+export interface JobFailureDto {
+  /** The error message. */
+  readonly error: string;
+  /** The name of the step, if it has its own attempts. */
+  readonly step?: string;
+  /** When the attempt failed, in epoch ms. */
+  readonly at: number;
 }
 
 /** A page of jobs. */

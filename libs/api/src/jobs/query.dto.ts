@@ -75,6 +75,10 @@ export class JobFilterQueryDto extends QueueAndTypeQueryDto {
   @Matches(/^(time|group|children|signal)(,(time|group|children|signal))*$/)
   readonly waits_for?: string;
 
+  /** Selects only jobs that are waiting for a retry after a failed attempt, either their own or that of a step. `false` leaves them out. */
+  @IsIn(['true', 'false'])
+  readonly retrying?: 'true' | 'false';
+
   /** Selects only jobs in the group with this key. */
   @Length(1, MAX_KEY_LENGTH)
   readonly group?: string;
@@ -127,7 +131,7 @@ export class ListJobsQueryDto extends JobFilterQueryDto {
 
   /**
    * How long to search for matches, in ms. When the time is up, the page may be short or empty, and `next_cursor` continues the search.
-   * Default: 250 with `text`, `waits_for` or `parent`, 2,000 with `meta`, `group`, `unique_key` or a time range, otherwise no limit.
+   * Default: 250 with `text`, `retrying`, `waits_for` or `parent`, 2,000 with `meta`, `group`, `unique_key` or a time range, otherwise no limit.
    */
   @IsInteger(0, MAX_WAIT_MS)
   readonly patience_ms?: number;

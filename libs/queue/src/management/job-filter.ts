@@ -2,6 +2,7 @@ import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orc
 import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage/core';
 import { timestampMs, type Instant } from '../job/instant.js';
 import { searchedKey } from '../job/composition.js';
+import { lastFailure } from '../job/last-failure.js';
 
 /** Selects jobs. A job must match every field that is present. */
 export interface JobFilter {
@@ -22,12 +23,14 @@ export interface JobFilter {
   readonly createdBefore?: Instant;
   /** The job is delayed for one of these reasons. */
   readonly waitsFor?: readonly (WaitReason | 'time')[];
+  /** Whether the job is waiting for a retry after a failed attempt, either its own or that of a step. */
+  readonly retrying?: boolean;
   /**
-   * The job's type, id or error contains this text, ignoring case. `…` is a wildcard. A job also matches if the text is exactly one of its
-   * keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
+   * The job's type, id, error or failing step contains this text, ignoring case. `…` is a wildcard. A job also matches if the text is
+   * exactly one of its keys, a value of its `meta` such as `4711`, or a whole entry such as `order:4711`.
    */
   readonly text?: string;
-  /** The first line of the job's last error, cut to 300 characters, equals this pattern. `…` is a wildcard. */
+  /** The first line of the last error of the job or its failing step, cut to 300 characters, equals this pattern. `…` is a wildcard. */
   readonly error?: string;
   /** That line equals none of these patterns. */
   readonly exceptErrors?: readonly string[];
@@ -49,7 +52,7 @@ const WAIT_REASONS = ['time', 'group', 'children', 'signal'];
 export function splitFilter(filter: JobFilter): SplitFilter {
   // The storage applies the first group of fields, and the others become tests.
   const { queue, type, meta, group, uniqueKey, dedupeKey, createdFrom, createdBefore, ...others } = filter;
-  const { parent, waitsFor, text, error, exceptErrors, ...unknown } = others;
+  const { parent, waitsFor, retrying, text, error, exceptErrors, ...unknown } = others;
   refuseUnknownOptions('a job filter', unknown);
   const tests: JobTest[] = [];
   if (text !== undefined) tests.push(textTest(nonEmpty('text', text)));
@@ -66,6 +69,10 @@ export function splitFilter(filter: JobFilter): SplitFilter {
   if (waitsFor !== undefined) {
     checkChoices('waitsFor', waitsFor, WAIT_REASONS);
     tests.push((job) => job.state === 'delayed' && waitsFor.includes(job.waitsFor ?? 'time'));
+  }
+  if (retrying !== undefined) {
+    if (typeof retrying !== 'boolean') throw new InvalidArgumentError('retrying', 'must be true or false');
+    tests.push((job) => retrying === (job.state !== 'dead' && lastFailure(job) !== undefined));
   }
   const query = {
     queue,
@@ -100,19 +107,28 @@ function nonEmpty(field: string, value: string): string {
 function textTest(text: string): JobTest {
   const parts = text.toLowerCase().split('…');
   const key = searchedKey('text', text);
-  return ({ type, id, error, meta, group, unique, dedupeKey }) =>
-    dedupeKey === text ||
-    group?.key === key ||
-    unique?.key === key ||
-    Object.entries(meta ?? {}).some(([name, value]) => text === value || text === `${name}:${value}`) ||
-    containsInOrder(`${type}\n${id}\n${error?.message ?? ''}`.toLowerCase(), parts);
+  return (job) =>
+    job.dedupeKey === text ||
+    job.group?.key === key ||
+    job.unique?.key === key ||
+    Object.entries(job.meta ?? {}).some(([name, value]) => text === value || text === `${name}:${value}`) ||
+    containsInOrder(searchedText(job).toLowerCase(), parts);
+}
+
+function searchedText(job: JobRecord): string {
+  const own = `${job.type}\n${job.id}\n${job.error?.message ?? ''}`;
+  const failure = lastFailure(job);
+  return failure?.step === undefined ? own : `${own}\n${failure.step}\n${failure.error}`;
 }
 
 function errorTest(field: string, pattern: string): JobTest {
   if (typeof pattern !== 'string') throw new InvalidArgumentError(field, 'must be a string');
   // The line breaks anchor the pattern at both ends.
   const parts = `\n${pattern}\n`.split('…');
-  return ({ error }) => containsInOrder(`\n${(error?.message.split('\n', 1)[0] ?? '').slice(0, ERROR_LENGTH)}\n`, parts);
+  return (job) => {
+    const message = lastFailure(job)?.error ?? job.error?.message ?? '';
+    return containsInOrder(`\n${message.split('\n', 1)[0]!.slice(0, ERROR_LENGTH)}\n`, parts);
+  };
 }
 
 function containsInOrder(text: string, parts: readonly string[]): boolean {

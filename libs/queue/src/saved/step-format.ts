@@ -44,6 +44,8 @@ export interface SavedAttempts extends SuspendedState {
   /** The error of the last attempt, and its time by the storage's clock. */
   readonly error: SavedFailure['error'];
   readonly failedAt: number;
+  /** Describes the error with its name and causes, if they add to its message. */
+  readonly text?: string;
   /** The step has no attempt left. */
   readonly final?: true;
   /** A later step or wait has started, so even a retry of the job replays the final failure. */

@@ -18,6 +18,7 @@ import { checkCleanUp } from '../../handler/handler-options.js';
 import { parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
+import { retryLine } from '../../job/last-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
@@ -128,7 +129,7 @@ export class DurableCallHandler {
     const problem = `step '${name}' failed, attempt ${failed} of ${maxAttempts}: ${text}`;
     delivery.progress.log(problem);
     this.settings.deliveryEvents.emit({ kind: 'warning', job, topic: 'step failed', message: `${jobLabel(job)}: ${problem}` });
-    const state = { failed, maxAttempts, error, failedAt: delivery.times.now() };
+    const state = { failed, maxAttempts, error, failedAt: delivery.times.now(), ...(text !== error.message && { text }) };
     if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts, epoch: job.epoch };
     return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
   }
@@ -209,6 +210,7 @@ export class DurableCallHandler {
       await this.#save(delivery, key, stepText(name, stringify({ ...kept, until: isResumed ? now : until })));
       return false;
     }
+    if (kind === 'attempts') delivery.progress.log(retryLine(job.epoch, name, state as SavedAttempts));
     this.#suspend(delivery, kind, name, { ...kept, until }, { inMs: Math.min(until - now, LIMITS.durationMs), forChildren });
     return true;
   }
