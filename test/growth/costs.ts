@@ -129,6 +129,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['GET /jobs?state=active', NOTHING, get('/jobs?state=active&limit=1000')],
   ['GET /jobs?state=dead', NOTHING, get('/jobs?state=dead&order=ended&limit=2')],
   ['GET /jobs/:id', NOTHING, getOfJob('')],
+  ['GET /jobs/:id, waiting', NOTHING, async (site) => site.get(`/jobs/${await site.job('ready')}`)],
   ['GET /jobs/:id/result', NOTHING, getOfJob('/result')],
   ['GET /jobs/:id/saved', NOTHING, getOfJob('/saved?of=steps')],
   ['GET /jobs/:id/timeline', NOTHING, getOfJob('/timeline')],

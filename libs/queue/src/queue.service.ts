@@ -39,6 +39,7 @@ import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
 import { defaultLog, inWords } from './logging/log.js';
+import { BacklogRefresh } from './maintenance/backlog-refresh.js';
 import { Ancestry } from './management/ancestry.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
@@ -94,6 +95,8 @@ export class QueueService {
   readonly fleet: Fleet;
   /** @internal The workers that use HTTP share it. */
   readonly deliveryPublisher: LivePublisher;
+  /** @internal The HTTP API runs it before it reads counts from the storage. */
+  readonly backlogRefresh: BacklogRefresh;
   readonly #ignored: IgnoredOptions;
   readonly #jobs: JobFactory;
   readonly #middleware: EnqueueChain;
@@ -114,6 +117,7 @@ export class QueueService {
     this.#ignored = new IgnoredOptions(options.log ?? defaultLog('QueueService'));
     this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
     this.#middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
+    this.backlogRefresh = new BacklogRefresh(storage, pool !== null);
     this.#events = registry.events;
     this.deliveryPublisher = pool?.deliveryPublisher ?? new LivePublisher(storage);
     const waits = (this.#waits = new JobWaits(storage, this.deliveryPublisher.outcomes));
@@ -306,7 +310,8 @@ export class QueueService {
   }
 
   /** Resolves with the number of jobs of one queue in each of the `states`, across all processes. `ready` and `active` are the cheapest. */
-  counts<S extends JobState = JobState>(queue: string, states?: readonly S[]): Promise<Record<S, number>> {
+  async counts<S extends JobState = JobState>(queue: string, states?: readonly S[]): Promise<Record<S, number>> {
+    await this.backlogRefresh.run();
     return countQueue(this.storage, queue, states ?? (JOB_STATES as readonly JobState[] as readonly S[]));
   }
 
@@ -455,7 +460,8 @@ export class QueueService {
   }
 
   /** Lists the queues that are paused or have ready or active jobs, across all processes, sorted by name. */
-  queues(): Promise<QueueCounts[]> {
+  async queues(): Promise<QueueCounts[]> {
+    await this.backlogRefresh.run();
     return this.storage.queues();
   }
 
@@ -501,6 +507,7 @@ export class QueueService {
 
   /** Resolves with the job counts of the storage and the counters of this process. */
   async stats(): Promise<QueueStats> {
+    await this.backlogRefresh.run();
     return { counts: await this.storage.counts(), ...this.processStats() };
   }
 

@@ -103,6 +103,7 @@ export class MetricsController {
   @Operation({ id: 'getMetrics', scope: 'read', lenient: true, responses: { 200: 'The metrics.' } })
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
+    await this.queue.backlogRefresh.run();
     const reading = this.storage.recentCounts();
     const [cached, counts, queues, unserved, dead, overdue, processes] = await Promise.all([
       this.#read(reading, null),

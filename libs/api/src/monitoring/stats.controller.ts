@@ -23,6 +23,7 @@ export class StatsController {
   @Get()
   @Operation({ id: 'getStats', scope: 'read', lenient: true, responses: { 200: 'The statistics.' } })
   async get(@Req() { headers }: HttpRequest): Promise<StatsDto> {
+    await this.queue.backlogRefresh.run();
     const recent = headers['cache-control']?.includes('no-cache') ? null : await this.storage.recentCounts();
     const [stats, unserved] = await Promise.all([
       recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),

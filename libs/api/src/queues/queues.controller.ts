@@ -40,6 +40,7 @@ export class QueuesController {
   @Get()
   @Operation({ id: 'listQueues', scope: 'read', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
+    await this.queue.backlogRefresh.run();
     if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues(null) };
     const recent = await this.storage.recentCounts();
     // The dead count is the cache key, because it must not lag during an incident.

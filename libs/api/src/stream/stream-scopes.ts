@@ -67,6 +67,8 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   isPaused: READ_OR_WORK,
   backlog: READ_OR_WORK,
   pendingJobs: READ_OR_WORK,
+  // It precedes a count, and only records that time has passed.
+  readyDueJobs: READ_OR_WORK,
   getByKey: READ,
   list: READ,
   counts: READ,

@@ -268,6 +268,11 @@ export abstract class StorageAdapter extends StorageCoordination {
     return this.call(() => this.doRecentCounts());
   }
 
+  /** Makes due jobs ready without claiming any (R10). If there are very many, it continues in the background. */
+  readyDueJobs(): Promise<void> {
+    return this.call(() => this.doReadyDueJobs());
+  }
+
   /** Returns whether a queue is paused. It can be much cheaper than `queues`, and never waits for the disk. */
   isPaused(queue: string): Promise<boolean> {
     return this.call(() => this.doIsPaused(checkQueue(queue)));

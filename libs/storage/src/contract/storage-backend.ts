@@ -124,6 +124,11 @@ export abstract class StorageBackend {
     throw unsupported(this.capabilities, 'exports', 'from');
   }
 
+  /** The default implementation claims from a queue that has no jobs, because every claim makes some due jobs ready (R10). */
+  protected async doReadyDueJobs(): Promise<void> {
+    await this.doClaim({ queue: 'orchd-ready-due-jobs', limit: 1, owner: 'orchd', leaseMs: 30_000 });
+  }
+
   /** Override this if counting has to read every job. The default implementation returns null. */
   protected doRecentCounts(): Promise<RecentCounts | null> {
     return Promise.resolve(null);

@@ -167,6 +167,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#enqueuer.enqueue(jobs, this.now());
   }
 
+  protected override async doReadyDueJobs(): Promise<void> {
+    this.#claims.readyDueJobs();
+  }
+
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     return this.#claims.claim(request);
   }

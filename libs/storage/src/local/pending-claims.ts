@@ -49,6 +49,10 @@ export class PendingClaims {
     return waiting;
   }
 
+  readyDueJobs(): void {
+    if (this.options.journal.accepts('enqueue')) this.#catchUp(this.options.now());
+  }
+
   /** Call this when jobs may be ready. Claims are served in a microtask, so that a claim sees a whole batch of new jobs. */
   wake(): void {
     if (this.#isWoken || this.#queues.size === 0) return;
@@ -142,7 +146,7 @@ export class PendingClaims {
 
   /** Promotes all due jobs. If there are very many, it continues in later turns of the event loop, and claims no longer wait for it. */
   #catchUp(now: Now): void {
-    const { table, journal, clock } = this.options;
+    const { table, clock } = this.options;
     for (let batch = 0; batch < AWAITED_BATCHES; batch++) {
       this.#promote(now);
       const { duration, instant } = table.untilDue(now);
@@ -150,7 +154,7 @@ export class PendingClaims {
     }
     this.#stopCatchingUp = clock.setTimer(1, () => {
       this.#stopCatchingUp = null;
-      if (journal.accepts('enqueue')) this.#catchUp(this.options.now());
+      this.readyDueJobs();
     });
   }
 

@@ -102,6 +102,10 @@ export class PendingClaims {
     this.#promoter.runIn(0);
   }
 
+  readyDueJobs(): Promise<void> {
+    return this.#promoter.start();
+  }
+
   claim(request: ClaimRequest): Promise<JobRecord[]> {
     const deadlineMs = this.options.clock.monoMs() + (request.waitMs ?? 0);
     return this.#lines.run(request, (hasWaited) => this.#pollUntil(request, deadlineMs, hasWaited));

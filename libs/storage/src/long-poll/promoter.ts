@@ -44,11 +44,12 @@ export class Promoter {
   catchUp(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancelTimer = this.clock.setTimer(waitMs, resolve);
-      void this.#start().then(cancelTimer).then(resolve);
+      void this.start().then(cancelTimer).then(resolve);
     });
   }
 
-  #start(): Promise<void> {
+  /** Starts a run or joins the current one. Never rejects. */
+  start(): Promise<void> {
     return (this.#caughtUp ??= new Promise((resolve) => void this.#run(resolve)));
   }
 
@@ -70,7 +71,7 @@ export class Promoter {
     this.#cancelTimer = null;
     if (!this.#hasWaiters || this.#caughtUp !== null || this.#dueAtMs === Infinity) return;
     const ms = this.#dueAtMs - this.clock.monoMs();
-    if (ms > 0) this.#cancelTimer = this.clock.setTimer(ms, () => void this.#start());
-    else void this.#start();
+    if (ms > 0) this.#cancelTimer = this.clock.setTimer(ms, () => void this.start());
+    else void this.start();
   }
 }

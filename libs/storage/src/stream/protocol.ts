@@ -53,6 +53,7 @@ export const CALLS: Readonly<Record<CallName, CallTraits>> = {
   isPaused: {},
   queueStates: {},
   backlog: {},
+  readyDueJobs: {},
   pendingJobs: {},
   pause: { once: true },
   resume: { once: true },

@@ -277,6 +277,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#outage.read(async () => ((await this.#schema.hasVersion(version, this.#connections.run)) ? read() : otherwise));
   }
 
+  protected override doReadyDueJobs(): Promise<void> {
+    return this.#pending.readyDueJobs();
+  }
+
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     if (this.#listening === 'done') return this.#pending.claim(request);
     this.#listening ??= this.#poolerCheck.then(() =>

@@ -246,6 +246,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return decodeReply(jobs, await this.#outage.inOrder(() => this.#enqueues.push(jobs), this.#enqueues));
   }
 
+  protected override doReadyDueJobs(): Promise<void> {
+    return this.#pending.readyDueJobs();
+  }
+
   protected override doClaim(request: ClaimRequest): Promise<JobRecord[]> {
     return this.#pending.claim(request);
   }

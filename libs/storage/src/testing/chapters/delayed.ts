@@ -111,6 +111,16 @@ export const delayed: KitChapter = {
       },
     },
     {
+      title: 'makes due jobs ready without a claim',
+      async run(bench) {
+        await bench.addAll(3, (i) => ({ delayMs: i === 0 ? 3_600_000 : 10 }));
+        await bench.advance(50);
+        await bench.adapter.readyDueJobs();
+        const { delayed, ready } = await bench.adapter.counts();
+        assert.deepEqual({ delayed, ready }, { delayed: 1, ready: 2 });
+      },
+    },
+    {
       title: 'does not run a job early if its delay exceeds the limit of a timer',
       async run(bench) {
         await bench.addAll(4, (i) => ({ delayMs: [2 ** 31 - 1, 2 ** 31, 2 ** 32, 1e12][i]! }));

@@ -21,6 +21,7 @@ export const METHOD_CALLS: Readonly<Record<string, (adapter: StorageAdapter) => 
   queueStates: (adapter) => adapter.queueStates(),
   schedules: (adapter) => adapter.schedules(),
   backlog: (adapter) => adapter.backlog(),
+  readyDueJobs: (adapter) => adapter.readyDueJobs(),
   pendingJobs: (adapter) => adapter.pendingJobs(0),
   pause: (adapter) => adapter.pause('default'),
   resume: (adapter) => adapter.resume('default'),

@@ -88,8 +88,8 @@ export class ClaimCalls {
     await this.bookmarks.refresh();
     const { delayed, hint } = this.bookmarks.latest;
     const [next] = await this.connections.run<{ until_due: number | null; has_hints: boolean }>(NEXT_DUE, [delayed, hint]);
-    if ((next!.until_due ?? 1) > 0) return { dueInMs: next!.until_due };
     if (next!.has_hints) await this.reconcile();
+    if ((next!.until_due ?? 1) > 0) return { dueInMs: next!.until_due };
     return { isBehind: await this.#promote(), dueInMs: 0 };
   }
 
