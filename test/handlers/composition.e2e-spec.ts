@@ -144,10 +144,10 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
     const children = JSON.stringify([{ work_ms: 0, id: 'middle', children: [{ ...LATER, id: 'leaf' }] }]);
     const id = (await cli('enqueue', 'simulated', '{}', '--queue', 'cli', '--children', children)).stdout.trim();
     const { stdout } = await cli('jobs', 'show', id);
-    expect(stdout).toMatch(/^waits for its children$.*^children +0 of 1 finished.*^timeout +none$/ms);
+    expect(stdout).toMatch(/^why +Waiting for its children\.$.*^children +0 of 1 finished.*^timeout +none$/ms);
     expect(stdout).not.toMatch(/^due/m);
     expect(stdout).toContain(`orchd jobs run ${id} --stop-waiting`);
-    expect((await cli('jobs', 'list', '--parent', id)).stdout).toMatch(new RegExp(`WAITS FOR +PARENT.*\nmiddle .* children +${id}\n$`));
+    expect((await cli('jobs', 'list', '--parent', id)).stdout).toMatch(new RegExp(`WHY +PARENT.*\nmiddle .* children[.] +${id}\n$`));
     expect(await cli('jobs', 'run', '--all', '--queue', 'cli')).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('skipping 1 job: 1 waiting for children'),

@@ -100,7 +100,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
       new Array(2).fill(expect.stringContaining('Waiting for a slot in <b>https://ada:[secret]@example.org')),
     );
     await page.click('tbody a');
-    await page.locator('article >> text=at most 1 at a time').waitFor();
+    await page.locator('article >> text="at most 1 at a time"').waitFor();
     expect(await page.locator('article button').allInnerTexts()).toEqual(['Cancel job…', 'Copy as curl']);
     expect(await page.content()).not.toContain('hunter2');
     expect(complaints).toEqual([]);
@@ -122,7 +122,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('text=Started 60 jobs. Skipped 1 job waiting for children.').waitFor();
 
     await page.click('tr:has-text("after its children") a');
-    await page.locator('article >> text="Runs when 12 open children have finished."').waitFor();
+    await page.locator('article >> text="Waiting for its children."').waitFor();
     await page.locator('#timeline >> text=1 of 13 children finished').waitFor();
     await page.addScriptTag({ path: AXE });
     expect(await accessibilityMistakes(page)).toEqual([]);

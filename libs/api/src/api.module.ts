@@ -16,6 +16,7 @@ import { JobActionsController } from './jobs/job-actions.controller.js';
 import { JobEventsController } from './jobs/job-events.controller.js';
 import { JobsController } from './jobs/jobs.controller.js';
 import { SignalsController } from './jobs/signals.controller.js';
+import { WaitReasons } from './jobs/wait-reasons.js';
 import { DashboardRedirect } from './monitoring/dashboard-redirect.js';
 import { DashboardController } from './monitoring/dashboard.controller.js';
 import { DeadJobs } from './monitoring/dead-jobs.js';
@@ -111,6 +112,7 @@ function mount(options: OrchdApiOptions, { imports = [], providers = [] }: Modul
       DashboardRedirect,
       DeliveryMetrics,
       DeadJobs,
+      WaitReasons,
       SlotWaits,
       Redaction,
       AuditTrail,

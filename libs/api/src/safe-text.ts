@@ -1,5 +1,5 @@
 // Prepares user text for display. The dashboard and the CLI both use this module, so it must import only types.
-import type { JobDto, ListedJobDto, SkippedJobsDto } from './jobs/job.dto.js';
+import type { JobDto, JobWaitDto, ListedJobDto, SkippedJobsDto, WaitCauseDto } from './jobs/job.dto.js';
 import type { TimelineChildDto, TimelineEntryDto } from './jobs/timeline.dto.js';
 
 const MASK = '[secret]';
@@ -66,7 +66,7 @@ function maskSecret(text: string, secret: string): string {
 }
 
 /** The fields of a job that can quote its request. */
-const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique'];
+const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique', 'waiting'];
 
 /**
  * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the
@@ -104,6 +104,19 @@ export function stepSummary(
   return summary.length > maxLength ? `${summary.slice(0, maxLength - 1).toWellFormed()}…` : summary;
 }
 
+const MAX_WAIT_LENGTH = 160;
+
+/** Shows why a job is not running, with credentials masked. With `fromNow`, it also shows when each wait finishes. */
+export function waitText(wait: JobWaitDto, fromNow?: (at: number) => string): string {
+  const sentence = ({ reason, message, until }: WaitCauseDto): string => {
+    const masked = maskText(message).replace(/\.$/, '');
+    const text = masked.length > MAX_WAIT_LENGTH ? `${masked.slice(0, MAX_WAIT_LENGTH).toWellFormed()}…` : masked;
+    const verb = reason === 'signal' || reason === 'children' ? 'times out' : 'continues';
+    return fromNow && until !== undefined ? `${text} (${reason === 'scheduled' ? 'due' : verb} ${fromNow(until)}).` : `${text}.`;
+  };
+  return wait.blocked_by ? `${sentence(wait)} ${sentence(wait.blocked_by)}` : sentence(wait);
+}
+
 const REASONS = {
   scheduled: 'Scheduled',
   retry: 'Waiting to retry',
@@ -122,8 +135,10 @@ const OUTCOMES: Partial<Record<TimelineEntryDto['status'], string>> = {
 };
 
 /** Describes an entry of a timeline: its name, what it is and how it went, and its value with the credentials masked. */
-export function entryText(entry: TimelineEntryDto): { title: string; what: string; detail: string } {
-  const [title, what] = entryName(entry);
+export function entryText(entry: TimelineEntryDto, waiting?: JobWaitDto): { title: string; what: string; detail: string } {
+  // The timeline only knows that the job is due, and not what holds it now.
+  const isHeld = waiting && entry.kind === 'queued' && entry.status === 'waiting';
+  const [title, what] = isHeld ? [maskText(waiting.message)] : entryName(entry);
   const { value, omitted, status, attempt, max_attempts: maxAttempts } = entry;
   const detail = omitted ? '(a large value)' : value == null ? '' : stepSummary({ kind: 'step', value }, Infinity);
   const outcome = maxAttempts

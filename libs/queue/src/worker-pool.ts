@@ -87,6 +87,7 @@ export class WorkerPool {
     this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
     this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {
       active: () => this.#loop.active(),
+      types: () => this.#claimableTypes(),
       isShuttingDown: () => this.draining,
       rateLimits: () => holds.remaining(),
       schedules: () =>
@@ -246,6 +247,7 @@ export class WorkerPool {
         if (event.type === 'cancel_requested') this.#loop.cancel(event.lease);
       }),
       this.registry.subscribe(() => this.#claim()),
+      this.registry.subscribe(() => this.#member.announce()),
     ];
     this.#unsubscribe = () => unsubscribes.forEach((unsubscribe) => unsubscribe());
     for (const service of [this.#monitor, this.#keeper, this.#unserved, this.#maintenance]) service.start();
@@ -330,8 +332,11 @@ export class WorkerPool {
   /** Claims every type that has a handler, except those whose module currently fails to load. */
   #claim(): void {
     if (this.#state !== 'running' || this.#member.awaitsOrders) return;
-    const types = Array.from(this.registry.all(), ({ type }) => type).filter((type) => this.#failures.current(type) === null);
-    this.#loop.start(types);
+    this.#loop.start(this.#claimableTypes());
+  }
+
+  #claimableTypes(): string[] {
+    return Array.from(this.registry.all(), ({ type }) => type).filter((type) => this.#failures.current(type) === null);
   }
 
   #scheduleHost(): ScheduleHost {

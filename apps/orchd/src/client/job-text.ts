@@ -1,5 +1,5 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText } from '@orchd/api/safe-text';
+import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/safe-text';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';
@@ -21,7 +21,8 @@ type Fact = readonly [name: string, value: string | null];
 
 /** Each of these columns appears only if a listed job has a value for it. */
 const OPTIONAL_COLUMNS: readonly (readonly [head: string, cell: (job: ListedJobDto) => string | undefined])[] = [
-  ['WAITS FOR', (job) => job.waits_for],
+  // A service up to version 0.5.0 sends only `waits_for`.
+  ['WHY', ({ waiting, waits_for: waitsFor }) => (waiting ? plain(waitText(waiting)) : waitsFor)],
   ['CLEAN-UP', (job) => job.clean_up],
   ['GROUP', ({ group }) => group && firstLine(group.key, KEY_WIDTH)],
   ['KEY', ({ unique }) => unique && firstLine(unique.key, KEY_WIDTH)],
@@ -54,7 +55,7 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
   const facts: readonly Fact[] = [
     ['id', job.id],
     ['state', job.state],
-    ['waits for', waitReason(job)],
+    job.waiting ? ['why', waitText(job.waiting, fromNow)] : ['waits for', job.waits_for ?? null],
     ['queue', job.queue],
     ['type', job.type],
     ...relations(job),
@@ -74,13 +75,7 @@ export function describeJob(unmasked: JobDto, timeline: readonly TimelineEntryDt
     ...log.map((line) => ['log', line] as const),
   ];
   const lines = facts.map(([name, value]) => (value === null ? '' : `${name.padEnd(10)}${plain(value)}\n`));
-  return lines.join('') + (timeline.length > 0 ? `\n${timelineText(job.id, job.timeline)}` : '');
-}
-
-function waitReason({ waits_for: waitsFor, awaited_signal: signal }: JobDto): string | null {
-  if (waitsFor === undefined) return null;
-  if (waitsFor === 'signal') return `the signal ${signal}`;
-  return waitsFor === 'group' ? 'a slot in its group' : 'its children';
+  return lines.join('') + (timeline.length > 0 ? `\n${timelineText(job, job.timeline)}` : '');
 }
 
 function relations({ group, unique, parent, child_counts: children }: JobDto): Fact[] {
@@ -106,9 +101,12 @@ function dueFact({ state, waits_for: waitsFor, run_at: at }: JobDto): Fact {
 }
 
 function timestamp(at: number | null): string {
-  if (at === null) return '-';
+  return at === null ? '-' : `${new Date(at).toISOString()}, ${fromNow(at)}`;
+}
+
+function fromNow(at: number): string {
   const fromNowMs = at - Date.now();
-  return `${new Date(at).toISOString()}, ${fromNowMs > 0 ? `in ${age(fromNowMs)}` : `${age(-fromNowMs)} ago`}`;
+  return fromNowMs > 0 ? `in ${age(fromNowMs)}` : `${age(-fromNowMs)} ago`;
 }
 
 function failure({ code, message, at, place }: NonNullable<JobDto['error']>): string {

@@ -1,4 +1,4 @@
-import type { TimelineEntryDto } from '@orchd/api';
+import type { JobDto, TimelineEntryDto } from '@orchd/api';
 import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/api/safe-text';
 import { age, count, firstLine, plain, table } from '../cli/text.js';
 
@@ -6,10 +6,10 @@ const BAR_WIDTH = 20;
 const TEXT_WIDTH = 100;
 
 /** The timeline of `jobs show`. The entries must already be masked. */
-export function timelineText(id: string, entries: readonly TimelineEntryDto[], now = Date.now()): string {
+export function timelineText({ id, waiting }: JobDto, entries: readonly TimelineEntryDto[], now = Date.now()): string {
   const { spanOf } = timelineScale(entries, now);
   const rows = entries.flatMap((entry) => {
-    const { title, what, detail } = entryText(entry);
+    const { title, what, detail } = entryText(entry, waiting);
     const span = spanOf(entry);
     const at = entry.started_at ?? entry.finished_at;
     const outcome = firstLine(entry.error ?? detail, TEXT_WIDTH);

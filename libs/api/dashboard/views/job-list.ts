@@ -1,5 +1,5 @@
 import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
-import { isCleaningUp, maskText, TRACE_ENTRIES } from '@orchd/api/safe-text';
+import { isCleaningUp, maskText, TRACE_ENTRIES, waitText } from '@orchd/api/safe-text';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,
@@ -282,22 +282,20 @@ function cleanUpNote(job: ListedJobDto): Content {
   return html`<b>${isCleaningUp(job) ? 'Cleaning up' : `Clean-up ${job.state === 'dead' ? 'failed' : job.clean_up}`}.</b> `;
 }
 
-function summary(job: ListedJobDto, { queues, processes }: PageData): Content {
+function summary(job: ListedJobDto, { processes }: PageData): Content {
   const error = job.error === null ? null : html`<code><bdi>${errorSummary(job.error.message)}</bdi></code>`;
   switch (job.state) {
     case 'dead':
       return error ?? 'Failed';
     case 'delayed':
-      if (job.waits_for === 'group') return html`Waiting for a slot in <bdi>${maskText(job.group?.key ?? '')}</bdi>`;
-      if (job.waits_for === 'children') return 'Waiting for its children';
-      if (job.waits_for === 'signal') return html`Waiting for the signal <bdi>${job.awaited_signal}</bdi>`;
-      return error === null || job.attempts === 0 ? 'Waiting for its scheduled time' : html`Attempt ${job.attempts + 1}, after ${error}`;
-    case 'ready':
-      if (queues.some((one) => one.rate_limited && one.queue === job.queue)) return `Waiting: ${job.queue} is rate limited`;
-      if (queues.some(({ queue, paused }) => paused && queue === job.queue)) return `Waiting: ${job.queue} is paused`;
-      return job.requeues > 0 && job.error?.code === 'lease_expired' && job.error.place
-        ? html`Requeued, because <bdi>${job.error.place}</bdi> stopped responding`
-        : 'Waiting for a free worker';
+    case 'ready': {
+      const why = job.waiting ? waitText(job.waiting) : 'Waiting.';
+      const isRequeued = job.requeues > 0 && job.error?.code === 'lease_expired' && job.error.place;
+      const note = isRequeued
+        ? html`Requeued, because <bdi>${job.error?.place}</bdi> stopped responding.`
+        : job.retrying && html`Failed with <code><bdi>${errorSummary(job.retrying.error)}</bdi></code>`;
+      return html`<bdi title=${why}>${why}</bdi> ${job.state === 'ready' ? note : nothing}`;
+    }
     case 'active':
       return job.owner === undefined && job.progress === null ? 'Running' : whereItRuns(job, processes);
     case 'done':

@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, lockedFailureText, NO_TIMEOUT_MS, noticeText } from '@orchd/api/safe-text';
+import { escapeControls, lockedFailureText, noticeText, waitText } from '@orchd/api/safe-text';
 import {
   actionButton,
   bar,
@@ -13,7 +13,7 @@ import {
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
-import { children, count, duration, fromNow, shortId } from '../components/format.js';
+import { count, duration, fromNow, shortId } from '../components/format.js';
 import { verbsOf, type Verb } from '../components/states.js';
 import { linkTo, withJob, type Address } from '../data/address.js';
 import { addressOf, pathOf } from '../data/api.js';
@@ -101,7 +101,7 @@ function strandedSentence({ owner }: JobDto): Content {
 }
 
 function statusSentence(job: JobDto, now: number): string {
-  const { state, attempts: failed, started_at: started, finished_at: finished, run_at: due } = job;
+  const { state, attempts: failed, started_at: started, finished_at: finished } = job;
   const noun = failed === 1 ? 'attempt' : 'attempts';
   const afterFailures = failed > 0 ? `, after ${failed} failed ${noun}` : '';
   switch (state) {
@@ -112,20 +112,11 @@ function statusSentence(job: JobDto, now: number): string {
     case 'done':
       return `Finished${finished === null ? '' : ` ${fromNow(finished, now)}`}${afterFailures}.`;
     case 'ready':
-      return `Waiting for ${duration(now - due)}${afterFailures}.`;
     case 'delayed':
-      if (job.waits_for !== undefined) return waitSentence(job, now);
-      return `${failed > 0 ? `Runs again` : 'Runs'} ${fromNow(due, now)}${afterFailures}.`;
+      return job.waiting ? waitText(job.waiting, (at) => fromNow(at, now)) : 'Waiting.';
     case 'cancelled':
       return `Cancelled${finished === null ? '' : ` ${fromNow(finished, now)}`}.`;
   }
-}
-
-function waitSentence({ waits_for: waitsFor, run_at: due, child_counts: counts, awaited_signal: signal }: JobDto, now: number): string {
-  if (waitsFor === 'group') return `Due for ${duration(now - due)}. It runs when earlier jobs of its group free a slot.`;
-  const timeout = due - now > NO_TIMEOUT_MS ? '' : `, or ${fromNow(due, now)} at the latest`;
-  if (waitsFor === 'signal') return `Runs when it receives the signal ${signal}${timeout}.`;
-  return `Runs when ${children(counts?.open ?? 0, 'open')} ${counts?.open === 1 ? 'has' : 'have'} finished${timeout}.`;
 }
 
 const MAX_ENTRIES = 200;

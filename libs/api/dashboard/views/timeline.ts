@@ -34,7 +34,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
     const { kind, status, started_at: start, finished_at: end, error, place, until } = entry;
     const isNested = kind !== 'attempt' && (start ?? 0) < attemptUntil;
     if (kind === 'attempt') attemptUntil = end ?? Infinity;
-    const { title, what, detail } = entryText(entry);
+    const { title, what, detail } = entryText(entry, job.waiting);
     const span = scale.spanOf(entry);
     const at = start ?? end;
     const tone = toneOf(entry);

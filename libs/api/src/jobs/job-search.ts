@@ -4,6 +4,7 @@ import type { JobFilterQueryDto, ListJobsQueryDto } from './query.dto.js';
 import { invalidField } from '../http/http-problem.js';
 import { stepSummary } from '../safe-text.js';
 import { toListedJobDto } from './job-responses.js';
+import type { WaitReasons } from './wait-reasons.js';
 
 /** How long one request scans by default. The next request continues from its cursor. */
 const PATIENCE_MS = { inStorage: 2000, inProcess: 250 };
@@ -16,7 +17,12 @@ const EXCERPTS_AT_A_TIME = 25;
  *
  * @param mask hides the parts of a payload that the caller may not see
  */
-export async function findJobs(queue: QueueService, query: ListJobsQueryDto, mask: (job: Job) => Job): Promise<JobPageDto> {
+export async function findJobs(
+  queue: QueueService,
+  reasons: WaitReasons,
+  query: ListJobsQueryDto,
+  mask: (job: Job) => Job,
+): Promise<JobPageDto> {
   const filter = toJobFilter(query);
   const { meta, group, uniqueKey, createdFrom, createdBefore, text, waitsFor, parent, error, exceptErrors } = filter;
   const storageScans = (meta ?? group ?? uniqueKey ?? createdFrom ?? createdBefore) !== undefined;
@@ -31,8 +37,11 @@ export async function findJobs(queue: QueueService, query: ListJobsQueryDto, mas
     patienceMs: query.patience_ms ?? patienceMs,
     brief: true,
   });
-  const toRows = async (found: readonly Job[]): Promise<ListedJobDto[]> =>
-    query.excerpt === 'true' ? withExcerpts(queue, found, mask) : found.map(toListedJobDto);
+  const waits = await reasons.of([...jobs, ...exact]);
+  const toRows = async (found: readonly Job[]): Promise<ListedJobDto[]> => {
+    const rows = query.excerpt === 'true' ? await withExcerpts(queue, found, mask) : found.map(toListedJobDto);
+    return rows.map((row) => ({ ...row, waiting: waits.get(row.id) }));
+  };
   return {
     jobs: await toRows(jobs),
     next_cursor: nextCursor,

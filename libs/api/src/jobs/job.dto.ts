@@ -50,6 +50,8 @@ export type ListedJobDto = {
   retrying?: JobFailureDto;
   /** Present if a delayed job waits for its group, its children or a signal, rather than for its run time. */
   waits_for?: 'group' | 'children' | 'signal';
+  /** Why a delayed or ready job is not running. Present in the responses of `GET /jobs` and `GET /jobs/{id}`. */
+  waiting?: JobWaitDto;
   /** The name of the signal that the job is waiting for. */
   awaited_signal?: string;
   /** Present if the job is in a group. */
@@ -88,6 +90,37 @@ export type JobDto = ListedJobDto & {
   /** Present in the response of `GET /jobs/{id}` if a bulk retry skips this dead or cancelled job. */
   no_retry?: NoRetryDto;
 };
+
+/** Something that keeps a job from running. */
+export interface WaitCauseDto {
+  /** Later versions may add reasons. `sleep` includes a job that its handler has snoozed. */
+  readonly reason:
+    | 'scheduled'
+    | 'retry'
+    | 'sleep'
+    | 'signal'
+    | 'children'
+    | 'queue_paused'
+    | 'group_paused'
+    | 'queue_limit'
+    | 'group_limit'
+    | 'rate_limited'
+    | 'no_workers'
+    | 'queue_not_served'
+    | 'no_handler'
+    | 'workers_stopped'
+    | 'workers_busy';
+  /** The reason as a sentence without a final period. The wording may change. */
+  readonly message: string;
+  /** When the wait finishes or times out, in epoch ms, if that is known. */
+  readonly until?: number;
+}
+
+/** Why a job is not running. */
+export interface JobWaitDto extends WaitCauseDto {
+  /** Present if something else will hold the job after this wait, such as a pause or a missing worker. */
+  readonly blocked_by?: WaitCauseDto;
+}
 
 /** Why a bulk retry skips a job. */
 export interface NoRetryDto {

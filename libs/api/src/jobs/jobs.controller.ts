@@ -15,6 +15,7 @@ import { Operation } from '../http/operation.js';
 import { Redaction } from '../access/redaction.js';
 import { readQuery } from '../validation/dto-check.js';
 import { toAcceptedJobDto, toJobDto, toTimelineDto } from './job-responses.js';
+import { WaitReasons } from './wait-reasons.js';
 
 const NO_RULES: PayloadRules = { checks: new Map() };
 const KEY_CONFLICT = 'The id or key was used before with a different body.';
@@ -25,6 +26,7 @@ export class JobsController {
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
     private readonly redaction: Redaction,
+    private readonly waitReasons: WaitReasons,
     @Inject(API_OPTIONS) private readonly options: OrchdApiOptions,
   ) {}
 
@@ -84,7 +86,9 @@ export class JobsController {
     const job = timeoutMs === 0 ? await this.queue.get(id) : await this.queue.waitFor(id, { timeoutMs, signal: whenGone(reply) });
     if (job === null) throw new OrchdError('not_found', 'there is no such job');
     const noRetry = job.state === 'dead' || job.state === 'cancelled' ? await this.queue.whyNotRetry(id) : null;
-    return { ...toJobDto(this.redaction.mask(http, job)), ...(noRetry && { no_retry: noRetry }) };
+    const visible = this.redaction.mask(http, job);
+    const waiting = (await this.waitReasons.of([visible])).get(id);
+    return { ...toJobDto(visible), waiting, ...(noRetry && { no_retry: noRetry }) };
   }
 
   /** Wait for a job to finish, and get its result. */
@@ -140,7 +144,7 @@ export class JobsController {
   @Get()
   @Operation({ id: 'listJobs', scope: 'read', query: ListJobsQueryDto, responses: { 200: 'A page of jobs.' } })
   list(@Req() http: HttpRequest): Promise<JobPageDto> {
-    return findJobs(this.queue, readQuery(ListJobsQueryDto, http), (job) => this.redaction.mask(http, job));
+    return findJobs(this.queue, this.waitReasons, readQuery(ListJobsQueryDto, http), (job) => this.redaction.mask(http, job));
   }
 }
 

@@ -84,6 +84,7 @@ export class FleetMember {
 /** What a heartbeat needs to know about its pool. */
 export interface HeartbeatSource {
   active(): Delivery[];
+  types(): readonly string[];
   isShuttingDown(): boolean;
   rateLimits(): [queue: string, remainingMs: number][];
   /** The declared schedules that this process runs. */
@@ -151,6 +152,7 @@ class Heartbeat extends PeriodicService {
       isShuttingDown: this.source.isShuttingDown(),
       isStopped: queues.isStopped,
       queues: Object.fromEntries([...queues.own].slice(0, REPORTED.queues)),
+      types: this.source.types(),
       busy: running.length,
       running: running.sort((a, b) => b.ranMs - a.ranMs).slice(0, REPORTED.jobs),
       memoryBytes: process.memoryUsage.rss(),

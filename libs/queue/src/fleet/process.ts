@@ -34,6 +34,8 @@ export interface ProcessStatus {
   readonly isStopped: boolean;
   /** The first 250 queues that the process serves, with the settings from its code. An operator's overrides are not applied to them. */
   readonly queues: Readonly<Record<string, QueueWorkers>>;
+  /** The job types that the process claims. It is absent for HTTP workers, up to version 0.5.0, and if the list is too long. */
+  readonly types?: readonly string[];
   /** How many jobs the process is running. */
   readonly busy: number;
   /** The 20 jobs that have been running longest. */
@@ -68,10 +70,10 @@ export type ReportedStep = readonly [jobId: string, epoch: number, name: string,
 /** A schedule that a handler declares, under its name `type:name`. */
 export type DeclaredSchedule = readonly [name: string, request: ScheduleRequest];
 
-/** The schedules and then the steps, oldest first, take the room that the status leaves in the record. */
+/** The schedules, the steps (oldest first) and then the types take the room that the status leaves in the record. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
-  status: ProcessStatus,
+  { types, ...status }: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
   declared: readonly DeclaredSchedule[] = [],
@@ -86,7 +88,12 @@ export async function writeHeartbeat(
   };
   const schedules = declared.filter(fits);
   const steps = running.toSorted((a, b) => a[3] - b[3]).filter(fits);
-  const text = JSON.stringify({ status, missingAfterMs, ...(steps.length > 0 && { steps }), ...(schedules.length > 0 && { schedules }) });
+  const text = JSON.stringify({
+    status: fits({ types }) ? { ...status, types } : status,
+    missingAfterMs,
+    ...(steps.length > 0 && { steps }),
+    ...(schedules.length > 0 && { schedules }),
+  });
   await storage.changeRecord({ kind: KINDS.process, name: recordName(status.id), text, ttlMs });
 }
 

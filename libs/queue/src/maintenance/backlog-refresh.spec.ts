@@ -1,16 +1,17 @@
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
-import { MemoryAdapter, OrchdError } from '@orchd/storage/core';
+import { OrchdError } from '@orchd/storage/core';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import { QueueService } from '../queue.service.js';
 
 let clock: ManualClock;
-let storage: MemoryAdapter;
+let storage: MemoryStorageAdapter;
 let queue: QueueService;
 
 beforeEach(async () => {
   clock = new ManualClock(Date.now());
-  storage = new MemoryAdapter({ clock });
+  storage = new MemoryStorageAdapter({ clock });
   await storage.open();
   queue = new QueueService(storage, new HandlerRegistry());
 });

@@ -1,0 +1,83 @@
+import { Injectable } from '@nestjs/common';
+import { HandlerRegistry, QueueService, type Job } from '@orchd/queue';
+import { LIMITS, StorageAdapter, type GroupHold } from '@orchd/storage/core';
+import { listQueues, withRateLimits } from '../queues/queue-list.js';
+import type { JobWaitDto } from './job.dto.js';
+import { whyWaiting } from './why-waiting.js';
+
+/** Up to this many queues or groups of a page are looked up one by one. More are taken from a list. */
+const MAX_LOOKUPS = 5;
+/** Clients poll their jobs, so the processes and the counts of a shared storage are reused for this long. */
+const REUSE_MS = 500;
+
+/** Reads the facts for `whyWaiting`, with a number of calls that does not depend on the number of jobs. */
+@Injectable()
+export class WaitReasons {
+  readonly #fleet = this.#reused(() => Promise.all([this.queue.fleet.processes(), this.queue.fleet.orders()]));
+  readonly #queues = this.#reused(async () =>
+    withRateLimits(await listQueues(this.storage, await this.storage.recentCounts()), this.queue.fleet, this.storage),
+  );
+
+  constructor(
+    private readonly queue: QueueService,
+    private readonly storage: StorageAdapter,
+    private readonly handlers: HandlerRegistry,
+  ) {}
+
+  /** Resolves with the reasons by job id. There are none if a read fails, so that the jobs can still be shown. */
+  async of(jobs: readonly Job[]): Promise<ReadonlyMap<string, JobWaitDto>> {
+    const waiting = jobs.filter(({ state }) => state === 'delayed' || state === 'ready');
+    return new Map(waiting.length === 0 ? [] : await this.#explain(waiting).catch(() => []));
+  }
+
+  async #explain(jobs: readonly Job[]): Promise<[string, JobWaitDto][]> {
+    const names = queuesOf(jobs);
+    const [[all, orders], paused, holds] = await Promise.all([this.#fleet(), this.#paused(names), this.#holds(jobs)]);
+    const { shared, records } = this.storage.capabilities;
+    const processes = shared && !records ? null : all.filter(({ state }) => state !== 'missing');
+    const settings = names.flatMap((name) => [orders.queues.get(name), ...all.map(({ queues }) => queues[name])]);
+    const queues = paused.length > 0 || settings.some((own) => own?.rate ?? own?.maxActive) ? await this.#queues() : [];
+    return jobs.map((job) => [
+      job.id,
+      whyWaiting(job, {
+        now: Date.now(),
+        isPaused: paused.includes(job.queue),
+        counts: queues.find(({ queue }) => queue === job.queue),
+        override: orders.queues.get(job.queue),
+        hold: job.group && holds.get(`${job.queue} ${job.group.key}`),
+        processes,
+        isRemoteType: this.handlers.remoteTypes.has(job.type),
+      }),
+    ]);
+  }
+
+  async #paused(names: readonly string[]): Promise<string[]> {
+    if (names.length > MAX_LOOKUPS) return (await this.#queues()).filter(({ paused }) => paused).map(({ queue }) => queue);
+    const arePaused = await Promise.all(names.map((name) => this.storage.isPaused(name)));
+    return names.filter((_, i) => arePaused[i]);
+  }
+
+  async #holds(jobs: readonly Job[]): Promise<Map<string, GroupHold | null>> {
+    const grouped = jobs.filter(({ state, group }) => state === 'delayed' && group && this.storage.capabilities.groupHolds);
+    const exact = new Map(grouped.map(({ queue, group }) => [`${queue} ${group!.key}`, { queue, key: group!.key }]));
+    const queries = exact.size <= MAX_LOOKUPS ? [...exact.values()] : queuesOf(grouped).map((queue) => ({ queue, limit: LIMITS.groups }));
+    const lists = queries.slice(0, MAX_LOOKUPS).map(async ({ queue, ...query }) => {
+      const { groups } = await this.storage.groups(queue, query);
+      return groups.map(({ key, hold }) => [`${queue} ${key}`, hold] as const);
+    });
+    return new Map((await Promise.all(lists)).flat());
+  }
+
+  #reused<T>(read: () => Promise<T>): () => Promise<T> {
+    let last: { readonly result: Promise<T>; readonly atMs: number } | undefined;
+    return () => {
+      const atMs = performance.now();
+      if (!last || !this.storage.capabilities.shared || atMs - last.atMs >= REUSE_MS) last = { result: read(), atMs };
+      return last.result;
+    };
+  }
+}
+
+function queuesOf(jobs: readonly Job[]): string[] {
+  return [...new Set(jobs.map(({ queue }) => queue))];
+}
