@@ -91,6 +91,18 @@ function itDeliversSignals(): void {
     await expect(queue.signal(id, 'go')).rejects.toMatchObject({ code: 'already_finished' });
   });
 
+  it('lists a job as retrying during the backoff of a step, but not during the wait that follows', async () => {
+    let calls = 0;
+    const ship = () => ++calls > 1 || Promise.reject(new Error('503'));
+    const retrying = async () => (await queue.search({ retrying: true, error: '503' })).jobs.map((job) => job.id);
+    await start((ctx) => ctx.step('ship', ship, { maxAttempts: 2, backoff: { delayMs: HOUR } }).then(() => waitOnce(ctx)));
+    await waiting();
+    expect(await retrying()).toEqual([id]);
+    await queue.runNow(id);
+    await waiting(2);
+    expect(await retrying()).toEqual([]);
+  });
+
   it('takes a signal that arrives while the handler is running', async () => {
     await start((ctx) => queue.signal(id, 'go', 1).then(() => waitTwice(ctx)));
     expect(await result()).toEqual([received(1), TIMED_OUT]);

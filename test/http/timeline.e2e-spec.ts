@@ -101,6 +101,10 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     expect(waiting).toMatch(/ship \(step, attempt 1 of 2 failed\): 503\n.*next attempt in (1 h|59 min)/);
     expect(waiting).toMatch(/skipped as invalid by approval\): .*lacks ok/);
     expect(waiting).not.toContain('the end');
+    const list = orchd.launchBare({ flags: ['jobs', 'list', '--retrying'], env: { ORCHD_URL: service.url } });
+    await list.exited;
+    expect(list.stdout).toMatch(new RegExp(`LAST ERROR\n${id} .*ship.* 503\n$`));
+    expect(await (await fetch(`${service.url}/metrics`)).text()).toContain('orchd_step_failures_total{queue="default",type="order"} 1\n');
 
     const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`, { bypassCSP: true });
     await page.locator('#timeline [aria-current]', { hasText: /attempt 1 of 2 failed.*503.*next attempt in/s }).waitFor();

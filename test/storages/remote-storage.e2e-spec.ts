@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });
 
-const SCOPES = { worker: 'work+enqueue', reader: 'read', admin: 'read+enqueue+work+operate' };
+const SCOPES = { worker: 'work+enqueue', reader: 'read', producer: 'read+enqueue', admin: 'read+enqueue+work+operate' };
 const tokenOf = (name: keyof typeof SCOPES): string => `${name}-0123456789abcdef`;
 const TOKENS = Object.entries(SCOPES).map(([name, scopes]) => `${name}:${scopes}:${name}-0123456789abcdef`);
 const FLAGS = ['--role', 'api', '--remote-types', 'app.*', '--api-token', TOKENS.join(','), '--redact', 'password'];
@@ -85,6 +85,41 @@ describeServices((place) => {
     expect(await admin.bulk('cancel', { queue: 'unserved' })).toMatchObject({ count: 3 });
     expect(problems).toEqual([]);
   });
+});
+
+it('masks steps, messages and results on the stream for a reader, but not for the worker or the producer', async () => {
+  const service = await orchd.start({ flags: FLAGS });
+  const [real, masked] = [{ password: 'secret' }, { password: '[redacted]' }];
+  const handlers: CreateQueueOptions['handlers'] = {
+    'app.pay': async (_, ctx) => {
+      const value = await ctx.step('größe', () => real);
+      await ctx.waitForSignal('go');
+      return value;
+    },
+  };
+  await openQueue({ ...as('worker', service), handlers });
+  const [{ queue: producer }, { queue: reader }] = await Promise.all([
+    openQueue(as('producer', service)),
+    openQueue(as('reader', service)),
+  ]);
+  const { id } = await producer.enqueue({ type: 'app.pay' });
+  await eventually('the wait', async () => (await reader.get(id))!.waitsFor === 'signal');
+  await producer.signal(id, 'go');
+  expect(await Promise.all([producer.result(id), reader.result(id)])).toEqual([real, masked]);
+  expect((await reader.saved(id, { of: 'steps', name: 'größe' })).values).toMatchObject([{ name: 'größe', value: masked }]);
+
+  const [from, to] = await Promise.all([openStorage(as('worker', service)), openStorage(as('reader', service))]);
+  const outcome = (value: object): string => btoa(JSON.stringify({ result: JSON.stringify(value) }));
+  for (const [i, text] of [outcome(real).slice(0, 9), outcome(real).slice(9)].entries())
+    await from.changeRecord({ kind: 'outcome', name: `gone 1 1 2 000${i}`, text, ttlMs: 600_000 });
+  expect((await to.listRecords('outcome', { prefix: 'gone ' })).map(({ text }) => text)).toEqual([outcome(masked), '']);
+  for (const [channel, text] of Object.entries({ 'jobs-finished': 'TAG other =- %', 'job-events': '[{"id":"other","message":%}]' })) {
+    const received: string[] = [];
+    await to.onBroadcast(channel, (message) => received.push(message));
+    await from.broadcast(channel, text.replace('%', JSON.stringify(real)));
+    await eventually('the broadcast', () => received.join().includes('other'));
+    expect(received).toContain(text.replace('%', JSON.stringify(masked)));
+  }
 });
 
 it('applies scopes, redaction and the audit trail to the stream', async () => {

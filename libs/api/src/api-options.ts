@@ -30,7 +30,10 @@ export type OrchdApiOptions = {
   readonly decorators?: readonly MethodDecorator[];
   /** Whether the routes appear in the application's `@nestjs/swagger` document. Default: `false`. */
   readonly swagger?: boolean;
-  /** Payload paths, such as `card.number` or `users.*.email`, that are masked for callers without the scope `operate`. Default: none. */
+  /**
+   * Paths such as `card.number` or `users.*.email` that are masked in payloads, signals, steps and results for callers without the scope
+   * `operate`. Workers still receive steps and results, and callers with `enqueue` still receive results. Default: none.
+   */
   readonly redact?: readonly string[];
   /** The queue limits and the time limit that apply to workers that use `/work`, and the retention of a process without a worker pool. */
   readonly remoteWorkers?: RemoteWorkerOptions;

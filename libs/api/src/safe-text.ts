@@ -66,7 +66,7 @@ function maskSecret(text: string, secret: string): string {
 }
 
 /** The fields of a job that can quote its request. */
-const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique', 'waiting'];
+const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique', 'waiting', 'retrying'];
 
 /**
  * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the
@@ -144,7 +144,7 @@ export function entryText(entry: TimelineEntryDto, waiting?: JobWaitDto): { titl
   const outcome = maxAttempts
     ? `attempt ${attempt} of ${Math.max(attempt!, maxAttempts)} ${OUTCOMES[status] ?? (status === 'done' ? 'succeeded' : 'failed')}`
     : OUTCOMES[status];
-  return { title, what: [what, outcome].filter(Boolean).join(', '), detail };
+  return { title, what: [what, entry.interrupted ? 'interrupted by a shutdown' : outcome].filter(Boolean).join(', '), detail };
 }
 
 export const SKIP_DESCRIPTIONS: Readonly<Record<SkippedJobsDto['reason'], string>> = {

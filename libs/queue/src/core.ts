@@ -35,7 +35,7 @@ export type { Completion, DeliveryEndReason, JobContext, TransactionalContext } 
 export type { HandlerClass, RemoteHandler } from './handler/handler-metadata.js';
 export type { RateLimitScope } from './handler/handler-outcome.js';
 export { HandlerRegistry, type RegisteredHandler } from './handler/handler.registry.js';
-export type { JobEventFilter, JobEventName, JobEvents, JobListener } from './handler/job-events.js';
+export type { JobEventFilter, JobEventName, JobEvents, JobListener, StepFailure } from './handler/job-events.js';
 export { DiscardJob, RateLimited, SnoozeJob } from './handler/thrown-outcomes.js';
 export type { Instant } from './job/instant.js';
 export type { Debounce, JobRequest, RequestDefaults } from './job/job-request.js';

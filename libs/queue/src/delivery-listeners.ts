@@ -3,6 +3,7 @@ import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import type { FigureRecorder } from './fleet/figure-recorder.js';
 import { stackFrames } from './handler/failure-text.js';
 import type { JobSource } from './handler/job-events.js';
+import { stepFailureLine } from './job/last-failure.js';
 import type { LivePublisher } from './live/live-publisher.js';
 import { jobLabel, jobLog } from './logging/log.js';
 import type { DeliveryEvent } from './worker-pool/delivery-events.js';
@@ -42,6 +43,11 @@ function logOutput({ log, clock }: PoolSettings): Listener {
     const { job } = event;
     if (event.kind === 'warning') jobLog(log, job)[mayWarn(event.topic, job, event.once) ? 'warn' : 'debug'](event.message);
     if (event.kind === 'diedUnattended') jobLog(log, job).warn(`${jobLabel(job)} is dead: ${job.error?.code}: ${job.error?.message}`);
+    if (event.kind === 'stepFailed') {
+      const line = `${jobLabel(job)}: ${stepFailureLine(event.step, event.text)}`;
+      if (mayWarn('step failed', job)) jobLog(log, job).warn([line, ...stackFrames(event.thrown)].join('\n    '));
+      else jobLog(log, job).debug(line);
+    }
     if (event.kind !== 'failed') return;
     const { state, error, thrown } = event;
     const outcome = state === 'dead' ? 'is dead' : `failed, attempt ${job.attempts + 1} of ${job.maxAttempts}`;
@@ -83,6 +89,10 @@ function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings, { o
       case 'failed': {
         const change = { state: event.state, attempts: job.attempts + 1, error: { ...event.error, at: clock.wallMs() } };
         return events.emit(['failed', event.state === 'dead' ? 'dead' : 'retry'], afterSettle(job), job, change, event.thrown);
+      }
+      case 'stepFailed': {
+        const error = { code: 'failed', message: event.text, at: clock.wallMs() } as const;
+        return events.emit(['stepFailed'], null, job, { error }, event.thrown, event.step);
       }
       case 'hung': {
         const error = { ...event.error, at: clock.wallMs() };

@@ -16,6 +16,7 @@ export const FILTER_FLAGS: RequestFlags<JobFilter> = {
     'only jobs whose error, type or ID contains this text, or that have this key or meta value; … matches anything',
     freeText,
   ],
+  retrying: ['--retrying', 'only jobs that await a retry after a failed attempt or step', () => 'true'],
   meta: ['--meta <a=b,c=d>', 'only jobs with these entries in their meta', metaEntries],
   group: ['--group <key>', 'only jobs in this group', freeText],
   unique_key: ['--unique <key>', 'only jobs with this unique or debounce key', freeText],

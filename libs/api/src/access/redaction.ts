@@ -1,7 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
+import type { SavedEntry } from '@orchd/queue';
 import { InvalidArgumentError } from '@orchd/storage/core';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
-import { callerOf } from './caller.js';
+import { callerOf, type Scope } from './caller.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { isJsonObject } from '../validation/check.js';
 
@@ -12,6 +13,18 @@ const PATH = /^(?:\*|[^\s.*[\]$]+)(?:\.(?:\*|[^\s.*[\]$]+))*$/;
 /** The keys of a path, in lower case. */
 type Path = readonly string[];
 
+/**
+ * The scopes that see each kind of value unmasked. Signals count as payloads, cursors as steps, and the messages of `ctx.send` as results.
+ * A worker continues from steps and from the results of children, and a producer awaits results.
+ */
+const EXEMPT_SCOPES = {
+  payload: ['operate'],
+  step: ['operate', 'work'],
+  result: ['operate', 'work', 'enqueue'],
+} satisfies Record<string, Scope[]>;
+
+export type ValueKind = keyof typeof EXEMPT_SCOPES;
+
 /** Throws an `InvalidArgumentError` unless every path is valid. */
 export function assertRedactPaths(paths: readonly string[]): void {
   if (paths instanceof Array && paths.every((path) => typeof path === 'string' && PATH.test(path))) return;
@@ -20,7 +33,7 @@ export function assertRedactPaths(paths: readonly string[]): void {
 
 /**
  * Applies the `redact` option. A route that does not require `operate` must pass each job or schedule through `mask` before it returns,
- * excerpts or searches the payload. Only a worker's claim is exempt.
+ * excerpts or searches the payload, and other values through `maskValue`. Only a worker's claim is exempt.
  */
 @Injectable()
 export class Redaction {
@@ -30,18 +43,30 @@ export class Redaction {
     this.#paths = redact.map((path) => path.toLowerCase().split('.'));
   }
 
-  /** Returns whether payloads are masked for the caller of this request. */
-  appliesTo(request: HttpRequest): boolean {
-    return this.#paths.length > 0 && !callerOf(request).scopes.includes('operate');
+  /** Returns whether values of this kind are masked for the caller of this request. */
+  appliesTo(request: HttpRequest, kind: ValueKind = 'payload'): boolean {
+    return this.#paths.length > 0 && !EXEMPT_SCOPES[kind].some((scope) => callerOf(request).scopes.includes(scope));
   }
 
   /** Returns a job or a schedule as the caller of this request may see it. The original is not changed. */
   mask<T extends { readonly payload: unknown }>(request: HttpRequest, holder: T): T {
-    return this.appliesTo(request) ? { ...holder, payload: masked(holder.payload, this.#paths) } : holder;
+    if (!this.appliesTo(request)) return holder;
+    const payload = masked(holder.payload, this.#paths);
+    return { ...holder, payload, ...('result' in holder && { result: this.maskValue(request, 'result', holder.result) }) };
+  }
+
+  maskValue(request: HttpRequest, kind: ValueKind, value: unknown): unknown {
+    return this.appliesTo(request, kind) ? masked(value, this.#paths) : value;
+  }
+
+  /** Masks a saved value. Those of sleeps and of `ctx.children` contain no user data. */
+  maskSaved(request: HttpRequest, { kind, value }: Pick<SavedEntry, 'kind' | 'value'>): unknown {
+    if (kind === 'sleep' || kind === 'children') return value;
+    return kind === 'signal' ? this.#maskSignalStep(request, value) : this.maskValue(request, kind === 'child' ? 'result' : 'step', value);
   }
 
   /** Masks the value of a signal like a payload, inside the step that a wait has saved for it. */
-  maskSignalStep(request: HttpRequest, step: unknown): unknown {
+  #maskSignalStep(request: HttpRequest, step: unknown): unknown {
     if (!this.appliesTo(request) || !isJsonObject(step)) return step;
     // The reason why a signal was skipped can quote its value.
     const skipped = Array.isArray(step.skipped) ? masked(step.skipped, [['reason']]) : undefined;

@@ -1,6 +1,7 @@
 import { Get, Req, Res, type OnModuleDestroy } from '@nestjs/common';
 import { QueueService, type LiveEvent } from '@orchd/queue';
 import type { ServerResponse } from 'node:http';
+import { Redaction } from '../access/redaction.js';
 import { ApiController } from '../http/api-controller.js';
 import { takeOver, whenGone, type HttpReply, type HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -35,7 +36,10 @@ export class JobEventsController implements OnModuleDestroy {
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  constructor(private readonly queue: QueueService) {}
+  constructor(
+    private readonly queue: QueueService,
+    private readonly redaction: Redaction,
+  ) {}
 
   /** Browsers reconnect by themselves, and then reach another process. */
   onModuleDestroy(): void {
@@ -55,12 +59,13 @@ export class JobEventsController implements OnModuleDestroy {
     responses: { 200: 'The events.', 404: 'The job does not exist.' },
   })
   async follow(@Req() http: HttpRequest<'id'>, @Res() reply: HttpReply): Promise<void> {
+    const mask = (value: unknown): unknown => this.redaction.maskValue(http, 'result', value);
     const gone = whenGone(reply);
     // The response starts with its first event, so that an error before that is an ordinary error response.
     let response: ServerResponse | undefined;
     const stop = await this.queue.watch({ id: http.params.id }, (event) => {
       response ??= this.#start(reply);
-      write(response, `event: ${event.kind}\ndata: ${JSON.stringify(dataOf(event))}\n\n`);
+      write(response, `event: ${event.kind}\ndata: ${JSON.stringify(dataOf(event, mask))}\n\n`);
       // Node sends the headers of a response to HEAD only when the response is finished.
       if (http.method === 'HEAD' || (event.kind === 'state' && LAST_STATES.includes(event.state))) response.end();
     });
@@ -89,12 +94,12 @@ export class JobEventsController implements OnModuleDestroy {
 }
 
 /** The payload is never sent, because it can be large or masked. */
-function dataOf(event: LiveEvent): unknown {
-  if (event.kind === 'message') return event.message;
+function dataOf(event: LiveEvent, mask: (value: unknown) => unknown): unknown {
+  if (event.kind === 'message') return mask(event.message);
   if (event.kind === 'progress') return event.progress;
   if (event.kind === 'children') return event.childCounts;
   const { id, state, job } = event;
   if (job === undefined) return { id, state };
   const { progress, result, error } = toJobDto(job);
-  return { id, state, progress, result, error };
+  return { id, state, progress, result: mask(result), error };
 }

@@ -1,4 +1,5 @@
 import { lastFailure, type Job, type Timeline } from '@orchd/queue';
+import type { ValueKind } from '../access/redaction.js';
 import { toGroupDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto, ListedJobDto } from './job.dto.js';
 import type { TimelineDto } from './timeline.dto.js';
@@ -68,12 +69,11 @@ export function toListedJobDto(job: Job): ListedJobDto {
   };
 }
 
-/** @param mask redacts the value of a signal, which comes from outside like a payload */
-export function toTimelineDto({ entries }: Timeline, mask: (value: unknown) => unknown, isRedacted: boolean): TimelineDto {
+export function toTimelineDto({ entries }: Timeline, mask: (kind: ValueKind, value: unknown) => unknown, isRedacted: boolean): TimelineDto {
   return {
     entries: entries.map(({ startedAt, finishedAt, maxAttempts, ...entry }) => ({
       ...entry,
-      ...(entry.kind === 'signal' && { value: mask(entry.value) }),
+      value: mask(entry.kind === 'signal' ? 'payload' : 'step', entry.value),
       // The reason of a schema can quote the value.
       ...(entry.kind === 'received' && entry.error && isRedacted && { error: '[redacted]' }),
       max_attempts: maxAttempts,

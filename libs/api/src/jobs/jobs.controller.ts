@@ -110,7 +110,7 @@ export class JobsController {
       // A client that leaves is not an internal error.
       throw error === signal.reason ? new OrchdError('not_finished', 'the client stopped waiting') : error;
     });
-    return { result };
+    return { result: this.redaction.maskValue(http, 'result', result) };
   }
 
   /** List the steps or the children of a job. */
@@ -125,9 +125,7 @@ export class JobsController {
     const { id } = http.params;
     const { values, nextCursor } = await this.queue.saved(id, readQuery(SavedQueryDto, http));
     if (values.length === 0 && (await this.queue.get(id)) === null) throw new OrchdError('not_found', 'there is no such job');
-    const visible = values.map((entry) =>
-      entry.kind === 'signal' ? { ...entry, value: this.redaction.maskSignalStep(http, entry.value) } : entry,
-    );
+    const visible = values.map((entry) => ({ ...entry, value: this.redaction.maskSaved(http, entry) }));
     return { values: visible, next_cursor: nextCursor };
   }
 
@@ -137,7 +135,7 @@ export class JobsController {
   async timeline(@Req() http: HttpRequest<'id'>): Promise<TimelineDto> {
     const timeline = await this.queue.timeline(http.params.id);
     if (timeline === null) throw new OrchdError('not_found', 'there is no such job');
-    return toTimelineDto(timeline, (payload) => this.redaction.mask(http, { payload }).payload, this.redaction.appliesTo(http));
+    return toTimelineDto(timeline, (kind, value) => this.redaction.maskValue(http, kind, value), this.redaction.appliesTo(http));
   }
 
   /** List jobs. Payloads and results are omitted. */

@@ -30,6 +30,8 @@ export interface TimelineEntryDto {
   readonly max_attempts?: number;
   /** True if a step's failure is final and later work has started, so that a retry of the job replays the failure. */
   readonly locked?: boolean;
+  /** True if a `cancelled` step was stopped by a shutdown, so that it runs again. */
+  readonly interrupted?: boolean;
   /** The name of the signal that was awaited or received. */
   readonly signal?: string;
   /** The value of a step, of a cursor or of the signal that a wait took. */

@@ -13,6 +13,12 @@ export class DeliveryMetrics {
   readonly #waited = this.#histogram('orchd_job_wait_seconds', ['queue'], 'Time from when a job became due until it first started.');
   readonly #ran = this.#histogram('orchd_job_duration_seconds', ['type', 'outcome'], 'Handler run time, by job type and outcome.');
   readonly #died = this.#counter('orchd_jobs_died_total', ['queue', 'type'], 'Jobs that died in this process.');
+  /** A step's name can contain an id, so it is not a label. */
+  readonly #stepFailures = this.#counter(
+    'orchd_step_failures_total',
+    ['queue', 'type'],
+    'Failed attempts of steps with their own attempts.',
+  );
   readonly #expired = this.#counter(
     'orchd_jobs_expired_total',
     ['queue', 'type'],
@@ -30,6 +36,7 @@ export class DeliveryMetrics {
       source?.deliveryEvents?.subscribe((event) => {
         const { queue, type } = event.job;
         if (event.state === 'dead') this.#died.inc({ queue, type });
+        if (event.kind === 'stepFailed') this.#stepFailures.inc({ queue, type });
         if (event.kind === 'expired') this.#expired.inc({ queue, type });
         if (event.kind === 'rateLimited') this.#rateLimited.inc({ queue, scope: event.scope }, event.forMs / MS_PER_S);
         if (event.kind !== 'delivered') return;

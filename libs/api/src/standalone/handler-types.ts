@@ -20,7 +20,10 @@ export interface CreateHandlerOptions<HostRequest = IncomingMessage | Request> {
   readonly token?: string;
   /** Bearer tokens, each with a name and scopes. */
   readonly tokens?: readonly ApiToken[];
-  /** Payload paths, such as `card.number` or `users.*.email`, that are masked for callers without the scope `operate`. Default: none. */
+  /**
+   * Paths such as `card.number` or `users.*.email` that are masked in payloads, signals, steps and results for callers without the scope
+   * `operate`. Workers still receive steps and results, and callers with `enqueue` still receive results. Default: none.
+   */
   readonly redact?: readonly string[];
   /** With `false`, only `/stats`, `/metrics` and `/openapi.json` are served, which suits a worker-only process. Default: `true`. */
   readonly takesJobs?: boolean;

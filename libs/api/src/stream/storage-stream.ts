@@ -1,34 +1,20 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { QueueService, RemoteWorkers } from '@orchd/queue';
 import { leasesExpire, OrchdError, StorageAdapter, StorageServer } from '@orchd/storage/core';
-import type {
-  CallInterceptor,
-  CallName,
-  ClaimRequest,
-  JobPage,
-  JobRecord,
-  JobUpdate,
-  PauseOptions,
-  RecordChange,
-  ReleaseOptions,
-  SavedPage,
-  SavedValue,
-  ScheduleRecord,
-  SharedRecord,
-  StoredSignal,
-} from '@orchd/storage/core';
+import type { CallInterceptor, CallName, ClaimRequest, JobUpdate, PauseOptions, RecordChange, ReleaseOptions } from '@orchd/storage/core';
 import { checkUpdate } from '@orchd/storage/internal';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { authenticate } from '../access/access.guard.js';
 import { API_OPTIONS, tokensOf, type OrchdApiOptions } from '../api-options.js';
 import { AUDIT_KIND, AuditTrail } from '../access/audit-trail.js';
-import { callerOf, scopeProblem, setCaller, type Caller } from '../access/caller.js';
+import { scopeProblem, setCaller, type Caller } from '../access/caller.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { HttpProblem } from '../http/http-problem.js';
 import { Redaction } from '../access/redaction.js';
 import { HeldJobs } from './held-jobs.js';
 import { StreamAudit } from './stream-audit.js';
+import { StreamMask } from './stream-mask.js';
 import { scopesOfAckBroadcast, scopesOfCall, type Allowed } from './stream-scopes.js';
 
 /** A handler that asks for a longer pause of its queue or its group runs again after this long, and can then ask again. */
@@ -80,12 +66,13 @@ export class StorageStream {
     const held = this.#held.get(caller.name) ?? new HeldJobs(this.storage, this.#startedAt);
     this.#held.set(caller.name, held);
     const connection = Symbol();
-    const isMasked = this.redaction.appliesTo(request);
+    const mask = this.redaction.appliesTo(request) ? new StreamMask(this.redaction, request) : null;
     const readsJobs = scopesOfCall('get', []).some((scope) => caller.scopes.includes(scope));
     return (name, args, run) => {
       const scopes = scopesOfCall(name, args);
       requireScope(caller, name, scopes);
       if (name === 'ack') requireScope(caller, 'broadcast', scopesOfAckBroadcast(args));
+      if (name === 'onBroadcast' && mask) args[1] = (text: string) => mask.broadcast(args[0], text);
       if (name === 'claim') args[0] = this.#timedClaim(args[0] as ClaimRequest);
       if (name === 'release' && !caller.scopes.includes('operate')) args[1] = withShortHold(args[1] as ReleaseOptions | undefined);
       if (name === 'changeRecord' && (args[0] as RecordChange).kind === AUDIT_KIND) {
@@ -101,7 +88,7 @@ export class StorageStream {
       const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
       if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
       const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string, run) : held.track(connection, name, args, run);
-      return isMasked ? result.then((value) => this.#masked(request, name, args, value)) : result;
+      return mask ? result.then((value) => mask.reply(name, args, value)) : result;
     };
   }
 
@@ -137,56 +124,6 @@ export class StorageStream {
     }
     this.workers.maintain();
     return claim.holder?.[1] === 0 ? { ...claim, holder: [claim.holder[0], claim.leaseMs] } : claim;
-  }
-
-  /** A claim is exempt, because a worker needs the payload. The other calls that return payloads require `operate`. */
-  #masked(request: HttpRequest, name: CallName, args: readonly unknown[], result: unknown): unknown {
-    const maskJob = (job: JobRecord): JobRecord => ({ ...job, payload: this.#maskedPayload(request, job.payload) });
-    if (name === 'get' || name === 'getByKey' || name === 'cancel') return result && maskJob(result as JobRecord);
-    if (name === 'list') return { ...(result as JobPage), jobs: (result as JobPage).jobs.map(maskJob) };
-    // A worker needs the values of signals too.
-    if (name === 'signals' && !callerOf(request).scopes.includes('work')) {
-      return (result as StoredSignal[]).map((signal) => ({ ...signal, text: this.#maskedPayload(request, signal.text) }));
-    }
-    if (name === 'saved' && !callerOf(request).scopes.includes('work')) {
-      return { ...(result as SavedPage), values: (result as SavedPage).values.map((value) => this.#maskedStep(request, value)) };
-    }
-    if (name === 'listRecords' && args[0] === 'process')
-      return (result as SharedRecord[]).map((record) => this.#maskedHeartbeat(request, record));
-    if (name !== 'schedules') return result;
-    return (result as ScheduleRecord[]).map((record) => {
-      const schedule = JSON.parse(record.text) as { request: { payload: unknown } };
-      return { ...record, text: JSON.stringify({ ...schedule, request: this.redaction.mask(request, schedule.request) }) };
-    });
-  }
-
-  /** A heartbeat contains the schedules that its process declares. */
-  #maskedHeartbeat(request: HttpRequest, record: SharedRecord): SharedRecord {
-    try {
-      const heartbeat = JSON.parse(record.text) as { schedules?: [string, { payload: unknown }][] };
-      const schedules = heartbeat.schedules?.map(([name, schedule]) => [name, this.redaction.mask(request, schedule)]);
-      return { ...record, text: JSON.stringify({ ...heartbeat, schedules }) };
-    } catch {
-      // Readers skip a malformed heartbeat, so it must not fail the whole list.
-      return { ...record, text: '' };
-    }
-  }
-
-  /** The JSON of a step is its last line. The start of a JSON text cannot be masked, so it is dropped. */
-  #maskedStep(request: HttpRequest, step: SavedValue): SavedValue {
-    if (step.state !== null || !/^signal[:#]/.test(step.name)) return step;
-    const mask = (json: string): string => (step.omitted ? '' : JSON.stringify(this.redaction.maskSignalStep(request, JSON.parse(json))));
-    return { ...step, text: step.text!.replace(/[^\n]+$/, mask) };
-  }
-
-  #maskedPayload(request: HttpRequest, text: string): string {
-    if (text === '') return text;
-    try {
-      return JSON.stringify(this.redaction.mask(request, { payload: JSON.parse(text) as unknown }).payload);
-    } catch {
-      // The paths cannot be applied to a payload that is not JSON, so all of it is hidden.
-      return '"[redacted]"';
-    }
   }
 }
 

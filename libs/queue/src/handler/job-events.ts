@@ -9,22 +9,35 @@ import { lastValue } from './observable.js';
  * - `started`: the handler or its middleware has started.
  * - `done`: the job has succeeded.
  * - `failed`: an attempt has failed, or the job has exceeded `maxRequeues`. `retry` or `dead` follows immediately.
+ * - `stepFailed`: an attempt of a step with its own attempts has failed. It is emitted just before the failure is saved.
  * - `retry`: the job will be attempted again.
  * - `dead`: the job will not be attempted again. If its process crashed, one process that has workers and a listener emits this.
  * - `requeued`: the job's worker hung or died, and the job runs again. After a crash, the process that claims the job next emits this.
  * - `cancelled`: this process has cancelled a waiting job, or has stopped a running job that was cancelled.
  * - `progress`: the handler has reported progress. It is emitted at most once a second, and once more at the end.
  */
-export type JobEventName = 'started' | 'done' | 'failed' | 'retry' | 'dead' | 'requeued' | 'cancelled' | 'progress';
+export type JobEventName = 'started' | 'done' | 'failed' | 'stepFailed' | 'retry' | 'dead' | 'requeued' | 'cancelled' | 'progress';
 
-const EVENTS: readonly JobEventName[] = ['done', 'failed', 'retry', 'dead', 'progress', 'started', 'requeued', 'cancelled'];
+const EVENTS: readonly JobEventName[] = ['done', 'failed', 'retry', 'dead', 'progress', 'started', 'requeued', 'cancelled', 'stepFailed'];
+
+/** The attempt that a `stepFailed` event reports. */
+export interface StepFailure {
+  /** The name of the step. */
+  readonly name: string;
+  /** The number of the step's attempt, starting at 1. */
+  readonly attempt: number;
+  readonly maxAttempts: number;
+  /** True if the step is not attempted again, so that the handler receives the error. */
+  readonly final: boolean;
+}
 
 /**
  * A listener for job events.
  *
  * @param error after a failed attempt or a requeue, the thrown error or one that describes the failure
+ * @param step with `stepFailed`, the step and its attempt
  */
-export type JobListener = (job: Job, error?: Error) => unknown;
+export type JobListener = (job: Job, error?: Error, step?: StepFailure) => unknown;
 
 /** Restricts a listener to some jobs. */
 export interface JobEventFilter {
@@ -104,10 +117,17 @@ export class JobEvents {
    *
    * @param storage where the job is read for the listeners, or null if `record` is up to date
    */
-  emit(events: readonly JobEventName[], storage: JobSource | null, record: JobRecord, change: Partial<Job> = {}, thrown?: unknown): void {
+  emit(
+    events: readonly JobEventName[],
+    storage: JobSource | null,
+    record: JobRecord,
+    change: Partial<Job> = {},
+    thrown?: unknown,
+    step?: StepFailure,
+  ): void {
     if (!this.hasListeners(events)) return;
     const matching = events.flatMap((event) => this.#matching(event, record));
-    if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown));
+    if (matching.length > 0) this.#track(this.#dispatch(matching, storage, record, change, thrown, step));
   }
 
   /** @internal Emits `cancelled` if that is how the delivery finished. Only the storage knows, because any process can cancel a job. */
@@ -139,6 +159,7 @@ export class JobEvents {
     record: JobRecord,
     change: Partial<Job>,
     thrown: unknown,
+    step: StepFailure | undefined,
   ): Promise<void> {
     const read = Promise.all([storage?.get(record.id).catch(() => null), this.#reads.get(record.id)]).then(([job]) => job);
     this.#reads.set(record.id, read);
@@ -151,8 +172,9 @@ export class JobEvents {
     // Listeners run concurrently, so that a slow one does not delay the others.
     const calls = matching.map(async ({ event, listener }) => {
       try {
-        const errors = change.error ? [errorOf(thrown, change.error.message)] : [];
-        await inCleanContext(() => lastValue(listener({ ...current(), ...change }, ...errors), this.#stop));
+        const details: [Error?, StepFailure?] = change.error ? [errorOf(thrown, change.error.message)] : [];
+        if (step) details.push(step);
+        await inCleanContext(() => lastValue(listener({ ...current(), ...change }, ...details), this.#stop));
       } catch (failure) {
         jobLog(this.#log, record).error(`a listener of '${event}' failed for job ${record.id} (${record.type}): ${inWords(failure)}`);
       }

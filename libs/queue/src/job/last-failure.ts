@@ -1,3 +1,6 @@
+import type { RecordedError } from '@orchd/storage/core';
+import { DeliveryEnded } from '../handler/job-context.js';
+import type { StepFailure } from '../handler/job-events.js';
 import type { SavedAttempts } from '../saved/step-format.js';
 import { parseStored, type Job } from './job.js';
 import { stringify } from './json-text.js';
@@ -16,6 +19,7 @@ export interface JobFailure {
 const MAX_NAME = 100;
 const RETRY_LINE = /^delivery (\d+) scheduled a retry of step ("(?:[^"\\]|\\.)*"), which failed at (\S+Z): (.*)$/s;
 const FINAL_STEP = /^step '(.*?)' failed after \d+ attempts?/;
+const CANCELLED = new DeliveryEnded('cancelled').message;
 
 /**
  * Returns the failure after which a job is waiting for a retry, or the one that a dead job died of. It returns undefined for any other job,
@@ -28,7 +32,17 @@ export function lastFailure(job: Omit<Job, 'payload' | 'result'>): JobFailure | 
   if ((state !== 'delayed' && state !== 'ready') || waitsFor !== 'group' || job.starts === 0) return undefined;
   const [, epoch, name = '', time = '', message = ''] = RETRY_LINE.exec(job.log.at(-1) ?? '') ?? [];
   if (epoch === String(job.epoch)) return { error: message, step: String(parseStored(name)), at: Date.parse(time) };
-  return error && error.at >= job.startedAt! ? { error: error.message, at: error.at } : undefined;
+  return error && error.at >= job.startedAt! && !isCancellation(job, error) ? { error: error.message, at: error.at } : undefined;
+}
+
+/** Whether the handler threw the error because its job was cancelled. The storage records it, although no attempt has failed. */
+export function isCancellation(job: Pick<Job, 'state' | 'cancelRequested' | 'cleanUp' | 'finishedAt'>, error: RecordedError): boolean {
+  const hasFinishedJob = job.state === 'cancelled' && job.cancelRequested && !job.cleanUp && error.at === job.finishedAt;
+  return error.code === 'failed' && (hasFinishedJob || error.message.includes(CANCELLED));
+}
+
+export function stepFailureLine({ name, attempt, maxAttempts }: StepFailure, text: string): string {
+  return `step '${name}' failed, attempt ${attempt} of ${maxAttempts}: ${text}`;
 }
 
 /** The last line in the log of a job that is released for a step's backoff. Unlike the saved values, the log is part of every list. */

@@ -13,7 +13,7 @@ import {
 } from '../handler/handler-metadata.js';
 import type { JobEventMetadata, JobHandlerMetadata } from '../handler/handler-metadata.js';
 import type { BatchOptions, JobHandlerOptions } from '../handler/handler.js';
-import type { JobEventFilter, JobEventName } from '../handler/job-events.js';
+import type { JobEventFilter, JobEventName, StepFailure } from '../handler/job-events.js';
 import type { Eventual, OrObservable } from '../handler/observable.js';
 import type { JobOf, JobTypes, PayloadOf, ResultOf } from '../job/job-types.js';
 import type { Job } from '../job/job.js';
@@ -110,12 +110,12 @@ const reflector = new Reflector();
 
 /**
  * Calls a method of a singleton provider or controller when a job that runs in this process emits the event. The method receives the job
- * and, after a failed attempt, the error. See {@link JobEventName}.
+ * and, after a failed attempt, the error. `stepFailed` also passes the step. See {@link JobEventName}.
  *
  * @param options restricts the listener to the jobs of a type or a queue
  */
 export function OnJobEvent(event: JobEventName, options: JobEventFilter = {}) {
-  return <M extends (job: Job<never, never>, error: Error) => unknown>(
+  return <M extends (job: Job<never, never>, error: Error, step: StepFailure) => unknown>(
     target: object,
     method: string,
     _descriptor: TypedPropertyDescriptor<M>,

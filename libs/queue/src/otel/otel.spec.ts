@@ -46,6 +46,14 @@ describe('tracing', () => {
     for (const api of [trace, context, propagation]) api.disable();
   });
 
+  it('marks the span of a delivery in which an attempt of a step has failed', async () => {
+    const options = { maxAttempts: 2, backoff: { delayMs: 600_000 } };
+    await start({ order: (_, ctx) => ctx.step('ship', () => Promise.reject(new Error('503')), options) });
+    await queue.enqueue({ type: 'order' });
+    const { status, attributes, events } = (await spans('process default'))[0]!;
+    expect([status, attributes['orchd.step.name'], events.length]).toEqual([{ code: SpanStatusCode.ERROR, message: '503' }, 'ship', 1]);
+  });
+
   it('leaves room in the metadata for the entry of enqueueAndWait', async () => {
     await start({ echo: (job) => job.meta });
     const meta = Object.fromEntries(Array.from({ length: 15 }, (_, i) => [`entry${i}`, 'x']));

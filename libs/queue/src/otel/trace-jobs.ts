@@ -4,6 +4,8 @@ import { JobSuspended } from '../handler/durable-context.js';
 import { outcomeOf } from '../handler/handler-outcome.js';
 import type { Job } from '../job/job.js';
 import type { JobMiddlewareFunction } from '../middleware/middleware.js';
+import { ON_STEP_FAILED } from '../worker-pool/run/context-port.js';
+import type { DeliveryContext } from '../worker-pool/run/handler-context.js';
 import { messagingAttributes, recordFailure, tracerOf, type TracingOptions } from './spans.js';
 
 /** The options of {@link traceJobs}. */
@@ -34,6 +36,10 @@ export function traceJobs({ continueTrace = false, ...options }: TraceJobsOption
     if (enqueuer && enqueuer.traceId !== span.spanContext().traceId) delete meta.tracestate;
     propagation.inject(active, meta);
     if (span.isRecording()) endOnAbort(span, ctx.signal);
+    (ctx as Partial<DeliveryContext>)[ON_STEP_FAILED]?.((step, thrown) => {
+      if (span.isRecording()) span.setAttributes({ 'orchd.step.name': step.name, 'orchd.step.attempt': step.attempt });
+      recordFailure(span, thrown);
+    });
     try {
       return await context.with(active, next, undefined, { ...job, meta });
     } catch (thrown) {

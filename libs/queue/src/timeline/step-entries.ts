@@ -10,7 +10,7 @@ import type { TimelineEntry } from './timeline-types.js';
 const MAX_VALUE_LENGTH = 8192;
 
 export interface Saved {
-  /** A `culprit` is a step that has failed an attempt of the job. */
+  /** A `culprit` is a step that has failed an attempt of the job, or was stopped. */
   readonly kind: StoredKind | 'culprit';
   readonly name: string;
   readonly value: unknown;
@@ -56,9 +56,13 @@ export class StepEntries {
       case 'attempts':
         return [{ ...row, ...this.#progress(name, value as SavedAttempts) }];
       case 'failure':
+        if (this.#find('culprit', name)?.note?.stoppedBy && this.#isSavedTwice(name)) return [];
         return [{ ...row, status: 'failed', error: (value as SavedFailure).error.message }];
       case 'culprit':
-        return this.#find('failure', name)?.note?.startedAt === note?.startedAt && note ? [] : [{ ...row, status: 'failed' }];
+        if (note?.stoppedBy) return [{ ...row, status: 'cancelled', ...(note.stoppedBy === 'shutdown' && { interrupted: true }) }];
+        return this.#isSavedTwice(name) || this.#find('attempts', name)?.note?.startedAt === (note?.startedAt ?? null)
+          ? []
+          : [{ ...row, status: 'failed' }];
       case 'version':
         return [{ ...row, name: `ctx.version(${name})`, status: 'done', value }];
       case 'cursor':
@@ -95,7 +99,13 @@ export class StepEntries {
     return { ...last, status: 'waiting', finishedAt: null, until: epoch === job.epoch ? job.runAt : Math.max(until, job.runAt) };
   }
 
-  #find(kind: StoredKind, name: string): Saved | undefined {
+  /** Whether the step's failure and its culprit describe the same call. */
+  #isSavedTwice(name: string): boolean {
+    const note = this.#find('culprit', name)?.note;
+    return note !== undefined && note.startedAt === this.#find('failure', name)?.note?.startedAt;
+  }
+
+  #find(kind: Saved['kind'], name: string): Saved | undefined {
     return this.#saved.get(`${kind}:${name}`);
   }
 }

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { jest } from '@jest/globals';
 import type { WorkflowContext } from '../handler/durable-context.js';
 import { SnoozeJob } from '../handler/thrown-outcomes.js';
@@ -80,6 +81,40 @@ describe('the timeline of a job', () => {
     await f.queue.cancel('job');
     await reached('delayed', 2);
     expect((await entries()).slice(2).map(({ kind, status }) => `${kind} ${status}`)).toEqual([row, 'sleep waiting', 'clean_up running']);
+  });
+
+  it('lists a backoff after the attempt that has caused it', async () => {
+    await start(() => Promise.reject(new Error('503')), { maxAttempts: 2, backoff: { baseMs: 2000, capMs: 2000 } });
+    await reached('delayed', 1);
+    f.clock.advance((await f.record('job')).runAt - zero);
+    await reached('dead', 2);
+    expect((await entries()).map(({ kind }) => kind)).toEqual(['enqueued', 'attempt', 'delayed', 'attempt']);
+  });
+
+  describe.each([undefined, { maxAttempts: 2 }])('a running step with the options %j', (options) => {
+    async function runUntil(signal: 'signal' | 'shutdown'): Promise<void> {
+      const running = latch();
+      const work = async (aborted: AbortSignal): Promise<void> => {
+        running.open();
+        await once(aborted, 'abort');
+        aborted.throwIfAborted();
+      };
+      await start((ctx) => ctx.step('a', () => f.clock.advance(5)).then(() => ctx.step('b', () => work(ctx[signal]!), options)));
+      await running.promise;
+    }
+
+    it('is shown as cancelled, and so is its attempt', async () => {
+      await runUntil('signal');
+      await f.queue.cancel('job');
+      await reached('cancelled', 1);
+      expect((await rows()).slice(1)).toEqual(['attempt 1 cancelled 0..5', 'step a done 0..5', 'step b cancelled 5..5']);
+    });
+
+    it('is shown as interrupted by a shutdown, before the wait for the next worker', async () => {
+      await runUntil('shutdown');
+      await f.pool.stop();
+      expect((await entries()).slice(3)).toMatchObject([{ name: 'b', status: 'cancelled', interrupted: true }, { kind: 'queued' }]);
+    });
   });
 
   it('loads a value above 64 KiB only if it is asked for by name', async () => {

@@ -2,6 +2,7 @@
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
+import { isCancellation } from '../job/last-failure.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
@@ -42,7 +43,8 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     storage.capabilities.signals ? storage.signals(id, { brief: true, limit: LIMITS.signals }) : [],
     readRunningSteps(storage, job),
   ]);
-  const history = { job, claims: claimsOf(job, saved), errors: [...(job.earlierErrors ?? []), ...(job.error ? [job.error] : [])] };
+  const errors = [...(job.earlierErrors ?? []), ...(job.error ? [job.error] : [])].filter((error) => !isCancellation(job, error));
+  const history = { job, claims: claimsOf(job, saved), errors };
   const attempts = attemptEntries(history);
   const rows = new StepEntries(job, saved, running);
   const steps = [
@@ -54,12 +56,12 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
   const entries: TimelineEntry[] = [
     { kind: 'enqueued', status: 'done', startedAt: job.createdAt, finishedAt: job.createdAt },
     ...before,
-    ...gapEntries(history, known),
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
     ...signals.filter(({ name }) => name !== WAIT_CHANGE_SIGNAL && name !== NO_RETRY_SIGNAL).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
-    ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job)),
+    ...gapEntries(history, known),
+    ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job, steps)),
   ];
   // The sort is stable, so entries of the same millisecond keep the order above.
   const untimed = attempts[0]?.startedAt ?? attempts[0]?.finishedAt ?? job.createdAt;
@@ -88,8 +90,9 @@ function claimsOf(job: JobRecord, saved: readonly Saved[]): Claim[] {
   return [...claims.values()].sort((a, b) => a.claimedAt - b.claimedAt);
 }
 
-function hasJustFailed({ state, error, startedAt }: JobRecord): boolean {
-  return state !== 'active' && state !== 'done' && error !== null && error.at >= (startedAt ?? 0);
+function hasJustFailed(job: JobRecord): boolean {
+  const { state, error, startedAt } = job;
+  return state !== 'active' && state !== 'done' && error !== null && error.at >= (startedAt ?? 0) && !isCancellation(job, error);
 }
 
 /** A lost worker records an error without using an attempt. */
@@ -111,7 +114,7 @@ function attemptEntries({ job, claims, errors }: History): TimelineEntry[] {
   if (job.starts === 0 || hasJustFailed(job)) return entries;
   const attempt = job.attempts + 1;
   const status = job.state === 'done' || job.state === 'cancelled' ? job.state : 'running';
-  return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, job.error?.at), finishedAt: job.finishedAt, attempt }];
+  return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, errors.at(-1)?.at), finishedAt: job.finishedAt, attempt }];
 }
 
 function waitEntry(history: History, saved: Saved, children: TimelineChildren | undefined): TimelineEntry {
@@ -179,7 +182,9 @@ function receivedEntry({ name: signal, seq, at }: StoredSignal, saved: readonly 
 function gapEntries({ job, claims, errors }: History, steps: readonly TimelineEntry[]): TimelineEntry[] {
   const backoffs = steps.reduce((sum, { attempt = 1 }) => sum + attempt - 1, 0) + Number(steps.some(isInBackoff));
   const waits = backoffs + steps.filter(({ kind, name }) => WAITS.includes(kind) && name !== undefined).length;
-  const activity = [job.createdAt, ...errors.map(({ at }) => at), ...steps.map(({ finishedAt }) => finishedAt ?? Infinity)];
+  // The error of the last delivery precedes no claim, even if it has the same millisecond.
+  const retried = hasJustFailed(job) ? errors.slice(0, -1) : errors;
+  const activity = [job.createdAt, ...retried.map(({ at }) => at), ...steps.map(({ finishedAt }) => finishedAt ?? Infinity)];
   const isFullyTimed = steps.every(({ startedAt }) => startedAt !== null);
   return claims.flatMap(({ claimedAt, queuedMs }, i) => {
     const dueAt = claimedAt - queuedMs;
@@ -203,9 +208,14 @@ function isInBackoff({ kind, status }: TimelineEntry): boolean {
 }
 
 /** What a job is waiting for, unless it is in a sleep or waits for children or a signal. */
-async function currentWait(storage: StorageAdapter, job: JobRecord): Promise<TimelineEntry[]> {
+async function currentWait(storage: StorageAdapter, job: JobRecord, steps: readonly TimelineEntry[]): Promise<TimelineEntry[]> {
   const { state, waitsFor, group, startedAt, createdAt, runAt } = job;
-  const lastAt = Math.max(createdAt, startedAt ?? 0, job.error?.at ?? 0);
+  const lastAt = Math.max(
+    createdAt,
+    startedAt ?? 0,
+    job.error?.at ?? 0,
+    ...steps.map((step) => (step.kind === 'step' ? step.finishedAt : step.startedAt) ?? 0),
+  );
   const queued = { kind: 'queued', status: 'waiting', startedAt: Math.max(lastAt, runAt), finishedAt: null } as const;
   if (state === 'ready') return [{ ...queued, reason: 'worker' }];
   if (state !== 'delayed') return [];

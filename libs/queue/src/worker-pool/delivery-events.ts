@@ -1,5 +1,6 @@
 import type { JobError, JobErrorCode, JobProgress, JobRecord, JobState } from '@orchd/storage/core';
 import type { RateLimitScope } from '../handler/handler-outcome.js';
+import type { StepFailure } from '../handler/job-events.js';
 import { jobLabel } from '../logging/log.js';
 
 /** How a delivery finished: `done`, `snoozed` (which includes sleeping and waiting for children), `cancelled`, or the code of its error. */
@@ -53,6 +54,8 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     | { readonly kind: 'done'; readonly state: 'done' }
     /** The storage has recorded a failed or discarded attempt. */
     | { readonly kind: 'failed'; readonly state: 'delayed' | 'dead'; readonly error: JobError; readonly thrown?: unknown }
+    /** An attempt of a step with its own attempts has failed. `text` describes the error with its causes. */
+    | { readonly kind: 'stepFailed'; readonly step: StepFailure; readonly text: string; readonly thrown: unknown }
     /** The storage has requeued the job of a hung handler. */
     | { readonly kind: 'hung'; readonly state: 'ready' | 'dead'; readonly error: JobError }
     /** The storage has cancelled a job that waited longer than its `expireAfterMs`. Its handler was not started. */

@@ -48,6 +48,7 @@ export class Delivery implements ContextPort {
   workflow: ContextPort['workflow'] = NO_WORKFLOW;
   exit: ContextPort['exit'] = null;
   hasReturned = false;
+  onStepFailed: ContextPort['onStepFailed'];
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
   silentMs: (() => number) | null = null;
   /** Set for a handler in a sandbox, to forward signals to it. */

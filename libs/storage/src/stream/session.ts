@@ -7,7 +7,10 @@ import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type
 import type { RepeatableClaims } from './repeatable-claims.js';
 import { execute, type ServableStorage } from './repeated-enqueue.js';
 
-/** Wraps every call of a session, for example to check permissions. It may change `args` before it calls `run`. */
+/**
+ * Wraps every call of a session, for example to check permissions. It may change `args` before it calls `run`. For `onBroadcast`, it may
+ * add a function that rewrites each message.
+ */
 export type CallInterceptor = (name: CallName, args: unknown[], run: () => Promise<unknown>) => Promise<unknown>;
 
 export interface SessionHost {
@@ -157,7 +160,8 @@ export class Session {
 
   #run(name: CallName, args: readonly unknown[], stop: AbortController | null): Promise<unknown> {
     if (name === 'claim') return this.#claim(args[0] as ClaimRequest, args[1] === true, stop);
-    if (name === 'onBroadcast') return this.#subscribe(args[0] as string);
+    if (name === 'onBroadcast')
+      return this.#subscribe(args[0] as string, typeof args[1] === 'function' ? (args[1] as (text: string) => string) : undefined);
     return execute(this.host.storage, name, args);
   }
 
@@ -177,11 +181,11 @@ export class Session {
     return jobs.filter(({ cleanUp }) => !cleanUp);
   }
 
-  async #subscribe(channel: string): Promise<void> {
+  async #subscribe(channel: string, rewrite = (text: string) => text): Promise<void> {
     if (!this.#subscriptions.has(channel)) {
       if (this.#subscriptions.size === MAX_CHANNELS)
         throw new InvalidArgumentError('channel', `exceeds the limit of ${MAX_CHANNELS} channels`);
-      const listener = (text: string): void => this.notify({ type: 'broadcast', channel, text });
+      const listener = (text: string): void => this.notify({ type: 'broadcast', channel, text: rewrite(text) });
       this.#subscriptions.set(channel, this.host.storage.onBroadcast(channel, listener));
     }
     await this.#subscriptions.get(channel)!.catch((error: unknown) => {

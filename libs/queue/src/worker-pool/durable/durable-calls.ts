@@ -18,14 +18,14 @@ import { checkCleanUp } from '../../handler/handler-options.js';
 import { parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
-import { retryLine } from '../../job/last-failure.js';
+import { retryLine, stepFailureLine } from '../../job/last-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
 import { readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
 import { changedDeadline, waitId } from '../../saved/wait-changes.js';
-import { inWords, jobLabel, jobLog } from '../../logging/log.js';
+import { inWords, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, FailedAttempt, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
@@ -54,7 +54,7 @@ export class DurableCallHandler {
     startLoop: async (delivery) => {
       delivery.times.awaitsCursor = true;
     },
-    leaveStep: async (delivery, { name }) => delivery.times.stepFailed(name),
+    leaveStep: async ({ times, signals }, { name }) => times.stepFailed(name, signals.isDraining || signals.forSteps.aborted),
     blameStep: async (delivery, { name }) => {
       delivery.times.culprit = name;
     },
@@ -126,11 +126,13 @@ export class DurableCallHandler {
     } = delivery;
     const fallback = options.atMostOnce ? 1 : (this.settings.steps?.maxAttempts ?? job.maxAttempts);
     const { name, failed, error, text, maxAttempts = options.steps?.maxAttempts ?? fallback } = attempt;
-    const problem = `step '${name}' failed, attempt ${failed} of ${maxAttempts}: ${text}`;
-    delivery.progress.log(problem);
-    this.settings.deliveryEvents.emit({ kind: 'warning', job, topic: 'step failed', message: `${jobLabel(job)}: ${problem}` });
+    const step = { name, attempt: failed, maxAttempts, final: attempt.isDiscarded || failed >= maxAttempts };
+    const thrown = attempt.thrown ?? Object.assign(savedError(error), { stack: attempt.stack ?? text });
+    delivery.progress.log(stepFailureLine(step, text));
+    delivery.onStepFailed?.(step, thrown);
+    this.settings.deliveryEvents.emit({ kind: 'stepFailed', job, step, text, thrown });
     const state = { failed, maxAttempts, error, failedAt: delivery.times.now(), ...(text !== error.message && { text }) };
-    if (attempt.isDiscarded || failed >= maxAttempts) return { ...state, final: true, starts: job.starts, epoch: job.epoch };
+    if (step.final) return { ...state, final: true, starts: job.starts, epoch: job.epoch };
     return { ...state, until: state.failedAt + this.#backoffMs(delivery, attempt) };
   }
 

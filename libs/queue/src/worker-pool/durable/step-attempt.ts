@@ -3,7 +3,7 @@ import type { AnyTransaction } from '@orchd/storage/core';
 import { checkedDelay } from '../../backoff/checked-delay.js';
 import { invalidArgument, savedError } from '../../handler/context-errors.js';
 import type { StepAttempt } from '../../handler/durable-context.js';
-import { causesOf, errorFields, failureText } from '../../handler/failure-text.js';
+import { causesOf, errorFields, failureText, stackOf } from '../../handler/failure-text.js';
 import { outcomeOf } from '../../handler/handler-outcome.js';
 import { checkStepOptions, mergeStepOptions, type StepOptions } from '../../handler/step-options.js';
 import type { Job } from '../../job/job.js';
@@ -84,7 +84,16 @@ export function failedAttempt(
     backoff = { ...backoff, delayMs: failed >= (maxAttempts ?? Infinity) ? 0 : delayOrDefault(port, delayOf) };
   }
   const isDiscarded = outcomeOf(thrown) !== null;
-  const attempt = { name, failed, error, text: failureText(thrown, MAX_MESSAGE_LENGTH), isDiscarded, backoff, maxAttempts };
+  const attempt = {
+    name,
+    failed,
+    error,
+    text: failureText(thrown, MAX_MESSAGE_LENGTH),
+    stack: stackOf(thrown),
+    isDiscarded,
+    backoff,
+    maxAttempts,
+  };
   return Object.defineProperty(attempt, 'thrown', { value: thrown });
 }
 

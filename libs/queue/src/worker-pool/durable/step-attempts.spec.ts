@@ -4,6 +4,7 @@ import { OrchdError } from '@orchd/storage';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { StepOptions } from '../../handler/step-options.js';
 import { DiscardJob, RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { lastFailure } from '../../job/last-failure.js';
 import { turns, until } from '../pool.fixture.js';
 import { HOUR, latch, Workflow } from './workflow.fixture.js';
 
@@ -44,6 +45,42 @@ describe('a step with its own attempts', () => {
     expect([await w.finish(), attempts]).toMatchObject([{ state: 'done', attempts: 0, error: null }, [1, 2, 3, 4]]);
     expect(w.ran).not.toContain('refund');
     expect(w.f.logged[0]).toContain("step 'ship' failed, attempt 1 of 4: ship is down");
+  });
+
+  it('emits `stepFailed` for each attempt, and `failed` only for the job', async () => {
+    const events: unknown[] = [];
+    const error = new Declined('no');
+    w.f.registry.events.on('stepFailed', (_, thrown, step) => events.push([thrown === error, step]));
+    w.f.registry.events.on('failed', () => events.push('failed'));
+    await w.start(order(w.work('ship', 3, error)), STEPS);
+    expect(lastFailure(await w.finish())).toMatchObject({ step: 'ship', error: "step 'ship' failed after 3 attempts: Declined: no" });
+    expect(events).toEqual([
+      ...[1, 2, 3].map((attempt) => [true, { name: 'ship', attempt, maxAttempts: 3, final: attempt === 3 }]),
+      'failed',
+    ]);
+  });
+
+  it.each([
+    ['step', STEPS, 'ship "a"\n'],
+    ['job', { backoff: { delayMs: HOUR } }, undefined],
+  ])('is found while it awaits an attempt of the %s, and not once it sleeps', async (_, options, step) => {
+    const ship = w.work('ship', 1, new Error('fetch failed', { cause: 'carrier' }));
+    await w.start((ctx) => ctx.step('ship "a"\n', ship).then(() => ctx.sleep('nap', HOUR)), options);
+    expect(lastFailure(await w.settled())).toEqual({ step, error: 'fetch failed: carrier', at: w.f.clock.wallMs() });
+    const filters = [{ retrying: true }, { text: 'CARRIER' }, { error: 'fetch failed: …' }, { retrying: false }];
+    expect(await Promise.all(filters.map(async (filter) => (await w.f.queue.search(filter)).jobs.length))).toEqual([1, 1, 1, 0]);
+    w.f.clock.advance(1);
+    expect(await w.f.queue.bulk('run', { retrying: true })).toMatchObject({ count: 1 });
+    const sleeping = await w.settled();
+    expect([w.ran, sleeping.state, lastFailure(sleeping)]).toEqual([['ship', 'ship'], 'delayed', undefined]);
+  });
+
+  it('awaits no retry after a cancellation, or after the retry by an operator', async () => {
+    await w.start(order(w.work('ship', 1)), STEPS);
+    await w.settled();
+    await w.f.queue.cancel(w.id);
+    expect(lastFailure(await w.settled())).toBeUndefined();
+    expect(lastFailure(await w.f.queue.retry(w.id))).toBeUndefined();
   });
 
   it("defaults to the job's attempts and backoff", async () => {

@@ -1,6 +1,6 @@
 import type { JobRecord, SavedValue } from '@orchd/storage/core';
 import { culpritValue, stepKey } from '../../saved/step-format.js';
-import { noteText, readNote, type StepNote, type StepPlace } from '../../saved/step-note.js';
+import { noteText, readNote, type StepNote, type StepPlace, type StepStop } from '../../saved/step-note.js';
 
 type Start = Omit<StepNote, 'savedAt' | 'place'>;
 
@@ -20,7 +20,7 @@ export class StepTimes {
   awaitsCursor = false;
   /** Both maps are indexed by storage key. A step leaves `#unsaved` when its value is saved. */
   readonly #starts = new Map<string, Start>();
-  readonly #unsaved = new Map<string, StepRun & { failedAt?: number; holdsUntil?: number }>();
+  readonly #unsaved = new Map<string, StepRun & { failedAt?: number; holdsUntil?: number; isOwnFailure?: boolean }>();
   #started = 0;
 
   /** @param elapsedMs returns the time since the job was claimed */
@@ -62,9 +62,9 @@ export class StepTimes {
     this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt, holdsUntil: this.now() + holdsMs });
   }
 
-  stepFailed(name: string): void {
+  stepFailed(name: string, wasAborted: boolean): void {
     const key = stepKey('step', name);
-    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt, failedAt: this.now() });
+    this.#unsaved.set(key, { name, startedAt: this.startOnce(key).startedAt, failedAt: this.now(), isOwnFailure: !wasAborted });
   }
 
   saved(key: string): void {
@@ -81,10 +81,13 @@ export class StepTimes {
   }
 
   /** The values that record which steps have stopped the delivery: the one that has thrown, those that are running, or all unsaved ones. */
-  culprits(which: 'thrown' | 'running' | 'unsaved'): { key: string; text: string; note: string }[] {
+  culprits(which: 'thrown' | 'running' | 'unsaved', stoppedBy?: StepStop): { key: string; text: string; note: string }[] {
     return [...this.#unsaved]
       .filter(([, { name, failedAt }]) => which === 'unsaved' || (which === 'running' ? failedAt === undefined : name === this.culprit))
-      .map(([, { name }]) => ({ ...culpritValue(name), note: this.note(stepKey('failure', name)) }));
+      .map(([key, { name, isOwnFailure, failedAt = this.now() }]) => ({
+        ...culpritValue(name),
+        note: noteText({ ...this.startOnce(key), savedAt: failedAt, stoppedBy: isOwnFailure ? undefined : stoppedBy }),
+      }));
   }
 
   /** The note for a value that is saved now. A failure has the times of its step, and the attempts started with the first of them. */

@@ -3,6 +3,7 @@ import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import type { HandlerOptions } from '../../handler/handler.js';
 import { DeliveryEnded, type Completion, type DeliveryEndReason } from '../../handler/job-context.js';
+import type { StepFailure } from '../../handler/job-events.js';
 import type { SavedList } from '../../saved/saved-values.js';
 import type { SavedAttempts, SignalState, SuspendedState } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
@@ -63,6 +64,7 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
   readonly name: string;
   /** Describes the error with its causes. */
   readonly text: string;
+  readonly stack: string | null;
   readonly isDiscarded: boolean;
   /** It is not enumerable, so it does not leave a thread or a process. */
   readonly thrown?: unknown;
@@ -130,6 +132,11 @@ export interface HandlerExit {
   threw(thrown: unknown): Promise<unknown>;
 }
 
+/** The method of a context through which tracing learns of failed step attempts, whose errors do not reach middleware. */
+export const ON_STEP_FAILED = Symbol.for('orchd.onStepFailed');
+
+export type StepFailureListener = (step: StepFailure, thrown: unknown) => void;
+
 /** A context's connection to the worker pool: the `Delivery` itself for an inline handler, and a `SandboxPort` otherwise. */
 export interface ContextPort {
   readonly signals: DeliverySignals;
@@ -138,6 +145,7 @@ export interface ContextPort {
   exit: HandlerExit | null;
   /** Whether the handler has returned a result. */
   hasReturned: boolean;
+  onStepFailed?: StepFailureListener;
   /** Returns a function that cancels the timer. */
   setTimer(ms: number, onDue: () => void): () => void;
   heartbeat(): void;

@@ -5,7 +5,7 @@ import type { Completion } from '../../handler/job-context.js';
 import { lastValue } from '../../handler/observable.js';
 import { WARN_ONCE, withSchemas } from '../../handler/with-schemas.js';
 import type { Job } from '../../job/job.js';
-import { warnOnce, type ContextPort } from './context-port.js';
+import { ON_STEP_FAILED, warnOnce, type ContextPort, type StepFailureListener } from './context-port.js';
 import { DurableMethods } from '../durable/durable-methods.js';
 
 const NO_CLEAN_UP = 'the job was cancelled and must clean up, but its handler in this process has no onCancel';
@@ -45,6 +45,10 @@ export class DeliveryContext implements WorkflowContext {
 
   [WARN_ONCE](topic: string, message: string): void {
     if (#port in this) warnOnce(this.#port, topic, message);
+  }
+
+  [ON_STEP_FAILED](listener: StepFailureListener): void {
+    if (#port in this) this.#port.onStepFailed = listener;
   }
 
   get signal(): AbortSignal {

@@ -61,9 +61,12 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
        }`,
       { steps: { maxAttempts: 3, backoff: { delayMs: () => 20 } } },
     );
+    const failures: unknown[] = [];
+    f.registry.events.on('stepFailed', (_, error, step) => failures.push([step!.name, error!.stack]));
     const id = await f.enqueue('main', { maxAttempts: 1 });
     for (const value of [0, 21]) await f.queue.signal(id, 'paid', value);
     expect(JSON.parse((await f.done(id)).result!)).toEqual(['fast', 3, 'TimeoutError', 42, 2]);
+    expect([failures.length, failures[0]]).toEqual([5, ['flaky', expect.stringMatching(/^Error: 503\n.*handler-1/)]]);
     expect(f.logged.join()).toContain("did not await ctx.step('forgotten')");
   });
 

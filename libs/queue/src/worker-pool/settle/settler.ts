@@ -194,7 +194,7 @@ export class Settler {
     if (reason === 'cancelled') {
       // A crash of the storage can lose the cancellation, and a released job would then start again.
       if (this.#isSpent(delivery)) this.#send(this.#nack(delivery, CANCELLED, { dead: true }, true));
-      else this.release(job, 0, true);
+      else this.release(job, 0, true, this.#saveCulprits(delivery, 'unsaved'));
       return this.#delivered(delivery, 'cancelled');
     }
     const message = explainAbandonment(delivery, reason, this.settings);
@@ -328,8 +328,9 @@ export class Settler {
   }
 
   /** Saves which steps have stopped the delivery, while the lease lasts. It never rejects, because the job must be settled in any case. */
-  #saveCulprits({ job, steps }: Delivery, which: 'thrown' | 'running' | 'unsaved'): Promise<unknown> | undefined {
-    const culprits = steps?.culprits(which) ?? [];
+  #saveCulprits({ job, steps, cancelRequested }: Delivery, which: 'thrown' | 'running' | 'unsaved'): Promise<unknown> | undefined {
+    const stoppedBy = cancelRequested ? 'cancellation' : which === 'unsaved' ? 'shutdown' : undefined;
+    const culprits = steps?.culprits(stoppedBy ? 'unsaved' : which, stoppedBy) ?? [];
     if (culprits.length === 0) return undefined;
     return Promise.allSettled(culprits.map(({ key, text, note }) => this.storage.save(job, key, text, { note })));
   }

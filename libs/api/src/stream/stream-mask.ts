@@ -1,0 +1,98 @@
+import type { CallName, JobPage, JobRecord, SavedPage, SavedValue, ScheduleRecord, SharedRecord, StoredSignal } from '@orchd/storage/core';
+import type { Redaction, ValueKind } from '../access/redaction.js';
+import type { HttpRequest } from '../http/http-message.js';
+
+/** The names of the saved values that contain no user data, apart from error messages. */
+const OWN_VALUE = /^(orchd|sleep|children|failure|attempts|version)[:#]/;
+/** The notice of a done job can end with its result. */
+const DONE_NOTICE = /^(\S+ \S+ =\S+ )(.*)$/s;
+
+/** Applies the `redact` option to what one caller receives on the storage stream, where values are still in their stored form. */
+export class StreamMask {
+  constructor(
+    private readonly redaction: Redaction,
+    private readonly request: HttpRequest,
+  ) {}
+
+  /** A claim is exempt, because a worker needs the payload. The other calls that return payloads require `operate`. */
+  reply(name: CallName, [kind]: readonly unknown[], reply: unknown): unknown {
+    if (name === 'get' || name === 'getByKey' || name === 'cancel') return reply && this.#job(reply as JobRecord);
+    if (name === 'list') return { ...(reply as JobPage), jobs: (reply as JobPage).jobs.map((job) => this.#job(job)) };
+    // A worker needs the values of signals too.
+    if (name === 'signals') return (reply as StoredSignal[]).map((signal) => ({ ...signal, text: this.#text('step', signal.text) }));
+    if (name === 'saved' && this.#hides('step')) {
+      return { ...(reply as SavedPage), values: (reply as SavedPage).values.map((value) => ({ ...value, text: this.#saved(value) })) };
+    }
+    if (name === 'listRecords' && kind === 'process') return (reply as SharedRecord[]).map((record) => this.#heartbeat(record));
+    if (name === 'listRecords' && kind === 'outcome' && this.#hides('result')) return this.#outcomes(reply as SharedRecord[]);
+    if (name !== 'schedules') return reply;
+    return (reply as ScheduleRecord[]).map((record) => {
+      const schedule = JSON.parse(record.text) as { request: { payload: unknown } };
+      return { ...record, text: JSON.stringify({ ...schedule, request: this.redaction.mask(this.request, schedule.request) }) };
+    });
+  }
+
+  broadcast(channel: unknown, text: string): string {
+    if (!this.#hides('result')) return text;
+    if (channel === 'jobs-finished') return text.replace(DONE_NOTICE, (_, head: string, json: string) => head + this.#text('result', json));
+    if (channel !== 'job-events') return text;
+    return mapJson(text, '[]', (events: { message?: unknown }[]) =>
+      events.map((event) => ({ ...event, message: this.redaction.maskValue(this.request, 'result', event.message) })),
+    );
+  }
+
+  #job(job: JobRecord): JobRecord {
+    return { ...job, payload: this.#text('payload', job.payload), result: job.result && this.#text('result', job.result) };
+  }
+
+  /** A heartbeat contains the schedules that its process declares. Readers skip a malformed one, so it must not fail the whole list. */
+  #heartbeat(record: SharedRecord): SharedRecord {
+    const text = mapJson(record.text, '', (heartbeat: { schedules?: [string, { payload: unknown }][] }) => ({
+      ...heartbeat,
+      schedules: heartbeat.schedules?.map(([name, schedule]) => [name, this.redaction.mask(this.request, schedule)]),
+    }));
+    return { ...record, text };
+  }
+
+  /** The outcome of a removed job is Base64 in numbered parts, which a client joins. The first part receives all of the masked text. */
+  #outcomes(parts: readonly SharedRecord[]): SharedRecord[] {
+    return parts.map((part, i) => {
+      const [, , , count, index] = part.name.split(' ').map(Number);
+      if (index !== 0) return { ...part, text: '' };
+      const texts = parts.slice(i, i + count!).map(({ text }) => text);
+      const json = mapJson(Buffer.from(texts.join(''), 'base64').toString(), '', (outcome: Pick<JobRecord, 'result'>) => ({
+        ...outcome,
+        result: outcome.result && this.#text('result', outcome.result),
+      }));
+      return { ...part, text: Buffer.from(json).toString('base64') };
+    });
+  }
+
+  /** If the name is a hash, the JSON follows the first line. The start of a JSON text cannot be masked, so it is dropped. */
+  #saved({ name, state, text, omitted }: SavedValue): string | null {
+    if (state !== null) return state === 'done' && text ? this.#text('result', text) : text;
+    if (!text || OWN_VALUE.test(name)) return text;
+    const start = /^\w+#/.test(name) ? text.indexOf('\n') + 1 : 0;
+    const kind = /^signal[:#]/.test(name) ? 'signal' : 'step';
+    const mask = (value: unknown): unknown => this.redaction.maskSaved(this.request, { kind, value });
+    return text.slice(0, start) + (omitted ? '' : mapJson(text.slice(start), '', mask));
+  }
+
+  /** The paths cannot be applied to a text that is not JSON, so all of it is hidden. */
+  #text(kind: ValueKind, text: string): string {
+    if (text === '' || !this.#hides(kind)) return text;
+    return mapJson(text, '"[redacted]"', (value) => this.redaction.maskValue(this.request, kind, value));
+  }
+
+  #hides(kind: ValueKind): boolean {
+    return this.redaction.appliesTo(this.request, kind);
+  }
+}
+
+function mapJson(text: string, ifMalformed: string, map: (value: never) => unknown): string {
+  try {
+    return JSON.stringify(map(JSON.parse(text) as never));
+  } catch {
+    return ifMalformed;
+  }
+}
