@@ -86,6 +86,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ],
   ['counts', EXACT, ({ queue }) => queue.counts('own')],
   ['counts, ready', EXACT_BUSY, ({ queue }) => queue.counts('own', ['ready'])],
+  ['counts, making due jobs ready', NOTHING, ({ storage }) => storage.readyDueJobs()],
   ['queues', EXACT_BUSY, ({ queue }) => queue.queues()],
   ['stats', { ...TOTALS, ...EXACT }, ({ queue }) => queue.stats()],
   ['processStats', NOTHING, ({ queue }) => queue.processStats()],

@@ -290,11 +290,11 @@ function summary(job: ListedJobDto, { processes }: PageData): Content {
     case 'delayed':
     case 'ready': {
       const why = job.waiting ? waitText(job.waiting) : 'Waiting.';
-      const isRequeued = job.requeues > 0 && job.error?.code === 'lease_expired' && job.error.place;
+      const isRequeued = job.state === 'ready' && job.requeues > 0 && job.error?.code === 'lease_expired' && job.error.place;
       const note = isRequeued
         ? html`Requeued, because <bdi>${job.error?.place}</bdi> stopped responding.`
         : job.retrying && html`Failed with <code><bdi>${errorSummary(job.retrying.error)}</bdi></code>`;
-      return html`<bdi title=${why}>${why}</bdi> ${job.state === 'ready' ? note : nothing}`;
+      return html`<bdi title=${why}>${why}</bdi> ${job.waiting?.reason === 'retry' ? nothing : note}`;
     }
     case 'active':
       return job.owner === undefined && job.progress === null ? 'Running' : whereItRuns(job, processes);

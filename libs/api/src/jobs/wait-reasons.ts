@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { HandlerRegistry, QueueService, type Job } from '@orchd/queue';
 import { LIMITS, StorageAdapter, type GroupHold } from '@orchd/storage/core';
+import { orElse } from '../http/or-else.js';
 import { listQueues, withRateLimits } from '../queues/queue-list.js';
 import type { JobWaitDto } from './job.dto.js';
 import { whyWaiting } from './why-waiting.js';
@@ -9,6 +10,8 @@ import { whyWaiting } from './why-waiting.js';
 const MAX_LOOKUPS = 5;
 /** Clients poll their jobs, so the processes and the counts of a shared storage are reused for this long. */
 const REUSE_MS = 500;
+/** Counting can take seconds on PostgreSQL, and the counts only make a reason more precise. */
+const PATIENCE_MS = 250;
 
 /** Reads the facts for `whyWaiting`, with a number of calls that does not depend on the number of jobs. */
 @Injectable()
@@ -36,7 +39,8 @@ export class WaitReasons {
     const { shared, records } = this.storage.capabilities;
     const processes = shared && !records ? null : all.filter(({ state }) => state !== 'missing');
     const settings = names.flatMap((name) => [orders.queues.get(name), ...all.map(({ queues }) => queues[name])]);
-    const queues = paused.length > 0 || settings.some((own) => own?.rate ?? own?.maxActive) ? await this.#queues() : [];
+    const queues =
+      paused.length > 0 || settings.some((own) => own?.rate ?? own?.maxActive) ? await orElse(this.#queues(), [], PATIENCE_MS) : [];
     return jobs.map((job) => [
       job.id,
       whyWaiting(job, {

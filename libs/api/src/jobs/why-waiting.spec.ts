@@ -63,6 +63,12 @@ it('adds a pause to a scheduled job only if it lasts beyond the scheduled time',
   expect(await wait()).toMatchObject({ reason: 'scheduled', blocked_by: { reason: 'queue_paused' } });
 });
 
+it('reports a pause without waiting for slow counts', async () => {
+  await add().then(() => queue.pause('default'));
+  jest.spyOn(storage, 'recentCounts').mockReturnValue(new Promise(() => undefined));
+  expect(await wait()).toMatchObject({ reason: 'queue_paused' });
+});
+
 it('does not read every queue and group of a page', async () => {
   for (let i = 0; i < 30; i++) await add({ id: `job-${i}`, queue: `queue-${i}`, group, delayMs: HOUR_MS });
   await queue.pause('queue-29');

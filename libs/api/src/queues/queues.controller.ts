@@ -2,6 +2,7 @@ import { Get, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
 import { StorageAdapter, type JobState, type RecentCounts } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
+import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
 import type { QueueCountsDto } from '../jobs/job.dto.js';
 import {
@@ -69,13 +70,14 @@ export class QueuesController {
     const { queue } = http.params;
     const { for_ms: forMs } = readQuery(PauseQueueQueryDto, http);
     await this.queue.pause(queue, { forMs });
-    const known = await orElse(this.#isKnown(queue), true);
+    // The pause has already taken effect, so a lookup that fails or waits behind slow counts must not hold up the response.
+    const known = await orElse(this.#isKnown(queue), true, LOOKUP_MS);
     this.#log.log(
       `the queue '${queue}' is paused${forMs === undefined ? '' : ` for ${forMs} ms`}${known ? '' : ', but it has no jobs, workers or schedule'}`,
     );
     // An earlier pause may last longer than this one.
     const read = async () => (await this.storage.recentCounts())?.queues ?? this.queue.queues();
-    const queues = forMs === undefined ? [] : await orElse(read(), []);
+    const queues = forMs === undefined ? [] : await orElse(read(), [], LOOKUP_MS);
     return { queue, paused: true, known, paused_until: queues.find((counts) => counts.queue === queue)?.pausedUntil };
   }
 
@@ -100,12 +102,4 @@ export class QueuesController {
     const { jobs, nextCursor } = await this.queue.list({ queue, limit: 1, brief: true, patienceMs: PATIENCE_MS });
     return jobs.length > 0 || nextCursor !== null;
   }
-}
-
-/** A pause has already taken effect, so a lookup that fails or waits behind slow counts must not hold up its response. */
-function orElse<T>(lookup: Promise<T>, fallback: T): Promise<T> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, LOOKUP_MS, fallback);
-    void lookup.then(resolve, () => resolve(fallback)).finally(() => clearTimeout(timer));
-  });
 }
