@@ -65,7 +65,8 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     const after = await listAll(service);
     expect(after.map(({ id }) => id).sort()).toEqual([...before.keys()].sort());
     for (const job of after) {
-      if (job.id !== 'running') expect(job).toEqual(before.get(job.id));
+      // The reason for a wait is not stored, and this service has no workers.
+      if (job.id !== 'running') expect({ ...job, waiting: null }).toEqual({ ...before.get(job.id), waiting: null });
     }
     const running = await new JobClient(service).get('running');
     expect(running).toMatchObject({ state: 'ready', starts: 1, requeues: 1, attempts: 0, error: { code: 'lease_expired' } });

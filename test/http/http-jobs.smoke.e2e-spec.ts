@@ -72,6 +72,7 @@ describe('POST /jobs', () => {
       ['error', null],
       ['earlier_errors', []],
       ['meta', {}],
+      ['waiting', { reason: 'scheduled', message: 'Waiting for its scheduled time', until: shown.run_at }],
     ]);
     expect(shown.created_at).toBeGreaterThanOrEqual(before);
     expect(shown.run_at).toBe(shown.created_at + FAR_MS);

@@ -290,6 +290,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#table.queues(this.now());
   }
 
+  protected override async doIsPaused(queue: string): Promise<boolean> {
+    return this.#table.jobs.pauses.restMs(queue, this.now()) > 0;
+  }
+
   protected override async doQueueStates(): Promise<QueueStates> {
     return this.#table.queueStates();
   }

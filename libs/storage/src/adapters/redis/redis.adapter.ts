@@ -31,7 +31,7 @@ import { applyRecordChange, applyScheduleChange, findRecords, findSchedules, swe
 import { pauseGroup, refund } from './management/groups.lua.js';
 import { JobActions, pruneJobs } from './management/job-actions.js';
 import { listJobs } from './management/job-lister.js';
-import { pause } from './management/pause.lua.js';
+import { isPaused, pause } from './management/pause.lua.js';
 import { LastKnown, ReadCalls } from './management/read-calls.js';
 import { DEFAULT_PREFIX, type RedisStorageOptions } from './redis-options.js';
 import { IndexRepair } from './repair/index-repair.js';
@@ -390,6 +390,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
 
   protected override doPendingJobs(withinMs: number): Promise<PendingJobs> {
     return this.#outage.read(() => this.#largeReads.pendingJobs(withinMs));
+  }
+
+  protected override async doIsPaused(queue: string): Promise<boolean> {
+    return (await this.#withReadTimeout(this.#runner.run(isPaused, [queue]))) === 1;
   }
 
   protected override doPause(queue: string, paused: boolean): Promise<void> {

@@ -53,3 +53,19 @@ end
 return 1
 `,
 );
+
+/**
+ * Checks whether one queue is paused.
+ *
+ * - Arguments: the queue.
+ * - Reads: `paused`, `paused-until`.
+ * - Reply: 1 or 0.
+ */
+export const isPaused = script(
+  'isPaused',
+  'read',
+  [NAMES, CLOCK, PAUSE_EXPIRY],
+  `
+return redis.pcall('SISMEMBER', PAUSED, ARGV[1]) == 1 and (pause_expiry(ARGV[1]) or math.huge) > now and 1 or 0
+`,
+);
