@@ -77,10 +77,12 @@ function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings, { o
   return (event) => {
     const { job } = event;
     switch (event.kind) {
+      case 'postponed':
       case 'started':
         // A storage does not report which jobs it requeues after a crash, so the next delivery emits the event.
         if (followsCrash(job)) events.emit(['requeued'], null, job, { error: job.error });
-        return events.emit(['started'], null, job);
+        if (event.kind === 'started') events.emit(['started'], null, job);
+        return;
       case 'progressSent':
         return events.emit(['progress'], storage, job, { progress: event.progress });
       case 'done':

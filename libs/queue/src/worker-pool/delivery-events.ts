@@ -60,6 +60,8 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     | { readonly kind: 'hung'; readonly state: 'ready' | 'dead'; readonly error: JobError }
     /** The storage has cancelled a job that waited longer than its `expireAfterMs`. Its handler was not started. */
     | { readonly kind: 'expired'; readonly state: 'cancelled'; readonly waitedMs: number }
+    /** The job is being released without having started, because another crash suspect is running. */
+    | { readonly kind: 'postponed' }
     /** The delivery was cancelled or has lost its lease. Only the storage knows which. */
     | { readonly kind: 'revoked' }
     /** The job has died while no process was running it. */

@@ -21,6 +21,15 @@ export const POLICY = {
     /** The buffer holds the work of this share of `maxWaitMs`, so that the workers can slow down without causing releases. */
     fill: 0.2,
   },
+  suspects: {
+    /** A job is suspected of crashing its process after this many lost leases, each within `withinMs` of the next. */
+    crashes: 3,
+    withinMs: 24 * 3_600_000,
+    /** A suspect that has to wait is delayed by this share of the time since its last failure, plus 0-100% of jitter. */
+    delay: { share: 0.1, minMs: 500, maxMs: 30_000 },
+    /** How many times a suspect waits for further releases before it starts, in case other suspects keep arriving. */
+    maxRounds: 10,
+  },
   /** If a job has waited this long for its batch, the pool checks whether another process has paused its queue or group. */
   batchRecheckMs: 250,
   cancel: {

@@ -5,6 +5,7 @@ import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { DiscardJob, SnoozeJob } from '../handler/thrown-outcomes.js';
 import { jobLabel, jobLog } from '../logging/log.js';
 import { ClaimPacer, type Capacity, type ClaimPlan } from './claim/claim-pacer.js';
+import { CrashSuspects, isCrashSuspect } from './claim/crash-suspects.js';
 import { GroupPacer } from './claim/group-pacer.js';
 import { PrefetchBuffer } from './claim/prefetch-buffer.js';
 import type { DeliveryEvents } from './delivery-events.js';
@@ -46,6 +47,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   readonly #lanes = new Map<string, Lane>();
   /** Indexed by `Delivery.slot`. With a Set here, constant rehashing measurably slowed down short jobs. */
   readonly #active: Delivery[] = [];
+  readonly #suspects: CrashSuspects;
   /** The job types to claim, or null before the start. */
   #types: readonly string[] | null = null;
   #isStopped = false;
@@ -62,6 +64,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     private readonly onChange: () => void,
   ) {
     this.events = settings.deliveryEvents;
+    this.#suspects = new CrashSuspects(storage, settings, settler);
     this.calls = contextCalls(settler, settings, new DurableCallHandler(storage, settings, children, this));
     for (const queue of settings.queues.keys()) this.configure(queue);
   }
@@ -93,7 +96,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       const expiry = expiries?.get(job);
       if (expiry === 'expired') expiring.push(this.settler.expire(job, rate !== undefined));
       else if (expiry === 'unknown') this.settler.release(job);
-      if (expiry !== undefined) continue;
+      if (expiry !== undefined || this.#suspects.postpone(job)) continue;
       const earlyMs = isHeld ? 0 : groups.start(job, claimedAtMs);
       if (earlyMs > 0) early.push([job, earlyMs]);
       if (earlyMs > 0 || (!isHeld && this.#prefetch(job, claimedAtMs))) continue;
@@ -168,8 +171,11 @@ export class WorkerLoop implements Capacity, DeliveryHost {
   }
 
   #start(delivery: Delivery): unknown {
-    if (!delivery.handler.options.atMostOnce) return this.runners.run(delivery);
-    return runAtMostOnce(delivery, this.storage, () => this.runners.run(delivery));
+    if (delivery.handler.options.atMostOnce) return runAtMostOnce(delivery, this.storage, () => this.runners.run(delivery));
+    if (!isCrashSuspect(delivery.job)) return this.runners.run(delivery);
+    const running = this.#suspects.run(delivery, () => this.runners.run(delivery));
+    for (const { prefetched } of this.#lanes.values()) prefetched?.remove((job) => this.#suspects.postpone(job));
+    return running;
   }
 
   /** Releases the jobs whose handlers have not started yet, in one queue or in all. They have done no work, so nothing is lost. */

@@ -66,6 +66,11 @@ export class PrefetchBuffer {
     if (index >= 0) this.release(this.#waiting.splice(index, 1)[0]!.job, true);
   }
 
+  /** Offers each job to `takeOver`, and drops those for which it returns true. */
+  remove(takeOver: (job: JobRecord) => boolean): void {
+    this.#waiting = this.#waiting.filter(({ job }) => !takeOver(job));
+  }
+
   releaseAll(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;

@@ -3,6 +3,7 @@ import { runBatch, type BatchHandler } from '../../handler/batch-handler.js';
 import type { BatchOptions } from '../../handler/handler.js';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
 import type { Job } from '../../job/job.js';
+import { isCrashSuspect } from '../claim/crash-suspects.js';
 import type { HeldLoop } from '../claim/queue-holds.js';
 import type { Delivery } from '../delivery.js';
 import { recordStart } from '../expiry.js';
@@ -76,7 +77,8 @@ export class BatchCollector {
     // A timeout would use the only attempt of a job that has not run.
     if (delivery.handler.options.atMostOnce) delivery.stopTimeLimit();
     delivery.onSignal = (signal) => (signal === 'draining' ? this.#flush() : this.#leave(member, signal));
-    if (this.#waiting.size >= size || delivery.signals.isDraining) return this.#flush();
+    // Suspects take turns, so the waits for their batches would add up.
+    if (this.#waiting.size >= size || delivery.signals.isDraining || isCrashSuspect(delivery.job)) return this.#flush();
     if (this.#timer) return;
     const nowMs = this.clock.monoMs();
     const restMs = Math.max(0, waitMs - delivery.ranMs(nowMs)!);

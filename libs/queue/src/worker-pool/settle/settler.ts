@@ -102,6 +102,18 @@ export class Settler {
     this.#send({ job, cancelled, send: after ? () => after.then(send) : send });
   }
 
+  /** Releases a crash suspect that has to wait for its turn, and refunds its start. Resolves after the first try. */
+  postpone(job: JobRecord, inMs: number): Promise<void> {
+    const message = `${jobLabel(job)} was running during repeated crashes, so it waits: a process runs only one such job at a time`;
+    this.#events.emit({ kind: 'warning', job, topic: 'crash suspect', message });
+    this.#events.emit({ kind: 'postponed', job });
+    const claimedWithRate = this.settings.queues.get(job.queue)?.rate !== undefined;
+    // If the refund fails, the next job only starts later.
+    const refunded = claimedWithRate || job.group?.rate ? this.storage.refund(job, { claimedWithRate }).catch(() => undefined) : undefined;
+    const release = (): Promise<void> => this.storage.release(job, { inMs });
+    return new Promise((resolve) => this.#send({ job, send: () => (refunded?.then(release) ?? release()).finally(resolve) }));
+  }
+
   /** Returns a job that has not started to the front of its group, and holds the group. */
   holdGroup(job: JobRecord, inMs: number): void {
     this.#send({ job, send: () => this.storage.release(job, { inMs, holdGroup: true }) });

@@ -1,0 +1,57 @@
+// A process runs only one at a time of the jobs that may have crashed it, so that only the culprit uses up its requeues (ADR 0068).
+import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { SnoozeJob } from '../../handler/thrown-outcomes.js';
+import { TERMINATED, type Delivery } from '../delivery.js';
+import { POLICY } from '../policy.js';
+import type { PoolSettings } from '../pool-options.js';
+import type { Settler } from '../settle/settler.js';
+
+/** Whether the job had recently lost its process several times when it was last claimed. */
+export function isCrashSuspect(job: JobRecord): boolean {
+  if (job.requeues < 2 || job.error === null) return false;
+  const { crashes, withinMs } = POLICY.suspects;
+  // A job that would not survive another crash cannot wait for more evidence.
+  const needed = job.requeues >= job.maxRequeues ? 2 : crashes;
+  // An adapter without `earlierErrors` keeps only the last error, which then represents the others.
+  const errors = job.earlierErrors ? [...job.earlierErrors, job.error] : Array.from({ length: needed }, () => job.error!);
+  const times = errors.flatMap(({ code, at }) => (code === 'lease_expired' ? [at] : [])).slice(-needed);
+  return Math.min(job.requeues, times.length) === needed && times.every((at, i) => (times[i + 1] ?? job.startedAt!) - at <= withinMs);
+}
+
+/** Gives one suspect its turn. The others wait in the storage, where they hold no worker and a crash does not count against them. */
+export class CrashSuspects {
+  #current: Delivery | null = null;
+  /** The releases that the current suspect has to wait for. */
+  #releases: Promise<void>[] = [];
+
+  constructor(
+    private readonly storage: StorageAdapter,
+    private readonly settings: PoolSettings,
+    private readonly settler: Settler,
+  ) {}
+
+  /** Releases a claimed job and returns true if it is a suspect and another suspect has the turn. */
+  postpone(job: JobRecord): boolean {
+    if (!this.#current?.isActive || !isCrashSuspect(job)) return false;
+    const { share, minMs, maxMs } = POLICY.suspects.delay;
+    const delayMs = Math.min(maxMs, Math.max(minMs, (job.startedAt! - job.error!.at) * share));
+    const released = this.settler.postpone(job, Math.round(delayMs * (1 + this.settings.random())));
+    if (this.#current.state === 'waiting') this.#releases.push(released);
+    return true;
+  }
+
+  /** Takes the turn at once, and calls `start` when this process holds no other suspect, because the handler may crash in its first line. */
+  async run(delivery: Delivery, start: () => unknown): Promise<unknown> {
+    this.#current = delivery;
+    const releases: Promise<void>[] = (this.#releases = []);
+    for (let round = 0; round < POLICY.suspects.maxRounds; round++) {
+      await Promise.all(releases.splice(0));
+      // This read waits until the releases are durable (R14), and gives the claims that are in flight time to return more suspects.
+      await this.storage.get(delivery.job.id).catch(() => null);
+      if (!delivery.isActive) return TERMINATED;
+      if (releases.length === 0) break;
+    }
+    if (delivery.cancelRequested) throw new SnoozeJob(0);
+    return start();
+  }
+}
