@@ -3,6 +3,8 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { HandlerRegistry } from '../../libs/queue/src/handler/handler.registry.js';
+import { QueueService } from '../../libs/queue/src/queue.service.js';
 import { SharedDirectoryAdapter } from '../../libs/storage/src/adapters/wal/sharing/shared-directory.adapter.js';
 import { upgradeAdapter } from '../../libs/storage/src/compat/older-adapters.js';
 import type { StorageAdapter } from '../../libs/storage/src/contract/index.js';
@@ -101,6 +103,22 @@ describeWith([HISTORY], 'the contract of version 0.3.0', () => {
     await expectAckBroadcast(client);
     await owner.close();
     expect(await client.signal('a', 'go', '')).toBe(true);
+  });
+
+  it.each(['adapter', 'server'])('lists several states and retries in bulk as the %s', async (role) => {
+    const storage =
+      role === 'adapter' ? upgradeAdapter(new ReleasedMemory({})) : (await share(ReleasedDirectory, SharedDirectoryAdapter as Adapter))[1];
+    if (role === 'adapter') {
+      adapters.push(storage);
+      await storage.open();
+    }
+    await storage.enqueue([...'abcdef'].map((id) => ({ ...JOB, id })));
+    for (const id of 'bdf') await storage.cancel(id);
+    const queue = new QueueService(storage, new HandlerRegistry());
+    const states = ['dead', 'cancelled'] as const;
+    expect((await queue.list({ states, offset: 1, limit: 2 })).jobs).toMatchObject([{ id: 'd' }, { id: 'f' }]);
+    await expect(queue.list({ states: [] })).rejects.toMatchObject({ field: 'states' });
+    expect(await queue.bulk('retry', { states })).toMatchObject({ count: 3, skipped: 0 });
   });
 
   it('obeys rates and keeps signals as a client of this version', async () => {

@@ -78,6 +78,47 @@ it.each<[string, (queue: Queue) => unknown]>([
   expect(warnings).toEqual([expect.stringContaining(text)]);
 });
 
+it('rejects a transaction in every change that cannot join it', async () => {
+  const producer = await open();
+  await producer.enqueue({ type: 'mail', id: 'a' });
+  const before = await producer.get('a');
+  const calls: [target: object, methods: string, ...args: unknown[]][] = [
+    [producer, 'cancel delete update retry runNow startOver redrive promote forget pause resume', 'a'],
+    [producer, 'update startOver', 'a', { payload: 1 }],
+    [producer, 'pauseGroup resumeGroup', 'default', 'acme'],
+    [producer, 'purge retryMany redriveMany enqueueAndWait', { type: 'mail' }],
+    [producer, 'bulk', 'cancel', { type: 'mail' }],
+    [producer.schedules, 'put pause resume delete run', 'nightly'],
+    [producer.fleet, 'stopClaiming resumeClaiming dismiss overrideQueue resetQueue', 'default'],
+  ];
+  for (const [target, methods, ...args] of calls) {
+    for (const method of methods.split(' ')) {
+      const call = (target as Record<string, (...args: unknown[]) => unknown>)[method]!(...args, { transaction: {} });
+      await expect(call).rejects.toMatchObject({ code: 'invalid_argument', field: 'transaction' });
+    }
+  }
+  expect(await producer.get('a')).toEqual(before);
+  expect(await producer.cancel('a', { transaction: undefined } as object)).toMatchObject({ state: 'cancelled' });
+  expect(await Promise.all(['a'].map(producer.delete.bind(producer)))).toEqual([true]);
+});
+
+it('applies states and offset to a list and a search', async () => {
+  const producer = await open();
+  const added = await producer.enqueueMany(
+    Array.from({ length: 1010 }, (_, i) => ({ type: 'mail', payload: i, delayMs: (i % 2) * 60_000 })),
+  );
+  const { id } = await producer.cancel(added[0]!.id);
+  const query = { states: ['ready', 'delayed'], offset: 1002, limit: 2 } as const;
+  expect((await producer.list(query)).jobs).toMatchObject([{ payload: 1003 }, { payload: 1004 }]);
+  expect((await producer.search({ ...query, text: 'mail' })).jobs).toMatchObject([{ payload: 7 }, { payload: 6 }]);
+  expect(await producer.search({ states: query.states, text: id })).toMatchObject({ jobs: [], exact: [] });
+  expect(await producer.list({ offset: 10_000 })).toEqual({ jobs: [], nextCursor: null });
+  for (const invalid of [{ offset: 10_001 }, { offset: -1 }, { cursor: id }, { patienceMs: 5 }]) {
+    await expect(producer.list({ ...query, ...invalid })).rejects.toMatchObject({ field: 'offset' });
+  }
+  expect(warnings).toEqual([]);
+});
+
 it('rounds a fractional delay up, and treats a negative one as 0', async () => {
   const producer = await open();
   await producer.enqueueMany([60_000.1, -5].map((delayMs) => ({ type: 'mail', delayMs })));

@@ -22,7 +22,7 @@ import { rejectReservedSignal, type SignalArguments } from './handler/define-sig
 import type { SignalDefinition } from './handler/durable-context.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
-import { IgnoredOptions } from './ignored-options.js';
+import { IgnoredOptions, rejectTransactions } from './ignored-options.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
 import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
@@ -44,7 +44,7 @@ import { Ancestry } from './management/ancestry.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
 import { retryPage, runBulk } from './management/bulk.js';
-import { searchJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
+import { listJobs, searchJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
 import { countQueue } from './management/queue-counts.js';
 import { startOver } from './management/start-over.js';
 import { EnqueueChain } from './middleware/chain.js';
@@ -106,6 +106,12 @@ export class QueueService {
   readonly #enqueuer: Enqueuer;
   readonly #bulk: BulkHost;
   #draining = false;
+
+  static {
+    rejectTransactions(this.prototype, ['update', 'cancel', 'retry', 'startOver', 'runNow', 'delete', 'bulk', 'purge']);
+    rejectTransactions(this.prototype, ['pause', 'resume', 'pauseGroup', 'resumeGroup']);
+    rejectTransactions(this.prototype, ['redrive', 'promote', 'forget', 'retryMany', 'redriveMany']);
+  }
 
   /** @param pool the workers of this process, if any. With a pool, jobs that neither it nor a remote handler can run are rejected. */
   constructor(
@@ -215,6 +221,7 @@ export class QueueService {
   async get<P = unknown, R = unknown>(id: string, options?: TypeOption<P, R> | number): Promise<Job<P, R> | null> {
     // `ids.map` passes an index as the second argument.
     const type = typeof options === 'number' ? undefined : options?.type;
+    if (typeof options === 'object') this.#ignored.check('get', options, ['type']);
     const record = await this.storage.get(id);
     const job = checkedType(record && toJob<P, R>(record), type);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
@@ -298,9 +305,9 @@ export class QueueService {
   }
 
   /** Resolves with one page of jobs: by default up to 100, ascending by id. With `brief: true`, payloads and results are null. */
-  async list(query: ListQuery = {}): Promise<JobList> {
-    this.#ignored.check('list (search has more filters)', query, LIST_FIELDS);
-    const { jobs, nextCursor } = await this.storage.list(query);
+  async list(query: ListQuery & Pick<JobSearch, 'offset'> = {}): Promise<JobList> {
+    this.#ignored.check('list (search has more filters)', query, [...LIST_FIELDS, 'offset']);
+    const { jobs, nextCursor } = await listJobs(this.storage, query);
     return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };
   }
 
@@ -320,7 +327,9 @@ export class QueueService {
    * `not_found`, `not_finished` if the job is running, `already_finished`, or `conflict` if its payload was removed. A new payload passes
    * through its schema, if this process knows it, and through the enqueue middleware.
    */
-  async update<P = unknown>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
+  update<P = unknown>(id: string, change: JobChange<P>): Promise<Job<P>>;
+  async update<P>(id: string, { payload, runAt, ...others }: JobChange<P>, extra?: unknown): Promise<Job<P>> {
+    this.#ignored.none('update', extra);
     const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
     const validates = payload !== undefined && this.#jobs.hasPayloadRules;
     const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);

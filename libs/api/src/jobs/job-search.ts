@@ -1,4 +1,5 @@
 import type { Job, JobFilter, QueueService } from '@orchd/queue';
+import type { JobState } from '@orchd/storage/core';
 import type { JobPageDto, ListedJobDto } from './job.dto.js';
 import type { JobFilterQueryDto, ListJobsQueryDto } from './query.dto.js';
 import { invalidField } from '../http/http-problem.js';
@@ -31,10 +32,12 @@ export async function findJobs(
   const { jobs, nextCursor, exact, scannedTo } = await queue.search({
     ...filter,
     state: query.state,
+    states: query.states?.split(',') as JobState[] | undefined,
+    offset: query.offset,
     order: query.order ?? (storageScans ? undefined : 'oldest'),
     limit: query.limit,
     cursor: query.cursor,
-    patienceMs: query.patience_ms ?? patienceMs,
+    patienceMs: query.patience_ms ?? (query.offset === undefined ? patienceMs : undefined),
     brief: true,
   });
   const waits = await reasons.of([...jobs, ...exact]);

@@ -118,6 +118,14 @@ export class ListJobsQueryDto extends JobFilterQueryDto {
   @IsIn(JOB_STATES)
   readonly state?: JobState;
 
+  /** Selects only jobs in these states, separated by commas. It cannot be combined with `state`. */
+  @Matches(STATE_LIST)
+  readonly states?: string;
+
+  /** Skips this many matches. The search then has no time limit. It cannot be combined with `cursor` or `patience_ms`. */
+  @IsInteger(0, LIMITS.listOffset)
+  readonly offset?: number;
+
   /**
    * `oldest` and `newest` sort by id. `ended` starts with the job that finished last and requires a finished `state`. Default: `newest` with
    * `meta`, `group`, `unique_key` or a time range, otherwise `oldest`.

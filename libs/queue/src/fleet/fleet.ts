@@ -1,4 +1,5 @@
 import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import { rejectTransactions } from '../ignored-options.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
 import { ActivityReader, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
@@ -16,6 +17,10 @@ const ORDER_TTL_MS = 24 * 3_600_000;
 export class Fleet {
   readonly #storage: StorageAdapter;
   readonly #activity: ActivityReader;
+
+  static {
+    rejectTransactions(this.prototype, ['stopClaiming', 'resumeClaiming', 'dismiss', 'overrideQueue', 'resetQueue']);
+  }
 
   /** @internal */
   constructor(

@@ -99,8 +99,7 @@ async function planOf(host: BulkHost, action: BulkAction, filter: BulkFilter, op
       listsDelayed: filter.states?.includes('delayed') ?? false,
     },
     query: { ...query, createdBefore: Math.min(query.createdBefore ?? Infinity, asOf + 1), brief: true, patienceMs: PAGE_PATIENCE_MS },
-    // An adapter that extends an older base class ignores `states`, and its other jobs must not count as skipped.
-    tests: [...tests, isOldEnough, ({ state }) => states.includes(state)],
+    tests: [...tests, isOldEnough],
   };
 }
 

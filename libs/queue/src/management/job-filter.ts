@@ -90,7 +90,7 @@ export function splitFilter(filter: JobFilter): SplitFilter {
 /** Applies a whole filter to a job that did not come from a list. */
 export function matchesFilter(job: JobRecord, { query, tests }: SplitFilter): boolean {
   const hasFields = (['state', 'queue', 'type'] as const).every((name) => (query[name] ?? job[name]) === job[name]);
-  return hasFields && matchesFilters(job, query) && tests.every((test) => test(job));
+  return hasFields && (query.states?.includes(job.state) ?? true) && matchesFilters(job, query) && tests.every((test) => test(job));
 }
 
 /** Throws `invalid_argument` unless the value is a non-empty array of allowed strings. */

@@ -7,7 +7,10 @@ import { nextTurn } from '../real-timers.js';
 import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 
 /** A filter, and the page of its matches to return. `order` defaults to `newest` if the storage supports that. */
-export interface JobSearch extends JobFilter, Pick<ListQuery, 'state' | 'order' | 'limit' | 'cursor' | 'brief' | 'patienceMs'> {}
+export interface JobSearch extends JobFilter, Pick<ListQuery, 'state' | 'states' | 'order' | 'limit' | 'cursor' | 'brief' | 'patienceMs'> {
+  /** Skips this many matches, at most 10,000. They are still read, so a cursor is faster. It cannot be combined with `cursor` or `patienceMs`. */
+  readonly offset?: number;
+}
 
 /** One page of a search. */
 export interface JobSearchResult extends JobList {
@@ -23,19 +26,57 @@ export interface JobSearchResult extends JobList {
 /** Implements `QueueService.search`. */
 export async function searchJobs(storage: StorageAdapter, search: JobSearch): Promise<JobSearchResult> {
   const defaultOrder = storage.capabilities.newestFirst ? 'newest' : 'oldest';
-  const { state, order = defaultOrder, limit = 100, cursor, brief, patienceMs, ...filter } = search;
+  const { state, states, offset, order = defaultOrder, limit = 100, cursor, brief, patienceMs, ...filter } = search;
   checkInteger('limit', limit, 1, LIMITS.list);
   if (filter.waitsFor !== undefined && (state ?? 'delayed') !== 'delayed') {
     throw new InvalidArgumentError('waitsFor', `cannot be combined with the state ${state}`);
   }
   const { query: filters, tests } = splitFilter(filter);
-  const query = { ...filters, state: filter.waitsFor ? 'delayed' : state, order, limit, cursor, brief, patienceMs } as const;
-  const { jobs, nextCursor } = await (tests.length === 0 ? storage.list(query) : scan(storage, query, tests));
-  const exact = cursor === undefined ? await lookUp(storage, filter, query, tests) : [];
+  const query = {
+    ...filters,
+    state: filter.waitsFor && !states ? 'delayed' : state,
+    states,
+    order,
+    limit,
+    cursor,
+    brief,
+    patienceMs,
+  } as const;
+  const { jobs, nextCursor } = await listJobs(storage, { ...query, offset }, tests);
+  const exact = cursor === undefined && !offset ? await lookUp(storage, filter, query, tests) : [];
   const isInterrupted = nextCursor !== null && jobs.length < limit && order !== 'ended';
   const reached = isInterrupted ? await storage.get(nextCursor) : null;
   const convert = brief ? toBriefJob : (record: JobRecord) => toJob(record);
   return { jobs: jobs.map(convert), nextCursor, exact: exact.map(convert), ...(reached && { scannedTo: reached.createdAt }) };
+}
+
+/** Resolves with one page of the jobs that match the query and pass the tests. */
+export async function listJobs(
+  storage: StorageAdapter,
+  { offset, ...query }: ListQuery & Pick<JobSearch, 'offset'>,
+  tests: readonly JobTest[] = [],
+): Promise<JobPage> {
+  let toSkip = checkInteger('offset', offset ?? 0, 0, LIMITS.listOffset);
+  const conflict = (['cursor', 'patienceMs'] as const).find((name) => query[name] !== undefined);
+  if (toSkip > 0 && conflict) throw new InvalidArgumentError('offset', `cannot be combined with ${conflict}`);
+  const read = async (part: ListQuery): Promise<JobPage> => {
+    const { limit = 100 } = part;
+    if (tests.length > 0) return scan(storage, { ...part, limit }, tests);
+    const page = await storage.list(part);
+    const mayBeShort = query.patienceMs !== undefined || (offset ?? query.states) === undefined;
+    if (mayBeShort || page.nextCursor === null || page.jobs.length === limit) return page;
+    // An adapter that cannot apply a filter returns short pages, which would leave gaps between numbered pages.
+    const rest = await scan(storage, { ...part, cursor: page.nextCursor, limit: limit - page.jobs.length }, []);
+    return { jobs: [...page.jobs, ...rest.jobs], nextCursor: rest.nextCursor };
+  };
+  let { cursor } = query;
+  while (toSkip > 0) {
+    const { jobs, nextCursor } = await read({ ...query, cursor, limit: Math.min(toSkip, LIMITS.list), brief: true });
+    if (nextCursor === null) return { jobs: [], nextCursor };
+    toSkip -= jobs.length;
+    cursor = nextCursor;
+  }
+  return read({ ...query, cursor });
 }
 
 /** Reads pages until `limit` jobs have passed the tests, or the patience has run out. */

@@ -3,7 +3,7 @@ import type { Clock, EnqueueOutcome, ScheduleRecord, StorageAdapter } from '@orc
 import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { readDeclaredSchedules, type DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
-import { IgnoredOptions } from '../ignored-options.js';
+import { IgnoredOptions, rejectTransactions } from '../ignored-options.js';
 import { canonicalJson, type JobRequest } from '../job/job-request.js';
 import type { JobRequestOf } from '../job/job-types.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
@@ -65,6 +65,10 @@ const JUST_STARTED_MS = 10_000;
 export class Schedules {
   readonly #ignored = new IgnoredOptions({ warn: (message) => this.host.warn?.(message) });
   #reported: { readonly readMs: number; readonly schedules: readonly DeclaredSchedule[] } | undefined;
+
+  static {
+    rejectTransactions(this.prototype, ['put', 'pause', 'resume', 'delete', 'run']);
+  }
 
   constructor(private readonly host: SchedulesHost) {}
 

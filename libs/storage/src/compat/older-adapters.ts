@@ -2,7 +2,7 @@ import { checkAckBroadcast } from '../contract/ack-options.js';
 import { checkRemove } from '../contract/arguments.js';
 import { checkJobSupported, requireCapability } from '../contract/capabilities.js';
 import { matchesFilters } from '../contract/job-management.js';
-import { newerOption } from '../contract/newer-options.js';
+import { listInStates, newerOption } from '../contract/newer-options.js';
 import { StorageAdapter } from '../contract/storage-adapter.js';
 import { StorageBackend } from '../contract/storage-backend.js';
 import { StorageCoordination } from '../contract/storage-coordination.js';
@@ -14,6 +14,8 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   if (!('call' in adapter) || (adapter as object) instanceof StorageAdapter) return adapter;
   addAckBroadcast(adapter);
+  const list = adapter.list.bind(adapter);
+  adapter.list = (query) => listInStates(adapter.capabilities, query, () => list(query));
   const knowsAllOptions = 'doRefund' in (adapter as object);
   const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {

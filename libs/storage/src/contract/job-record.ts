@@ -142,6 +142,8 @@ export const LIMITS = {
   claim: 10_000,
   claimTypes: 1000,
   list: 1000,
+  /** The number of jobs that `offset` can skip in a list or a search of the queue. */
+  listOffset: 10_000,
   /** The number of due jobs that one claim makes ready. */
   promote: 100,
   prune: 1000,

@@ -1,4 +1,7 @@
-import type { NewJob, PrunePolicy, ReleaseOptions } from './storage-types.js';
+import { checkList } from './arguments.js';
+import { isListedState } from './job-management.js';
+import type { StorageCapabilities } from './storage-status.js';
+import type { JobPage, ListQuery, NewJob, PrunePolicy, ReleaseOptions } from './storage-types.js';
 
 /** An option that version 0.3 would silently ignore, and the capability of a storage that knows it. */
 export interface NewerOption {
@@ -17,4 +20,16 @@ export function newerOption(method: string, [first, second]: readonly unknown[])
   const options = method === 'release' ? (second as ReleaseOptions | undefined) : undefined;
   if (options?.forSignal !== undefined) return { field: 'forSignal', capability: 'signals' };
   return options?.holdGroup ? { field: 'holdGroup', capability: 'groupHolds' } : undefined;
+}
+
+/** Validates and applies `states` for a storage of version 0.5 or older, which ignores that option. */
+export async function listInStates(
+  capabilities: StorageCapabilities,
+  query: ListQuery | undefined,
+  list: () => Promise<JobPage>,
+): Promise<JobPage> {
+  if (query?.states === undefined) return list();
+  checkList(capabilities, query);
+  const { jobs, nextCursor } = await list();
+  return { jobs: jobs.filter(({ state }) => isListedState(state, query)), nextCursor };
 }
