@@ -71,6 +71,7 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   readyDueJobs: READ_OR_WORK,
   getByKey: READ,
   list: READ,
+  bareJobs: READ,
   counts: READ,
   queueStates: READ,
   schedules: READ,

@@ -1,7 +1,7 @@
-import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
+import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { idPrefix } from '../saved/child-ids.js';
-import { readNoRetry, type NoRetry } from '../saved/no-retry.js';
+import { actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
 import { savedValues } from '../saved/saved-values.js';
 import { readStep, type Phased } from '../saved/step-format.js';
 
@@ -9,8 +9,25 @@ import { readStep, type Phased } from '../saved/step-format.js';
 export class Ancestry {
   readonly #parents = new Map<string, Promise<JobRecord | null>>();
   readonly #facts = new Map<string, Promise<NoRetry[]>>();
+  readonly #bare = new Set<string>();
 
   constructor(private readonly storage: StorageAdapter) {}
+
+  /** Finds out in one call which of these jobs have no signal, copy or finished child. That saves three reads for each of them. */
+  async findBare(jobs: readonly JobRecord[]): Promise<void> {
+    const failed = jobs.filter(({ state }) => state === 'dead' || state === 'cancelled');
+    if (failed.length === 0) return;
+    try {
+      for (const id of await this.storage.bareJobs(failed.map((job) => [job.id, copyKey(job)]))) this.#bare.add(id);
+    } catch (error) {
+      // A service of version 0.5 or older does not know the call.
+      if (!hasCode(error, 'invalid_argument')) throw error;
+    }
+  }
+
+  isBare({ id }: JobRecord): boolean {
+    return this.#bare.has(id);
+  }
 
   /** Resolves with null if the job is not a child, or if its parent has been deleted. */
   async parentOf({ parent: id, createdAt }: JobRecord): Promise<JobRecord | null> {
@@ -39,11 +56,19 @@ export class Ancestry {
       seen.add(member.id);
       const parent: JobRecord | null = await this.parentOf(member);
       if (member.state === 'cancelled' && member.cleanUp) facts.push({ reason: member === job ? 'cleaned_up' : 'parent_acted' });
-      if (!this.#facts.has(member.id)) this.#facts.set(member.id, readNoRetry(this.storage, member, parent));
-      facts.push(...(await this.#facts.get(member.id)!));
+      facts.push(...(await this.#factsOf(member, parent)));
       member = parent;
     }
     return facts.find(({ reason }) => reason === 'started_over') ?? facts[0] ?? null;
+  }
+
+  async #factsOf(job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
+    const once = (key: string, read: () => Promise<NoRetry[]>): Promise<NoRetry[]> => {
+      if (!this.#facts.has(key)) this.#facts.set(key, read());
+      return this.#facts.get(key)!;
+    };
+    if (!this.isBare(job)) return once(job.id, () => readNoRetry(this.storage, job, parent));
+    return parent ? once(`${parent.id} ${actedOnKey(parent, job.id)}`, () => readActedOn(this.storage, job, parent)) : [];
   }
 }
 

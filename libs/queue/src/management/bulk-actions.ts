@@ -38,6 +38,8 @@ export interface ActionRules {
   /** The states that the action accepts, in the order in which a job passes through them. */
   readonly states: readonly JobState[];
   readonly defaultStates?: readonly JobState[];
+  /** Reads in one call what the other rules would read for each of these jobs. */
+  readonly prepare?: (jobs: readonly JobRecord[], context: PageContext) => Promise<void>;
   /** Returns why the action leaves a job alone although it matches the filter, or null if the action applies to it. */
   readonly skipReason: (job: JobRecord, context: PageContext) => SkipReason | null | Promise<SkipReason | null>;
   /** Yields the relatives that must be changed before these jobs, if the filter selects them too. */
@@ -52,6 +54,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
   retry: {
     states: ['dead', 'cancelled'],
     defaultStates: ['dead'],
+    prepare: (jobs, { ancestry }) => ancestry.findBare(jobs),
     skipReason: async (job, { asOf, force, selectsByParent, ancestry }) => {
       if (job.emptied) return 'payload_removed';
       if (job.state === 'cancelled' && job.cleanUp) return 'cleaned_up';
@@ -105,11 +108,15 @@ async function* parents(jobs: readonly JobRecord[], context: PageContext): Async
 }
 
 /** A parent that is retried before its children would not wait for them. */
-async function* failedChildren(jobs: readonly JobRecord[], { host: { storage } }: PageContext): AsyncGenerator<(JobRecord | null)[]> {
+async function* failedChildren(
+  jobs: readonly JobRecord[],
+  { host: { storage }, ancestry }: PageContext,
+): AsyncGenerator<(JobRecord | null)[]> {
   if (!storage.capabilities.children) return;
   // A list does not show which jobs are parents.
-  const firstOutcomes = await Promise.all(jobs.map(({ id }) => firstSaved(storage, id, { of: 'outcomes' })));
-  for (const parent of jobs.filter((_, i) => firstOutcomes[i])) {
+  const candidates = jobs.filter((job) => !ancestry.isBare(job));
+  const firstOutcomes = await Promise.all(candidates.map(({ id }) => firstSaved(storage, id, { of: 'outcomes' })));
+  for (const parent of candidates.filter((_, i) => firstOutcomes[i])) {
     for await (const outcomes of savedValues(storage, parent.id, { of: 'outcomes' })) {
       const children = await Promise.all(outcomes.filter(({ state }) => state !== 'done').map(({ name }) => storage.get(name)));
       // An unrelated job may have reused the id of a deleted child.

@@ -52,6 +52,14 @@ it.each([
   expect((await run()).ids).toEqual(['c', 'b', 'a']);
 });
 
+it('reads nothing per job to retry plain jobs and the children of one parent', async () => {
+  await queue.enqueueMany([tree('a'), tree('b'), tree('parent', tree('c'), tree('d'))]);
+  await kill('a', 'b', 'c', 'd');
+  const reads = (['list', 'signals', 'saved'] as const).map((method) => jest.spyOn(storage, method));
+  expect(await retry()).toEqual({ ids: ['a', 'b', 'c', 'd'] });
+  expect(reads.map(({ mock }) => mock.calls.length)).toEqual([1, 1, 1]);
+});
+
 describe('a job that was started over', () => {
   let child: string;
   beforeEach(async () => {

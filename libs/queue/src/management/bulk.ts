@@ -201,6 +201,7 @@ class BulkPage {
   }
 
   async #select(jobs: readonly JobRecord[]): Promise<JobRecord[]> {
+    await this.plan.rules.prepare?.(jobs, this.#context);
     const isSelected = await Promise.all(jobs.map((job) => this.#selects(job)));
     return jobs.filter((_, i) => isSelected[i]);
   }

@@ -73,15 +73,20 @@ export async function readNoRetry(storage: StorageAdapter, job: JobRecord, paren
   const marks = signals ? await storage.signals(job.id, { name: NO_RETRY_SIGNAL, limit: LIMITS.signals }) : [];
   if (marks.length > 0) return marks.map(({ text }) => Object(parseStored(text)) as NoRetry).reverse();
   if (job.state === 'done') return [];
-  if (parent) return (await isSaved(storage, parent, actedOnKey(parent, job.id))) ? [{ reason: 'parent_acted' }] : [];
+  if (parent) return readActedOn(storage, job, parent);
   // Without `filters`, each lookup would have to read all jobs.
   if (!filters || job.finishedAt === null) return [];
   const { jobs } = await storage.list({ dedupeKey: copyKey(job), limit: 1, brief: true });
   return jobs.filter(({ dedupeKey }) => dedupeKey === copyKey(job)).map(({ id }) => ({ reason: 'started_over', copy: id }));
 }
 
+/** Resolves with the fact that the parent has saved. All children with the same `actedOnKey` share it. */
+export async function readActedOn(storage: StorageAdapter, job: JobRecord, parent: JobRecord): Promise<NoRetry[]> {
+  return (await isSaved(storage, parent, actedOnKey(parent, job.id))) ? [{ reason: 'parent_acted' }] : [];
+}
+
 /** The name of the parent's value for the call that created this child. */
-function actedOnKey(parent: JobRecord, childId: string): string {
+export function actedOnKey(parent: JobRecord, childId: string): string {
   return `${ACTED_ON}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
 }
 

@@ -402,6 +402,23 @@ export abstract class StorageAdapter extends StorageCoordination {
     }, transaction);
   }
 
+  /**
+   * Takes up to 1,000 job ids, each with a dedupe key. Returns the ids of the jobs that have no signals and no outcomes of children, if no
+   * job has the paired key. A bulk retry needs no further reads for them. An adapter may leave out any id.
+   */
+  bareJobs(candidates: readonly (readonly [id: string, dedupeKey: string])[]): Promise<string[]> {
+    return this.call(() => {
+      checkInteger('candidates.length', candidates.length, 0, LIMITS.list);
+      for (const [, dedupeKey] of candidates) checkList(this.capabilities, { dedupeKey: dedupeKey ?? '' });
+      return this.doBareJobs(candidates.map(([id, dedupeKey]) => [checkId('id', id), dedupeKey]));
+    });
+  }
+
+  /** The default implementation returns no id. */
+  protected doBareJobs(_candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    return Promise.resolve([]);
+  }
+
   /** Returns the durable signals of a job in the order of their `seq`. The array is empty if the job does not exist. */
   signals(id: string, query: SignalQuery = {}): Promise<StoredSignal[]> {
     return this.call(() => this.doSignals(checkId('id', id), checkSignalQuery(query)).then((signals) => signals.map(hideGeneratedKey)));

@@ -42,6 +42,16 @@ export class JobReader {
     return this.whenDurable((entry && this.table.jobs.families.find(entry)?.signals?.find(query)) ?? []);
   }
 
+  async bareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    const { jobs } = this.table;
+    const ids = candidates.flatMap(([id, key]) => {
+      const entry = jobs.get(id);
+      const family = entry && jobs.families.find(entry);
+      return (family?.signals ?? family?.childCounts() ?? jobs.requests.byKey(key)) ? [] : [id];
+    });
+    return this.whenDurable(ids);
+  }
+
   async list(query: ListQuery): Promise<JobPage> {
     const limit = query.limit ?? 100;
     const jobs: JobRecord[] = [];

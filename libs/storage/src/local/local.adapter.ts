@@ -266,6 +266,10 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#operator.signal(id, signal);
   }
 
+  protected override doBareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    return this.#reader.bareJobs(candidates);
+  }
+
   protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
     return this.#reader.signals(id, query);
   }

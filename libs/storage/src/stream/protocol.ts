@@ -41,6 +41,7 @@ export const CALLS: Readonly<Record<CallName, CallTraits>> = {
   saved: {},
   signal: {},
   signals: {},
+  bareJobs: {},
   groups: {},
   pauseGroup: { once: true },
   resumeGroup: { once: true },

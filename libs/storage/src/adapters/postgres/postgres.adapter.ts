@@ -432,6 +432,10 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return isStored;
   }
 
+  protected override doBareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    return this.#readSince(2, () => this.#saved.bareJobs(candidates), []);
+  }
+
   protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
     return this.#readSince(3, () => this.#signals.list(id, query), []);
   }

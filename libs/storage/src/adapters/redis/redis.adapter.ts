@@ -344,6 +344,10 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#outage.inOrder(() => this.#actions.signal(id, signal));
   }
 
+  protected override doBareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    return this.#outage.read(() => this.#largeReads.bareJobs(candidates));
+  }
+
   protected override doSignals(id: string, query: CheckedSignalQuery): Promise<StoredSignal[]> {
     return this.#outage.read(() => this.#largeReads.signals(id, query));
   }

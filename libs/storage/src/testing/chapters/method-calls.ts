@@ -14,6 +14,7 @@ export const METHOD_CALLS: Readonly<Record<string, (adapter: StorageAdapter) => 
   reap: (adapter) => adapter.reap(1),
   get: (adapter) => adapter.get('missing'),
   list: (adapter) => adapter.list(),
+  bareJobs: (adapter) => adapter.bareJobs([['missing', 'key']]),
   counts: (adapter) => adapter.counts(),
   queues: (adapter) => adapter.queues(),
   isPaused: (adapter) => adapter.isPaused('default'),

@@ -174,6 +174,21 @@ export const signals: KitChapter = {
     },
     ...deletions,
     {
+      title: 'keep their job out of the bare jobs, as do the outcome of a child and a dedupe key that is in use',
+      only: ['signals', 'children'],
+      async run(bench) {
+        const job = { queue: 'default', type: 'kit', payload: '{}' };
+        await bench.adapter.enqueue([
+          { ...job, id: 'a', dedupeKey: 'used' },
+          { ...job, id: 'b' },
+          { ...job, id: 'c', parent: 'b' },
+        ]);
+        await send(bench);
+        await bench.adapter.cancel('c');
+        assert.deepEqual(await bench.adapter.bareJobs(Object.entries({ a: 'free', b: 'free', c: 'used' })), []);
+      },
+    },
+    {
       title: 'are deleted when their job is emptied, and an emptied job accepts none',
       only: ['signals', 'retention'],
       async run(bench) {

@@ -87,6 +87,12 @@ interface SavedRow {
 const STEPS_PER_STATEMENT = 200;
 /** A value counts as one more step for each time it has this length, which limits a statement to about 3 MB. */
 const CHARS_PER_STEP = 16_384;
+/** `OFFSET 0` keeps the planner from replacing the lookups with a scan of the table. */
+const BARE_JOBS = prepare('orchd_bare_jobs', 'read').as(`
+SELECT wanted.id FROM unnest($1::text[], $2::text[]) AS wanted (id, key)
+WHERE NOT EXISTS (SELECT FROM orchd.saved WHERE job_id = wanted.id AND kind <> 'steps' OFFSET 0)
+  AND NOT EXISTS (SELECT FROM orchd.job WHERE dedupe_key = wanted.key OFFSET 0)`);
+
 const LISTS: Readonly<Record<SavedKind, Statement>> = { steps: SAVED_STEPS, outcomes: SAVED_OUTCOMES, open: OPEN_CHILDREN };
 
 export function stepRow({ id, epoch }: Lease, name: string, text: string, note?: string): StepRow {
@@ -129,6 +135,11 @@ export class SavedCalls {
     });
     const isFull = rows.length === limit || (rows.at(-1)?.page_bytes ?? 0) >= SAVED_PAGE_BYTES;
     return { values, nextCursor: isFull ? rows.at(-1)!.name : null };
+  }
+
+  async bareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    const rows = await this.run<{ id: string }>(BARE_JOBS, [candidates.map(([id]) => id), candidates.map(([, key]) => encodeText(key))]);
+    return rows.map(({ id }) => id);
   }
 
   idle(): Promise<void> {

@@ -86,3 +86,27 @@ end
 return { page, 0 }
 `,
 );
+
+/**
+ * Finds the jobs that have no signals and no outcomes, and whose paired dedupe key is free.
+ *
+ * - Arguments: pairs of a job id and a dedupe key.
+ * - Reads: the jobs, and whether those keys exist.
+ * - Reply: the ids.
+ */
+export const bareJobs = script(
+  'bare-jobs',
+  'read',
+  [NAMES, FIELDS, READ_JOB, COMPOSED_KEYS],
+  `
+local ids = {}
+for index = 1, #ARGV, 2 do
+  local job = read_job(ARGV[index])
+  local owner = job and owner_of(job)
+  if owner and redis.call('EXISTS', composed_key('signal-heads', owner), composed_key('outcomes', owner), DEDUPE .. ARGV[index + 1]) == 0 then
+    ids[#ids + 1] = job.id
+  end
+end
+return ids
+`,
+);

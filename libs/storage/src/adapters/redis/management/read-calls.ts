@@ -3,7 +3,7 @@ import type { Backlog, Clock, JobCounts, JobFilters, JobPage, JobRecord, JobStat
 import type { PendingJobs, QueueCounts, QueueStates, SavedPage, SavedQuery } from '../../../contract/index.js';
 import type { CheckedSignalQuery, GroupHoldReason, GroupList, StoredSignal } from '../../../contract/index.js';
 import { startOfStep } from '../../../contract/saved-values.js';
-import { getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
+import { bareJobs, getByKey, getWithChildren, saved } from '../lua/saved.lua.js';
 import type { ScriptRunner } from '../lua/script.js';
 import { readSignals } from '../lua/signals.lua.js';
 import { decodeRecord, decodeSaved, nameRange, type JobReply } from '../schema/record-codec.js';
@@ -66,6 +66,10 @@ export class ReadCalls {
       return bytes === undefined ? value : startOfStep(value, Number(bytes));
     });
     return { values, nextCursor: hasMore === 1 ? (values.at(-1)?.name ?? null) : null };
+  }
+
+  async bareJobs(candidates: readonly [id: string, dedupeKey: string][]): Promise<string[]> {
+    return (await this.runner.run(bareJobs, candidates.flat())) as string[];
   }
 
   /** Large signals take several script calls. */
