@@ -347,6 +347,7 @@ export class WorkerLoop implements Capacity, DeliveryHost {
       this.#active[last.slot] = last;
     }
     lane.busy--;
+    this.#suspects.finished(delivery);
     lane.pacer.wake();
   }
 

@@ -38,7 +38,7 @@ describe('three suspects', () => {
   it('take turns at no cost, and leave the workers and the rate to other jobs', async () => {
     await create({ queues: { default: { workers: 2, rate: { jobs: 4, perMs: 3_600_000 } } } });
     const requeued: string[] = [];
-    fixture.registry.events.on('requeued', ({ id }) => void requeued.push(id));
+    fixture.registry.events.on('requeued', ({ id }) => requeued.push(id));
     fixture.handle('job');
     fixture.pool.start();
     await fixture.entry(1);
@@ -49,7 +49,6 @@ describe('three suspects', () => {
       const { job } = await fixture.entry(n);
       fixture.entries[n - 1]!.resolve();
       await fixture.inState(job.id, 'done');
-      fixture.clock.advance(1000);
     }
     expect(fixture.entries.map(({ job }) => job.id)).toEqual(['a', 'fresh', 'b', 'c']);
     expect(requeued.sort()).toEqual(['a', 'b', 'c']);
@@ -68,7 +67,17 @@ describe('three suspects', () => {
     await fixture.queue.cancel('a');
     answer();
     await fixture.inState('a', 'cancelled');
-    expect(fixture.entries).toEqual([]);
+    expect((await fixture.entry(1)).job.id).toBe('b');
+  });
+
+  it('pass over one that an operator has moved', async () => {
+    await create();
+    fixture.handle('job');
+    fixture.pool.start();
+    const first = await fixture.entry(1);
+    await fixture.queue.update('b', { runAt: fixture.clock.wallMs() + DAY_MS });
+    first.resolve();
+    expect((await fixture.entry(2)).job.id).toBe('c');
   });
 
   it('do not stay in the prefetch buffer while one of them runs', async () => {
@@ -84,10 +93,10 @@ describe('three suspects', () => {
   it('do not share a batch, or wait for it to fill', async () => {
     await create();
     const batches: string[][] = [];
-    const handleBatch = (jobs: readonly { id: string }[]): void => void batches.push(jobs.map(({ id }) => id));
+    const handleBatch = (jobs: readonly { id: string }[]): void => { batches.push(jobs.map(({ id }) => id)); };
     fixture.registry.register('job', { handleBatch }, { batch: { size: 3, waitMs: 10_000 } });
     fixture.pool.start();
-    await fixture.inState('a', 'done');
-    expect(batches).toEqual([['a']]);
+    await fixture.inState('c', 'done');
+    expect(batches).toEqual([['a'], ['b'], ['c']]);
   });
 });

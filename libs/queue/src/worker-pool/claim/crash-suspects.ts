@@ -23,6 +23,8 @@ export class CrashSuspects {
   #current: Delivery | null = null;
   /** The releases that the current suspect has to wait for. */
   #releases: Promise<void>[] = [];
+  /** The suspects that this process has postponed, by id. If it crashes, they return when their delays expire. */
+  readonly #postponed = new Map<string, { job: JobRecord; inMs: number; released: Promise<void> }>();
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -32,10 +34,12 @@ export class CrashSuspects {
 
   /** Releases a claimed job and returns true if it is a suspect and another suspect has the turn. */
   postpone(job: JobRecord): boolean {
-    if (!this.#current?.isActive || !isCrashSuspect(job)) return false;
-    const { share, minMs, maxMs } = POLICY.suspects.delay;
-    const delayMs = Math.min(maxMs, Math.max(minMs, (job.startedAt! - job.error!.at) * share));
-    const released = this.settler.postpone(job, Math.round(delayMs * (1 + this.settings.random())));
+    if (this.#current === null || !isCrashSuspect(job)) return false;
+    const { factor, minMs, maxMs } = POLICY.suspects.delay;
+    const delayMs = Math.min(maxMs, Math.max(minMs, (job.startedAt! - job.error!.at) * factor));
+    const inMs = Math.round(delayMs * (1 + this.settings.random()));
+    const released = this.settler.postpone(job, inMs);
+    this.#postponed.set(job.id, { job, inMs, released });
     if (this.#current.state === 'waiting') this.#releases.push(released);
     return true;
   }
@@ -53,5 +57,25 @@ export class CrashSuspects {
     }
     if (delivery.cancelRequested) throw new SnoozeJob(0);
     return start();
+  }
+
+  /** Call this when a delivery frees its worker. */
+  finished(delivery: Delivery): void {
+    if (delivery !== this.#current) return;
+    this.#current = null;
+    // If the storage or the token does not allow this, the next suspect waits for the rest of its delay.
+    this.#wakeNext().catch(() => this.#postponed.clear());
+  }
+
+  async #wakeNext(): Promise<void> {
+    for (const [id, { job, inMs, released }] of this.#postponed) {
+      this.#postponed.delete(id);
+      await released;
+      const stored = await this.storage.get(id);
+      // The job may have run elsewhere since, or an operator may have moved it to a later time.
+      if (stored?.state !== 'delayed' || stored.epoch !== job.epoch || stored.runAt > job.startedAt! + 2 * inMs) continue;
+      await this.storage.promote(id);
+      return;
+    }
   }
 }
