@@ -85,3 +85,4 @@ export {
   /** @deprecated Internal to orchd. */ type RemoteClaim,
 } from './remote-workers/remote-workers.js';
 export { /** @deprecated Internal to orchd. */ type SchedulesHost } from './schedule/schedules.js';
+export { awaitsCrashTurn } from './worker-pool/claim/crash-suspects.js';

@@ -109,6 +109,7 @@ export interface WaitCauseDto {
     | 'queue_not_served'
     | 'no_handler'
     | 'workers_stopped'
+    | 'crash_suspect'
     | 'workers_busy';
   /** The reason as a sentence without a final period. The wording may change. */
   readonly message: string;

@@ -28,6 +28,11 @@ async function start(request?: object) {
   await add(request);
   return (await storage.claim({ queue: 'default', limit: 1, owner: 'worker', leaseMs: HOUR_MS }))[0]!;
 }
+async function postponeSuspect() {
+  const request = { backoff: { baseMs: 0, capMs: 0 } };
+  for (let crashes = 0; crashes < 3; crashes++) await storage.requeue(await start(request), 'lease_expired');
+  await storage.release(await start(request), { inMs: 30_000 });
+}
 const override = (settings: object) => queue.fleet.overrideQueue('default', settings);
 
 it.each<[string, string, () => Promise<unknown>]>([
@@ -45,6 +50,7 @@ it.each<[string, string, () => Promise<unknown>]>([
   ['group_limit', 'at most 1', () => start({ id: 'first', group }).then(() => add({ group }))],
   ['scheduled', 'scheduled time', () => add({ delayMs: HOUR_MS })],
   ['children', 'its children', () => add({ children: [{ type: 'order' }] })],
+  ['crash_suspect', 'repeated crashes', postponeSuspect],
   ['sleep', 'Sleeping', async () => storage.release(await start(), { inMs: HOUR_MS })],
   ['retry', 'after: 503', async () => storage.nack(await start(), { code: 'failed', message: '503' }, { retryInMs: HOUR_MS })],
 ])('reports %s (%s) for the job and in the list', async (reason, text, arrange) => {

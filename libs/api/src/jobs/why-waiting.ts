@@ -1,5 +1,5 @@
 // The one answer to "Why is this job not running?", which the dashboard and the CLI only display.
-import { lastFailure, type FleetProcess, type Job, type QueueOverride } from '@orchd/queue';
+import { awaitsCrashTurn, lastFailure, type FleetProcess, type Job, type QueueOverride } from '@orchd/queue';
 import type { GroupHold } from '@orchd/storage/core';
 import leven from 'leven';
 import type { QueueDto } from '../queues/queue.dto.js';
@@ -42,6 +42,11 @@ function ownWait(job: Job): WaitCauseDto {
   if (job.waitsFor === 'signal') return { reason: 'signal', message: `Waiting for the signal ${job.awaitedSignal}` };
   if (job.waitsFor === 'children') return { reason: 'children', message: 'Waiting for its children' };
   const failure = lastFailure(job);
+  if (failure?.step === undefined && awaitsCrashTurn(job))
+    return {
+      reason: 'crash_suspect',
+      message: 'Waiting for its turn: it was running during repeated crashes, and such jobs run one at a time',
+    };
   if (failure) {
     const step = failure.step === undefined ? '' : ` the step "${failure.step}"`;
     return { reason: 'retry', message: `Waiting to retry${step} after: ${failure.error.split('\n', 1)[0]}` };

@@ -26,7 +26,7 @@ export const POLICY = {
     crashes: 3,
     withinMs: 24 * 3_600_000,
     /** A suspect that has to wait is delayed by this share of the time since its last failure, plus 0-100% of jitter. */
-    delay: { factor: 4, minMs: 5000, maxMs: 30_000 },
+    delay: { factor: 4, minMs: 5000, maxMs: 20_000 },
     /** How many times a suspect waits for further releases before it starts, in case other suspects keep arriving. */
     maxRounds: 10,
   },

@@ -6,8 +6,10 @@ import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { Settler } from '../settle/settler.js';
 
+type History = Pick<JobRecord, 'requeues' | 'maxRequeues' | 'error' | 'earlierErrors' | 'startedAt' | 'runAt'>;
+
 /** Whether the job had recently lost its process several times when it was last claimed. */
-export function isCrashSuspect(job: JobRecord): boolean {
+export function isCrashSuspect(job: History): boolean {
   if (job.requeues < 2 || job.error === null) return false;
   const { crashes, withinMs } = POLICY.suspects;
   // A job that would not survive another crash cannot wait for more evidence.
@@ -18,13 +20,21 @@ export function isCrashSuspect(job: JobRecord): boolean {
   return Math.min(job.requeues, times.length) === needed && times.every((at, i) => (times[i + 1] ?? job.startedAt!) - at <= withinMs);
 }
 
+/** Whether a delayed job is a suspect that waits for its turn. No reason is stored, so a suspect's sleep of that length also counts. */
+export function awaitsCrashTurn(job: History): boolean {
+  const { minMs, maxMs } = POLICY.suspects.delay;
+  const delayMs = job.runAt - job.startedAt!;
+  // The margin covers the jitter and the time between the claim and the release.
+  return isCrashSuspect(job) && job.startedAt! >= job.error!.at && delayMs >= minMs && delayMs <= 3 * maxMs;
+}
+
 /** Gives one suspect its turn. The others wait in the storage, where they hold no worker and a crash does not count against them. */
 export class CrashSuspects {
   #current: Delivery | null = null;
   /** The releases that the current suspect has to wait for. */
   #releases: Promise<void>[] = [];
   /** The suspects that this process has postponed, by id. If it crashes, they return when their delays expire. */
-  readonly #postponed = new Map<string, { job: JobRecord; inMs: number; released: Promise<void> }>();
+  readonly #postponed = new Map<string, { epoch: number; released: Promise<void> }>();
 
   constructor(
     private readonly storage: StorageAdapter,
@@ -39,7 +49,7 @@ export class CrashSuspects {
     const delayMs = Math.min(maxMs, Math.max(minMs, (job.startedAt! - job.error!.at) * factor));
     const inMs = Math.round(delayMs * (1 + this.settings.random()));
     const released = this.settler.postpone(job, inMs);
-    this.#postponed.set(job.id, { job, inMs, released });
+    this.#postponed.set(job.id, { epoch: job.epoch, released });
     if (this.#current.state === 'waiting') this.#releases.push(released);
     return true;
   }
@@ -68,12 +78,12 @@ export class CrashSuspects {
   }
 
   async #wakeNext(): Promise<void> {
-    for (const [id, { job, inMs, released }] of this.#postponed) {
+    for (const [id, { epoch, released }] of this.#postponed) {
       this.#postponed.delete(id);
       await released;
       const stored = await this.storage.get(id);
       // The job may have run elsewhere since, or an operator may have moved it to a later time.
-      if (stored?.state !== 'delayed' || stored.epoch !== job.epoch || stored.runAt > job.startedAt! + 2 * inMs) continue;
+      if (stored?.state !== 'delayed' || stored.epoch !== epoch || !awaitsCrashTurn(stored)) continue;
       await this.storage.promote(id);
       return;
     }
