@@ -1,15 +1,14 @@
 // A process runs only one at a time of the jobs that may have crashed it, so that only the culprit uses up its requeues (ADR 0068).
 import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import { SnoozeJob } from '../../handler/thrown-outcomes.js';
+import type { Job } from '../../job/job.js';
 import { TERMINATED, type Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { Settler } from '../settle/settler.js';
 
-type History = Pick<JobRecord, 'requeues' | 'maxRequeues' | 'error' | 'earlierErrors' | 'startedAt' | 'runAt'>;
-
 /** Whether the job had recently lost its process several times when it was last claimed. */
-export function isCrashSuspect(job: History): boolean {
+export function isCrashSuspect(job: Omit<Job, 'payload' | 'result'>): boolean {
   if (job.requeues < 2 || job.error === null) return false;
   const { crashes, withinMs } = POLICY.suspects;
   // A job that would not survive another crash cannot wait for more evidence.
@@ -21,7 +20,7 @@ export function isCrashSuspect(job: History): boolean {
 }
 
 /** Whether a delayed job is a suspect that waits for its turn. No reason is stored, so a suspect's sleep of that length also counts. */
-export function awaitsCrashTurn(job: History): boolean {
+export function awaitsCrashTurn(job: Omit<Job, 'payload' | 'result'>): boolean {
   const { minMs, maxMs } = POLICY.suspects.delay;
   const delayMs = job.runAt - job.startedAt!;
   // The margin covers the jitter and the time between the claim and the release.
