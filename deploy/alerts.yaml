@@ -44,6 +44,32 @@ groups:
           summary: 'PostgreSQL has been unable to remove dead rows for {{ $value | humanizeDuration }}, so the job table is growing'
           description: Look for the oldest backend_xmin in pg_stat_activity, the oldest xmin in pg_replication_slots, and pg_prepared_xacts.
 
+      - alert: OrchdStorageSlow
+        expr: max(orchd_storage_latency_seconds) >= 0.25
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Each write to the storage takes {{ $value | humanizeDuration }}'
+          description: Check the load and the disk of the storage, and the network between it and the workers.
+
+      # The series exists only while the dashboard reports the type as failing. It covers workers that Prometheus does not scrape.
+      - alert: OrchdRunsFail
+        expr: max by (queue, type) (orchd_failing_runs_ratio) >= 0.25
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the runs of {{ $labels.type }} are failing'
+          description: >
+            Run `orchd errors` to see why. `orchd pause {{ $labels.queue }}` saves the remaining attempts. After the fix, run
+            `orchd jobs run --all --retrying --type {{ $labels.type }}`.
+
+      - alert: OrchdJobsCrash
+        expr: max(max_over_time(orchd_crash_suspects[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} jobs were running during repeated crashes of their processes'
+          description: One of them may exhaust the memory. `orchd top` shows which. Cancel it, or run its handler in a process of its own.
+
       # Both metrics are needed, because the gauge is capped at 10,000 and the counter misses jobs that die with their process.
       - alert: OrchdJobsDie
         expr: >
@@ -62,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'A job in {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}'
-          description: There are too few workers, or the handlers are slow. `orchd top` shows which.
+          description: There are too few workers or none, or the handlers are slow. `orchd top` shows which.
 
       # The age is missing if orchd could not find a waiting job quickly, and the alert then fires on the count alone.
       - alert: OrchdGroupsWait

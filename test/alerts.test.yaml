@@ -90,6 +90,17 @@ tests:
           - { labels: '{queue="blocked"}', value: 1 }
           - { labels: '{queue="no-age"}', value: 1 }
 
+  - name: a provider has a hiccup, and later an outage
+    interval: 1m
+    input_series:
+      - { series: 'orchd_failing_runs_ratio{queue="default",type="order",instance="a"}', values: '_x10 0.4 0.3 stale _x17 1x20' }
+      - { series: 'orchd_failing_runs_ratio{queue="default",type="order",instance="b"}', values: '_x30 1x20' }
+    promql_expr_test:
+      - { expr: 'max_over_time(ALERTS{alertname="OrchdRunsFail",alertstate="firing"}[30m])', eval_time: 30m, exp_samples: [] }
+      - expr: count by (type) (ALERTS{alertname="OrchdRunsFail",alertstate="firing"})
+        eval_time: 34m
+        exp_samples: [{ labels: '{type="order"}', value: 1 }]
+
   - name: no orchd at all
     interval: 1m
     input_series: [{ series: 'up{job="orchd"}', values: '0x20' }]

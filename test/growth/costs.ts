@@ -124,6 +124,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['fleet.queueSettings', NOTHING, ({ queue }) => queue.fleet.queueSettings()],
   ['fleet.overrideQueue', NOTHING, ({ queue }) => queue.fleet.overrideQueue('own', { workers: 1 })],
   ['fleet.resetQueue', NOTHING, ({ queue }) => queue.fleet.resetQueue('own')],
+  ['fleet.recentRuns', NOTHING, ({ queue }) => queue.fleet.recentRuns()],
   ['fleet.activity', NOTHING, ({ queue }) => queue.fleet.activity()],
 
   ['GET /jobs', NOTHING, get('/jobs?limit=5')],

@@ -107,7 +107,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     const released = new Promise<void>((resolve) => (release = resolve));
     await page.route(/\/(errors|activity)/, (route) => released.then(() => route.continue()));
     await page.goto(`${service.url}/dashboard`);
-    await page.locator('h1', { hasText: 'Checking the dead jobs' }).waitFor();
+    await page.locator('h1', { hasText: 'Checking for failures' }).waitFor();
     expect(await page.locator('.flow .dead a').innerText()).toMatch(/25\s+checking…/);
     release();
     await page.locator('tr', { hasText: /simulated\s*25\s*100%/ }).waitFor();

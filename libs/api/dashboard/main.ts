@@ -8,12 +8,12 @@ import { groups } from './views/groups.js';
 import { jobList, keepRows, type ListActions, type Rows, type Selection } from './views/job-list.js';
 import { jobPanel } from './views/job-panel.js';
 import { linkToMeta } from './data/job-search.js';
-import { overview, workerProblems, type OverviewActions } from './views/overview.js';
+import { overview, retryProblems, workerProblems, type OverviewActions } from './views/overview.js';
 import { queueSettings } from './views/queue-settings.js';
 import { schedules } from './views/schedules.js';
 import { restoreScroll } from './components/scroll.js';
 import { mayNotRead, signIn } from './views/sign-in.js';
-import { findProblems } from './views/problems.js';
+import { findProblems } from '@orchd/api/problems';
 import { clock, duration } from './components/format.js';
 import { workers } from './views/workers.js';
 
@@ -125,6 +125,7 @@ function searchField(): HTMLInputElement | null {
 const OVERVIEW_ACTIONS: OverviewActions = {
   perform,
   readMinute,
+  runNow: (list) => performOnMany(list.queue, (paused) => actOnMatching('run', listedJobs('run', list), paused)),
   retry: (group) => performOnMany(group.queue, (paused) => actOnMatching('retry', groupJobs(group, shown?.errors?.errors ?? []), paused)),
 };
 
@@ -219,7 +220,7 @@ function view(data: PageData): TemplateResult {
       return audit(data);
     case 'jobs': {
       const panel = job === null ? nothing : jobPanel(job, data, { perform, copy });
-      return html`<div class="split ${job === null ? '' : 'has'}">
+      return html`${job === null ? retryProblems(data, OVERVIEW_ACTIONS) : nothing}<div class="split ${job === null ? '' : 'has'}">
         ${jobList(data, rows ?? keepRows(null, data.found), selection, LIST_ACTIONS)} ${panel}
       </div>`;
     }

@@ -7,7 +7,7 @@ import { groupJobs } from './views/job-actions.js';
 import { parsePayload } from './views/job-repair.js';
 import { keepRows } from './views/job-list.js';
 import { newestFirst, type FetchPage } from './data/job-search.js';
-import { findProblems, type Facts } from './views/problems.js';
+import { allClear, findProblems, type Facts } from '@orchd/api/problems';
 import { parseOverride, settingText } from './views/queue-settings.js';
 import { fromNow, duration } from './components/format.js';
 
@@ -81,6 +81,14 @@ const facts = (change: {
 it('finds no problem in old dead jobs, short waits and paused queues without jobs', () => {
   const queues = [queue({ ready: 9, oldest_at: NOW - 5000 }), queue({ queue: 'off', paused: true })];
   expect(findProblems(facts({ queues, errors: [group({ last_hour: 0 })] }))).toEqual([]);
+});
+
+it('mentions the deaths of last night when all is well again', () => {
+  const morning = facts({ errors: [group({ last_hour: 0, last_day: 50, last_at: NOW - 300 * MIN })] });
+  expect(allClear({ ...morning, errors: { ...morning.errors!, last_day: 50 } }).text).toMatch(
+    /^In the last 24 hours, 50 jobs died, most recently at \d\d:\d\d/,
+  );
+  expect(allClear(facts({})).text).toMatch(/^No jobs died in the last 24 hours/);
 });
 
 it('reports jobs that wait long for a slot, even if no job is ready', () => {

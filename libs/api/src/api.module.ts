@@ -22,6 +22,7 @@ import { DashboardController } from './monitoring/dashboard.controller.js';
 import { DeadJobs } from './monitoring/dead-jobs.js';
 import { DeliveryMetrics } from './monitoring/delivery-metrics.js';
 import { MetricsController } from './monitoring/metrics.controller.js';
+import { RetryingJobs } from './monitoring/retrying-jobs.js';
 import { StatsController } from './monitoring/stats.controller.js';
 import { GroupsController } from './queues/groups.controller.js';
 import { QueuesController } from './queues/queues.controller.js';
@@ -113,6 +114,7 @@ function mount(options: OrchdApiOptions, { imports = [], providers = [] }: Modul
       DeliveryMetrics,
       DeadJobs,
       WaitReasons,
+      RetryingJobs,
       SlotWaits,
       Redaction,
       AuditTrail,

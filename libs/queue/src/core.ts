@@ -22,6 +22,7 @@ export type { BackoffFunction, BackoffOptions } from './backoff/retry-delay.js';
 export type { FleetActivity, TypeFigures } from './fleet/activity.js';
 export type { Fleet, OwnSettings, QueueSettings } from './fleet/fleet.js';
 export type { FleetProcess, ProcessState, ProcessStatus, RunningJob } from './fleet/process.js';
+export type { RecentRuns } from './fleet/recent-runs.js';
 export type { AnyBatchHandler, BatchContext, BatchHandler, BatchResults } from './handler/batch-handler.js';
 export { defineJob } from './handler/define-job.js';
 export type { DefinedHandler, DefinedRequest, JobDefinition, JobDefinitionOptions, RequestOptions } from './handler/define-job.js';

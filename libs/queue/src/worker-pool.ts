@@ -86,6 +86,7 @@ export class WorkerPool {
     this.#children = new ChildStore(storage);
     this.#loop = new WorkerLoop(storage, settings, registry, this.#runners, settler, this.#counters, this.#children, onChange);
     this.#member = new FleetMember(settings, storage, this.deliveryPublisher, {
+      settleLatency: this.#settles.latency,
       active: () => this.#loop.active(),
       types: () => this.#claimableTypes(),
       isShuttingDown: () => this.draining,

@@ -1,4 +1,6 @@
-import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, ProcessDto, ProcessListDto, StatsDto } from '@orchd/api';
+import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
+import type { QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
+import { allClear, findProblems, type Facts, type Problem } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -11,23 +13,33 @@ import { backlogOf, queueTable } from './queue-commands.js';
 const ERROR_WIDTH = 100;
 
 export function addReportCommands(program: Command): void {
-  clientCommand(program.command('errors').description('group dead jobs by error, most frequent in the last hour first'), showErrors);
-  clientCommand(program.command('top').description('watch jobs, queues and processes; prints once if the output is not a terminal'), top);
+  clientCommand(program.command('errors').description('group retrying and dead jobs by error, most frequent first'), showErrors);
+  clientCommand(program.command('top').description('watch problems, jobs, queues and processes; prints once if the output is not a terminal'), top);
   const audit = clientCommand(program.command('audit').description('show who changed what, newest first'), showAudit);
   audit.option('--limit <n>', 'number of changes to show, up to 1000 (default: 100)');
 }
 
 async function showErrors({ service, answer, isJson }: ClientContext): Promise<void> {
   const summary = await service.get<ErrorsDto>('/errors');
-  answer(summary, () => (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)));
+  answer(summary, () => retryTable(summary) + (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)));
+  if (summary.retrying_partial && !isJson) report('only a sample of the waiting jobs was examined, so more may be retrying');
   if (summary.has_more && !isJson) report(`this covers only the ${counted(summary.looked_at, 'job')} that died most recently`);
 }
 
-function errorTable({ errors }: ErrorsDto): string {
-  const rows = errors.map(({ jobs, last_hour: lastHour, last_at: at, queue, type, error }) => {
-    return [jobs, lastHour, age(Date.now() - at), plain(queue), plain(type), firstLine(error, ERROR_WIDTH)];
+function retryTable({ retrying = [], errors }: ErrorsDto): string {
+  const rows = retrying.map(({ jobs, first_at: first, last_at: last, queue, type, step = '', error }) => {
+    return [jobs, age(Date.now() - first), age(Date.now() - last), plain(queue), plain(type), firstLine(step, ERROR_WIDTH), firstLine(error, ERROR_WIDTH)];
   });
-  return table(['JOBS', 'LAST HOUR', 'LAST', 'QUEUE', 'TYPE', 'ERROR'], rows);
+  if (rows.length === 0) return '';
+  return `Awaiting a retry:\n${table(['JOBS', 'FIRST', 'LAST', 'QUEUE', 'TYPE', 'STEP', 'ERROR'], rows)}\n${errors.length > 0 ? 'Dead:\n' : ''}`;
+}
+
+function errorTable({ errors }: ErrorsDto): string {
+  const rows = errors.map(({ jobs, last_hour: lastHour, earliest_at: first, last_at: last, queue, type, error }) => {
+    const ages = [first, last].map((at) => (at === undefined ? '' : age(Date.now() - at)));
+    return [jobs, lastHour, ...ages, plain(queue), plain(type), firstLine(error, ERROR_WIDTH)];
+  });
+  return table(['JOBS', 'LAST HOUR', 'FIRST', 'LAST', 'QUEUE', 'TYPE', 'ERROR'], rows);
 }
 
 const REFRESH_MS = 1000;
@@ -38,15 +50,23 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
   let hasConnected = false;
   for (;;) {
     try {
-      const [stats, all, activity, { processes }] = await Promise.all([
+      const [stats, all, activity, { processes }, errors, settings, overdue, active] = await Promise.all([
         service.get<StatsDto>('/stats'),
         service.get<AllQueuesDto>('/queues', { states: 'all' }),
         service.get<ActivityDto>('/activity'),
         service.get<ProcessListDto>('/processes'),
+        service.get<ErrorsDto>('/errors'),
+        service.get<QueueSettingsListDto>('/queue-settings').then(({ queues }) => queues),
+        // Not every storage has schedules.
+        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).then(({ schedules }) => schedules, () => []),
+        service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).then(({ jobs }) => jobs),
       ]);
+      const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, settings, overdue, active };
+      const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
+      const headlines = (problems.length > 0 ? problems : [allClear(facts)]).map(headline).join('');
       answer(
-        { stats, queues: all.queues, activity, processes },
-        () => (isLive ? CLEAR_SCREEN : '') + screen(stats, all, activity, processes),
+        { stats, queues: all.queues, activity, processes, problems },
+        () => `${isLive ? CLEAR_SCREEN : ''}${headlines}\n${screen(stats, all, activity, processes)}`,
       );
       if (!isLive) return;
       hasConnected = true;
@@ -57,6 +77,11 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
     }
     await setTimeout(REFRESH_MS);
   }
+}
+
+function headline({ title, error, text }: Pick<Problem, 'title' | 'error' | 'text'>): string {
+  const [first, last] = [title, text].map((line) => plain(line.replaceAll('\u00a0', ' ')));
+  return `${[first, error && firstLine(error, ERROR_WIDTH), last].filter(Boolean).join('\n  ')}\n`;
 }
 
 function screen(stats: StatsDto, all: AllQueuesDto, activity: ActivityDto, processes: readonly ProcessDto[]): string {

@@ -24,12 +24,13 @@ const LABELS = {
 
 export function conditionsOf(address: Address): Condition[] {
   const { meta = [] } = address;
-  const conditions = (Object.keys(LABELS) as (keyof typeof LABELS)[]).flatMap((name) => {
+  const conditions = (Object.keys(LABELS) as (keyof typeof LABELS)[]).flatMap((name): Condition[] => {
     const value = address[name];
     if (!value) return [];
     const text = name.startsWith('created') && !Number.isNaN(timestampOf(value)) ? dateTime(timestampOf(value)) : maskText(value);
     return [{ label: LABELS[name], value: text, without: { [name]: undefined } }];
   });
+  if (address.retrying) conditions.push({ label: 'Waiting for', value: 'a retry', without: { retrying: undefined } });
   const without = (entry: string) => ({ meta: meta.filter((other) => other !== entry) });
   return [...conditions, ...meta.map((entry) => ({ label: 'Meta', value: maskText(entry), without: without(entry) }))];
 }

@@ -1,4 +1,4 @@
-import type { JobDto, ListedJobDto, QueueDto, StatsDto } from '@orchd/api';
+import type { JobDto, ListedJobDto, StatsDto } from '@orchd/api';
 import { isCleaningUp } from '@orchd/api/safe-text';
 
 export type State = JobDto['state'];
@@ -61,16 +61,11 @@ export function isWaitReason(text: string | undefined): text is keyof typeof WAI
 
 /** The API counts jobs that wait for a slot as delayed. They are already due, so the page counts them as waiting. */
 export function shownCount(counts: StatsDto, state: State): number;
-export function shownCount(counts: QueueDto, state: State): number | undefined;
-export function shownCount(counts: StatsDto | QueueDto, state: State): number | undefined {
+export function shownCount(counts: state: State): number | undefined;
+export function shownCount(counts: StatsDto | state: State): number | undefined {
   const parked = counts.waiting_for_slot ?? 0;
   if (state === 'delayed') return counts.delayed && Math.max(0, counts.delayed - parked);
   return state === 'ready' ? counts.ready + parked : counts[state];
-}
-
-/** Returns since when the oldest job of a queue has been waiting for a worker or a slot. */
-export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: QueueDto): number | null {
-  return parked === undefined ? ready : Math.min(parked, ready ?? parked);
 }
 
 /** Returns when the job entered its state or, for a delayed job, when it will run. */

@@ -16,6 +16,8 @@ export interface Address {
   readonly created_from?: string;
   readonly created_before?: string;
   readonly parent?: string;
+  /** It is `true` to list only the jobs that await a retry. */
+  readonly retrying?: string;
   /** Lists only the delayed jobs that wait for their `time`, `children` or a `signal`. Those that wait for their `group` are listed only on request. */
   readonly waits?: string;
   readonly order?: string;
@@ -29,7 +31,7 @@ export const VIEWS = ['overview', 'jobs', 'queues', 'workers', 'schedules', 'aud
 const ALL_VIEWS = [...VIEWS, 'groups'] as const;
 export type View = (typeof ALL_VIEWS)[number];
 
-const SCANNED = ['text', 'meta', 'group', 'unique_key', 'dedupe_key', 'parent', 'created_from', 'created_before'] as const;
+const SCANNED = ['text', 'meta', 'group', 'unique_key', 'dedupe_key', 'parent', 'retrying', 'created_from', 'created_before'] as const;
 
 export function readAddress(hash: string): Address {
   const [, name = '', query = ''] = /^#?[/]?([a-z]*)[?]?(.*)$/s.exec(hash) ?? [];

@@ -82,7 +82,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
   // If no listed process is alive, only the owners of running jobs reveal whether an older version is doing the work.
   const needsOwners = stats?.active !== 0 && fleet?.processes.every(({ state }) => state !== 'alive');
   // If the first jobs have died since the earlier data was loaded, their errors are unknown.
-  const knownErrors = earlier?.errors?.looked_at ? earlier.errors : null;
+  const knownErrors = stats?.dead === 0 || earlier?.errors?.looked_at || earlier?.errors?.retrying ? (earlier?.errors ?? null) : null;
   return {
     address,
     access,
@@ -93,7 +93,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     processes: fleet?.processes ?? null,
     settings: settings?.queues ?? null,
     overdue: overdue?.schedules ?? [],
-    errors: stats?.dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : knownErrors,
+    errors: knownErrors,
     activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
@@ -122,7 +122,7 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
     }),
     view === 'groups' &&
       loadGroups([address.queue ?? 'default'], { limit: GROUPS.listed, key: address.group }).then((groups) => update({ groups })),
-    stats !== null && stats.dead > 0 && optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
+    optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
     (view === 'overview' || view === 'queues' || view === 'groups') &&
       optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
   ]);

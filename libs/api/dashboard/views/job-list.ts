@@ -81,7 +81,7 @@ export function jobList(data: PageData, rows: Rows, selection: Selection, action
       state === 'dead' && isPlain && errors !== null && errors.errors.length > 1
         ? html`<section aria-labelledby="h-why">
             ${heading(`${errors.errors.length} different errors`, errors.has_more ? html`<small>among the last ${count(errors.looked_at)} jobs that died</small>` : nothing, 'h-why')}
-            ${errorList(errors.errors)}
+            ${errorList(errors.errors, data.now)}
           </section>`
         : nothing
     }
@@ -149,10 +149,10 @@ function waitChoices(address: Address): Content {
     const link = linkTo({ view: 'groups', queue: address.queue });
     return address.queue ? html`<p><a href=${link}>Show the groups in ${address.queue}, and why they wait</a></p>` : nothing;
   }
-  const choice = (label: string, waits?: string) =>
-    html`<a href=${listWith(address, { waits })} aria-current=${waits === address.waits ? 'true' : nothing}>${label}</a>`;
+  const choice = (label: string, waits?: string, retrying?: string) =>
+    html`<a href=${listWith(address, { waits, retrying })} aria-current=${waits === address.waits && retrying === address.retrying ? 'true' : nothing}>${label}</a>`;
   return html`<nav class="choices row" aria-label="What the jobs wait for">
-    <small>Waiting for</small> ${choice('Anything')} ${choice('A time', 'time')} ${choice('Children', 'children')}
+    <small>Waiting for</small> ${choice('Anything')} ${choice('A time', 'time')} ${choice('A retry', undefined, 'true')} ${choice('Children', 'children')}
     ${choice('A signal', 'signal')}
   </nav>`;
 }

@@ -20,7 +20,7 @@ import { addressOf, pathOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
 import { askToStartOver, editAndRetry } from './job-repair.js';
-import { isStranded } from './problems.js';
+import { isStranded } from '@orchd/api/problems';
 import { timelineSection, waitAction } from './timeline.js';
 
 export interface PanelActions {

@@ -1,4 +1,4 @@
-import type { ActivityDto, ErrorGroupDto, ListedJobDto } from '@orchd/api';
+import type { ActivityDto, ErrorGroupDto, ListedJobDto, RetryGroupDto } from '@orchd/api';
 import {
   actionButton,
   heading,
@@ -12,14 +12,14 @@ import {
   type TemplateResult,
 } from '../components/elements.js';
 import { escapeControls, maskText } from '@orchd/api/safe-text';
-import { linkTo } from '../data/address.js';
+import { linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { lastHour } from '../components/charts.js';
 import { largestGroups } from './groups.js';
-import { findProblems, LATE_MS, processCount, strandedNote, type Problem } from './problems.js';
+import { allClear, findProblems, LATE_MS, moment, processCount, strandedNote, waitingSince, type Problem } from '@orchd/api/problems';
 import { queuePicker, queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
-import { shownCount, STATE_NAMES, STATES, waitingSince, type State } from '../components/states.js';
+import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
 import { count, errorSummary, firstLine, duration } from '../components/format.js';
 
 const MAX_TYPES = 12;
@@ -27,6 +27,7 @@ const MAX_TYPES = 12;
 export interface OverviewActions {
   readonly perform: Perform;
   readonly retry: (group: ErrorGroupDto) => void;
+  readonly runNow: (list: Address) => void;
   readonly readMinute: (minute: number | null) => void;
 }
 
@@ -34,15 +35,22 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
   const { active, activity, errors, stats } = data;
   const problems = findProblems(data);
   return html`<div class="now">
-      ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : allClear(data)}
+      ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : calm(data)}
     </div>
     <div class="page">
       ${flow(data)} ${largestGroups(data, actions.perform)}
       <div class="two">
         ${lastHour(activity, minute, actions.readMinute, queuePicker(data))} ${queueTable(data, actions.perform)}
+        ${
+          errors?.retrying &&
+          html`<section>
+            ${heading('Why jobs are retrying', html`<a href=${linkTo(retryList({}))}>Show all</a>`)}
+            ${errorList(errors.retrying.slice(0, 5), data.now)}
+          </section>`
+        }
         <section>
           ${heading('Why jobs died', html`<a href=${linkTo({ view: 'jobs', state: 'dead' })}>All ${count(stats?.dead)}</a>`)}
-          ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5))}
+          ${errors === null ? html`<p><small>The errors have not been loaded yet.</small></p>` : errorList(errors.errors.slice(0, 5), data.now)}
         </section>
         <section>
           ${heading('Running longest', html`<a href=${linkTo({ view: 'workers' })}>All ${count(stats?.active)}</a>`)}
@@ -61,6 +69,13 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
     </div>`;
 }
 
+/** Repeats the failing types above the list of their jobs, with the same buttons. */
+export function retryProblems(data: PageData, actions: OverviewActions): Content {
+  const { retrying: isListed, type } = data.address;
+  const problems = isListed ? findProblems(data).filter(({ retrying }) => retrying && retrying.type === (type ?? retrying.type)) : [];
+  return problems.length === 0 ? nothing : html`<div class="now">${problems.map((problem) => problemRow(problem, false, actions))}</div>`;
+}
+
 /** Repeats the problems of processes above the Workers view. */
 export function workerProblems(data: PageData, actions: OverviewActions): Content {
   const problems = findProblems(data).filter(({ shows }) => shows === 'workers');
@@ -68,13 +83,10 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
   return html`<div class="now">${problems.map((problem) => problemRow({ ...problem, shows: undefined }, false, actions))}</div>`;
 }
 
-function allClear({ now, queues, stats, errors }: PageData): TemplateResult {
-  if (errors === null)
-    return banner('scheduled', 'Checking the dead jobs…', 'It is not known yet whether jobs have died in the last hour.');
-  const oldest = Math.min(...queues.map((queue) => waitingSince(queue) ?? now));
-  const idle = stats?.waiting_for_slot ? '' : 'No jobs are waiting.';
-  const waiting = oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : idle;
-  if (stats?.jobs !== 0) return banner('done', 'All queues are keeping up', `No jobs died in the last hour. ${waiting}`);
+function calm(data: PageData): TemplateResult {
+  if (data.errors === null) return banner('scheduled', 'Checking for failures…', 'It is not known yet whether jobs are failing or have died.');
+  const { title, text } = allClear(data);
+  if (data.stats?.jobs !== 0) return banner('done', title, text);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
   return banner('done', 'Ready for the first job', advice);
 }
@@ -90,7 +102,8 @@ function banner(tone: string, title: string, text: Content): TemplateResult {
 }
 
 function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions): TemplateResult {
-  const { tone, title, text, error, queue, type, isPaused, isUrgent = false, group, shows } = problem;
+  const { tone, title, text, error, queue, type, isPaused, isUrgent = false, group, retrying, job, shows } = problem;
+  const retries = retrying && retryList(retrying);
   const errorLine = error === undefined ? nothing : html`<code><bdi>${errorSummary(error)}</bdi></code>`;
   return html`<div class="trouble ${tone} ${isFirst ? 'first' : ''}">
     ${icon(tone)}
@@ -108,6 +121,9 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       ${queue === undefined || shows ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
       ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
+      ${retries === undefined ? nothing : actionButton('Run now…', () => actions.runNow(retries))}
+      ${retries === undefined ? nothing : html`<a class="b" href=${linkTo(retries)}>Show jobs</a>`}
+      ${job === undefined ? nothing : html`<a class="b" href=${linkTo({ view: 'jobs', job })}>Show job</a>`}
       ${shows === 'schedules' ? html`<a class="b" href=${linkTo({ view: 'schedules', text: type })}>Show schedules</a>` : nothing}
       ${shows === 'queues' ? html`<a class="b" href=${linkTo({ view: 'queues' })}>Show settings</a>` : nothing}
       ${shows === 'workers' ? html`<a class="b" href=${linkTo({ view: 'workers' })}>Show workers</a>` : nothing}
@@ -134,7 +150,7 @@ function flow({ now, queues, stats, errors, active, processes }: PageData): Cont
   const oldest = Math.max(0, ...waiting);
   const stranded = strandedNote(active, processes);
   const alive = processes?.filter(({ state }) => state === 'alive').length;
-  const died = errors?.last_hour ?? 0;
+  const [died, period] = errors?.last_hour ? [errors.last_hour, 'hour'] : [errors?.last_day ?? 0, '24 hours'];
   const more = errors?.has_more && died === errors.looked_at ? '+' : '';
   const notes: Partial<Record<State, TemplateResult>> = {
     ready: html`<small class=${oldest > LATE_MS ? 'late' : ''}
@@ -143,9 +159,9 @@ function flow({ now, queues, stats, errors, active, processes }: PageData): Cont
     active: html`<small class=${stranded ? 'late dead' : ''}>${stranded ?? (alive ? `${processCount(alive)} alive` : nothing)}</small>`,
     done: html`<small>recently finished</small>`,
     dead: html`<small class=${died > 0 ? 'late' : ''}
-      >${died > 0 ? `${count(died)}${more} in the last hour` : errors === null ? 'checking…' : 'none in the last hour'}</small
+      >${died > 0 ? `${count(died)}${more} in the last ${period}` : errors === null ? 'checking…' : 'none in the last 24 hours'}</small
     >`,
-    delayed: html`<small>for a time, children or a signal</small>`,
+    delayed: html`<small>for a time, retry, children or signal</small>`,
   };
   const listOf = (state: State) =>
     linkTo(state === 'ready' && parked > stats.ready ? { view: 'jobs', state: 'delayed', waits: 'group' } : { view: 'jobs', state });
@@ -192,7 +208,7 @@ function typeTable(activity: ActivityDto | null): Content {
   </section>`;
 }
 
-export function errorList(groups: readonly ErrorGroupDto[]): TemplateResult {
+export function errorList(groups: readonly (ErrorGroupDto | RetryGroupDto)[], now: number): TemplateResult {
   const largest = Math.max(1, ...groups.map((group) => group.jobs));
   if (groups.length === 0) return html`<p><small>There are no dead jobs.</small></p>`;
   return html`<ul class="why">
@@ -201,14 +217,26 @@ export function errorList(groups: readonly ErrorGroupDto[]): TemplateResult {
         html`<li>
           <a .style=${`--w:${(group.jobs / largest) * 100}%`} href=${linkToGroup(group)}>
             <b class="n">${count(group.jobs)}</b><code><bdi>${errorSummary(group.error)}</bdi></code
-            ><small>${group.type}</small>
+            ><small>${whereAndWhen(group, now)}</small>
           </a>
         </li>`,
     )}
   </ul>`;
 }
 
-export function linkToGroup({ queue, type, error }: ErrorGroupDto): string {
+function whereAndWhen(group: ErrorGroupDto | RetryGroupDto, now: number): string {
+  const [firstAt, step] = 'last_hour' in group ? [group.earliest_at] : [group.first_at, group.step];
+  const [first, last] = [firstAt ?? group.first_at, group.last_at].map((at) => moment(at, now));
+  return `${group.type}${step === undefined ? '' : `, step ${maskText(step)}`}, ${first === last ? `at ${last}` : `first at ${first}, last at ${last}`}`;
+}
+
+function retryList({ queue, type }: Pick<Address, 'queue' | 'type'>): Address {
+  return { view: 'jobs', retrying: 'true', queue, type };
+}
+
+export function linkToGroup(group: ErrorGroupDto | RetryGroupDto): string {
+  const { queue, type, error } = group;
+  const list: Address = 'last_hour' in group ? { view: 'jobs', state: 'dead', queue, type } : retryList(group);
   // In a search, `…` matches anything. It keeps credentials and invisible characters out of the URL and the search field.
-  return linkTo({ view: 'jobs', state: 'dead', queue, type, text: escapeControls(maskText(firstLine(error), '…'), () => '…') });
+  return linkTo({ ...list, text: escapeControls(maskText(firstLine(error), '…'), () => '…') });
 }

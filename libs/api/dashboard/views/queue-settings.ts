@@ -14,7 +14,7 @@ import {
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
-import { disagreement, processCount } from './problems.js';
+import { disagreement, processCount } from '@orchd/api/problems';
 import { invalidField, openForm } from '../components/form.js';
 import { dateTime } from '../components/format.js';
 import type { PageData } from '../data/page-data.js';

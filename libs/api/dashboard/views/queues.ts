@@ -14,8 +14,8 @@ import {
 import { linkTo } from '../data/address.js';
 import { call, pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
-import { LATE_MS, strandedNote } from './problems.js';
-import { shownCount, STATE_NAMES, waitingSince, type State } from '../components/states.js';
+import { LATE_MS, strandedNote, waitingSince } from '@orchd/api/problems';
+import { shownCount, STATE_NAMES, type State } from '../components/states.js';
 import { count, duration, roughly } from '../components/format.js';
 
 /** A longer table would push the rest of the page out of sight, so only paused queues and the busiest ones are shown. */

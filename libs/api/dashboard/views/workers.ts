@@ -16,7 +16,7 @@ import {
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
-import { isStranded, processCount, strandedNote } from './problems.js';
+import { isStranded, processCount, strandedNote } from '@orchd/api/problems';
 import { bytes, count, duration, fromNow, jobs, shortId } from '../components/format.js';
 import { actOnOne } from './job-actions.js';
 import type { PageData } from '../data/page-data.js';

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
+import { RetryingJobs } from '../monitoring/retrying-jobs.js';
 import { ActivityQueryDto, ListErrorsQueryDto, type ActivityDto, type ErrorsDto } from '../monitoring/stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -25,6 +26,7 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     private readonly storage: StorageAdapter,
     private readonly queue: QueueService,
     private readonly dead: DeadJobs,
+    private readonly retrying: RetryingJobs,
     private readonly slotWaits: SlotWaits,
   ) {}
 
@@ -40,13 +42,13 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     clearInterval(this.#timer);
   }
 
-  /** List the errors of dead jobs. The 10,000 jobs that died most recently are grouped by queue, type and error. */
+  /** List the errors of dead and retrying jobs, grouped by queue, type and error. It covers the 10,000 jobs that died most recently. */
   @Get('errors')
   @Operation({ id: 'listErrors', scope: 'read', query: ListErrorsQueryDto, responses: { 200: 'The error groups.' } })
   async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
-    const answer = await this.dead.errors();
-    return { ...answer, errors: answer.errors.slice(0, limit) };
+    const [dead, retries] = await Promise.all([this.dead.errors(), this.retrying.summary()]);
+    return { ...dead, ...retries, errors: dead.errors.slice(0, limit), retrying: retries.retrying?.slice(0, limit) };
   }
 
   /** Get the activity of all processes in the last hour. The figures are at most 10 seconds old. */

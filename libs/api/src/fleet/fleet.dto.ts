@@ -103,6 +103,8 @@ export interface ProcessDto {
   readonly running: readonly RunningJobDto[];
   /** The resident set size. */
   readonly memory_bytes: number | null;
+  /** How long its writes to the storage have taken at least, in the last 10 seconds. It is absent if the process does not report it. */
+  readonly storage_latency_ms?: number;
 }
 
 /** The processes with workers, sorted by id. */
@@ -130,6 +132,7 @@ export function toProcessDto(process: FleetProcess): ProcessDto {
     busy,
     running: process.running.map(({ ranMs, ...job }) => ({ ...job, ran_ms: ranMs })),
     memory_bytes: process.memoryBytes,
+    storage_latency_ms: process.storageLatencyMs,
   };
 }
 

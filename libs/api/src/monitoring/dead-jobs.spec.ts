@@ -25,6 +25,8 @@ it('groups by queue, type and first line, and reports when a new group first app
     type: 'mail.send',
     jobs: 3,
     last_hour: 2,
+    last_day: 3,
+    earliest_at: NOW - 2 * HOUR,
     first_at: NOW - 10,
     last_at: NOW - 5,
   });

@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
+import { RetryingJobs } from './retrying-jobs.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
 import { listQueues } from '../queues/queue-list.js';
@@ -66,6 +67,10 @@ const LABELLED = {
   dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type. Only the 10,000 most recent are counted.', ['queue', 'type']],
   unserved: ['orchd_unserved_jobs', 'Ready jobs for which this process has no handler or no workers.', ['queue', 'type', 'reason']],
   unservedAge: ['orchd_unserved_oldest_seconds', 'How long the oldest unserved job has waited.', ['queue', 'type', 'reason']],
+  retrying: ['orchd_retrying_jobs', 'Jobs that await a retry of the job or of a step. In a large backlog, it is a lower bound.', ['queue', 'type']],
+  failing: ['orchd_failing_runs_ratio', 'Share of the recent runs in all processes that failed. It is absent unless the type is failing.', ['queue', 'type']],
+  suspects: ['orchd_crash_suspects', 'Unfinished jobs that were running during repeated crashes of their processes.', []],
+  latency: ['orchd_storage_latency_seconds', 'How long a write takes at least, for the process with workers that waits longest.', []],
   processes: ['orchd_processes', 'Processes with workers, by state: alive, draining or missing.', ['state']],
   overdue: ['orchd_schedules_overdue', 'Stored schedules whose run is more than a minute late, by job type.', ['type']],
 } as const;
@@ -81,6 +86,7 @@ export class MetricsController {
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
     private readonly dead: DeadJobs,
+    private readonly retrying: RetryingJobs,
     private readonly slotWaits: SlotWaits,
     private readonly remote: RemoteWorkers,
     { registry }: DeliveryMetrics,
@@ -105,7 +111,7 @@ export class MetricsController {
   async get(): Promise<string> {
     await this.queue.backlogRefresh.run();
     const reading = this.storage.recentCounts();
-    const [cached, counts, queues, unserved, dead, overdue, processes] = await Promise.all([
+    const [cached, counts, queues, unserved, dead, retries, overdue, processes] = await Promise.all([
       this.#read(reading, null),
       this.#read(
         reading.then((recent) => (recent ? recent.counts : this.storage.counts())),
@@ -118,6 +124,7 @@ export class MetricsController {
       ),
       this.#read(this.queue.unserved({ sample: true }), []),
       this.#read(this.dead.errors(), null),
+      this.#read(this.retrying.summary(), null),
       this.#read(this.queue.schedules.overdue(), []),
       this.#read(this.queue.fleet.processes(), null),
     ]);
@@ -127,11 +134,13 @@ export class MetricsController {
     else gauges.countsAge.remove();
     for (const [state, count] of Object.entries(counts ? byState(counts, queues) : {})) gauges.jobs.set({ state }, count);
     for (const queue of mostRelevant(queues)) this.#setQueue(queue);
-    const kinds = new Set<string>();
-    for (const { queue, type, jobs } of dead?.errors ?? []) {
-      if (kinds.size < MAX_QUEUES) kinds.add(`${queue} ${type}`);
-      if (kinds.has(`${queue} ${type}`)) gauges.dead.inc({ queue, type }, jobs);
-    }
+    addByType(gauges.dead, dead?.errors, ({ jobs }) => jobs);
+    addByType(gauges.retrying, retries?.retrying, ({ jobs }) => jobs);
+    addByType(gauges.failing, retries?.failing, ({ runs, failed }) => (runs === 0 ? 1 : failed / runs));
+    gauges.suspects.set(retries?.crashes?.suspects ?? 0);
+    const latenciesMs = processes?.flatMap(({ state, storageLatencyMs: ms }) => (state === 'missing' ? [] : (ms ?? []))) ?? [];
+    if (latenciesMs.length > 0) gauges.latency.set(Math.max(...latenciesMs) / MS_PER_S);
+    else gauges.latency.remove();
     for (const { queue, type, reason, ready, oldestAt } of unserved.slice(0, MAX_QUEUES)) {
       gauges.unserved.set({ queue, type, reason }, ready);
       gauges.unservedAge.set({ queue, type, reason }, secondsSince(oldestAt));
@@ -181,6 +190,15 @@ export class MetricsController {
 function byState(counts: JobCounts, queues: readonly QueueDto[]): Record<string, number> {
   const parked = queues.reduce((sum, queue) => sum + (queue.waiting_for_slot ?? 0), 0);
   return parked === 0 ? { ...counts } : { ...counts, delayed: Math.max(0, counts.delayed - parked), waiting_for_slot: parked };
+}
+
+function addByType<T extends { queue: string; type: string }>(gauge: Gauge, rows: readonly T[] = [], valueOf: (row: T) => number): void {
+  const kinds = new Set<string>();
+  for (const row of rows) {
+    const { queue, type } = row;
+    if (kinds.size < MAX_QUEUES) kinds.add(`${queue} ${type}`);
+    if (kinds.has(`${queue} ${type}`)) gauge.inc({ queue, type }, valueOf(row));
+  }
 }
 
 function secondsSince(at: number): number {

@@ -1,10 +1,10 @@
 import type { Job, QueueService } from '@orchd/queue';
 import { LIMITS } from '@orchd/storage/core';
+import { MAX_ERROR_LENGTH, type Failed } from './error-causes.js';
 
-export type Death = Pick<Job, 'id' | 'epoch' | 'queue' | 'type' | 'finishedAt'> & { readonly error: { readonly message: string } | null };
+export type Death = Pick<Job, 'id' | 'epoch' | 'finishedAt'> & Failed;
 
 const MAX_JOBS = 10_000;
-const MAX_ERROR_LENGTH = 300;
 /** Each further page is ten times as large. */
 const FIRST_PAGE = 10;
 /** This many jobs are cheap enough to be read again whenever their count is unexpected. */

@@ -101,22 +101,84 @@ export interface ErrorGroupDto {
   readonly jobs: number;
   /** How many of the jobs died in the last hour. */
   readonly last_hour: number;
+  /** How many of the jobs died in the last 24 hours. */
+  readonly last_day?: number;
+  /** When the first of the jobs died, in epoch ms. */
+  readonly earliest_at?: number;
   /** When the first job of the last hour died, in epoch ms. It equals `last_at` if none died in the last hour. */
   readonly first_at: number;
   /** When the last job died, in epoch ms. */
   readonly last_at: number;
 }
 
-/** The errors of the jobs that died most recently. */
+/** Jobs with the same queue, type and error that await a retry, either of the whole job or of a step. */
+export interface RetryGroupDto {
+  /** The first line of the last error, with `…` for the parts that vary between jobs. */
+  readonly error: string;
+  readonly queue: string;
+  readonly type: string;
+  /** The step that failed, if the jobs have it in common. */
+  readonly step?: string;
+  /** The number of jobs in the group. */
+  readonly jobs: number;
+  /** The earliest time at which one of the jobs is known to have had the error, in epoch ms. */
+  readonly first_at: number;
+  /** When one of the jobs last had the error, in epoch ms. */
+  readonly last_at: number;
+}
+
+/** A job type that has jobs awaiting a retry, and of whose recent runs at least a quarter have failed. */
+export interface FailingTypeDto {
+  readonly queue: string;
+  readonly type: string;
+  /** The most frequent error. */
+  readonly error: string;
+  /** The step in which that error occurs. */
+  readonly step?: string;
+  /** How many jobs await a retry. */
+  readonly jobs: number;
+  /** The runs of the last five minutes, or of a longer time if there were fewer than 20. It is 0 if none is known from the last hour. */
+  readonly runs: number;
+  /** How many of those runs failed. */
+  readonly failed: number;
+  /** When the failures started, in epoch ms. They may have started earlier if that is about an hour ago. */
+  readonly since: number;
+}
+
+/** The jobs that were running during repeated crashes. The other fields describe the one that was requeued most often. */
+export interface CrashesDto {
+  /** The number of those jobs. */
+  readonly suspects: number;
+  readonly id: string;
+  readonly queue: string;
+  readonly type: string;
+  readonly requeues: number;
+  /** Whether no other suspect was requeued as often. */
+  readonly stands_out: boolean;
+  /** When it was last requeued, in epoch ms. */
+  readonly last_at: number;
+}
+
+/** The errors of the jobs that died most recently, and of those that await a retry. */
 export interface ErrorsDto {
-  /** The groups, sorted by their size in the last hour and then by their total size. */
+  /** The groups of dead jobs, sorted by their size in the last hour, then in the last day, and then in total. */
   readonly errors: readonly ErrorGroupDto[];
   /** How many jobs died in the last hour, across all groups. */
   readonly last_hour: number;
+  /** How many jobs died in the last 24 hours. It is absent if there are no dead jobs. */
+  readonly last_day?: number;
   /** How many dead jobs were examined. */
   readonly looked_at: number;
   /** Whether there are older dead jobs that were not examined. */
   readonly has_more: boolean;
+  /** The groups of jobs that await a retry, largest first. This and the next two fields are absent if there are none. */
+  readonly retrying?: readonly RetryGroupDto[];
+  /** Whether the numbers of those jobs are lower bounds, because only a sample was examined. */
+  readonly retrying_partial?: boolean;
+  /** The types that are failing. The one with the most jobs comes first. */
+  readonly failing?: readonly FailingTypeDto[];
+  /** It is absent unless unfinished jobs have repeatedly lost their process, most recently within the last hour. */
+  readonly crashes?: CrashesDto;
 }
 
 /** How fast a queue's jobs arrive and finish. Each figure is an estimate over the last one or two minutes, and null if it is unknown. */

@@ -1,5 +1,6 @@
 import type { Clock, StorageAdapter } from '@orchd/storage/core';
 import { MINUTE_MS, MINUTES, namePrefix, percentileMs, type FigurePart, type FigureRecorder, type FigureRow } from './figure-recorder.js';
+import { recentRuns, type RecentRuns } from './recent-runs.js';
 import { KINDS, readRecords } from './records.js';
 
 /** The runs of one job type in the last hour, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
@@ -53,9 +54,17 @@ export class ActivityReader {
   ) {}
 
   async read(onlyQueue?: string): Promise<FleetActivity> {
+    return summarize(await this.#current(), this.clock.wallMs(), onlyQueue);
+  }
+
+  async recentRuns(): Promise<RecentRuns[]> {
+    return recentRuns(await this.#current(), this.clock.wallMs());
+  }
+
+  async #current(): Promise<FigurePart[]> {
     if (this.clock.monoMs() - this.#readMs >= FRESH_MS) await (this.#reading ??= this.#refresh().finally(() => (this.#reading = null)));
     for (const [name, part] of this.own.latest()) this.#parts.set(name, part);
-    return summarize([...this.#parts.values()], this.clock.wallMs(), onlyQueue);
+    return [...this.#parts.values()];
   }
 
   async #refresh(): Promise<void> {

@@ -7,8 +7,8 @@ export const MINUTE_MS = 60_000;
 export const MINUTES = 60;
 /** Figures are stored this long after they change, so a busy process makes one write per interval and an idle one makes none. */
 const STORE_AFTER_MS = 5000;
-/** A row has at most 600 bytes, so this many fit in a shared record. */
-const ROWS_PER_RECORD = 100;
+/** A row has at most 800 bytes, so this many fit in a shared record. */
+const ROWS_PER_RECORD = 80;
 /** The upper bounds of the buckets of run times, from 1 ms to 14 hours. They are fixed, so that the counts of different processes can be added. */
 const BOUNDS_MS = Array.from({ length: 24 }, (_, i) => [1, 2, 5][i % 3]! * 10 ** Math.floor(i / 3));
 
@@ -20,6 +20,8 @@ export interface FigureRow {
   done: number;
   /** Attempts of jobs or steps that failed, hung or timed out. */
   failed: number;
+  /** The id of the job that failed last. Version 0.5.0 does not write it. */
+  failedJob?: string;
   died: number;
   longestWaitMs: number;
   /** The sum of the waits that handlers requested with `RateLimited`. It is absent if there were none. */
@@ -63,11 +65,14 @@ export class FigureRecorder {
   ) {}
 
   /** Records a finished delivery. A snooze or a cancellation does not count as a run. */
-  ran(job: Kind, outcome: RunOutcome, ranMs: number, waitedMs: number | null = null): void {
+  ran(job: Kind & { readonly id?: string }, outcome: RunOutcome, ranMs: number, waitedMs: number | null = null): void {
     if (outcome === 'snoozed' || outcome === 'cancelled') return;
     const row = this.#rowOf(job);
     if (outcome === 'done') row.done++;
-    else if (outcome !== 'waited') row.failed++;
+    else if (outcome !== 'waited') {
+ row.failed++;
+ row.failedJob = job.id;
+}
     const bucket = bucketOf(ranMs);
     row.runs[bucket] = (row.runs[bucket] ?? 0) + 1;
     if (waitedMs !== null && waitedMs > row.longestWaitMs) row.longestWaitMs = waitedMs;

@@ -9,6 +9,7 @@ import { FigureRecorder } from './figure-recorder.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
+import { StorageLatency } from './storage-latency.js';
 
 const HEARTBEAT_MS = 5000;
 /** Three heartbeats can be lost before a process counts as missing. It then stays listed long enough for an alert and a person to react. */
@@ -83,6 +84,8 @@ export class FleetMember {
 
 /** What a heartbeat needs to know about its pool. */
 export interface HeartbeatSource {
+  /** Heartbeats do not wait for the disk, so only the settles reveal that it is slow. */
+  readonly settleLatency: StorageLatency;
   active(): Delivery[];
   types(): readonly string[];
   isShuttingDown(): boolean;
@@ -95,6 +98,9 @@ export interface HeartbeatSource {
 class Heartbeat extends PeriodicService {
   protected readonly name = 'heartbeat';
   protected override readonly ticksAtStart = true;
+  readonly #latency = new StorageLatency();
+  /** One slow reading is only a hiccup, so the lower of two is reported. */
+  #latenciesMs: readonly [latest: number, previous: number] = [0, 0];
   #startedAt: number | null = null;
 
   constructor(
@@ -129,10 +135,11 @@ class Heartbeat extends PeriodicService {
   protected async tick(): Promise<void> {
     this.#startedAt ??= this.clock.wallMs();
     this.figures.markPresent();
+    this.#latenciesMs = [Math.max(this.#latency.read(), this.source.settleLatency.read()), this.#latenciesMs[0]];
     const running = this.source
       .active()
       .flatMap(({ job, steps }) => steps?.running().map(({ name, startedAt }): ReportedStep => [job.id, job.epoch, name, startedAt]) ?? []);
-    await writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running, this.source.schedules());
+    await this.#latency.time(writeHeartbeat(this.storage, this.#status(this.#startedAt), TERMS, running, this.source.schedules()));
   }
 
   #status(startedAt: number): ProcessStatus {
@@ -155,6 +162,7 @@ class Heartbeat extends PeriodicService {
       types: this.source.types(),
       busy: running.length,
       running: running.sort((a, b) => b.ranMs - a.ranMs).slice(0, REPORTED.jobs),
+      storageLatencyMs: Math.round(Math.min(...this.#latenciesMs)),
       memoryBytes: process.memoryUsage.rss(),
       ...(rateLimits.length > 0 && { rateLimits: Object.fromEntries(rateLimits) }),
     };

@@ -5,6 +5,7 @@ import { ActivityReader, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
 import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
+import type { RecentRuns } from './recent-runs.js';
 import { KINDS, ORDERS_CHANNEL, recordName } from './records.js';
 
 /** An order outlives the entry of a missing process, so that a frozen process still finds it when it continues. */
@@ -78,6 +79,11 @@ export class Fleet {
   /** Resolves with the figures of the last hour for one queue, or for all queues combined. They are at most 10 seconds old. */
   activity(queue?: string): Promise<FleetActivity> {
     return this.#activity.read(queue);
+  }
+
+  /** @internal For the API, which reports the types that are failing. */
+  recentRuns(): Promise<RecentRuns[]> {
+    return this.#activity.recentRuns();
   }
 
   /** @internal For workers outside a pool, which must follow the same orders. */

@@ -42,6 +42,8 @@ export interface ProcessStatus {
   readonly running: readonly RunningJob[];
   /** The resident set size. */
   readonly memoryBytes: number | null;
+  /** How long a write to the storage has taken at least, in the last 10 seconds. Version 0.5.0 does not report it. */
+  readonly storageLatencyMs?: number;
   /** For up to 20 queues that a handler of this process has paused with `RateLimited`, how many milliseconds of the wait were left. */
   readonly rateLimits?: Readonly<Record<string, number>>;
 }

@@ -1,5 +1,6 @@
 import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
+import { StorageLatency } from '../../fleet/storage-latency.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
@@ -21,6 +22,7 @@ export interface Settle {
  * only counted.
  */
 export class PendingSettles {
+  readonly latency = new StorageLatency();
   #size = 0;
   readonly #sizeByQueue = new Map<string, number>();
   #isClosed = false;
@@ -55,7 +57,7 @@ export class PendingSettles {
   }
 
   #send(settle: Settle, failures: number, giveUpAtMs: number): void {
-    settle.send().then(
+    this.latency.time(settle.send()).then(
       () => {
         settle.onStored?.();
         if (settle.cancelled) this.settings.deliveryEvents.emit({ kind: 'revoked', job: settle.job });

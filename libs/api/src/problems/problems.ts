@@ -1,31 +1,11 @@
-import type { ErrorGroupDto, ListedJobDto, ListedScheduleDto, QueueDto, QueueSettingsDto, StatsDto, UnservedJobsDto } from '@orchd/api';
-import { maskText } from '@orchd/api/safe-text';
-import { clockMinute, count, duration, fromNow, jobs } from '../components/format.js';
-import { waitingSince } from '../components/states.js';
-import type { PageData } from '../data/page-data.js';
-
-export interface Problem {
-  readonly tone: 'dead' | 'waiting' | 'paused';
-  readonly title: string;
-  readonly text: string;
-  readonly error?: string;
-  /** The queue that the user is offered to pause or resume. */
-  readonly queue?: string;
-  readonly type?: string;
-  readonly isPaused?: boolean;
-  /** Whether jobs are still dying, so that pausing the queue is the main action. */
-  readonly isUrgent?: boolean;
-  /** The dead jobs that this is about. */
-  readonly group?: ErrorGroupDto;
-  /** The view that has more details. */
-  readonly shows?: 'waiting' | 'slots' | 'queues' | 'workers' | 'schedules';
-}
-
-export interface Facts extends Pick<PageData, 'now' | 'queues' | 'errors' | 'processes' | 'settings' | 'active'> {
-  readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved' | 'counts_age_ms'> | null;
-  readonly groups?: PageData['groups'];
-  readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
-}
+import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
+import type { UnservedJobsDto } from '../monitoring/stats.dto.js';
+import type { QueueDto } from '../queues/queue.dto.js';
+import { maskText } from '../safe-text.js';
+import { crashes, dying, failingRuns, fewDeaths } from './failure-problems.js';
+import { count, duration, fromNow, jobs, moment } from './format.js';
+import type { Facts, Problem } from './problem.js';
+import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
 
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
@@ -53,7 +33,9 @@ export function findProblems(facts: Facts): Problem[] {
       text: 'The storage did not count them in time. Pausing queues and deleting jobs do not depend on the counts.',
     });
   const unclaimed = noProcessClaims(facts);
-  found.push(...[unclaimed, missingProcesses(facts)].filter((problem) => problem !== null));
+  const failing = (errors?.failing ?? []).slice(0, MAX_ERRORS).map((type) => failingRuns(type, facts));
+  // Causes come before their effects. For example, crashes leave processes missing and jobs unclaimed.
+  found.push(...[crashes(facts), unclaimed, ...failing, missingProcesses(facts), slowStorage(facts)].filter((problem) => problem !== null));
   const fresh = (errors?.errors ?? []).filter(({ last_hour }) => last_hour > 0).toSorted((a, b) => b.last_hour - a.last_hour);
   // The remaining errors appear under "Why jobs died".
   const worst = fresh.slice(0, MAX_ERRORS);
@@ -83,6 +65,28 @@ export function findProblems(facts: Facts): Problem[] {
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
   found.push(...worst.slice(incidents.length).map((group) => fewDeaths(group, now)));
   return found;
+}
+
+/** Returns the headline for when there is no problem. It mentions the deaths of the last day, which may have happened overnight. */
+export function allClear({ now, queues, stats, errors }: Facts): Pick<Problem, 'title' | 'text'> {
+  const oldest = queues.reduce((at, queue) => Math.min(at, waitingSince(queue) ?? now), now);
+  const { last_day: died = 0, errors: groups = [], retrying = [] } = errors ?? {};
+  const atLeast = errors?.has_more && died === errors.looked_at ? 'at least ' : '';
+  const lastAt = Math.max(...groups.map((group) => group.last_at));
+  const retries = retrying.reduce((sum, group) => sum + group.jobs, 0);
+  const sentences = [
+    died === 0
+      ? 'No jobs died in the last 24 hours.'
+      : `In the last 24 hours, ${atLeast}${jobs(died)} died, most recently at ${moment(lastAt, now)}.`,
+    retries > 0 && `${jobs(retries)} ${retries === 1 ? 'awaits' : 'await'} a retry.`,
+    oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : !stats?.waiting_for_slot && !retries && 'No jobs are waiting.',
+  ];
+  return { title: 'All queues are keeping up', text: sentences.filter(Boolean).join(' ') };
+}
+
+/** Returns since when the oldest job of a queue has been waiting for a worker or a slot. */
+export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: QueueDto): number | null {
+  return parked === undefined ? ready : Math.min(parked, ready ?? parked);
 }
 
 function areWaiting(waiting: number): string {
@@ -159,86 +163,6 @@ function overdueSchedules(overdue: Facts['overdue'], now: number): Problem {
   const title = overdue.length === 1 ? `The schedule ${name} is overdue` : `${count(overdue.length)} schedules are overdue`;
   const text = `${name} was due ${duration(now - (dueAt ?? now))} ago. Start a process that has a handler for ${type} and workers for its queue.`;
   return { tone: 'waiting', title, text, type: overdue.every((one) => one.type === type) ? type : undefined, shows: 'schedules' };
-}
-
-function fewDeaths(group: ErrorGroupDto, now: number): Problem {
-  const { type, last_hour: died, last_at: last, error } = group;
-  const text = `${died === 1 ? 'It' : 'The last one'} died ${duration(now - last)} ago.`;
-  return { tone: 'dead', title: `${jobs(died)} of type ${type} died in the last hour`, text, error, group };
-}
-
-function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number): Problem {
-  const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
-  const counts = queues.find((one) => one.queue === queue);
-  // A pause that expires by itself, such as a rate limit, is not a response to the deaths and does not stop them for long.
-  const isPaused = counts?.paused === true && counts.paused_until === undefined;
-  const isOngoing = now - last < 60_000;
-  const took = last - first;
-  const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
-  const title = isPaused
-    ? `${queue} is paused after ${jobs(died)} of type ${type} died`
-    : `${type} is failing: ${jobs(died)} died ${inTime}`;
-  const text = isPaused
-    ? `No more jobs will die while ${queue} is paused. Fix the cause, resume ${queue}, then retry 10 as a test.`
-    : isOngoing
-      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}Pause the queue, fix the cause, then retry.`
-      : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
-  return { tone: 'dead', title, text, error, queue, isPaused, isUrgent: isOngoing, group };
-}
-
-/** A deploy can leave a short gap between the last old process and the first new one. */
-const UNCLAIMED_MS = 10_000;
-
-/** Whether a job is stored as running although its process has stopped sending heartbeats. */
-export function isStranded({ owner }: Pick<ListedJobDto, 'owner'>, processes: Facts['processes']): boolean {
-  return processes?.some(({ id, state }) => id === owner && state === 'missing') ?? false;
-}
-
-export function processCount(value: number): string {
-  return `${count(value)} ${value === 1 ? 'process' : 'processes'}`;
-}
-
-/** Describes the jobs that missing processes hold, such as `4 in missing processes`. It is null if there are none. */
-export function strandedNote(active: readonly ListedJobDto[], processes: Facts['processes']): string | null {
-  const stranded = active.filter((job) => isStranded(job, processes));
-  if (stranded.length === 0) return null;
-  return `${count(stranded.length)} in ${new Set(stranded.map(({ owner }) => owner)).size === 1 ? 'a missing process' : 'missing processes'}`;
-}
-
-function missingProcesses({ now, processes, active }: Facts): Problem | null {
-  const missing = processes?.filter(({ state }) => state === 'missing') ?? [];
-  const [first] = missing;
-  if (first === undefined) return null;
-  const isOne = missing.length === 1;
-  const silentMs = now - Math.max(...missing.map((process) => process.last_heartbeat_at));
-  const held = active.filter((job) => isStranded(job, processes)).length;
-  const sentences = [
-    `${isOne ? 'It has' : 'They have'} sent no heartbeat for ${duration(silentMs)}, so ${isOne ? 'it' : 'each'} was killed, is frozen or cannot reach the storage.`,
-    held > 0 &&
-      `${isOne ? 'It still holds' : 'They still hold'} ${jobs(held)}, which another process will run once the ${held === 1 ? 'lease has' : 'leases have'} expired.`,
-    `Restart ${isOne ? 'it' : 'them'}, or dismiss a process that has been replaced.`,
-  ];
-  const title = isOne ? `The process ${first.id} is missing` : `${processCount(missing.length)} are missing`;
-  return { tone: 'dead', title, text: sentences.filter(Boolean).join(' '), shows: 'workers' };
-}
-
-/** Version 0.2.0 sends no heartbeats, so a running job with an unlisted owner suggests that such a process is at work. */
-function noProcessClaims({ now, processes, active, queues }: Facts): Problem | null {
-  if (processes === null || processes.some(({ state }) => state === 'alive')) return null;
-  if (active.some(({ owner }) => !processes.some(({ id }) => id === owner))) return null;
-  const waiting = queues.filter(({ paused, ready }) => !paused && ready > 0);
-  const waitedMs = now - Math.min(now, ...waiting.map(({ oldest_at: at }) => at ?? now));
-  if (waitedMs <= UNCLAIMED_MS) return null;
-  const total = waiting.reduce((sum, { ready }) => sum + ready, 0);
-  const advice = processes.some(({ stopped, state }) => stopped && state !== 'missing')
-    ? 'Resume a stopped process.'
-    : 'Start a process with workers.';
-  return {
-    tone: 'dead',
-    title: `${jobs(total)} ${total === 1 ? 'is' : 'are'} waiting, and no listed process is claiming jobs`,
-    text: `The oldest has waited for ${duration(waitedMs)}. ${advice} Processes of version 0.2.0 and earlier are not listed.`,
-    shows: 'workers',
-  };
 }
 
 export function disagreement({ queue, disagreements }: QueueSettingsDto): Problem | null {

@@ -1,0 +1,129 @@
+import { Injectable } from '@nestjs/common';
+import { isCrashSuspect, lastFailure, QueueService, type Job, type JobFailure, type RecentRuns } from '@orchd/queue';
+import { StorageAdapter } from '@orchd/storage/core';
+import { CostlyAnswer } from './costly-answer.js';
+import { groupByCause, groupsOf, MAX_ERROR_LENGTH } from './error-causes.js';
+import type { CrashesDto, ErrorsDto, FailingTypeDto, RetryGroupDto } from './stats.dto.js';
+
+/** Storages have no index of retrying jobs. A few jobs of each state are always read, and more only for the types that have failures. */
+const SAMPLE = { always: 100, ofType: 1000, types: 5, patienceMs: 100 } as const;
+/** This many retrying jobs are an incident if nothing is known about the runs of their type, as during a backoff of several hours. */
+const MANY_JOBS = 5;
+/** Crashes are reported for this long after the last one. */
+const CRASH_MS = 3_600_000;
+
+type Kind = Pick<Job, 'queue' | 'type'>;
+type Retries = Pick<ErrorsDto, 'retrying' | 'retrying_partial' | 'failing' | 'crashes'>;
+
+/** Finds the jobs that await a retry, and decides which types are failing. The dashboard, the CLI and the alerts all show this verdict. */
+@Injectable()
+export class RetryingJobs {
+  readonly #sample = new CostlyAnswer(() => this.#readSample());
+  #runs: readonly RecentRuns[] = [];
+
+  constructor(
+    private readonly queue: QueueService,
+    private readonly storage: StorageAdapter,
+  ) {}
+
+  async summary(): Promise<Retries> {
+    const runs = (this.#runs = await this.queue.fleet.recentRuns());
+    const { jobs, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
+    return { ...summarize(jobs.filter(failureOf), runs, isPartial), crashes: crashesOf(jobs.filter(isCrashing)) };
+  }
+
+  async #readSample(): Promise<{ jobs: Job[]; isPartial: boolean }> {
+    const found = new Map<string, Job>();
+    const keep = (job: Job | null): void => {
+      if (job?.finishedAt === null && (failureOf(job) || isCrashing(job))) found.set(job.id, job);
+    };
+    const read = async (state: Job['state'], limit: number, kind?: Kind): Promise<boolean> => {
+      // A retry is older than most ready jobs, and newer than most jobs that were scheduled far ahead.
+      const order = state === 'delayed' && this.storage.capabilities.newestFirst ? 'newest' : 'oldest';
+      const query = { queue: kind?.queue, type: kind?.type, state, order, limit } as const;
+      const page = await this.queue.list({ ...query, brief: true, patienceMs: SAMPLE.patienceMs });
+      page.jobs.forEach(keep);
+      return page.nextCursor !== null;
+    };
+    const failing = this.#runs.filter(isFailing);
+    const isPartial = await Promise.all(
+      (['delayed', 'ready', 'active'] as const).map(async (state) => {
+        if (!(await read(state, SAMPLE.always))) return false;
+        const kinds = groupsOf<Kind>([...failing, ...found.values(), ...this.#runs.filter(({ failed }) => failed > 0)], keyOf);
+        let hasMore = kinds.length > SAMPLE.types;
+        for (const [kind] of kinds.slice(0, SAMPLE.types)) hasMore = (await read(state, SAMPLE.ofType, kind)) || hasMore;
+        return hasMore;
+      }),
+    ).then((states) => states.includes(true));
+    // A large backlog can hide every retry from the lists.
+    const examples = isPartial ? failing.slice(0, SAMPLE.always).flatMap(({ failedJob }) => failedJob ?? []) : [];
+    for (const job of await Promise.all(examples.map((id) => this.queue.get(id)))) keep(job);
+    return { jobs: [...found.values()], isPartial };
+  }
+}
+
+function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartial: boolean): Retries {
+  if (jobs.length === 0) return {};
+  const runsOf = new Map(recent.map((runs) => [keyOf(runs), runs]));
+  const retrying = groupRetries(jobs);
+  const failing = groupsOf(retrying, keyOf).flatMap((groups): FailingTypeDto[] => {
+    const { queue, type, step, error, first_at: firstAt } = groups[0]!;
+    const jobs = groups.reduce((sum, group) => sum + group.jobs, 0);
+    const { runs = 0, failed = 0, failingSince } = runsOf.get(keyOf({ queue, type })) ?? {};
+    if (runs === 0 ? jobs < MANY_JOBS : failingSince === undefined) return [];
+    // The repeated attempts of one or two bad jobs can outnumber the successes of a quiet type.
+    if (jobs <= 2 && failed < runs && !isPartial) return [];
+    return [{ queue, type, step, error, jobs, runs, failed, since: Math.min(failingSince ?? firstAt, firstAt) }];
+  });
+  return { retrying, retrying_partial: isPartial, failing: failing.sort((a, b) => b.jobs - a.jobs) };
+}
+
+function groupRetries(jobs: readonly Job[]): RetryGroupDto[] {
+  const failures = jobs.map((job) => {
+    const { error, step, at } = failureOf(job)!;
+    const firstAt = Math.min(at, ...(job.earlierErrors ?? []).filter(({ message }) => message === error).map((earlier) => earlier.at));
+    return { queue: job.queue, type: job.type, error: { message: error.slice(0, MAX_ERROR_LENGTH) }, step, firstAt, at };
+  });
+  const groups = groupByCause(failures).map(({ error, jobs: same }) => {
+    const steps = new Set(same.map(({ step }) => step));
+    const { queue, type, step } = same[0]!;
+    const times = { first_at: Math.min(...same.map(({ firstAt }) => firstAt)), last_at: Math.max(...same.map(({ at }) => at)) };
+    return { error, queue, type, step: steps.size === 1 ? step : commonStep(steps), jobs: same.length, ...times };
+  });
+  return groups.sort((a, b) => b.jobs - a.jobs);
+}
+
+/** The steps of a loop have names such as `ship 17`. */
+function commonStep(steps: ReadonlySet<string | undefined>): string | undefined {
+  const patterns = new Set(Array.from(steps, (step) => step?.replaceAll(/\d+/g, '…')));
+  return patterns.size === 1 ? [...patterns][0] : undefined;
+}
+
+function failureOf(job: Job): JobFailure | undefined {
+  const { state, error, starts, attempts } = job;
+  // A retry that is running still counts, because a call to a service that is down can take longer than the backoff.
+  if (state === 'active') return error && attempts > 0 && starts === attempts + 1 ? { error: error.message, at: error.at } : undefined;
+  const failure = lastFailure(job);
+  // One killed process requeues many healthy jobs.
+  return error?.code === 'lease_expired' && failure?.step === undefined ? undefined : failure;
+}
+
+function isCrashing(job: Job): boolean {
+  return job.error?.code === 'lease_expired' && Date.now() - job.error.at < CRASH_MS && isCrashSuspect(job);
+}
+
+/** Suspects run one at a time, so the culprit soon has more requeues than the others. */
+function crashesOf(suspects: readonly Job[]): CrashesDto | undefined {
+  const [first, second] = suspects.toSorted((a, b) => b.requeues - a.requeues);
+  if (first === undefined) return undefined;
+  const { id, queue, type, requeues, error } = first;
+  return { suspects: suspects.length, id, queue, type, requeues, stands_out: requeues !== second?.requeues, last_at: error!.at };
+}
+
+function isFailing({ failingSince }: RecentRuns): boolean {
+  return failingSince !== undefined;
+}
+
+function keyOf({ queue, type }: Kind): string {
+  return `${queue} ${type}`;
+}

@@ -1,0 +1,60 @@
+import type { ErrorGroupDto, FailingTypeDto } from '../monitoring/stats.dto.js';
+import { maskText } from '../safe-text.js';
+import { clockMinute, count, duration, jobs, moment } from './format.js';
+import type { Facts, Problem } from './problem.js';
+
+/** Runs are recorded for an hour, so failures that are almost that old may have started earlier. */
+const KNOWN_MS = 55 * 60_000;
+
+export function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): Problem {
+  const { queue, type, step, error, jobs: waiting, runs, failed, since } = failing;
+  const isPaused = isHeld(queue, queues);
+  const where = step === undefined ? '' : ` at the step ${maskText(step)}`;
+  const title = isPaused
+    ? `${queue} is paused after ${type} failed${where}`
+    : `${type} has been failing${where} since ${moment(since, now)}${now - since > KNOWN_MS ? ' or earlier' : ''}`;
+  const sentences = [
+    runs > 0 && `${failed === runs ? 'All' : count(failed)} of its last ${count(runs)} runs failed.`,
+    `${errors?.retrying_partial ? 'At least ' : ''}${jobs(waiting)} ${waiting === 1 ? 'awaits' : 'await'} a retry.`,
+    isPaused ? `Fix the cause, then resume ${queue}.` : 'Pause the queue to save their attempts, fix the cause, then run them now.',
+  ];
+  return { tone: 'dead', title, text: sentences.filter(Boolean).join(' '), error, queue, isPaused, isUrgent: true, retrying: failing };
+}
+
+export function crashes({ now, errors }: Facts): Problem | null {
+  if (!errors?.crashes) return null;
+  const { suspects, id, type, requeues, stands_out: standsOut, last_at: lastAt } = errors.crashes;
+  const title = standsOut ? `A job of type ${type} seems to crash its process` : `${jobs(suspects)} were running during repeated crashes`;
+  const text = standsOut
+    ? `The job ${id} has been requeued ${requeues} times, last at ${moment(lastAt, now)}. Cancel it, or give its process more memory.`
+    : `The last crash was at ${moment(lastAt, now)}. Each process now runs only one of these jobs at a time, so that none can kill the others.`;
+  return { tone: 'dead', title, text, job: standsOut ? id : undefined };
+}
+
+export function fewDeaths(group: ErrorGroupDto, now: number): Problem {
+  const { type, last_hour: died, last_at: last, error } = group;
+  const text = `${died === 1 ? 'It' : 'The last one'} died ${duration(now - last)} ago.`;
+  return { tone: 'dead', title: `${jobs(died)} of type ${type} died in the last hour`, text, error, group };
+}
+
+export function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number): Problem {
+  const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
+  const isPaused = isHeld(queue, queues);
+  const isOngoing = now - last < 60_000;
+  const took = last - first;
+  const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
+  const title = isPaused
+    ? `${queue} is paused after ${jobs(died)} of type ${type} died`
+    : `${type} is failing: ${jobs(died)} died ${inTime}`;
+  const text = isPaused
+    ? `No more jobs will die while ${queue} is paused. Fix the cause, resume ${queue}, then retry 10 as a test.`
+    : isOngoing
+      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}Pause the queue, fix the cause, then retry.`
+      : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
+  return { tone: 'dead', title, text, error, queue, isPaused, isUrgent: isOngoing, group };
+}
+
+/** A pause that expires by itself, such as a rate limit, is not a response to the failures and does not stop them for long. */
+function isHeld(queue: string, queues: Facts['queues']): boolean {
+  return queues.some((one) => one.queue === queue && one.paused && one.paused_until === undefined);
+}

@@ -1,0 +1,40 @@
+import type { ProcessDto, QueueSettingsDto } from '../fleet/fleet.dto.js';
+import type { ListedJobDto } from '../jobs/job.dto.js';
+import type { ErrorGroupDto, ErrorsDto, FailingTypeDto, StatsDto } from '../monitoring/stats.dto.js';
+import type { GroupListDto } from '../queues/group.dto.js';
+import type { QueueDto } from '../queues/queue.dto.js';
+import type { ListedScheduleDto } from '../schedules/schedule.dto.js';
+
+export interface Problem {
+  readonly tone: 'dead' | 'waiting' | 'paused';
+  readonly title: string;
+  readonly text: string;
+  readonly error?: string;
+  /** The queue that the user is offered to pause or resume. */
+  readonly queue?: string;
+  readonly type?: string;
+  readonly isPaused?: boolean;
+  /** Whether jobs are still failing, so that pausing the queue is the main action. */
+  readonly isUrgent?: boolean;
+  /** The dead jobs that this is about. */
+  readonly group?: ErrorGroupDto;
+  /** The retrying jobs that this is about. */
+  readonly retrying?: Pick<FailingTypeDto, 'queue' | 'type'>;
+  /** The id of the job that this is about. */
+  readonly job?: string;
+  /** The view that has more details. */
+  readonly shows?: 'waiting' | 'slots' | 'queues' | 'workers' | 'schedules';
+}
+
+/** The responses from which problems are derived. A part that is null is unknown. */
+export interface Facts {
+  readonly now: number;
+  readonly stats: Pick<StatsDto, 'workers' | 'storage' | 'unserved' | 'counts_age_ms' | 'waiting_for_slot'> | null;
+  readonly queues: readonly QueueDto[];
+  readonly errors: ErrorsDto | null;
+  readonly processes: readonly ProcessDto[] | null;
+  readonly settings: readonly QueueSettingsDto[] | null;
+  readonly active: readonly ListedJobDto[];
+  readonly groups?: ReadonlyMap<string, GroupListDto | string>;
+  readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
+}

@@ -1,0 +1,56 @@
+import { MINUTE_MS, type FigurePart } from './figure-recorder.js';
+
+/** Runs are recent for this many minutes. Backoffs can be much longer, so the period is extended until it has this many runs. */
+const RECENT = { minutes: 5, runs: 20 } as const;
+/** A type is failing if at least this many of its recent runs, and this share of them, have failed. */
+const FAILING = { runs: 5, share: 0.25 } as const;
+
+/** @internal The latest runs of one queue and type in all processes. */
+export interface RecentRuns {
+  readonly queue: string;
+  readonly type: string;
+  readonly runs: number;
+  readonly failed: number;
+  /** The start of the minute since which too many runs have failed, in epoch milliseconds. It is absent if the type is not failing. */
+  readonly failingSince?: number;
+  /** A job that has failed in the latest minute with failures. */
+  readonly failedJob?: string;
+}
+
+interface Minute {
+  runs: number;
+  failed: number;
+  failedJob?: string;
+}
+
+/** The types with the most failures come first. */
+export function recentRuns(parts: readonly FigurePart[], now: number): RecentRuns[] {
+  const kinds = new Map<string, { queue: string; type: string; minutes: Map<number, Minute> }>();
+  for (const { minute, rows } of parts.toSorted((a, b) => b.minute - a.minute)) {
+    for (const { queue, type, failed, failedJob, runs: buckets } of rows) {
+      const runs = Object.values(buckets).reduce((sum, count) => sum + count, 0);
+      if (runs === 0) continue;
+      const kind = kinds.get(`${queue} ${type}`) ?? { queue, type, minutes: new Map<number, Minute>() };
+      kinds.set(`${queue} ${type}`, kind);
+      kind.minutes.set(minute, add(kind.minutes.get(minute), { runs, failed, failedJob }));
+    }
+  }
+  return Array.from(kinds.values(), ({ minutes, ...kind }) => ({ ...kind, ...judge(minutes, now) })).sort((a, b) => b.failed - a.failed);
+}
+
+/** @param minutes the newest is first */
+function judge(minutes: ReadonlyMap<number, Minute>, now: number): Omit<RecentRuns, 'queue' | 'type'> {
+  const isBad = ({ runs, failed }: Minute): boolean => failed >= runs * FAILING.share;
+  let recent: Minute = { runs: 0, failed: 0 };
+  let since: number | undefined;
+  for (const [minute, counts] of minutes) {
+    if (minute > now / MINUTE_MS - RECENT.minutes || recent.runs < RECENT.runs) recent = add(recent, counts);
+    else if (!isBad(counts)) break;
+    if (isBad(counts)) since = minute * MINUTE_MS;
+  }
+  return { ...recent, failingSince: recent.failed >= FAILING.runs && isBad(recent) ? since : undefined };
+}
+
+function add(newer: Minute | undefined, older: Minute): Minute {
+  return newer ? { runs: newer.runs + older.runs, failed: newer.failed + older.failed, failedJob: newer.failedJob ?? older.failedJob } : older;
+}
