@@ -22,7 +22,9 @@ class Shop {
   api!: ServiceProcess;
 
   async open(): Promise<void> {
-    this.api = await orchd.launchBare({ flags: ['--port', '0', '--role', 'api', '--storage', 'redis', ...redis.flagsFor(this.directory)] }).ready();
+    this.api = await orchd
+      .launchBare({ flags: ['--port', '0', '--role', 'api', '--storage', 'redis', ...redis.flagsFor(this.directory)] })
+      .ready();
   }
 
   startWorker(options = {}): ServiceProcess {
@@ -71,7 +73,9 @@ function providerIsDown(name: string, type: string, where: string): Incident {
   return {
     name,
     cause: (shop) => shop.openWithWorker().then(() => shop.add(60, { type, payload: shop.outage })),
-    headline: new RegExp(`^${type} has been failing${where} since \\d\\d:\\d\\d.* 503 carrier unavailable All of its last 180 runs failed. 60 jobs await`),
+    headline: new RegExp(
+      `^${type} has been failing${where} since \\d\\d:\\d\\d.* 503 carrier unavailable All of its last 180 runs failed. 60 jobs await`,
+    ),
     alerts: ['OrchdRunsFail'],
     why: /retry.*503 carrier/,
     async repair(shop, page) {

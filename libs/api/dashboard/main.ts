@@ -220,9 +220,10 @@ function view(data: PageData): TemplateResult {
       return audit(data);
     case 'jobs': {
       const panel = job === null ? nothing : jobPanel(job, data, { perform, copy });
-      return html`${job === null ? retryProblems(data, OVERVIEW_ACTIONS) : nothing}<div class="split ${job === null ? '' : 'has'}">
-        ${jobList(data, rows ?? keepRows(null, data.found), selection, LIST_ACTIONS)} ${panel}
-      </div>`;
+      return html`${job === null ? retryProblems(data, OVERVIEW_ACTIONS) : nothing}
+        <div class="split ${job === null ? '' : 'has'}">
+          ${jobList(data, rows ?? keepRows(null, data.found), selection, LIST_ACTIONS)} ${panel}
+        </div>`;
     }
   }
 }

@@ -86,4 +86,4 @@ export {
   /** @deprecated Internal to orchd. */ type RemoteClaim,
 } from './remote-workers/remote-workers.js';
 export { /** @deprecated Internal to orchd. */ type SchedulesHost } from './schedule/schedules.js';
-export { awaitsCrashTurn } from './worker-pool/claim/crash-suspects.js';
+export { awaitsCrashTurn, isCrashSuspect } from './worker-pool/claim/crash-suspects.js';

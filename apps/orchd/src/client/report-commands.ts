@@ -14,7 +14,10 @@ const ERROR_WIDTH = 100;
 
 export function addReportCommands(program: Command): void {
   clientCommand(program.command('errors').description('group retrying and dead jobs by error, most frequent first'), showErrors);
-  clientCommand(program.command('top').description('watch problems, jobs, queues and processes; prints once if the output is not a terminal'), top);
+  clientCommand(
+    program.command('top').description('watch problems, jobs, queues and processes; prints once if the output is not a terminal'),
+    top,
+  );
   const audit = clientCommand(program.command('audit').description('show who changed what, newest first'), showAudit);
   audit.option('--limit <n>', 'number of changes to show, up to 1000 (default: 100)');
 }
@@ -28,7 +31,15 @@ async function showErrors({ service, answer, isJson }: ClientContext): Promise<v
 
 function retryTable({ retrying = [], errors }: ErrorsDto): string {
   const rows = retrying.map(({ jobs, first_at: first, last_at: last, queue, type, step = '', error }) => {
-    return [jobs, age(Date.now() - first), age(Date.now() - last), plain(queue), plain(type), firstLine(step, ERROR_WIDTH), firstLine(error, ERROR_WIDTH)];
+    return [
+      jobs,
+      age(Date.now() - first),
+      age(Date.now() - last),
+      plain(queue),
+      plain(type),
+      firstLine(step, ERROR_WIDTH),
+      firstLine(error, ERROR_WIDTH),
+    ];
   });
   if (rows.length === 0) return '';
   return `Awaiting a retry:\n${table(['JOBS', 'FIRST', 'LAST', 'QUEUE', 'TYPE', 'STEP', 'ERROR'], rows)}\n${errors.length > 0 ? 'Dead:\n' : ''}`;
@@ -58,7 +69,10 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
         service.get<ErrorsDto>('/errors'),
         service.get<QueueSettingsListDto>('/queue-settings').then(({ queues }) => queues),
         // Not every storage has schedules.
-        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).then(({ schedules }) => schedules, () => []),
+        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).then(
+          ({ schedules }) => schedules,
+          () => [],
+        ),
         service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).then(({ jobs }) => jobs),
       ]);
       const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, settings, overdue, active };

@@ -1,4 +1,4 @@
-import type { JobDto, ListedJobDto, StatsDto } from '@orchd/api';
+import type { JobDto, ListedJobDto, QueueDto, StatsDto } from '@orchd/api';
 import { isCleaningUp } from '@orchd/api/safe-text';
 
 export type State = JobDto['state'];
@@ -61,8 +61,8 @@ export function isWaitReason(text: string | undefined): text is keyof typeof WAI
 
 /** The API counts jobs that wait for a slot as delayed. They are already due, so the page counts them as waiting. */
 export function shownCount(counts: StatsDto, state: State): number;
-export function shownCount(counts: state: State): number | undefined;
-export function shownCount(counts: StatsDto | state: State): number | undefined {
+export function shownCount(counts: QueueDto, state: State): number | undefined;
+export function shownCount(counts: StatsDto | QueueDto, state: State): number | undefined {
   const parked = counts.waiting_for_slot ?? 0;
   if (state === 'delayed') return counts.delayed && Math.max(0, counts.delayed - parked);
   return state === 'ready' ? counts.ready + parked : counts[state];

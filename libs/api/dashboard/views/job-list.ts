@@ -150,10 +150,14 @@ function waitChoices(address: Address): Content {
     return address.queue ? html`<p><a href=${link}>Show the groups in ${address.queue}, and why they wait</a></p>` : nothing;
   }
   const choice = (label: string, waits?: string, retrying?: string) =>
-    html`<a href=${listWith(address, { waits, retrying })} aria-current=${waits === address.waits && retrying === address.retrying ? 'true' : nothing}>${label}</a>`;
+    html`<a
+      href=${listWith(address, { waits, retrying })}
+      aria-current=${waits === address.waits && retrying === address.retrying ? 'true' : nothing}
+      >${label}</a
+    >`;
   return html`<nav class="choices row" aria-label="What the jobs wait for">
-    <small>Waiting for</small> ${choice('Anything')} ${choice('A time', 'time')} ${choice('A retry', undefined, 'true')} ${choice('Children', 'children')}
-    ${choice('A signal', 'signal')}
+    <small>Waiting for</small> ${choice('Anything')} ${choice('A time', 'time')} ${choice('A retry', undefined, 'true')}
+    ${choice('Children', 'children')} ${choice('A signal', 'signal')}
   </nav>`;
 }
 

@@ -72,7 +72,7 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
 /** Repeats the failing types above the list of their jobs, with the same buttons. */
 export function retryProblems(data: PageData, actions: OverviewActions): Content {
   const { retrying: isListed, type } = data.address;
-  const problems = isListed ? findProblems(data).filter(({ retrying }) => retrying && retrying.type === (type ?? retrying.type)) : [];
+  const problems = isListed ? findProblems(data).filter(({ retrying }) => retrying && (!type || retrying.type === type)) : [];
   return problems.length === 0 ? nothing : html`<div class="now">${problems.map((problem) => problemRow(problem, false, actions))}</div>`;
 }
 
@@ -84,7 +84,8 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
 }
 
 function calm(data: PageData): TemplateResult {
-  if (data.errors === null) return banner('scheduled', 'Checking for failures…', 'It is not known yet whether jobs are failing or have died.');
+  if (data.errors === null)
+    return banner('scheduled', 'Checking for failures…', 'It is not known yet whether jobs are failing or have died.');
   const { title, text } = allClear(data);
   if (data.stats?.jobs !== 0) return banner('done', title, text);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;

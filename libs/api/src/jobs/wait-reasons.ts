@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
-import { HandlerRegistry, QueueService, type Job } from '@orchd/queue';
+import { HandlerRegistry, QueueService, type Job, type UnservedJobs } from '@orchd/queue';
 import { LIMITS, StorageAdapter, type GroupHold } from '@orchd/storage/core';
 import { orElse } from '../http/or-else.js';
 import { listQueues, withRateLimits } from '../queues/queue-list.js';
 import type { JobWaitDto } from './job.dto.js';
-import { whyWaiting } from './why-waiting.js';
+import { missingWorker, whyWaiting } from './why-waiting.js';
 
 /** Up to this many queues or groups of a page are looked up one by one. More are taken from a list. */
 const MAX_LOOKUPS = 5;
@@ -12,6 +12,8 @@ const MAX_LOOKUPS = 5;
 const REUSE_MS = 500;
 /** Counting can take seconds on PostgreSQL, and the counts only make a reason more precise. */
 const PATIENCE_MS = 250;
+/** A deploy can start the producer of a new type shortly before its workers. */
+const UNSERVED_MS = 10_000;
 
 /** Reads the facts for `whyWaiting`, with a number of calls that does not depend on the number of jobs. */
 @Injectable()
@@ -19,6 +21,10 @@ export class WaitReasons {
   readonly #fleet = this.#reused(() => Promise.all([this.queue.fleet.processes(), this.queue.fleet.orders()]));
   readonly #queues = this.#reused(async () =>
     withRateLimits(await listQueues(this.storage, await this.storage.recentCounts()), this.queue.fleet, this.storage),
+  );
+  readonly #backlog = this.#reused(
+    async () => (await this.storage.recentCounts())?.backlog ?? this.storage.backlog({ sample: true }),
+    UNSERVED_MS / 2,
   );
 
   constructor(
@@ -31,6 +37,26 @@ export class WaitReasons {
   async of(jobs: readonly Job[]): Promise<ReadonlyMap<string, JobWaitDto>> {
     const waiting = jobs.filter(({ state }) => state === 'delayed' || state === 'ready');
     return new Map(waiting.length === 0 ? [] : await this.#explain(waiting).catch(() => []));
+  }
+
+  /** Lists the ready jobs that this process cannot run. On a shared storage, it adds those that no listed process can run. */
+  async unserved(): Promise<(UnservedJobs & { readonly message?: string })[]> {
+    const [own, others] = await Promise.all([this.queue.unserved({ sample: true }), this.#unservedInFleet().catch(() => [])]);
+    // Only the process itself knows that a module does not load.
+    const all = [...own, ...others, ...own.filter(({ reason }) => reason === 'not_loading')];
+    return [...new Map(all.map((jobs) => [`${jobs.queue} ${jobs.type}`, jobs])).values()];
+  }
+
+  async #unservedInFleet(): Promise<(UnservedJobs & { readonly message: string })[]> {
+    const { shared, records } = this.storage.capabilities;
+    const processes = shared && records ? (await this.#fleet())[0].filter(({ state }) => state !== 'missing') : [];
+    if (processes.length === 0) return [];
+    return (await this.#backlog()).flatMap((jobs) => {
+      if (Date.now() - jobs.oldestAt < UNSERVED_MS) return [];
+      const cause = missingWorker(jobs, { processes, override: undefined, isRemoteType: this.handlers.remoteTypes.has(jobs.type) });
+      if (cause?.reason !== 'no_handler' && cause?.reason !== 'queue_not_served') return [];
+      return [{ ...jobs, reason: cause.reason === 'no_handler' ? cause.reason : 'no_workers', message: cause.message }];
+    });
   }
 
   async #explain(jobs: readonly Job[]): Promise<[string, JobWaitDto][]> {
@@ -72,11 +98,11 @@ export class WaitReasons {
     return new Map((await Promise.all(lists)).flat());
   }
 
-  #reused<T>(read: () => Promise<T>): () => Promise<T> {
+  #reused<T>(read: () => Promise<T>, reuseMs = REUSE_MS): () => Promise<T> {
     let last: { readonly result: Promise<T>; readonly atMs: number } | undefined;
     return () => {
       const atMs = performance.now();
-      if (!last || !this.storage.capabilities.shared || atMs - last.atMs >= REUSE_MS) last = { result: read(), atMs };
+      if (!last || !this.storage.capabilities.shared || atMs - last.atMs >= reuseMs) last = { result: read(), atMs };
       return last.result;
     };
   }

@@ -79,7 +79,10 @@ function groupHold({ group }: Job, facts: WaitFacts): WaitCauseDto | undefined {
   return { reason: reason === 'paused' ? 'group_paused' : 'rate_limited', message, ...until(facts.hold.until, facts) };
 }
 
-function missingWorker({ queue, type }: Job, { processes, override, isRemoteType }: WaitFacts): WaitCauseDto | undefined {
+export function missingWorker(
+  { queue, type }: Pick<Job, 'queue' | 'type'>,
+  { processes, override, isRemoteType }: Pick<WaitFacts, 'processes' | 'override' | 'isRemoteType'>,
+): WaitCauseDto | undefined {
   if (processes === null) return undefined;
   const serving = processes.filter(({ queues }) => Object.hasOwn(queues, queue) || Object.keys(queues).length >= REPORTED_QUEUES);
   const able = serving.filter(({ types }) => types?.includes(type) ?? true);

@@ -57,4 +57,3 @@ export function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): T[
 function firstLine({ error }: Failed): string {
   return error?.message.split('\n', 1)[0] ?? '';
 }
-

@@ -8,6 +8,7 @@ import { DeliveryMetrics } from './delivery-metrics.js';
 import { RetryingJobs } from './retrying-jobs.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
+import { WaitReasons } from '../jobs/wait-reasons.js';
 import { listQueues } from '../queues/queue-list.js';
 import { SlotWaits } from '../queues/slot-waits.js';
 
@@ -65,10 +66,18 @@ const LABELLED = {
   oldestReady: ['orchd_queue_oldest_ready_seconds', 'How long the oldest ready job of a queue has waited.', ['queue']],
   oldestSlotWait: ['orchd_queue_oldest_slot_wait_seconds', 'Estimate of the longest wait for a slot in a group.', ['queue']],
   dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type. Only the 10,000 most recent are counted.', ['queue', 'type']],
-  unserved: ['orchd_unserved_jobs', 'Ready jobs for which this process has no handler or no workers.', ['queue', 'type', 'reason']],
+  unserved: ['orchd_unserved_jobs', 'Ready jobs that have no handler or no workers.', ['queue', 'type', 'reason']],
   unservedAge: ['orchd_unserved_oldest_seconds', 'How long the oldest unserved job has waited.', ['queue', 'type', 'reason']],
-  retrying: ['orchd_retrying_jobs', 'Jobs that await a retry of the job or of a step. In a large backlog, it is a lower bound.', ['queue', 'type']],
-  failing: ['orchd_failing_runs_ratio', 'Share of the recent runs in all processes that failed. It is absent unless the type is failing.', ['queue', 'type']],
+  retrying: [
+    'orchd_retrying_jobs',
+    'Jobs that await a retry of the job or of a step. In a large backlog, it is a lower bound.',
+    ['queue', 'type'],
+  ],
+  failing: [
+    'orchd_failing_runs_ratio',
+    'Share of the recent runs in all processes that failed. It is absent unless the type is failing.',
+    ['queue', 'type'],
+  ],
   suspects: ['orchd_crash_suspects', 'Unfinished jobs that were running during repeated crashes of their processes.', []],
   latency: ['orchd_storage_latency_seconds', 'How long a write takes at least, for the process with workers that waits longest.', []],
   processes: ['orchd_processes', 'Processes with workers, by state: alive, draining or missing.', ['state']],
@@ -88,6 +97,7 @@ export class MetricsController {
     private readonly dead: DeadJobs,
     private readonly retrying: RetryingJobs,
     private readonly slotWaits: SlotWaits,
+    private readonly waits: WaitReasons,
     private readonly remote: RemoteWorkers,
     { registry }: DeliveryMetrics,
   ) {
@@ -122,7 +132,7 @@ export class MetricsController {
         reading.then(async (recent) => (recent?.counts === null ? [] : this.slotWaits.addTo(await listQueues(this.storage, recent)))),
         [],
       ),
-      this.#read(this.queue.unserved({ sample: true }), []),
+      this.#read(this.waits.unserved(), []),
       this.#read(this.dead.errors(), null),
       this.#read(this.retrying.summary(), null),
       this.#read(this.queue.schedules.overdue(), []),

@@ -5,6 +5,7 @@ import { ApiController } from '../http/api-controller.js';
 import type { StatsDto, UnservedJobsDto } from './stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
+import { WaitReasons } from '../jobs/wait-reasons.js';
 
 const MS_PER_S = 1000;
 
@@ -13,6 +14,7 @@ export class StatsController {
   constructor(
     private readonly queue: QueueService,
     private readonly storage: StorageAdapter,
+    private readonly waits: WaitReasons,
     private readonly remote: RemoteWorkers,
   ) {}
 
@@ -27,7 +29,7 @@ export class StatsController {
     const recent = headers['cache-control']?.includes('no-cache') ? null : await this.storage.recentCounts();
     const [stats, unserved] = await Promise.all([
       recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),
-      this.queue.unserved({ sample: true }),
+      this.waits.unserved(),
     ]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = this.remote.addTo(stats);
     const { ready, delayed, active, done, dead, cancelled } = counts;
@@ -75,6 +77,6 @@ export class StatsController {
   }
 }
 
-function toUnservedDto({ queue, type, ready, hasMore, oldestAt, reason }: UnservedJobs): UnservedJobsDto {
-  return { queue, type, jobs: ready, has_more: hasMore, oldest_s: Math.max(0, Date.now() - oldestAt) / 1000, reason };
+function toUnservedDto({ queue, type, ready, hasMore, oldestAt, reason, message }: UnservedJobs & { message?: string }): UnservedJobsDto {
+  return { queue, type, jobs: ready, has_more: hasMore, oldest_s: Math.max(0, Date.now() - oldestAt) / 1000, reason, message };
 }

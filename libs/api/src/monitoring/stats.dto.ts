@@ -89,6 +89,8 @@ export type UnservedJobsDto = {
   oldest_s: Float;
   /** This process has no workers for the queue, has no handler for the type, or cannot load the handler's module. */
   reason: UnservedJobs['reason'];
+  /** The reason as a sentence. It is present if the heartbeats on a shared storage show that no other process can run the jobs either. */
+  message?: string;
 };
 
 /** Dead jobs with the same queue, type and error. */

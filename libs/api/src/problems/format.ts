@@ -69,5 +69,7 @@ export function dateTime(at: number): string {
 
 /** Formats a timestamp as `03:12`, and adds the day unless that is today. */
 export function moment(at: number, now: number): string {
-  return DAY_OF_YEAR.format(at) === DAY_OF_YEAR.format(now) && now - at < DAY ? clockMinute(at) : `${clockMinute(at)} on ${DAY_OF_YEAR.format(at)}`;
+  return DAY_OF_YEAR.format(at) === DAY_OF_YEAR.format(now) && now - at < DAY
+    ? clockMinute(at)
+    : `${clockMinute(at)} on ${DAY_OF_YEAR.format(at)}`;
 }

@@ -79,7 +79,9 @@ export function allClear({ now, queues, stats, errors }: Facts): Pick<Problem, '
       ? 'No jobs died in the last 24 hours.'
       : `In the last 24 hours, ${atLeast}${jobs(died)} died, most recently at ${moment(lastAt, now)}.`,
     retries > 0 && `${jobs(retries)} ${retries === 1 ? 'awaits' : 'await'} a retry.`,
-    oldest < now ? `The oldest waiting job is ${duration(now - oldest)} old.` : !stats?.waiting_for_slot && !retries && 'No jobs are waiting.',
+    oldest < now
+      ? `The oldest waiting job is ${duration(now - oldest)} old.`
+      : !stats?.waiting_for_slot && !retries && 'No jobs are waiting.',
   ];
   return { title: 'All queues are keeping up', text: sentences.filter(Boolean).join(' ') };
 }
@@ -152,10 +154,11 @@ const REASONS: Readonly<Record<UnservedJobsDto['reason'], string>> = {
   not_loading: 'their handler module cannot be loaded (see the logs)',
 };
 
-function unservedJobs({ queue, type, jobs: ready, has_more: hasMore, oldest_s: ageS, reason }: UnservedJobsDto): Problem {
+function unservedJobs({ queue, type, jobs: ready, has_more: hasMore, oldest_s: ageS, reason, message }: UnservedJobsDto): Problem {
   const many = `${jobs(ready)}${hasMore ? ' or more' : ''}`;
-  const text = `${many} ${ready === 1 ? 'is' : 'are'} waiting in ${queue}, the oldest for ${duration(ageS * 1000)}: ${REASONS[reason]}.`;
-  return { tone: 'waiting', title: `This process cannot run ${type}`, text, queue, type, shows: 'waiting' };
+  const waiting = `${many} ${ready === 1 ? 'is' : 'are'} waiting in ${queue}, the oldest for ${duration(ageS * 1000)}`;
+  const text = message === undefined ? `${waiting}: ${REASONS[reason]}.` : `${waiting}.`;
+  return { tone: 'waiting', title: message ?? `This process cannot run ${type}`, text, queue, type, shows: 'waiting' };
 }
 
 function overdueSchedules(overdue: Facts['overdue'], now: number): Problem {

@@ -70,9 +70,9 @@ export class FigureRecorder {
     const row = this.#rowOf(job);
     if (outcome === 'done') row.done++;
     else if (outcome !== 'waited') {
- row.failed++;
- row.failedJob = job.id;
-}
+      row.failed++;
+      row.failedJob = job.id;
+    }
     const bucket = bucketOf(ranMs);
     row.runs[bucket] = (row.runs[bucket] ?? 0) + 1;
     if (waitedMs !== null && waitedMs > row.longestWaitMs) row.longestWaitMs = waitedMs;

@@ -9,7 +9,7 @@ import { FigureRecorder } from './figure-recorder.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
-import { StorageLatency } from './storage-latency.js';
+import { StorageLatency } from '../worker-pool/supervise/storage-latency.js';
 
 const HEARTBEAT_MS = 5000;
 /** Three heartbeats can be lost before a process counts as missing. It then stays listed long enough for an alert and a person to react. */

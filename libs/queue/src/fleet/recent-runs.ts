@@ -52,5 +52,7 @@ function judge(minutes: ReadonlyMap<number, Minute>, now: number): Omit<RecentRu
 }
 
 function add(newer: Minute | undefined, older: Minute): Minute {
-  return newer ? { runs: newer.runs + older.runs, failed: newer.failed + older.failed, failedJob: newer.failedJob ?? older.failedJob } : older;
+  return newer
+    ? { runs: newer.runs + older.runs, failed: newer.failed + older.failed, failedJob: newer.failedJob ?? older.failedJob }
+    : older;
 }

@@ -1,6 +1,6 @@
 import { hasCode, leasesExpire, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
-import { StorageLatency } from '../../fleet/storage-latency.js';
+import { StorageLatency } from '../supervise/storage-latency.js';
 import { inWords, jobLog } from '../../logging/log.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
