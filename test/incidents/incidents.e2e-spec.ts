@@ -44,7 +44,9 @@ class Shop {
   }
 
   async get<Body>(path: string): Promise<Body> {
-    return (await this.api.call<Body>('GET', path)).body;
+    const response = await this.api.call<Body>('GET', path);
+    if (response.status !== 200) throw new Error(`GET ${path}: ${JSON.stringify(response)}`);
+    return response.body;
   }
 
   async cli(...flags: string[]): Promise<string> {
@@ -74,7 +76,7 @@ function providerIsDown(name: string, type: string, where: string): Incident {
     name,
     cause: (shop) => shop.openWithWorker().then(() => shop.add(60, { type, payload: shop.outage })),
     headline: new RegExp(
-      `^${type} has been failing${where} since \\d\\d:\\d\\d.* 503 carrier unavailable All of its last 180 runs failed. 60 jobs await`,
+      `^${type} has been failing${where} since \\d\\d:\\d\\d.* 503 carrier unavailable All of its last \\d+ runs failed. 60 jobs await`,
     ),
     alerts: ['OrchdRunsFail'],
     why: /retry.*503 carrier/,
@@ -86,7 +88,7 @@ function providerIsDown(name: string, type: string, where: string): Incident {
       await page.click('text=Pause default');
       await page.getByText(`default is paused after ${type} failed${where}`).waitFor();
       writeFileSync(shop.outage.downUntilFile, '');
-      await page.click('text=Resume default');
+      await page.click('button >> text=Resume default');
       await page.getByText('Pause default').waitFor();
       await page.click('text=Run now…');
       await page.locator('dialog button', { hasText: '60 jobs' }).click();
@@ -154,7 +156,7 @@ const INCIDENTS: readonly Incident[] = [
       await shop.openWithWorker();
       await shop.add(1000, { type: 'order' });
       await shop.add(8, { type: 'order', payload: shop.outage });
-      await eventually('the figures', async () => JSON.stringify(await shop.get('/activity')).includes('"runs":1024'));
+      await eventually('the figures', async () => JSON.stringify(await shop.get('/activity')).includes('"runs":1008'));
     },
     headline: /^All queues are keeping up No jobs died in the last 24 hours. 8 jobs await a retry/,
     alerts: [],

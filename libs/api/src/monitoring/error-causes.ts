@@ -26,8 +26,18 @@ function mergeNumbers<T extends Failed>(jobs: readonly T[]): Cause<T>[] {
   return groupsOf(wordings, patternOf).flatMap((similar) => {
     const alike = similar.filter((cause) => cause.jobs.length === 1 || similar.length >= MANY_WORDINGS);
     if (alike.length < 2) return similar;
-    const merged = { error: patternOf(alike[0]!), jobs: alike.flatMap((cause) => cause.jobs) };
+    const merged = { error: commonPattern(alike.map(({ error }) => error)), jobs: alike.flatMap((cause) => cause.jobs) };
     return similar.length === alike.length ? [merged] : [...similar.filter((cause) => cause.jobs.length > 1), merged];
+  });
+}
+
+/** Keeps the numbers that all the errors share, such as a status code. */
+function commonPattern(errors: readonly string[]): string {
+  const parts = errors.map((error) => error.match(VARIES) ?? []);
+  let index = -1;
+  return errors[0]!.replaceAll(VARIES, (part) => {
+    index++;
+    return parts.every((other) => other[index] === part) ? part : '…';
   });
 }
 

@@ -18,14 +18,14 @@ export const POLICY = {
   prefetch: {
     /** How long a prefetched job may wait for a worker before it is released. */
     maxWaitMs: 250,
-    /** The buffer holds the work of this multiple of `maxWaitMs`, so that the workers can slow down without causing releases. */
+    /** The buffer holds the work of this share of `maxWaitMs`, so that the workers can slow down without causing releases. */
     fill: 0.2,
   },
   suspects: {
     /** A job is suspected of crashing its process after this many lost leases, each within `withinMs` of the next. */
     crashes: 3,
     withinMs: 24 * 3_600_000,
-    /** A suspect that has to wait is delayed by this share of the time since its last failure, plus 0-100% of jitter. */
+    /** A suspect that has to wait is delayed by this multiple of the time since its last failure, plus 0-100% of jitter. */
     delay: { factor: 4, minMs: 5000, maxMs: 20_000 },
     /** How many times a suspect waits for further releases before it starts, in case other suspects keep arriving. */
     maxRounds: 10,
