@@ -54,14 +54,14 @@ groups:
 
       # The series exists only while the dashboard reports the type as failing. It covers workers that Prometheus does not scrape.
       - alert: OrchdRunsFail
-        expr: max by (queue, type) (orchd_failing_runs_ratio) >= 0.25
+        expr: max by (queue, type) (orchd_failing_runs_ratio) > 0
         for: 3m
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanizePercentage }} of the runs of {{ $labels.type }} are failing'
           description: >
             Run `orchd errors` to see why. `orchd pause {{ $labels.queue }}` saves the remaining attempts. After the fix, run
-            `orchd jobs run --all --retrying --type {{ $labels.type }}`.
+            `orchd resume {{ $labels.queue }}` and `orchd jobs run --all --retrying --type {{ $labels.type }}`.
 
       - alert: OrchdJobsCrash
         expr: max(max_over_time(orchd_crash_suspects[5m])) > 0

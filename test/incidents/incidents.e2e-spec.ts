@@ -3,7 +3,7 @@
 import { expect, it, jest } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JobPageDto, ProcessListDto, QueueListDto, StatsDto } from 'orchd/api';
+import type { ActivityDto, JobPageDto, ProcessListDto, QueueListDto, StatsDto } from 'orchd/api';
 import type { Page } from 'playwright-core';
 import { accessibilityMistakes, AXE, BrowserFixture, CHROMIUM } from '../harness/browser.js';
 import { C_COMPILER, command, describeWith, DiskShim, eventually, ServiceFixture, type ServiceProcess } from '../harness/index.js';
@@ -68,7 +68,7 @@ interface Incident {
   readonly alerts: readonly string[];
   /** Why the newest job is not running. */
   readonly why?: RegExp;
-  readonly repair?: (shop: Shop, page: Page) => Promise<unknown>;
+  readonly followUp?: (shop: Shop, page: Page) => Promise<unknown>;
 }
 
 function providerIsDown(name: string, type: string, where: string): Incident {
@@ -80,7 +80,7 @@ function providerIsDown(name: string, type: string, where: string): Incident {
     ),
     alerts: ['OrchdRunsFail'],
     why: /retry.*503 carrier/,
-    async repair(shop, page) {
+    async followUp(shop, page) {
       expect(await shop.cli('errors')).toMatch(new RegExp(`60 .* ${type} .* 503 carrier unavailable`));
       await page.click('.first >> text=Show jobs');
       await page.locator('.jobs td', { hasText: '503 carrier unavailable' }).nth(49).waitFor();
@@ -138,6 +138,7 @@ const INCIDENTS: readonly Incident[] = [
     },
     headline: /^A job of type upload seems to crash its process .* requeued 3 times/,
     alerts: ['OrchdJobsCrash'],
+    followUp: async (shop) => expect(await shop.cli('errors')).toMatch(/^A job of type upload/),
   },
   {
     name: 'the disk is slow',
@@ -156,7 +157,7 @@ const INCIDENTS: readonly Incident[] = [
       await shop.openWithWorker();
       await shop.add(1000, { type: 'order' });
       await shop.add(8, { type: 'order', payload: shop.outage });
-      await eventually('the figures', async () => JSON.stringify(await shop.get('/activity')).includes('"runs":1008'));
+      await eventually('the figures', async () => ((await shop.get<ActivityDto>('/activity')).types?.[0]?.runs ?? 0) >= 1008);
     },
     headline: /^All queues are keeping up No jobs died in the last 24 hours. 8 jobs await a retry/,
     alerts: [],
@@ -172,7 +173,7 @@ const oneLine = (text: string) => text.replaceAll(/\s+/g, ' ').trim();
 describeWith([CHROMIUM, REDIS, C_COMPILER, command('promtool')], 'the dashboard, the CLI and the alerts', () => {
   const { open } = new BrowserFixture();
 
-  it.each(INCIDENTS)('agree when $name', async ({ name, cause, headline, alerts, why, repair }) => {
+  it.each(INCIDENTS)('agree when $name', async ({ name, cause, headline, alerts, why, followUp }) => {
     const shop = new Shop();
     await cause(shop);
     const { page, complaints } = await open(`${shop.api.url}/dashboard`, { bypassCSP: true });
@@ -184,11 +185,14 @@ describeWith([CHROMIUM, REDIS, C_COMPILER, command('promtool')], 'the dashboard,
     expect(oneLine(await shop.cli('top'))).toMatch(headline);
     assertAlerts(alerts, await shop.get('/metrics'), Boolean(before) && before === (await oldestAt()), shop.directory);
 
-    const [job] = (await shop.get<JobPageDto>('/jobs?order=newest&limit=1')).jobs;
-    if (why) expect(await shop.cli('jobs', 'show', job!.id)).toMatch(why);
+    if (why) {
+      const [job] = (await shop.get<JobPageDto>('/jobs?order=newest&limit=1')).jobs;
+      expect(await shop.cli('jobs', 'show', job!.id)).toMatch(why);
+    }
     await page.addScriptTag({ path: AXE });
     expect(await accessibilityMistakes(page)).toEqual([]);
-    await repair?.(shop, page);
-    expect(complaints).toEqual([]);
+    await followUp?.(shop, page);
+    // A list responds with 503 if it has to wait too long for the disk.
+    expect(complaints.filter((line) => !line.includes('status of 503'))).toEqual([]);
   });
 });

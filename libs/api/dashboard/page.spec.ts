@@ -83,6 +83,12 @@ it('finds no problem in old dead jobs, short waits and paused queues without job
   expect(findProblems(facts({ queues, errors: [group({ last_hour: 0 })] }))).toEqual([]);
 });
 
+it('sums up the failing types that it does not describe', () => {
+  const failing = [...'abcde'].map((type) => ({ queue: 'mail', type, error: '503', jobs: 9, runs: 9, failed: 9, since: NOW }));
+  const problems = findProblems({ ...facts({}), errors: { ...facts({}).errors!, failing } });
+  expect(problems.slice(3)).toMatchObject([{ title: 'Another 2 types are failing', text: 'They include d, e.' }]);
+});
+
 it('mentions the deaths of last night when all is well again', () => {
   const morning = facts({ errors: [group({ last_hour: 0, last_day: 50, last_at: NOW - 300 * MIN })] });
   expect(allClear({ ...morning, errors: { ...morning.errors!, last_day: 50 } }).text).toMatch(

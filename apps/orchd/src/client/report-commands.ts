@@ -1,6 +1,6 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
 import type { QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
-import { allClear, findProblems, type Facts, type Problem } from '@orchd/api/problems';
+import { allClear, crashes, findProblems, type Facts, type Problem } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -24,7 +24,14 @@ export function addReportCommands(program: Command): void {
 
 async function showErrors({ service, answer, isJson }: ClientContext): Promise<void> {
   const summary = await service.get<ErrorsDto>('/errors');
-  answer(summary, () => retryTable(summary) + (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)));
+  const crash = crashes({ now: Date.now(), errors: summary });
+  answer(
+    summary,
+    () =>
+      (crash ? `${headline(crash)}\n` : '') +
+      retryTable(summary) +
+      (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)),
+  );
   if (summary.retrying_partial && !isJson) report('only a sample of the waiting jobs was examined, so more may be retrying');
   if (summary.has_more && !isJson) report(`this covers only the ${counted(summary.looked_at, 'job')} that died most recently`);
 }
@@ -66,16 +73,19 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
         service.get<AllQueuesDto>('/queues', { states: 'all' }),
         service.get<ActivityDto>('/activity'),
         service.get<ProcessListDto>('/processes'),
-        service.get<ErrorsDto>('/errors'),
-        service.get<QueueSettingsListDto>('/queue-settings').then(({ queues }) => queues),
-        // Not every storage has schedules.
-        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).then(
-          ({ schedules }) => schedules,
-          () => [],
-        ),
-        service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).then(({ jobs }) => jobs),
+        // Not every storage has schedules, and lists can fail on a slow disk.
+        service.get<ErrorsDto>('/errors').catch(() => null),
+        service.get<QueueSettingsListDto>('/queue-settings').catch(() => null),
+        service.get<SchedulesDto>('/schedules', { overdue: 'true' }).catch(() => null),
+        service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).catch(() => null),
       ]);
-      const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, settings, overdue, active };
+      const lists = {
+        queues: all.queues,
+        settings: settings?.queues ?? null,
+        overdue: overdue?.schedules ?? [],
+        active: active?.jobs ?? [],
+      };
+      const facts: Facts = { now: Date.now(), stats, errors, processes, ...lists };
       const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
       const headlines = (problems.length > 0 ? problems : [allClear(facts)]).map(headline).join('');
       answer(

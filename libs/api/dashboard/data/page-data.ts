@@ -74,7 +74,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     optional(call<ProcessListDto>('GET', 'processes')),
     optional(call<QueueSettingsListDto>('GET', 'queue-settings')),
     optional(call<SchedulesDto>('GET', 'schedules', { overdue: 'true' })),
-    showsActive ? loadActive() : null,
+    showsActive ? counted(loadActive()) : null,
     view === 'schedules' ? call<SchedulesDto>('GET', 'schedules', { text, cursor, limit: 200 }) : null,
     view === 'audit' ? optional(call<AuditDto>('GET', 'audit', { limit: AUDIT_ENTRIES[text ? 'searched' : 'listed'] })) : null,
     job ? loadJob(job).catch(missingJobReason) : null,
@@ -97,7 +97,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
-    active: active ?? (needsOwners ? await loadActive() : []),
+    active: active ?? (showsActive ? (earlier?.active ?? []) : needsOwners ? await loadActive() : []),
     schedules,
     audit: audit?.entries ?? null,
     job: details,
@@ -148,7 +148,7 @@ function optional<T>(request: Promise<T>): Promise<T | null> {
   return request.catch(() => null);
 }
 
-/** Counting is the first thing to time out under a large backlog, which is when an operator needs Pause and the bulk actions. */
+/** Counts and lists time out under a large backlog or on a slow disk, which is when an operator needs Pause and the bulk actions. */
 function counted<T>(request: Promise<T>): Promise<T | null> {
   return request.catch((error: unknown) => {
     if (error instanceof ApiError ? error.status >= 500 : error instanceof DOMException) return null;

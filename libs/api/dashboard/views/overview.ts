@@ -84,10 +84,8 @@ export function workerProblems(data: PageData, actions: OverviewActions): Conten
 }
 
 function calm(data: PageData): TemplateResult {
-  if (data.errors === null)
-    return banner('scheduled', 'Checking for failures…', 'It is not known yet whether jobs are failing or have died.');
   const { title, text } = allClear(data);
-  if (data.stats?.jobs !== 0) return banner('done', title, text);
+  if (data.stats?.jobs !== 0) return banner(data.errors ? 'done' : 'scheduled', title, text);
   const advice = html`Enqueue one with <code>orchd enqueue TYPE PAYLOAD</code> or <code>POST /jobs</code>.`;
   return banner('done', 'Ready for the first job', advice);
 }

@@ -3,6 +3,7 @@ import { HandlerRegistry, QueueService, type Job, type UnservedJobs } from '@orc
 import { LIMITS, StorageAdapter, type GroupHold } from '@orchd/storage/core';
 import { orElse } from '../http/or-else.js';
 import { listQueues, withRateLimits } from '../queues/queue-list.js';
+import { withReadyTimes } from '../queues/ready-since.js';
 import type { JobWaitDto } from './job.dto.js';
 import { missingWorker, whyWaiting } from './why-waiting.js';
 
@@ -23,7 +24,8 @@ export class WaitReasons {
     withRateLimits(await listQueues(this.storage, await this.storage.recentCounts()), this.queue.fleet, this.storage),
   );
   readonly #backlog = this.#reused(
-    async () => (await this.storage.recentCounts())?.backlog ?? this.storage.backlog({ sample: true }),
+    async () =>
+      withReadyTimes(this.storage, (await this.storage.recentCounts())?.backlog ?? (await this.storage.backlog({ sample: true }))),
     UNSERVED_MS / 2,
   );
 

@@ -134,7 +134,7 @@ export class MetricsController {
       ),
       this.#read(this.waits.unserved(), []),
       this.#read(this.dead.errors(), null),
-      this.#read(this.retrying.summary(), null),
+      this.retrying.promptSummary(),
       this.#read(this.queue.schedules.overdue(), []),
       this.#read(this.queue.fleet.processes(), null),
     ]);
@@ -145,9 +145,9 @@ export class MetricsController {
     for (const [state, count] of Object.entries(counts ? byState(counts, queues) : {})) gauges.jobs.set({ state }, count);
     for (const queue of mostRelevant(queues)) this.#setQueue(queue);
     addByType(gauges.dead, dead?.errors, ({ jobs }) => jobs);
-    addByType(gauges.retrying, retries?.retrying, ({ jobs }) => jobs);
-    addByType(gauges.failing, retries?.failing, ({ runs, failed }) => (runs === 0 ? 1 : failed / runs));
-    gauges.suspects.set(retries?.crashes?.suspects ?? 0);
+    addByType(gauges.retrying, retries.retrying, ({ jobs }) => jobs);
+    addByType(gauges.failing, retries.failing, ({ runs, failed }) => (runs === 0 ? 1 : failed / runs));
+    gauges.suspects.set(retries.crashes?.suspects ?? 0);
     const latenciesMs = processes?.flatMap(({ state, storageLatencyMs: ms }) => (state === 'missing' ? [] : (ms ?? []))) ?? [];
     if (latenciesMs.length > 0) gauges.latency.set(Math.max(...latenciesMs) / MS_PER_S);
     else gauges.latency.remove();

@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { isCrashSuspect, lastFailure, QueueService, type Job, type JobFailure, type RecentRuns } from '@orchd/queue';
 import { StorageAdapter } from '@orchd/storage/core';
+import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, groupsOf, MAX_ERROR_LENGTH } from './error-causes.js';
 import type { CrashesDto, ErrorsDto, FailingTypeDto, RetryGroupDto } from './stats.dto.js';
@@ -11,6 +12,7 @@ const SAMPLE = { always: 100, ofType: 1000, types: 5, patienceMs: 100 } as const
 const MANY_JOBS = 5;
 /** Crashes are reported for this long after the last one. */
 const CRASH_MS = 3_600_000;
+const PROMPT_MS = 500;
 
 type Kind = Pick<Job, 'queue' | 'type'>;
 type Retries = Pick<ErrorsDto, 'retrying' | 'retrying_partial' | 'failing' | 'crashes'>;
@@ -19,6 +21,7 @@ type Retries = Pick<ErrorsDto, 'retrying' | 'retrying_partial' | 'failing' | 'cr
 @Injectable()
 export class RetryingJobs {
   readonly #sample = new CostlyAnswer(() => this.#readSample());
+  #latest: Retries = {};
   #runs: readonly RecentRuns[] = [];
 
   constructor(
@@ -29,7 +32,13 @@ export class RetryingJobs {
   async summary(): Promise<Retries> {
     const runs = (this.#runs = await this.queue.fleet.recentRuns());
     const { jobs, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
-    return { ...summarize(jobs.filter(failureOf), runs, isPartial), crashes: crashesOf(jobs.filter(isCrashing)) };
+    this.#latest = { ...summarize(jobs.filter(failureOf), runs, isPartial), crashes: crashesOf(jobs.filter(isCrashing)) };
+    return this.#latest;
+  }
+
+  /** Resolves with the previous summary if the storage is slow, because a gap in a metric would restart the wait of its alert. */
+  promptSummary(): Promise<Retries> {
+    return orElse(this.summary(), this.#latest, PROMPT_MS);
   }
 
   async #readSample(): Promise<{ jobs: Job[]; isPartial: boolean }> {
@@ -75,7 +84,10 @@ function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartia
     if (jobs <= 2 && failed < runs && !isPartial) return [];
     return [{ queue, type, step, error, jobs, runs, failed, since: Math.min(failingSince ?? firstAt, firstAt) }];
   });
-  return { retrying, retrying_partial: isPartial, failing: failing.sort((a, b) => b.jobs - a.jobs) };
+  // A job keeps only its last few errors, so the runs tell better when the main error of a failing type started.
+  const starts = new Map(failing.map((type) => [`${keyOf(type)} ${type.error}`, type.since]));
+  const dated = retrying.map((group) => ({ ...group, first_at: starts.get(`${keyOf(group)} ${group.error}`) ?? group.first_at }));
+  return { retrying: dated, retrying_partial: isPartial, failing: failing.sort((a, b) => b.jobs - a.jobs) };
 }
 
 function groupRetries(jobs: readonly Job[]): RetryGroupDto[] {

@@ -123,7 +123,7 @@ export interface RetryGroupDto {
   readonly step?: string;
   /** The number of jobs in the group. */
   readonly jobs: number;
-  /** The earliest time at which one of the jobs is known to have had the error, in epoch ms. */
+  /** When the error first occurred, as far as that is known, in epoch ms. */
   readonly first_at: number;
   /** When one of the jobs last had the error, in epoch ms. */
   readonly last_at: number;

@@ -6,7 +6,25 @@ import type { Facts, Problem } from './problem.js';
 /** Runs are recorded for an hour, so failures that are almost that old may have started earlier. */
 const KNOWN_MS = 55 * 60_000;
 
-export function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): Problem {
+/** Describes the worst types one by one, and the rest together. */
+export function failingTypes(facts: Facts, max: number): Problem[] {
+  const all = facts.errors?.failing ?? [];
+  const rest = all.length > max + 1 ? all.slice(max) : [];
+  const worst = all.slice(0, all.length - rest.length).map((type) => failingRuns(type, facts));
+  if (rest.length === 0) return worst;
+  const examples = new Set(rest.slice(0, max).map(({ type }) => type));
+  return [
+    ...worst,
+    {
+      tone: 'dead',
+      title: `Another ${count(rest.length)} types are failing`,
+      text: `They include ${[...examples].join(', ')}.`,
+      retrying: {},
+    },
+  ];
+}
+
+function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): Problem {
   const { queue, type, step, error, jobs: waiting, runs, failed, since } = failing;
   const isPaused = isHeld(queue, queues);
   const where = step === undefined ? '' : ` at the step ${maskText(step)}`;
@@ -21,7 +39,7 @@ export function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Fa
   return { tone: 'dead', title, text: sentences.filter(Boolean).join(' '), error, queue, isPaused, isUrgent: true, retrying: failing };
 }
 
-export function crashes({ now, errors }: Facts): Problem | null {
+export function crashes({ now, errors }: Pick<Facts, 'now' | 'errors'>): Problem | null {
   if (!errors?.crashes) return null;
   const { suspects, id, type, requeues, stands_out: standsOut, last_at: lastAt } = errors.crashes;
   const title = standsOut ? `A job of type ${type} seems to crash its process` : `${jobs(suspects)} were running during repeated crashes`;

@@ -19,7 +19,7 @@ export interface Problem {
   /** The dead jobs that this is about. */
   readonly group?: ErrorGroupDto;
   /** The retrying jobs that this is about. */
-  readonly retrying?: Pick<FailingTypeDto, 'queue' | 'type'>;
+  readonly retrying?: Partial<Pick<FailingTypeDto, 'queue' | 'type'>>;
   /** The id of the job that this is about. */
   readonly job?: string;
   /** The view that has more details. */

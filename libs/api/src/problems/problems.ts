@@ -2,7 +2,7 @@ import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
 import type { UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { maskText } from '../safe-text.js';
-import { crashes, dying, failingRuns, fewDeaths } from './failure-problems.js';
+import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
@@ -33,7 +33,7 @@ export function findProblems(facts: Facts): Problem[] {
       text: 'The storage did not count them in time. Pausing queues and deleting jobs do not depend on the counts.',
     });
   const unclaimed = noProcessClaims(facts);
-  const failing = (errors?.failing ?? []).slice(0, MAX_ERRORS).map((type) => failingRuns(type, facts));
+  const failing = failingTypes(facts, MAX_ERRORS);
   // Causes come before their effects. For example, crashes leave processes missing and jobs unclaimed.
   found.push(...[crashes(facts), unclaimed, ...failing, missingProcesses(facts), slowStorage(facts)].filter((problem) => problem !== null));
   const fresh = (errors?.errors ?? []).filter(({ last_hour }) => last_hour > 0).toSorted((a, b) => b.last_hour - a.last_hour);
@@ -69,9 +69,10 @@ export function findProblems(facts: Facts): Problem[] {
 
 /** Returns the headline for when there is no problem. It mentions the deaths of the last day, which may have happened overnight. */
 export function allClear({ now, queues, stats, errors }: Facts): Pick<Problem, 'title' | 'text'> {
+  if (errors === null) return { title: 'Checking for failures…', text: 'It is not known yet whether jobs are failing or have died.' };
   const oldest = queues.reduce((at, queue) => Math.min(at, waitingSince(queue) ?? now), now);
-  const { last_day: died = 0, errors: groups = [], retrying = [] } = errors ?? {};
-  const atLeast = errors?.has_more && died === errors.looked_at ? 'at least ' : '';
+  const { last_day: died = 0, errors: groups, retrying = [] } = errors;
+  const atLeast = errors.has_more && died === errors.looked_at ? 'at least ' : '';
   const lastAt = Math.max(...groups.map((group) => group.last_at));
   const retries = retrying.reduce((sum, group) => sum + group.jobs, 0);
   const sentences = [

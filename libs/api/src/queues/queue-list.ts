@@ -1,6 +1,7 @@
 import type { Fleet } from '@orchd/queue';
 import { noJobs, type JobCounts, type QueueStates, type RecentCounts, type StorageAdapter } from '@orchd/storage/core';
 import type { AllQueuesDto, QueueDto } from './queue.dto.js';
+import { withReadyTimes } from './ready-since.js';
 
 /** A pause and the heartbeat that reports it are separate writes, so their times differ slightly. */
 const SAME_PAUSE_MS = 2000;
@@ -11,8 +12,7 @@ export async function listQueues(storage: StorageAdapter, recent: RecentCounts |
     ? [recent.queues, recent.backlog]
     : await Promise.all([storage.queues(), storage.backlog({ sample: true })]);
   const oldest = new Map<string, number>();
-  // The time is capped at now, because a job may have been made ready ahead of time.
-  for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Date.now()));
+  for (const { queue, oldestAt } of withReadyTimes(storage, backlogs)) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Infinity));
   return queues.map(({ queue, paused, pausedUntil, ready, active, waitingForSlot }) => ({
     queue,
     paused,

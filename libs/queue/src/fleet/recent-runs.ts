@@ -4,6 +4,8 @@ import { MINUTE_MS, type FigurePart } from './figure-recorder.js';
 const RECENT = { minutes: 5, runs: 20 } as const;
 /** A type is failing if at least this many of its recent runs, and this share of them, have failed. */
 const FAILING = { runs: 5, share: 0.25 } as const;
+/** A run that stopped at a wait counts as this much of a success. Otherwise a workflow's sleeps would hide that its last step always fails. */
+const WAIT_WEIGHT = 0.2;
 
 /** @internal The latest runs of one queue and type in all processes. */
 export interface RecentRuns {
@@ -19,6 +21,7 @@ export interface RecentRuns {
 
 interface Minute {
   runs: number;
+  done: number;
   failed: number;
   failedJob?: string;
 }
@@ -27,12 +30,12 @@ interface Minute {
 export function recentRuns(parts: readonly FigurePart[], now: number): RecentRuns[] {
   const kinds = new Map<string, { queue: string; type: string; minutes: Map<number, Minute> }>();
   for (const { minute, rows } of parts.toSorted((a, b) => b.minute - a.minute)) {
-    for (const { queue, type, failed, failedJob, runs: buckets } of rows) {
+    for (const { queue, type, done, failed, failedJob, runs: buckets } of rows) {
       const runs = Object.values(buckets).reduce((sum, count) => sum + count, 0);
       if (runs === 0) continue;
       const kind = kinds.get(`${queue} ${type}`) ?? { queue, type, minutes: new Map<number, Minute>() };
       kinds.set(`${queue} ${type}`, kind);
-      kind.minutes.set(minute, add(kind.minutes.get(minute), { runs, failed, failedJob }));
+      kind.minutes.set(minute, add(kind.minutes.get(minute), { runs, done, failed, failedJob }));
     }
   }
   return Array.from(kinds.values(), ({ minutes, ...kind }) => ({ ...kind, ...judge(minutes, now) })).sort((a, b) => b.failed - a.failed);
@@ -40,19 +43,20 @@ export function recentRuns(parts: readonly FigurePart[], now: number): RecentRun
 
 /** @param minutes the newest is first */
 function judge(minutes: ReadonlyMap<number, Minute>, now: number): Omit<RecentRuns, 'queue' | 'type'> {
-  const isBad = ({ runs, failed }: Minute): boolean => failed >= runs * FAILING.share;
-  let recent: Minute = { runs: 0, failed: 0 };
+  const isBad = ({ runs, done, failed }: Minute): boolean =>
+    failed >= (done + failed + (runs - done - failed) * WAIT_WEIGHT) * FAILING.share;
+  let recent: Minute = { runs: 0, done: 0, failed: 0 };
   let since: number | undefined;
+  let hasFoundStart = false;
   for (const [minute, counts] of minutes) {
     if (minute > now / MINUTE_MS - RECENT.minutes || recent.runs < RECENT.runs) recent = add(recent, counts);
-    else if (!isBad(counts)) break;
-    if (isBad(counts)) since = minute * MINUTE_MS;
+    if (!isBad(counts)) hasFoundStart = since !== undefined;
+    else if (!hasFoundStart) since = minute * MINUTE_MS;
   }
   return { ...recent, failingSince: recent.failed >= FAILING.runs && isBad(recent) ? since : undefined };
 }
 
 function add(newer: Minute | undefined, older: Minute): Minute {
-  return newer
-    ? { runs: newer.runs + older.runs, failed: newer.failed + older.failed, failedJob: newer.failedJob ?? older.failedJob }
-    : older;
+  const { runs = 0, done = 0, failed = 0, failedJob = older.failedJob } = newer ?? {};
+  return { runs: runs + older.runs, done: done + older.done, failed: failed + older.failed, failedJob };
 }

@@ -35,7 +35,7 @@ export async function searchJobs(storage: StorageAdapter, search: JobSearch): Pr
   const query = {
     ...filters,
     state: filter.waitsFor && !states ? 'delayed' : state,
-    states,
+    states: states ?? (filter.retrying && !state && !filter.waitsFor ? (['delayed', 'ready'] as const) : undefined),
     order,
     limit,
     cursor,

@@ -93,7 +93,9 @@ describe('three suspects', () => {
   it('do not share a batch, or wait for it to fill', async () => {
     await create();
     const batches: string[][] = [];
-    const handleBatch = (jobs: readonly { id: string }[]): void => { batches.push(jobs.map(({ id }) => id)); };
+    const handleBatch = (jobs: readonly { id: string }[]): void => {
+      batches.push(jobs.map(({ id }) => id));
+    };
     fixture.registry.register('job', { handleBatch }, { batch: { size: 3, waitMs: 10_000 } });
     fixture.pool.start();
     await fixture.inState('c', 'done');

@@ -7,7 +7,7 @@ import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { Settler } from '../settle/settler.js';
 
-/** Whether the job had recently lost its process several times when it was last claimed. */
+/** @internal Whether the job had recently lost its process several times when it was last claimed. */
 export function isCrashSuspect(job: Omit<Job, 'payload' | 'result'>): boolean {
   if (job.requeues < 2 || job.error === null) return false;
   const { crashes, withinMs } = POLICY.suspects;
@@ -19,7 +19,7 @@ export function isCrashSuspect(job: Omit<Job, 'payload' | 'result'>): boolean {
   return Math.min(job.requeues, times.length) === needed && times.every((at, i) => (times[i + 1] ?? job.startedAt!) - at <= withinMs);
 }
 
-/** Whether a delayed job is a suspect that waits for its turn. No reason is stored, so a suspect's sleep of that length also counts. */
+/** @internal Whether a delayed job is a suspect that waits for its turn. No reason is stored, so a suspect's sleep of that length also counts. */
 export function awaitsCrashTurn(job: Omit<Job, 'payload' | 'result'>): boolean {
   const { minMs, maxMs } = POLICY.suspects.delay;
   const delayMs = job.runAt - job.startedAt!;

@@ -1,0 +1,48 @@
+// Retakes docs/dashboard.png. A shop runs for an hour on a manual clock, and its carrier is down for the last nine minutes.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { createHandler } from 'orchd/http';
+import { createTestQueue } from 'orchd/testing';
+import { chromium } from 'playwright-core';
+import { root } from './run.mjs';
+
+const MINUTE_MS = 60_000;
+let minute = 0;
+const fail = (message) => Promise.reject(new Error(message));
+const queue = await createTestQueue({
+  startAt: (Math.floor(Date.now() / MINUTE_MS) - 59) * MINUTE_MS,
+  log: { debug() {}, warn() {}, error: console.error },
+  queues: { orders: { workers: 8 }, mail: { workers: 4 }, reports: { workers: 1 } },
+  handlers: {
+    order: (_job, ctx) => ctx.step('ship', () => minute > 50 && fail('503 carrier unavailable'), { maxAttempts: 12 }),
+    receipt: { maxAttempts: 1, handle: ({ payload }) => payload === 0 && minute % 20 === 7 && fail('550 mailbox does not exist') },
+    report: () => undefined,
+  },
+});
+await queue.pause('reports');
+for (; minute < 60; minute++) {
+  const add = (length, type, name) => queue.enqueueMany(Array.from({ length }, (_, payload) => ({ type, queue: name, payload })));
+  await add(16 + ((minute * 7) % 9), 'order', 'orders');
+  await add(8 + (minute % 4), 'receipt', 'mail');
+  if (minute === 46) await add(2, 'report', 'reports');
+  await queue.advance(minute === 59 ? 1000 : MINUTE_MS);
+}
+// Short steps let the process send its heartbeats.
+for (let second = 0; second < 6; second++) await queue.advance(1000);
+const api = await createHandler(queue, { identify: () => ({ name: 'anonymous', scopes: ['read', 'operate'] }) });
+const server = createServer(api.node).listen(0, '127.0.0.1');
+await once(server, 'listening');
+const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', chromiumSandbox: false });
+try {
+  const page = await browser.newPage({ viewport: { width: 1440, height: 820 } });
+  await page.goto(`http://127.0.0.1:${server.address().port}/dashboard`);
+  await Promise.all(['Why jobs are retrying', 'Job types in the last hour'].map((text) => page.getByText(text).waitFor()));
+  await page.getByText('Arriving unknown').first().waitFor({ state: 'detached' });
+  await page.screenshot({ path: join(root, 'docs/dashboard.png') });
+} finally {
+  await browser.close();
+  server.close();
+  await api.close();
+  await queue.close();
+}
