@@ -144,6 +144,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['GET /stats', MONITORING, get('/stats')],
   ['GET /metrics', QUEUES, get('/metrics')],
   ['GET /activity', QUEUES, get('/activity')],
+  // This and /metrics also sample the waiting jobs, within a time limit. Without failures, they do so every 15 seconds.
   ['GET /errors', MONITORING, get('/errors')],
   ['GET /errors, after a death', MONITORING, (site) => site.job('dead').then(() => site.get('/errors'))],
   ['GET /schedules', NOTHING, onSchedule(get('/schedules'))],

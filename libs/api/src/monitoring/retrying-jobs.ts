@@ -12,6 +12,8 @@ const SAMPLE = { always: 100, ofType: 1000, types: 5, patienceMs: 100 } as const
 const MANY_JOBS = 5;
 /** Crashes are reported for this long after the last one. */
 const CRASH_MS = 3_600_000;
+/** A list may have to skip many other jobs. While no run fails, an empty sample is therefore trusted for this long. */
+const QUIET_MS = 15_000;
 const PROMPT_MS = 500;
 
 type Kind = Pick<Job, 'queue' | 'type'>;
@@ -21,6 +23,7 @@ type Retries = Pick<ErrorsDto, 'retrying' | 'retrying_partial' | 'failing' | 'cr
 @Injectable()
 export class RetryingJobs {
   readonly #sample = new CostlyAnswer(() => this.#readSample());
+  #quietUntilMs = -Infinity;
   #latest: Retries = {};
   #runs: readonly RecentRuns[] = [];
 
@@ -31,7 +34,9 @@ export class RetryingJobs {
 
   async summary(): Promise<Retries> {
     const runs = (this.#runs = await this.queue.fleet.recentRuns());
+    if (performance.now() < this.#quietUntilMs && runs.every(({ failed }) => failed === 0)) return {};
     const { jobs, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
+    this.#quietUntilMs = jobs.length === 0 ? performance.now() + QUIET_MS : -Infinity;
     this.#latest = { ...summarize(jobs.filter(failureOf), runs, isPartial), crashes: crashesOf(jobs.filter(isCrashing)) };
     return this.#latest;
   }
