@@ -42,7 +42,7 @@ export type { Instant } from './job/instant.js';
 export type { Debounce, JobRequest, RequestDefaults } from './job/job-request.js';
 export * from './job/job-types.js';
 export type { Job, JobList } from './job/job.js';
-export { lastFailure, type JobFailure } from './job/last-failure.js';
+export { lastFailure, type JobFailure } from './handler/last-failure.js';
 export type { NoRetry } from './saved/no-retry.js';
 export type { SavedEntry, SavedList, SavedListQuery } from './saved/saved-values.js';
 export * from './timeline/timeline-types.js';

@@ -3,7 +3,7 @@ import type { JobRecord, StorageAdapter } from '@orchd/storage/core';
 import type { FigureRecorder } from './fleet/figure-recorder.js';
 import { stackFrames } from './handler/failure-text.js';
 import type { JobSource } from './handler/job-events.js';
-import { stepFailureLine } from './job/last-failure.js';
+import { stepFailureLine } from './handler/last-failure.js';
 import type { LivePublisher } from './live/live-publisher.js';
 import { jobLabel, jobLog } from './logging/log.js';
 import type { DeliveryEvent } from './worker-pool/delivery-events.js';

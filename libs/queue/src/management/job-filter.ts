@@ -2,7 +2,7 @@ import { InvalidArgumentError, matchesFilters, refuseUnknownOptions } from '@orc
 import type { JobMeta, JobRecord, ListQuery, WaitReason } from '@orchd/storage/core';
 import { timestampMs, type Instant } from '../job/instant.js';
 import { searchedKey } from '../job/composition.js';
-import { lastFailure } from '../job/last-failure.js';
+import { lastFailure } from '../handler/last-failure.js';
 
 /** Selects jobs. A job must match every field that is present. */
 export interface JobFilter {

@@ -2,7 +2,7 @@
 import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type StoredSignal } from '@orchd/storage/core';
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
-import { isCancellation } from '../job/last-failure.js';
+import { isCancellation } from '../handler/last-failure.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';

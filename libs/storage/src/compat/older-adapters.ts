@@ -14,8 +14,8 @@ import { StorageCoordination } from '../contract/storage-coordination.js';
 export function upgradeAdapter(adapter: StorageAdapter): StorageAdapter {
   if (!('call' in adapter) || (adapter as object) instanceof StorageAdapter) return adapter;
   addAckBroadcast(adapter);
-  const list = adapter.list.bind(adapter);
-  adapter.list = (query) => listInStates(adapter.capabilities, query, () => list(query));
+  const list = (adapter.list as StorageAdapter['list'] | undefined)?.bind(adapter);
+  if (list) adapter.list = (query) => listInStates(adapter.capabilities, query, () => list(query));
   const knowsAllOptions = 'doRefund' in (adapter as object);
   const lacksComposition = !('getByKey' in (adapter as object));
   for (const { prototype } of [StorageAdapter, StorageCoordination, StorageBackend]) {

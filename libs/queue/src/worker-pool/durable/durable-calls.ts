@@ -18,7 +18,7 @@ import { checkCleanUp } from '../../handler/handler-options.js';
 import { parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
-import { retryLine, stepFailureLine } from '../../job/last-failure.js';
+import { retryLine, stepFailureLine } from '../../handler/last-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';

@@ -4,7 +4,7 @@ import { OrchdError } from '@orchd/storage';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import type { StepOptions } from '../../handler/step-options.js';
 import { DiscardJob, RateLimited, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { lastFailure } from '../../job/last-failure.js';
+import { lastFailure } from '../../handler/last-failure.js';
 import { turns, until } from '../pool.fixture.js';
 import { HOUR, latch, Workflow } from './workflow.fixture.js';
 

@@ -1,9 +1,9 @@
 import type { RecordedError } from '@orchd/storage/core';
-import { DeliveryEnded } from '../handler/job-context.js';
-import type { StepFailure } from '../handler/job-events.js';
+import { DeliveryEnded } from './job-context.js';
+import type { StepFailure } from './job-events.js';
 import type { SavedAttempts } from '../saved/step-format.js';
-import { parseStored, type Job } from './job.js';
-import { stringify } from './json-text.js';
+import { parseStored, type Job } from '../job/job.js';
+import { stringify } from '../job/json-text.js';
 
 /** A failed attempt of a job, or of one of its steps. */
 export interface JobFailure {
