@@ -311,7 +311,7 @@ export class QueueService {
     return { jobs: jobs.map(query.brief ? toBriefJob : (record) => toJob(record)), nextCursor };
   }
 
-  /** Resolves with one page of the jobs that match a filter, newest first. With `patienceMs`, a page can be short even if more jobs match. */
+  /** Resolves with a page of the jobs that match a filter, highest id first. With `patienceMs`, a page can be short even if more jobs match. */
   search(search: JobSearch): Promise<JobSearchResult> {
     return searchJobs(this.storage, search);
   }

@@ -6,7 +6,7 @@ import { toBriefJob, toJob, type Job, type JobList } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
 import { matchesFilter, splitFilter, type JobFilter, type JobTest } from './job-filter.js';
 
-/** A filter, and the page of its matches to return. `order` defaults to `newest` if the storage supports that. */
+/** A filter, and the page of its matches to return. `order` defaults to `newest`, the highest id first, if the storage supports that. */
 export interface JobSearch extends JobFilter, Pick<ListQuery, 'state' | 'states' | 'order' | 'limit' | 'cursor' | 'brief' | 'patienceMs'> {
   /** Skips this many matches, at most 10,000. They are still read, so a cursor is faster. It cannot be combined with `cursor` or `patienceMs`. */
   readonly offset?: number;
