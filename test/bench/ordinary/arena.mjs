@@ -22,9 +22,9 @@ export class Arena {
   /** Runs one load on empty storages. Resolves with each contender's calls per second in each turn. */
   async measure(load, contenders, { turns, warmUpCalls }) {
     const slices = {};
-    for (const { name, library, server, options } of contenders) {
+    for (const { name, library, server, options, ownLoad = load } of contenders) {
       const settings = await (await this.#server(server)).allot();
-      await this.#ask(name, 'start', { load, library, settings, options });
+      await this.#ask(name, 'start', { load: ownLoad, library, settings, options });
       slices[name] = () => this.#ask(name, 'slice', LOADS[load].sliceMs);
     }
     for (const [name, slice] of Object.entries(slices)) await warmUp(name, slice, warmUpCalls);

@@ -4,7 +4,7 @@ import { LOADS } from './loads.mjs';
 const rival = (library, server, loads, name = library) => ({ name, library, server, loads });
 const SMALL = Object.keys(LOADS).filter((load) => LOADS[load].isSmall);
 
-/** The server on which orchd runs, and the rivals that have the same durability. A rival takes part only in the loads that it supports. */
+/** The server on which orchd runs, and the rivals whose enqueues are as durable. A rival takes part only in the loads that it supports. */
 export const STORAGES = {
   wal: {
     title: 'WAL',
@@ -40,6 +40,7 @@ export function contendersOf(storage, load) {
   return [
     orchd('orchd'),
     ...(LOADS[load].isSmall ? [orchd('mixed', { isMixed: true })] : []),
+    ...(load === 'count' ? [{ ...orchd('uncounted'), ownLoad: 'enqueue' }] : []),
     ...(BASELINE ? [orchd('baseline', { checkout: BASELINE })] : []),
     ...others,
   ];

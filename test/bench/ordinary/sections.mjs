@@ -7,14 +7,16 @@ import { LOADS } from './loads.mjs';
 const methodOf = (turns) => `Each library has its own process and its own empty storage. After a warm-up of a fixed number of calls, the \
 libraries take ${turns} turns of ${LOADS.enqueue.sliceMs} ms, or of ${LOADS.heavy.sliceMs} ms with 32 callers. Every turn gives one ratio. A row \
 shows the turn with the median ratio, so its ratio is the quotient of its two rates, which are calls or jobs per second. The last column is the \
-range of the middle half of the ratios.
+range of the middle half of the ratios. The machine's speed drifts, so do not compare the rates of different rows.
 
 - A payload has 230 bytes, and the handlers are empty. Every library has its default settings, except that batched graphile-worker claims 128 \
 jobs ahead and completes them in batches.
-- A rival has the same durability as orchd. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
+- A rival's enqueue is as durable as orchd's. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
 write, so its rivals run on PostgreSQL, or on Redis with \`appendfsync always\`.
-- In the first three loads, one caller makes one call at a time. Four workers produce the results, and BullMQ's \`QueueEvents\` is open only in \
-that load. The counted queue starts with 30,000 waiting and 1,000 finished jobs.
+- Acks are not equally durable. On the WAL, a worker starts its next job before its last acks are synced, whereas BullMQ waits for each sync. A \
+power cut can therefore repeat several finished jobs, which delivery at least once allows. This explains most of the lead with few workers.
+- In the first two loads, one caller makes one call at a time. Four workers produce the results, and BullMQ's \`QueueEvents\` is open only in \
+that load.
 - One or four workers run a backlog of up to 28,000 jobs. Between their turns, they are held in the handler. On PostgreSQL, \`VACUUM ANALYZE\` runs after each refill.
 - With 32 callers and 16 workers, a turn lasts until its last job has run. In transactions, each of the 32 callers also inserts a row.
 - With durable steps, 32 callers each start a job and await its result. DBOS runs a workflow in its caller, without a queue.`;
@@ -43,11 +45,18 @@ export function summaryOf(result) {
 }
 
 /** Each result is `{ storage, load, rates }`, where `rates` lists the turns of each contender. */
-export function sectionsOf(results, turns) {
+export function sectionsOf(all, turns) {
+  const results = all.filter(({ load }) => load !== 'count');
+  const countRows = all
+    .filter(({ load }) => load === 'count')
+    .map(({ storage, rates }) => [
+      STORAGES[storage].title,
+      ...[compareTurns(rates.orchd, rates.uncounted), rivalsIn({ storage, rates })[0]].flatMap((turn) => cellsOf(turn).slice(2)),
+    ]);
   const rivalRows = (select) =>
     results.flatMap((result) => select(rivalsIn(result)).map((rival) => [labelOf(result), rival.name, ...cellsOf(rival)]));
-  const pairRows = (name, other) =>
-    results
+  const pairRows = (name, other, from = results) =>
+    from
       .filter(({ rates }) => rates[name] && rates[other])
       .map((result) => [labelOf(result), ...cellsOf(compareTurns(result.rates[name], result.rates[other]))]);
   const columns = (...names) => ['', ...names, 'ratio', 'middle half'];
@@ -57,13 +66,20 @@ export function sectionsOf(results, turns) {
       about: methodOf(turns),
       columns: columns('fastest rival', 'orchd', 'rival'),
       rows: rivalRows((rivals) => rivals.slice(0, 1)),
-      runs: results,
+      runs: all,
     },
     {
       title: 'The other rivals',
       about: 'These libraries took part in the same turns.',
       columns: columns('library', 'orchd', 'rival'),
       rows: rivalRows((rivals) => rivals.slice(1)),
+    },
+    {
+      title: 'Counting',
+      about:
+        'One caller counts the queue after each enqueue. The queue starts with 30,000 waiting and 1,000 finished jobs. BullMQ does the same, and a second process of orchd only enqueues, in the same turns.',
+      columns: ['', 'orchd / enqueueing alone', 'middle half', 'orchd / BullMQ', 'middle half'],
+      rows: countRows,
     },
     {
       title: 'Mixed jobs',
@@ -76,7 +92,7 @@ export function sectionsOf(results, turns) {
       title: 'Another version of orchd',
       about: BASELINE && `The baseline is orchd at ${revisionOf(BASELINE)}, to which \`BENCH_BASELINE\` pointed.`,
       columns: columns('orchd', 'baseline'),
-      rows: pairRows('orchd', 'baseline'),
+      rows: pairRows('orchd', 'baseline', all),
     },
   ].filter(({ rows }) => rows.length > 0);
 }
