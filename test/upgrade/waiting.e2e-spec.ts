@@ -4,7 +4,7 @@ import type { HandlerContext, Job, JobRequest, Queue, StorageSettings } from 'or
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
 import { describeWith, eventually, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
-import { historyUpTo, importRelease } from '../harness/releases.js';
+import { historyUpTo, importRelease, type Release } from '../harness/releases.js';
 
 const WEEK = 604_800_000;
 /** A job with a negative size dies. The larger result takes several records. */
@@ -105,10 +105,14 @@ function itWorksInBothDirections(newPlace: () => StorageSettings): void {
   });
 }
 
-describeWith([historyUpTo('0.4.0')], 'version 0.4.0 and this version', () => {
+for (const release of ['0.4.0', '0.5.0'] satisfies Release[]) {
+  describeWith([historyUpTo(release)], `version ${release} and this version`, () => describeRelease(release));
+}
+
+function describeRelease(release: Release): void {
   let places = 0;
   beforeAll(async () => {
-    versions.old = await importRelease('0.4.0');
+    versions.old = await importRelease(release);
   });
 
   describe('on a shared directory', () => itWorksInBothDirections(() => ({ dataDir: orchd.folder(), shareDataDir: true })));
@@ -126,4 +130,4 @@ describeWith([historyUpTo('0.4.0')], 'version 0.4.0 and this version', () => {
     afterAll(() => server.stop());
     itWorksInBothDirections(() => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }));
   });
-});
+}
