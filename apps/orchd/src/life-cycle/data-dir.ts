@@ -31,8 +31,9 @@ function createDirectory(path: string, created: string[]): void {
     mkdirSync(path, { mode: 0o700 });
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    if (code === 'EEXIST') return;
-    if (code !== 'ENOENT' || dirname(path) === path) throw error;
+    // Windows reports EPERM for the root of a drive.
+    if (code === 'EEXIST' || dirname(path) === path) return;
+    if (code !== 'ENOENT') throw error;
     createDirectory(dirname(path), created);
     mkdirSync(path, { mode: 0o700 });
   }

@@ -11,5 +11,6 @@ export function onTerminationSignal(stop: (signal: NodeJS.Signals) => void = () 
   current = stop;
   if (isListening) return;
   const listener = (signal: NodeJS.Signals) => current?.(signal);
-  process.on('SIGTERM', listener).on('SIGINT', listener).on('SIGHUP', listener);
+  // Windows has no SIGTERM. Its service managers send Ctrl-C or Ctrl-Break.
+  for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGBREAK'] as const) process.on(signal, listener);
 }

@@ -6,6 +6,7 @@ import type { RegisteredHandler } from '../../handler/handler.registry.js';
 import { inWords } from '../../logging/log.js';
 import { PROCESS_ENTRY } from './entry-files.js';
 import { PIPE_FD, receiveLines, sendLine } from './child-side/json-lines.js';
+import { DUPLEX_PIPE, killTree } from './child-side/process-tree.js';
 import type { SandboxSettings, ToSandbox } from './child-side/protocol.js';
 import { existingEntry, Sandbox, type SandboxListener } from './sandbox.js';
 
@@ -29,7 +30,7 @@ export class Child extends Sandbox {
     const outputs = [1, 2].map(reopen);
     try {
       const args = [...flags, fileURLToPath(existingEntry(PROCESS_ENTRY)), JSON.stringify({ ...settings, parent: process.pid })];
-      this.#child = spawn(process.execPath, args, { detached: true, stdio: ['ignore', ...outputs, 'pipe'] });
+      this.#child = spawn(process.execPath, args, { detached: true, stdio: ['ignore', ...outputs, DUPLEX_PIPE] });
     } finally {
       for (const output of outputs) if (typeof output === 'number') closeSync(output);
     }
@@ -67,13 +68,9 @@ export class Child extends Sandbox {
     });
   }
 
-  /** Kills the whole process group. */
   kill(): void {
-    try {
-      process.kill(-this.#child.pid!, 'SIGKILL');
-    } catch {
-      // The group is empty.
-    }
+    const child = this.#child;
+    if (child.pid !== undefined) killTree(child.pid, () => child.exitCode !== null || child.signalCode !== null);
   }
 }
 

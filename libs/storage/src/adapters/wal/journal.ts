@@ -5,6 +5,7 @@ import { LOCAL_CAPABILITIES } from '../../local/index.js';
 import type { Journal, JournalOwner, LocalStorageOptions, Purpose, WriteReceipt } from '../../local/index.js';
 import { Compactor } from './compactor.js';
 import type { FileSystem } from './log/disk/file-system.js';
+import { adviceForSeveralProcesses } from './log/disk/folder-lock.js';
 import { nodeFileSystem } from './log/disk/node-file-system.js';
 import { WriteAheadLog, type LogState } from './log/write-ahead-log.js';
 import { encodeJob, recordBytes } from './job-codec.js';
@@ -59,8 +60,7 @@ const ENOUGH_THREADS = 16;
 /** The warning is logged once per process, because an application that waits for its directory opens the log many times. */
 let isPoolSizeTold = false;
 
-const SEVERAL_PROCESSES =
-  'to run several processes, start all of them with --share-data-dir (ORCHD_SHARE_DATA_DIR=on), or use Redis or PostgreSQL (ORCHD_STORAGE)';
+const SEVERAL_PROCESSES = `to run several processes, ${adviceForSeveralProcesses('--share-data-dir (ORCHD_SHARE_DATA_DIR=on)')} (ORCHD_STORAGE)`;
 
 const REASONS = {
   closed: 'the log is closed',

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { InvalidArgumentError, systemClock } from '../../contract/index.js';
 import { DEFAULT_SEGMENT_BYTES } from './journal.js';
 import { errorCode, readFile, replaceFile } from './log/disk/file-system.js';
-import { FolderLock, lastSegmentIn, lockWritersOut } from './log/disk/folder-lock.js';
+import { FolderLock, lastSegmentIn, lockWritersOut, type LastSegment } from './log/disk/folder-lock.js';
 import { nodeFileSystem } from './log/disk/node-file-system.js';
 import { copyLog } from './log/recovery/backup.js';
 import { LogDamagedError, unavailable } from './log/recovery/damage.js';
@@ -93,6 +93,9 @@ export async function backup(dir: string, to: string, onProgress?: (done: number
       return await copyAndVerify(dir, to, lock, onProgress);
     } finally {
       await lock.release();
+      // Windows cannot delete the LOCK of a failed backup while it is held.
+      const isLeftOver = process.platform === 'win32' && (await namesIn(to)).length === 1;
+      if (isLeftOver) await nodeFileSystem.unlink(path.join(to, LOCK_NAME)).catch(() => undefined);
     }
   } catch (error) {
     throw unavailable(`Cannot back up ${dir} to ${to}`, error);
@@ -104,7 +107,7 @@ async function copyAndVerify(dir: string, to: string, lock: FolderLock, onProgre
     // These come first, because the last segment is what makes the copy usable.
     await copyFiles(dir, to, [RECORDS_NAME, MIGRATED_NAME]);
     const bytes = await copyLog({ fs: nodeFileSystem, from: dir, to, lock, onProgress });
-    const verdict = await verdictOf(to);
+    const verdict = await verdictOf(to, await lock.announced());
     if (verdict.verdict === 'damaged') throw new LogDamagedError(dir, verdict.file, verdict.offset, verdict.reason);
     return { segments: verdict.segments, records: verdict.records, bytes };
   } catch (error) {
@@ -151,14 +154,15 @@ export async function assertHoldsLog(dir: string): Promise<void> {
 /** Rejects with `invalid_argument` if `to` is `dir` or is inside it. */
 export async function assertApart(dir: string, to: string): Promise<void> {
   const relative = path.relative(await realpath(dir), await resolveRealPath(to));
-  if (relative === '..' || relative.startsWith(`..${path.sep}`)) return;
+  // The result is absolute if the directories are on different Windows drives.
+  if (path.isAbsolute(relative) || relative === '..' || relative.startsWith(`..${path.sep}`)) return;
   throw new InvalidArgumentError('to', `${to} is inside ${dir}, which must not be changed`);
 }
 
 /** Decodes each record too, because a start also fails on records that this version does not know. */
-function verdictOf(dir: string): Promise<LogVerdict> {
+function verdictOf(dir: string, announced?: LastSegment): Promise<LogVerdict> {
   const decoder = new RecordDecoder();
-  return verifyLog(nodeFileSystem, dir, (record) => decoder.decode(record));
+  return verifyLog(nodeFileSystem, dir, (record) => decoder.decode(record), announced);
 }
 
 /** Returns the real path of a directory that may not exist yet. */

@@ -3,6 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { HandlerHost } from './handler-host.js';
 import { PIPE_FD, receiveLines, sendLine } from './json-lines.js';
 import { nowMs } from './primordials.js';
+import { killTree } from './process-tree.js';
 import type { Envelope, FromSandbox, ParentChannel, SandboxSettings, ToSandbox } from './protocol.js';
 
 /** The entry point of every handler process. It imports little, so that it starts quickly. */
@@ -14,7 +15,6 @@ const BEAT_MS = 10;
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.on(signal, () => undefined);
 
 const settings = JSON.parse(process.argv[2]!) as SandboxSettings & { readonly parent: number };
-const killGroup = process.kill.bind(process, -process.pid, 'SIGKILL');
 
 const pipe = new Socket({ fd: PIPE_FD });
 let beatSentAtMs = -Infinity;
@@ -39,7 +39,7 @@ const parent: ParentChannel = {
 };
 
 // Without the pool, nothing would read the outcome or kill the processes that the handler has spawned.
-pipe.on('close', () => killGroup());
+pipe.on('close', () => killTree(process.pid));
 new Worker(new URL('./orphan-watch.js', import.meta.url), { workerData: settings.parent }).unref();
 
 // A closed output pipe must not fail the job.

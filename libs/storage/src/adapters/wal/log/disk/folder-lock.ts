@@ -76,6 +76,11 @@ export class FolderLock {
     this.unlockedContent = line;
   }
 
+  /** Reads the last announcement through the locked file, which Windows cannot open a second time. */
+  announced(): Promise<LastSegment> {
+    return readText(this.file);
+  }
+
   /** Makes the last announcement durable. */
   sync(): Promise<void> {
     return this.file.sync();
@@ -109,12 +114,12 @@ export class FolderLock {
   }
 }
 
-/** Reads LOCK without taking the lock. */
+/** Reads LOCK without taking the lock. Windows cannot read it while a writer holds it (EBUSY), so no segment is reported then. */
 export async function lastSegmentIn(fs: FileSystem, folder: string): Promise<LastSegment> {
   try {
     return await readLock(fs, folder);
   } catch (error) {
-    if (errorCode(error) === 'ENOENT') return { boot: 0, segment: 0 };
+    if (['ENOENT', 'EBUSY'].includes(errorCode(error) ?? '')) return { boot: 0, segment: 0 };
     throw unavailable(`Cannot read ${LOCK_NAME}`, error);
   }
 }
@@ -137,12 +142,19 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
   }
 }
 
+/** Sharing a directory requires Unix sockets, which Node lacks on Windows. */
+export function adviceForSeveralProcesses(flag = '--share-data-dir'): string {
+  return process.platform === 'win32'
+    ? 'use the remote storage, Redis or PostgreSQL'
+    : `start all of them with ${flag}, or use Redis or PostgreSQL`;
+}
+
 async function lockedError(folder: string, holder = 'pid unknown'): Promise<FolderLockedError> {
   // The pid alone is no proof, because the containers of a pod share a host name and can have the same pid.
   const isOwn = holder === `pid ${process.pid}` && (await isOpenInThisProcess(path.join(folder, LOCK_NAME))) !== false;
   const problem = isOwn
     ? `is already open in this process (${holder}). Reuse the queue that opened it, or close that queue first. If a development server reloaded your code, see docs/getting-started/bundlers.md.`
-    : `is in use by another orchd (${holder}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.`;
+    : `is in use by another orchd (${holder}). To run several processes, ${adviceForSeveralProcesses()}.`;
   return new FolderLockedError(holder, `${folder} ${problem}`);
 }
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { realClock } from '../../../../contract/real-time.js';
+import { realClock, sleep } from '../../../../contract/real-time.js';
 import { openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
 
@@ -9,6 +9,9 @@ const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
 const { O_CREAT, O_EXCL, O_RDONLY, O_RDWR } = fs.constants;
 const FLAGS = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT | O_EXCL };
+/** What `link` reports on a volume without hard links. Windows reports EISDIR on FAT. */
+const NO_HARD_LINKS = ['ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR'];
+const MAX_RENAME_PAUSE_MS = 1000;
 
 const open = promisify(fs.open);
 const read = promisify(fs.read);
@@ -53,8 +56,15 @@ export const nodeFileSystem: FileSystem = {
     }
   },
 
-  link: (from, to) => fs.promises.link(from, to),
-  rename: (from, to) => fs.promises.rename(from, to),
+  async link(from, to) {
+    await fs.promises.link(from, to).catch((error: unknown) => {
+      const code = errorCode(error) ?? '';
+      if (!NO_HARD_LINKS.includes(code)) throw error;
+      throw new Error(`${path.dirname(to)} must be on a volume that supports hard links (${code})`, { cause: error });
+    });
+  },
+
+  rename,
   unlink: (file) => fs.promises.unlink(file),
 
   async freeBytes(folder) {
@@ -66,6 +76,18 @@ export const nodeFileSystem: FileSystem = {
 async function look(file: string): Promise<FileFacts> {
   const stats = await fs.promises.stat(file);
   return { bytes: stats.size, names: stats.nlink, isRegular: stats.isFile() };
+}
+
+/** Windows cannot replace a file while a backup or a virus scanner is reading it, so this retries there for about a second. */
+async function rename(from: string, to: string, pauseMs = 10): Promise<void> {
+  try {
+    await fs.promises.rename(from, to);
+  } catch (error) {
+    const isInUse = process.platform === 'win32' && ['EPERM', 'EBUSY'].includes(errorCode(error) ?? '');
+    if (!isInUse || pauseMs > MAX_RENAME_PAUSE_MS) throw error;
+    await sleep(pauseMs);
+    await rename(from, to, 2 * pauseMs);
+  }
 }
 
 class NodeFolder implements OpenFolder {
@@ -128,7 +150,8 @@ class NodeFile implements OpenFile {
     const mine = await fstat(this.descriptor, { bigint: true });
     try {
       const named = await fs.promises.stat(file, { bigint: true });
-      return named.ino === mine.ino && named.dev === mine.dev;
+      // On Windows, Node 22.12 to 22.16 reports different devices for a path and for its open file.
+      return named.ino === mine.ino && (named.dev === mine.dev || process.platform === 'win32');
     } catch (error) {
       if (['ENOENT', 'ENOTDIR'].includes(errorCode(error) ?? '')) return false;
       throw error;
@@ -143,11 +166,13 @@ class NodeFile implements OpenFile {
 /** Avoids the `recursive` option of mkdir, because Node 20 retries it forever under a directory such as /proc. */
 async function makeFolder(folder: string): Promise<void> {
   const parentPath = path.dirname(folder);
+  // Windows reports EPERM instead of EEXIST for the root of a drive.
+  if (parentPath === folder) return;
   try {
     await fs.promises.mkdir(folder, { mode: FOLDER_MODE });
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return;
-    if (errorCode(error) !== 'ENOENT' || parentPath === folder) throw error;
+    if (errorCode(error) !== 'ENOENT') throw error;
     await makeFolder(parentPath);
     await fs.promises.mkdir(folder, { mode: FOLDER_MODE });
   }
@@ -160,7 +185,7 @@ async function syncName(folder: string): Promise<void> {
   try {
     descriptor = await open(path.dirname(folder), O_RDONLY);
   } catch (error) {
-    if (errorCode(error) === 'EACCES') return;
+    if (['EACCES', 'EPERM'].includes(errorCode(error) ?? '')) return;
     throw error;
   }
   const parent = new NodeFolder(descriptor);

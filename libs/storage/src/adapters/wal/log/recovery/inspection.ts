@@ -2,7 +2,7 @@ import { BatchKind, FRAME_BYTES, type DecodedBatch } from '../segments/batch-cod
 import { LogDamagedError, unavailable } from './damage.js';
 import { segmentName, sortFolder } from '../segments/file-names.js';
 import type { FileSystem } from '../disk/file-system.js';
-import { lastSegmentIn } from '../disk/folder-lock.js';
+import { lastSegmentIn, type LastSegment } from '../disk/folder-lock.js';
 import { assertNewestPresent } from './opening.js';
 import { Recovery } from './recovery.js';
 import { HEADER_BYTES } from '../segments/segment-header.js';
@@ -39,7 +39,12 @@ export type Finding =
  *
  * @param read Throws `storage_damaged` for a record that cannot be decoded.
  */
-export async function verifyLog(fs: FileSystem, dir: string, read: (record: string) => void = () => undefined): Promise<LogVerdict> {
+export async function verifyLog(
+  fs: FileSystem,
+  dir: string,
+  read: (record: string) => void = () => undefined,
+  announced?: LastSegment,
+): Promise<LogVerdict> {
   let batches = 0;
   let records = 0;
   const count = (lines: string[]) => {
@@ -49,7 +54,7 @@ export async function verifyLog(fs: FileSystem, dir: string, read: (record: stri
   };
   try {
     const result = await new Recovery(fs, dir, { records: count }).run(await segmentsOf(fs, dir));
-    assertNewestPresent(dir, await lastSegmentIn(fs, dir), result);
+    assertNewestPresent(dir, announced ?? (await lastSegmentIn(fs, dir)), result);
     const contents = { segments: result.segments.length, batches, records };
     if (!result.torn) return { verdict: 'whole', ...contents };
     const { segment, offset, bytes, validBatchesDropped: batchesDropped } = result.torn;
