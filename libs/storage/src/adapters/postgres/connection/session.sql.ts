@@ -2,7 +2,7 @@ import { ATTENDS_HINTS } from '../schema/composition-schema.sql.js';
 
 /**
  * Most statements find a few rows through an index, in a table that grows and shrinks faster than the planner's statistics. Any other plan
- * would be a mistake, and planning each time would cost more than running the statement. See also `matches` in statement.ts.
+ * would be a mistake, and planning each time would cost more than running the statement. See also `matches` in statement.sql.ts.
  */
 const FIXED_PLANS = {
   plan_cache_mode: 'force_generic_plan',

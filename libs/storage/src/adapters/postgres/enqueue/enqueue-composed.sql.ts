@@ -4,7 +4,7 @@ import { columnList, COMPOSED_JOB_COLUMNS, COMPOSED_OPTION_COLUMNS, INITIAL_VALU
 import { asStatement, type InsertParts } from './enqueue.sql.js';
 
 /*
- * These statements enqueue jobs that use groups, unique keys or children. Other jobs use the cheaper ones in enqueue.ts.
+ * These statements enqueue jobs that use groups, unique keys or children. Other jobs use the cheaper ones in enqueue.sql.ts.
  *
  * $1 is a JSON object. `jobs` has the rows. `lease_id` and `lease_epoch` identify a running parent. `replacements` lists, by job id, the run
  * times of the requests that replace the holder of that job's key. Each statement returns at least one row, which reports `is_lost`.

@@ -85,7 +85,7 @@ export const asStatement = ({ ctes, select }: InsertParts): string => `${ctes}\n
 /** Inserts jobs that have no id or key of their own. This statement and the next are used if the function `insert_jobs` is missing. */
 export const ENQUEUE_NEW_WITHIN = asStatement(insertWithin(''));
 
-/** Inserts any jobs, all or none. Every row has the `outcome` of `try_insert` (see schema.ts), whose argument gets no table defaults. */
+/** Inserts any jobs, all or none. Every row has the `outcome` of `try_insert` (see schema.sql.ts), whose argument gets no table defaults. */
 export const ENQUEUE_WITHIN = `
 WITH wanted AS MATERIALIZED (${newRows(`SELECT ${NOW} AS now`, numbered(JSON_ROWS))} ORDER BY ordinal),
 tried AS MATERIALIZED (

@@ -4,7 +4,7 @@ import type { Need } from './schema-state.js';
 import { leaseLost } from '../connection/server-errors.js';
 import { encodeText } from './text-codec.js';
 
-/* Builds the argument of the statements in sql/enqueue-composed.ts, and reads their result. */
+/* Builds the argument of the statements in enqueue-composed.sql.ts, and reads their result. */
 
 export interface InsertedJob {
   readonly id: string;

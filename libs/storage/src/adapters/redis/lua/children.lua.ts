@@ -2,7 +2,7 @@ import { LIMITS } from '../../../contract/index.js';
 import { OUTCOME_SCORES } from '../schema/format.js';
 import { lazyModule } from './script.js';
 
-/** Saved values (R26) and children (R21-R23). saved-values.ts describes how a value is encoded. */
+/** Saved values (R26) and children (R21-R23). record-codec.ts describes how a value is encoded. */
 export const CHILDREN = lazyModule(
   'children',
   [
