@@ -1,35 +1,31 @@
-import { checkNewJob, InvalidArgumentError, JOB_STATES, OrchdError, systemClock } from '@orchd/storage/core';
+import { checkNewJob, JOB_STATES, OrchdError, systemClock } from '@orchd/storage/core';
 import type {
   EnqueueOutcome,
   GroupList,
   GroupQuery,
   JobCounts,
-  JobRecord,
   JobState,
-  JobUpdate,
   ListQuery,
   QueueCounts,
   StorageAdapter,
   AnyTransaction,
   TransactionOption,
 } from '@orchd/storage/core';
-import { checkDuration, checkFlag, checkObject, checkOptions, checkUpdate, is, withQuery } from '@orchd/storage/internal';
+import { checkFlag, checkOptions, is, withQuery } from '@orchd/storage/internal';
 import { Enqueuer } from './enqueue/enqueuer.js';
 import { JobFactory } from './enqueue/job-factory.js';
 import { FigureRecorder } from './fleet/figure-recorder.js';
 import { Fleet } from './fleet/fleet.js';
-import { rejectReservedSignal, type SignalArguments } from './handler/define-signal.js';
+import type { SignalArguments } from './handler/define-signal.js';
 import type { SignalDefinition } from './handler/durable-context.js';
 import type { HandlerRegistry } from './handler/handler.registry.js';
 import type { JobEvents } from './handler/job-events.js';
 import { IgnoredOptions, rejectTransactions } from './ignored-options.js';
 import { cancelJob, cancelTree } from './management/cancel-tree.js';
-import { timestampMs } from './job/instant.js';
 import { searchedKey, storedKey } from './job/composition.js';
-import { payloadText, signalText, type JobRequest } from './job/job-request.js';
+import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
-import { parseStored, toBriefJob, toJob, type Job, type JobList } from './job/job.js';
-import { validate } from './job/schema.js';
+import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import type { NoRetry } from './saved/no-retry.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
@@ -38,24 +34,24 @@ import { changeWait, getIfAllowed } from './saved/wait-changes.js';
 import type { LiveListener, WatchTarget } from './live/live-event.js';
 import { LivePublisher } from './live/live-publisher.js';
 import { LiveWatches } from './live/live-watches.js';
-import { defaultLog, inWords } from './logging/log.js';
+import { defaultLog } from './logging/log.js';
 import { BacklogRefresh } from './maintenance/backlog-refresh.js';
 import { Ancestry } from './management/ancestry.js';
 import type { BulkHost } from './management/bulk-actions.js';
 import type { BulkAction, BulkFilter, BulkOptions, BulkReport } from './management/bulk-types.js';
 import { retryPage, runBulk } from './management/bulk.js';
+import { JobEdits, type JobChange } from './management/job-edits.js';
 import { listJobs, searchJobs, type JobSearch, type JobSearchResult } from './management/job-search.js';
 import { countQueue } from './management/queue-counts.js';
-import { startOver } from './management/start-over.js';
+import { sendSignal } from './management/send-signal.js';
 import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
 import { Schedules } from './schedule/schedules.js';
-import { JobWaits, type MarkedRequest } from './waiting/job-waits.js';
-import { AWAITED } from './waiting/marks.js';
-import { checkedType, resultOf, resultOfRequest } from './waiting/results.js';
+import { JobResults } from './waiting/job-results.js';
+import { JobWaits } from './waiting/job-waits.js';
+import { checkedType } from './waiting/results.js';
 import { EmptyWait, type UntilEmptyOptions } from './waiting/until-empty.js';
 import type { WorkerPool } from './worker-pool.js';
-import { renewIfOverdue } from './worker-pool/expiry.js';
 import { NO_WORKERS, type PoolSnapshot } from './worker-pool/supervise/pool-snapshot.js';
 import type { UnservedJobs } from './worker-pool/supervise/unserved-jobs.js';
 
@@ -74,11 +70,7 @@ export interface QueueStats extends ProcessStats {
 /** @deprecated Use `BulkFilter` with {@link QueueService.bulk}. This is the argument of `retryMany`. */
 export type RetryQuery = Pick<ListQuery, 'queue' | 'type' | 'limit' | 'cursor'>;
 
-/** The fields that {@link QueueService.update} can change. Absent fields keep their values. */
-export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' | 'runAt'>;
-
 const ENQUEUE_OPTIONS = ['transaction', 'sentAs', 'validate'];
-const WAIT_OPTIONS = ['timeoutMs', 'signal', 'type'];
 const LIST_FILTERS = ['state', 'queue', 'type', 'meta', 'group', 'uniqueKey', 'dedupeKey', 'createdFrom', 'createdBefore'];
 const LIST_FIELDS = [...LIST_FILTERS, 'states', 'limit', 'cursor', 'order', 'brief', 'patienceMs'];
 
@@ -99,7 +91,8 @@ export class QueueService {
   readonly backlogRefresh: BacklogRefresh;
   readonly #ignored: IgnoredOptions;
   readonly #jobs: JobFactory;
-  readonly #middleware: EnqueueChain;
+  readonly #edits: JobEdits;
+  readonly #results: JobResults;
   readonly #events: JobEvents;
   readonly #waits: JobWaits;
   readonly #live: LiveWatches;
@@ -122,18 +115,27 @@ export class QueueService {
   ) {
     this.#ignored = new IgnoredOptions(options.log ?? defaultLog('QueueService'));
     this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
-    this.#middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
+    const middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
     this.backlogRefresh = new BacklogRefresh(storage, pool !== null);
     this.#events = registry.events;
     this.deliveryPublisher = pool?.deliveryPublisher ?? new LivePublisher(storage);
     const waits = (this.#waits = new JobWaits(storage, this.deliveryPublisher.outcomes));
     this.#live = new LiveWatches(storage, waits, options.log ?? defaultLog('QueueService'));
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
-    this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware: this.#middleware, waits, ignored: this.#ignored, isRunning });
+    this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
+    this.#edits = new JobEdits(storage, this.#jobs, middleware);
+    this.#results = new JobResults({
+      waits,
+      jobs: this.#jobs,
+      ignored: this.#ignored,
+      enqueue: (request: JobRequest, how) => this.enqueue(request, how),
+      waitFor: (id, how) => this.waitFor(id, how),
+      isDraining: () => this.#draining,
+    });
     this.#bulk = {
       storage,
       cancel: (id, options) => this.cancel(id, options),
-      runNow: (job) => this.#runNow(job.id, job),
+      runNow: (job) => this.#edits.runNow(job.id, job),
       assertAccepting: () => this.#assertAccepting(),
     };
     this.fleet = new Fleet(storage, pool?.clock ?? systemClock, pool?.figures ?? new FigureRecorder(storage, systemClock));
@@ -199,20 +201,11 @@ export class QueueService {
    * the job continues. Once the job is stored, the call rejects only with the reason of `signal` or with an error that has the property `job`:
    * `JobFailedError`, `ResultTimeoutError`, or `not_found` if the job was deleted.
    */
-  async enqueueAndWait<P, T extends string = string, C extends string = string>(
+  enqueueAndWait<P, T extends string = string, C extends string = string>(
     request: JobRequestOf<T, P, C>,
     options: { timeoutMs?: number; signal?: AbortSignal } = {},
   ): Promise<ResultOf<T>> {
-    const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: is.duration(), signal: is.anything });
-    signal?.throwIfAborted();
-    const marked: MarkedRequest = {
-      enqueue: (mark) => this.enqueue<P, T, C>({ ...request, [AWAITED]: mark }, { sentAs: request }),
-      mayLoseMark: (request.unique ?? request.debounce) !== undefined,
-      warn: ({ type }, error) =>
-        this.#ignored.warn(`enqueueAndWait could not remove a '${type}' job, which stays until it is pruned: ${inWords(error)}`),
-    };
-    const end = await this.#waits.forRequest(marked, timeoutMs, signal);
-    return resultOfRequest(end, signal, this.#draining, () => this.#jobs.create(request, request)) as ResultOf<T>;
+    return this.#results.enqueueAndWait(request, options) as Promise<ResultOf<T>>;
   }
 
   /**
@@ -252,16 +245,11 @@ export class QueueService {
    * unfinished, so check its `state`. A job that is removed when it finishes is returned with its result, but without its payload. The wait
    * continues through an outage of the storage, and rejects with the storage's error only if it stops without ever having read the job.
    */
-  async waitFor<P = unknown, R = unknown>(
+  waitFor<P = unknown, R = unknown>(
     id: string,
     options: { timeoutMs?: number; signal?: AbortSignal } & TypeOption<P, R> = {},
   ): Promise<Job<P, R> | null> {
-    return checkedType(await this.#waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type) as Job<P, R> | null;
-  }
-
-  #waitTimeoutMs(options: { timeoutMs?: number; signal?: AbortSignal }): number {
-    this.#ignored.check('waitFor', options, WAIT_OPTIONS);
-    return checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
+    return this.#results.waitFor(id, options) as Promise<Job<P, R> | null>;
   }
 
   /**
@@ -272,16 +260,8 @@ export class QueueService {
    */
   result<T extends string>(id: string, options: { type: T; timeoutMs?: number; signal?: AbortSignal }): Promise<ResultOf<T>>;
   result<R = unknown>(id: string, options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<R>;
-  async result(id: string, { type, ...options }: { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
-    // A notice does not include the job's type.
-    const waiting =
-      type === undefined ? this.#waits.forResult(id, this.#waitTimeoutMs(options), options.signal) : this.waitFor(id, options);
-    const job = await waiting.catch((error: unknown) => {
-      options.signal?.throwIfAborted();
-      throw error;
-    });
-    if (job !== null && !('state' in job)) return job.result;
-    return resultOf(id, checkedType(job, type), options.signal, this.#draining);
+  result(id: string, options: { type?: string; signal?: AbortSignal } = {}): Promise<unknown> {
+    return this.#results.result(id, options);
   }
 
   /**
@@ -328,20 +308,9 @@ export class QueueService {
    * through its schema, if this process knows it, and through the enqueue middleware.
    */
   update<P = unknown>(id: string, change: JobChange<P>): Promise<Job<P>>;
-  async update<P>(id: string, { payload, runAt, ...others }: JobChange<P>, extra?: unknown): Promise<Job<P>> {
+  update<P>(id: string, change: JobChange<P>, extra?: unknown): Promise<Job<P>> {
     this.#ignored.none('update', extra);
-    const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
-    const validates = payload !== undefined && this.#jobs.hasPayloadRules;
-    const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);
-    const write = async (update: JobUpdate): Promise<JobRecord> => {
-      const move = (): Promise<JobRecord> => this.storage.updateJob(id, update);
-      return update.runAt === undefined ? move() : changeWait(this.storage, job, checkUpdate(update).runAt!, move);
-    };
-    if (payload === undefined) return toJob(await write(change));
-    if (job && (await this.#jobs.checkReplacement(job, payload))) {
-      throw new InvalidArgumentError('payload', "must not change the job's group. Cancel the job, and start it over with the new payload");
-    }
-    return toJob(await this.#middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
+    return this.#edits.update(id, change);
   }
 
   /**
@@ -352,22 +321,12 @@ export class QueueService {
    * @param name a definition of `defineSignal`, whose schema then validates the value, or the signal's name. A name has up to 128 letters, digits
    * and the characters `_.:-`, and starts with a letter or a digit.
    */
-  async signal<Signal extends string | SignalDefinition>(
+  signal<Signal extends string | SignalDefinition>(
     id: string,
     name: Signal,
     ...[value, options = {}]: SignalArguments<Signal>
   ): Promise<{ created: boolean }> {
-    checkObject('options', options);
-    checkOptions('signal', options, { key: is.anything, transaction: is.anything });
-    const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
-    rejectReservedSignal(signal.name);
-    const text = signalText(value);
-    const checked =
-      signal.schema &&
-      validate(signal.schema, text ? parseStored(text) : undefined, 'value', (field, problem) => new InvalidArgumentError(field, problem));
-    // Signals that are not awaited keep their order unless the schema is asynchronous.
-    if (checked && 'then' in checked) await checked;
-    return { created: await this.storage.signal(id, signal.name, text, options) };
+    return sendSignal(this.storage, id, name, value, options);
   }
 
   /**
@@ -426,11 +385,7 @@ export class QueueService {
    */
   async startOver(id: string, change: Pick<JobChange, 'payload'> = {}): Promise<EnqueueOutcome> {
     this.#assertAccepting();
-    const { payload } = checkOptions('startOver', change, { payload: is.anything });
-    const outcome = await startOver(this.storage, id, payload, async (job, write) => {
-      const group = await this.#jobs.checkReplacement(job, payload);
-      return this.#middleware.update(this.storage, id, payload, (final) => write(final, group));
-    });
+    const outcome = await this.#edits.startOver(id, change);
     if (outcome.created) this.#enqueuer.submitted++;
     return outcome;
   }
@@ -440,14 +395,6 @@ export class QueueService {
   runNow(id: string, extra?: unknown): Promise<Job> {
     this.#ignored.none('runNow', extra);
     return this.promote(id);
-  }
-
-  #runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
-    return changeWait(this.storage, job, 0, async () => {
-      const mayExpire = this.#jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
-      if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.expireAfterMsOf(type));
-      return this.storage.promote(id);
-    });
   }
 
   /** @internal Gives the job's wait a new deadline for a remote client that cannot read the job. `move` makes the client's call. */
@@ -554,7 +501,7 @@ export class QueueService {
 
   /** @deprecated Use {@link runNow}. */
   async promote(id: string): Promise<Job> {
-    return toJob(await this.#runNow(id, await getIfAllowed(this.storage, id)));
+    return toJob(await this.#edits.runNow(id, await getIfAllowed(this.storage, id)));
   }
 
   /**

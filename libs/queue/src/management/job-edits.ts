@@ -1,0 +1,53 @@
+import { InvalidArgumentError, type EnqueueOutcome, type JobRecord, type JobUpdate, type StorageAdapter } from '@orchd/storage/core';
+import { checkOptions, checkUpdate, is } from '@orchd/storage/internal';
+import type { JobFactory } from '../enqueue/job-factory.js';
+import { timestampMs } from '../job/instant.js';
+import { payloadText, type JobRequest } from '../job/job-request.js';
+import { toJob, type Job } from '../job/job.js';
+import type { EnqueueChain } from '../middleware/chain.js';
+import { changeWait, getIfAllowed } from '../saved/wait-changes.js';
+import { renewIfOverdue } from '../worker-pool/expiry.js';
+import { startOver } from './start-over.js';
+
+/** The fields that `QueueService.update` can change. Absent fields keep their values. */
+export type JobChange<P = unknown> = Pick<JobRequest<P>, 'payload' | 'priority' | 'runAt'>;
+
+/** Gives a stored job a new payload, priority or time, under the rules of its handler and the enqueue middleware. */
+export class JobEdits {
+  constructor(
+    private readonly storage: StorageAdapter,
+    private readonly jobs: JobFactory,
+    private readonly middleware: EnqueueChain,
+  ) {}
+
+  async update<P>(id: string, { payload, runAt, ...others }: JobChange<P>): Promise<Job<P>> {
+    const change = { ...others, runAt: runAt == null ? undefined : timestampMs('runAt', runAt) };
+    const validates = payload !== undefined && this.jobs.hasPayloadRules;
+    const job = validates ? await this.storage.get(id) : change.runAt === undefined ? null : await getIfAllowed(this.storage, id);
+    const write = async (update: JobUpdate): Promise<JobRecord> => {
+      const move = (): Promise<JobRecord> => this.storage.updateJob(id, update);
+      return update.runAt === undefined ? move() : changeWait(this.storage, job, checkUpdate(update).runAt!, move);
+    };
+    if (payload === undefined) return toJob(await write(change));
+    if (job && (await this.jobs.checkReplacement(job, payload))) {
+      throw new InvalidArgumentError('payload', "must not change the job's group. Cancel the job, and start it over with the new payload");
+    }
+    return toJob(await this.middleware.update(this.storage, id, payload, (final) => write({ ...change, payload: payloadText(final) })));
+  }
+
+  startOver(id: string, change: Pick<JobChange, 'payload'>): Promise<EnqueueOutcome> {
+    const { payload } = checkOptions('startOver', change, { payload: is.anything });
+    return startOver(this.storage, id, payload, async (job, write) => {
+      const group = await this.jobs.checkReplacement(job, payload);
+      return this.middleware.update(this.storage, id, payload, (final) => write(final, group));
+    });
+  }
+
+  runNow(id: string, job: JobRecord | null): Promise<JobRecord> {
+    return changeWait(this.storage, job, 0, async () => {
+      const mayExpire = this.jobs.handlers().some(([, options]) => options.expireAfterMs !== undefined);
+      if (mayExpire) await renewIfOverdue(this.storage, id, (type) => this.jobs.optionsOf({ type }).expireAfterMs);
+      return this.storage.promote(id);
+    });
+  }
+}

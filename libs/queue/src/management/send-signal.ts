@@ -1,0 +1,28 @@
+import { InvalidArgumentError, type StorageAdapter } from '@orchd/storage/core';
+import { checkObject, checkOptions, is } from '@orchd/storage/internal';
+import { rejectReservedSignal, type SignalOptions } from '../handler/define-signal.js';
+import type { SignalDefinition } from '../handler/durable-context.js';
+import { signalText } from '../job/job-request.js';
+import { parseStored } from '../job/job.js';
+import { validate } from '../job/schema.js';
+
+/** Validates a signal and stores it with its job. */
+export async function sendSignal(
+  storage: StorageAdapter,
+  id: string,
+  name: string | SignalDefinition,
+  value: unknown,
+  options: SignalOptions,
+): Promise<{ created: boolean }> {
+  checkObject('options', options);
+  checkOptions('signal', options, { key: is.anything, transaction: is.anything });
+  const signal: SignalDefinition = typeof name === 'object' && name !== null ? name : { name };
+  rejectReservedSignal(signal.name);
+  const text = signalText(value);
+  const checked =
+    signal.schema &&
+    validate(signal.schema, text ? parseStored(text) : undefined, 'value', (field, problem) => new InvalidArgumentError(field, problem));
+  // Signals that are not awaited keep their order unless the schema is asynchronous.
+  if (checked && 'then' in checked) await checked;
+  return { created: await storage.signal(id, signal.name, text, options) };
+}

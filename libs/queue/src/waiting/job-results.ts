@@ -1,0 +1,66 @@
+import type { EnqueueOutcome } from '@orchd/storage/core';
+import { checkDuration, checkOptions, is } from '@orchd/storage/internal';
+import type { JobFactory } from '../enqueue/job-factory.js';
+import type { IgnoredOptions } from '../ignored-options.js';
+import type { JobRequest } from '../job/job-request.js';
+import type { Job } from '../job/job.js';
+import { inWords } from '../logging/log.js';
+import type { JobWaits, MarkedRequest } from './job-waits.js';
+import { AWAITED } from './marks.js';
+import { checkedType, resultOf, resultOfRequest } from './results.js';
+
+const WAIT_OPTIONS = ['timeoutMs', 'signal', 'type'];
+
+interface WaitOptions {
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** `enqueue` and `waitFor` are the methods of `QueueService`, so that the overrides of a subclass apply. */
+interface ResultsHost {
+  readonly waits: JobWaits;
+  readonly jobs: JobFactory;
+  readonly ignored: IgnoredOptions;
+  enqueue(request: JobRequest & { readonly [AWAITED]: unknown }, options: { sentAs: unknown }): Promise<EnqueueOutcome>;
+  waitFor(id: string, options: WaitOptions): Promise<Job | null>;
+  isDraining(): boolean;
+}
+
+/** Implements the methods of `QueueService` that wait for one job. */
+export class JobResults {
+  constructor(private readonly host: ResultsHost) {}
+
+  async enqueueAndWait(request: JobRequest, options: WaitOptions): Promise<unknown> {
+    const { timeoutMs = 30_000, signal } = checkOptions('enqueueAndWait', options, { timeoutMs: is.duration(), signal: is.anything });
+    signal?.throwIfAborted();
+    const marked: MarkedRequest = {
+      enqueue: (mark) => this.host.enqueue({ ...request, [AWAITED]: mark }, { sentAs: request }),
+      mayLoseMark: (request.unique ?? request.debounce) !== undefined,
+      warn: ({ type }, error) =>
+        this.host.ignored.warn(`enqueueAndWait could not remove a '${type}' job, which stays until it is pruned: ${inWords(error)}`),
+    };
+    const end = await this.host.waits.forRequest(marked, timeoutMs, signal);
+    return resultOfRequest(end, signal, this.host.isDraining(), () => this.host.jobs.create(request, request));
+  }
+
+  async waitFor(id: string, options: WaitOptions & { type?: string }): Promise<Job | null> {
+    return checkedType(await this.host.waits.forJob(id, this.#waitTimeoutMs(options), options.signal), options.type);
+  }
+
+  async result(id: string, { type, ...options }: WaitOptions & { type?: string }): Promise<unknown> {
+    // A notice does not include the job's type.
+    const waiting =
+      type === undefined ? this.host.waits.forResult(id, this.#waitTimeoutMs(options), options.signal) : this.host.waitFor(id, options);
+    const job = await waiting.catch((error: unknown) => {
+      options.signal?.throwIfAborted();
+      throw error;
+    });
+    if (job !== null && !('state' in job)) return job.result;
+    return resultOf(id, checkedType(job, type), options.signal, this.host.isDraining());
+  }
+
+  #waitTimeoutMs(options: WaitOptions): number {
+    this.host.ignored.check('waitFor', options, WAIT_OPTIONS);
+    return checkDuration('timeoutMs', options.timeoutMs ?? 30_000);
+  }
+}
