@@ -6,15 +6,16 @@ import { load as markdownPlugin, MarkdownPageEvent } from 'typedoc-plugin-markdo
 
 const INTRODUCTION = `# API reference
 
-Most applications need only these ten things:
+Most applications need only these names:
 
 | what | purpose |
 | :-- | :-- |
 | {@link orchd!createQueue} | Opens a storage and starts the workers, without Nest. |
+| {@link orchd!defineJob} | Defines a job type once, so that its requests, its handler and its result are typed. |
 | {@link orchd!QueueService} | Enqueues, reads and manages jobs. \`createQueue\` returns one, and Nest injects one. |
 | {@link orchd!JobRequest} | The options of a new job, such as its delay, priority and unique key. |
 | {@link orchd!Job} | A job as handlers and readers see it. |
-| {@link orchd!HandlerContext} | The second argument of a handler: its abort signal, progress, steps and children. |
+| {@link orchd!WorkflowContext} | The second argument of a handler: its abort signal, progress, steps and children. |
 | {@link orchd!HandlerOptions} | The queue, timeout, retries and schedules of a job type. |
 | {@link orchd!DiscardJob} | The error that a handler throws to make its job dead without another attempt. |
 | {@link orchd!OrchdError} | The error that calls reject with. Its \`code\` identifies the cause. |
@@ -34,8 +35,8 @@ These names still work, but new code should not use them.
 | :-- | :-- |
 `;
 
-/** The manual presents this type as the only context, so its entry shows the members of the types that it extends. */
-const SHOWN_WHOLE = 'HandlerContext';
+/** These types inherit from deprecated ones, which have no entries, so their own entries show every member. */
+const SHOWN_WHOLE = ['WorkflowContext', 'StepAttempt'];
 
 const OPTIONS = {
   name: 'orchd',
@@ -108,7 +109,7 @@ function removeRepeatedMembers(project) {
   const members = project.getReflectionsByKind(ReflectionKind.Method | ReflectionKind.Property | ReflectionKind.Accessor);
   const repeated = members.filter((member) => {
     const base = member.inheritedFrom ?? member.overwrites;
-    if (member.parent.name === SHOWN_WHOLE) return false;
+    if (SHOWN_WHOLE.includes(member.parent.name)) return false;
     return base !== undefined && !member.flags.isStatic && (base.reflection !== undefined || member.parent.kindOf(ReflectionKind.Class));
   });
   for (const member of repeated) project.removeReflection(member);

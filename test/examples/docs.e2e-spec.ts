@@ -34,9 +34,9 @@ const MANUAL = pagesIn('docs').filter((page) => !/^docs\/(adr|bench)\//.test(pag
 /** Declarations that the code in the table cells relies on. */
 const GIVEN = `
 import { defineJob, DiscardJob, QueueModule, RateLimited, SnoozeJob } from 'orchd/queue';
-import type { HandlerContext, Job } from 'orchd/queue';
+import type { WorkflowContext, Job } from 'orchd/queue';
 import { StorageModule, type Transaction } from 'orchd/storage';
-declare const queue: import('orchd').Queue, job: Job, ctx: HandlerContext, transaction: Transaction;
+declare const queue: import('orchd').Queue, job: Job, ctx: WorkflowContext, transaction: Transaction;
 declare const id: string, url: string, data: { to: string }, startDate: Date, endDate: Date;
 const sendMail = defineJob<{ to: string }>('mail.send');
 `;

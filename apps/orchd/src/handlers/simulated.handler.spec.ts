@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import type { Job, HandlerContext } from '@orchd/queue';
+import type { Job, WorkflowContext } from '@orchd/queue';
 import type { Clock } from '@orchd/storage';
 import { SimulatedHandler, simulationOptions, type SimulatedPayload } from './simulated.handler.js';
 
@@ -44,7 +44,7 @@ function setup(random: () => number = () => 0.5) {
   const run = (payload: SimulatedPayload | null) => {
     const abort = new AbortController();
     const delivery = { beats: 0, outcome: 'pending' as Outcome, abort: (reason: Error) => abort.abort(reason) };
-    const ctx = { signal: abort.signal, heartbeat: () => delivery.beats++ } as unknown as HandlerContext;
+    const ctx = { signal: abort.signal, heartbeat: () => delivery.beats++ } as unknown as WorkflowContext;
     const settled = async () => handler.handle({ payload } as Job<SimulatedPayload | null>, ctx);
     settled().then(
       () => (delivery.outcome = 'done'),

@@ -1,5 +1,5 @@
 import { Inject } from '@nestjs/common';
-import { JobHandler, type Handler, type HandlerContext, type HandlerOptions, type HandlerOptionsFactory, type Job } from '@orchd/queue';
+import { JobHandler, type Handler, type WorkflowContext, type HandlerOptions, type HandlerOptionsFactory, type Job } from '@orchd/queue';
 import type { Clock } from '@orchd/storage';
 import type { Settings } from '../config/settings.js';
 import { HeartbeatTicker } from './heartbeat-ticker.js';
@@ -61,7 +61,7 @@ export class SimulatedHandler implements Handler<SimulatedPayload | null>, Handl
     return this.options;
   }
 
-  handle({ payload }: Job<SimulatedPayload | null>, ctx: HandlerContext): Promise<void> | void {
+  handle({ payload }: Job<SimulatedPayload | null>, ctx: WorkflowContext): Promise<void> | void {
     const { work_ms = 0, fail_prob = 0, hang_prob = 0 } = payload ?? {};
     if (this.random() < hang_prob) return hang();
     const fails = this.random() < fail_prob;
@@ -73,7 +73,7 @@ export class SimulatedHandler implements Handler<SimulatedPayload | null>, Handl
    * Uses one timer for the exact duration. Cancellation is checked on each heartbeat except the first two, because `ctx.signal` is
    * created on first use, and a short job is not worth that cost.
    */
-  #work(ms: number, ctx: HandlerContext, fails: boolean): Promise<void> {
+  #work(ms: number, ctx: WorkflowContext, fails: boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       let beats = 0;
       const stopBeating = this.#ticker.subscribe(() => {

@@ -1,10 +1,10 @@
-import { JobHandler, RateLimited, type HandlerContext, type JobOf } from 'orchd/queue';
+import { JobHandler, RateLimited, type WorkflowContext, type JobOf } from 'orchd/queue';
 import { config } from '../config.js';
 import { syncContact } from '../jobs.js';
 
 @JobHandler(syncContact)
 export class SyncContact {
-  async handle({ payload: { userId, email, name } }: JobOf<typeof syncContact>, ctx: HandlerContext): Promise<void> {
+  async handle({ payload: { userId, email, name } }: JobOf<typeof syncContact>, ctx: WorkflowContext): Promise<void> {
     const response = await fetch(`${config.crmUrl}/accounts/${userId}/contacts/${encodeURIComponent(email)}`, {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },

@@ -1,4 +1,4 @@
-import { JobHandler, QueueService, type HandlerContext, type JobOf } from 'orchd/queue';
+import { JobHandler, QueueService, type WorkflowContext, type JobOf } from 'orchd/queue';
 import { Database } from '../database/database.js';
 import { deliverMail, sendDigest } from '../jobs.js';
 
@@ -9,7 +9,7 @@ export class SendDigest {
     private readonly queue: QueueService,
   ) {}
 
-  async handle({ payload: { userId } }: JobOf<typeof sendDigest>, ctx: HandlerContext): Promise<void> {
+  async handle({ payload: { userId } }: JobOf<typeof sendDigest>, ctx: WorkflowContext): Promise<void> {
     const [user] = await this.database.query<{ email: string; contacts: string }>(
       'SELECT email, (SELECT count(*) FROM contacts WHERE user_id = $1) AS contacts FROM users WHERE id = $1',
       [userId],

@@ -1,4 +1,4 @@
-import { DiscardJob, JobHandler, QueueService, type HandlerContext, type JobOf, type JobRequest, type ResultOf } from 'orchd/queue';
+import { DiscardJob, JobHandler, QueueService, type WorkflowContext, type JobOf, type JobRequest, type ResultOf } from 'orchd/queue';
 import { ContactsService } from '../contacts/contacts.service.js';
 import { Database } from '../database/database.js';
 import { deliverMail, importFile, importRow } from '../jobs.js';
@@ -14,7 +14,7 @@ export class ImportFile {
     private readonly contacts: ContactsService,
   ) {}
 
-  async handle({ id, payload: { userId } }: JobOf<typeof importFile>, ctx: HandlerContext): Promise<ResultOf<typeof importFile.type>> {
+  async handle({ id, payload: { userId } }: JobOf<typeof importFile>, ctx: WorkflowContext): Promise<ResultOf<typeof importFile.type>> {
     const [file] = await this.database.query<{ csv: string; email: string }>(
       'SELECT csv, email FROM imports JOIN users ON users.id = user_id WHERE imports.id = $1',
       [id],

@@ -1,4 +1,4 @@
-import { DiscardJob, JobHandler, type HandlerContext, type JobOf } from 'orchd/queue';
+import { DiscardJob, JobHandler, type WorkflowContext, type JobOf } from 'orchd/queue';
 import { ContactsService } from '../contacts/contacts.service.js';
 import { Database } from '../database/database.js';
 import { importRow } from '../jobs.js';
@@ -11,7 +11,7 @@ export class ImportRow {
     private readonly contacts: ContactsService,
   ) {}
 
-  async handle({ payload: { userId, line, text } }: JobOf<typeof importRow>, ctx: HandlerContext): Promise<void> {
+  async handle({ payload: { userId, line, text } }: JobOf<typeof importRow>, ctx: WorkflowContext): Promise<void> {
     const [email, name] = fieldsOf(text);
     if (!isEmail(email) || !name) throw new DiscardJob(`line ${line} needs an email address and a name`);
     await this.database.transaction(async (transaction) => {

@@ -14,15 +14,31 @@ import type { StepOptions } from './step-options.js';
  * After a wait or a failure, the handler starts again from its first line, and the steps and waits that have finished return
  * immediately. Calls are identified by their names. A name has 1 to 255 characters and can be used once per delivery, and a job can have
  * 1,000 names.
+ *
+ * Later versions may add members, so build a mock with `createMockContext` from `orchd/testing` rather than by hand.
  */
 export interface WorkflowContext extends HandlerContext {
-  /** Runs a step like {@link DurableContext.step}. Its function also receives a `signal` and the number of its attempt. */
+  /**
+   * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
+   * that is not JSON or exceeds 1 MiB makes the job dead.
+   *
+   * With `options`, or the option `steps` of the handler or the pool, the step has its own attempts, and rejects only when its failure is
+   * final. Otherwise it rejects with whatever `run` throws. An invalid argument rejects with `invalid_argument`, but with `steps` it fails the
+   * job's attempt instead.
+   *
+   * The step runs again if the process dies before the value is saved. {@link StepAttempt.complete} closes that gap on PostgreSQL.
+   */
   step<T>(this: void, name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions): Promise<T>;
   /** This form lets a test's own context implement `step` without supporting Observables. */
   step<T>(this: void, name: string, run: (step: StepAttempt) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
   /**
-   * Waits like {@link HandlerContext.waitForSignal} for a signal of `defineSignal`, and skips the values that its schema rejects. To wait for it
-   * more than once, give each wait a name and pass the definition as `options.signal`.
+   * Waits like `ctx.sleep` for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
+   * has taken, even one that arrived before the job first ran.
+   *
+   * Pass a definition of `defineSignal`, which skips the values that its schema rejects, or a name, whose values are not validated. To wait
+   * for a signal more than once, give each wait its own name and pass the signal as `options.signal`, which is not an `AbortSignal`.
+   *
+   * `options.timeoutMs` stops waiting after that many milliseconds, or when the job is run now. It defaults to no limit.
    */
   readonly waitForSignal: DefinedSignalWait & HandlerContext['waitForSignal'];
   /**
@@ -32,14 +48,23 @@ export interface WorkflowContext extends HandlerContext {
    * number, and while a step or a wait is pending.
    */
   version(this: void, version: number): Promise<number>;
-  /** Enqueues children and waits for them, like {@link DurableContext.children}. */
+  /**
+   * Enqueues any number of children, and waits like {@link sleep} until all of them are done, dead or cancelled. The requests must be the
+   * same in every delivery, and cannot have an `id`, a `dedupeKey`, `unique` or `debounce`.
+   *
+   * @param options.timeoutMs stops waiting after this many milliseconds, while the open children continue. Defaults to no limit.
+   * @param options.inheritMeta gives this job's `meta` to the children and their descendants, whose own entries win. Defaults to false.
+   */
   children<C extends string = string>(
     this: void,
     name: string,
     requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
     options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
   ): PendingOutcomes<ResultOf<C>>;
-  /** The outcomes of the children that this job was enqueued with. See {@link DurableContext.outcomes}. */
+  /**
+   * The outcomes of the children that this job was enqueued with. If some of them have been retried, reading the outcomes first waits for those
+   * like {@link sleep}. `R` is the type of their results.
+   */
   outcomes<R = unknown>(this: void): WorkflowOutcomes<R>;
 }
 
@@ -69,12 +94,12 @@ export interface DefinedSignalWait {
   <T>(name: string, options: { readonly timeoutMs?: number; readonly signal: SignalDefinition<unknown, T> }): Promise<SignalOutcome<T>>;
 }
 
-/** The context of a definition's handler. It differs from {@link WorkflowContext} only in the types that it infers. */
+/** {@link WorkflowContext} as a definition's handler receives it. It has the same members, and infers more precise types for two of them. */
 export interface DefinedWorkflowContext extends WorkflowContext {
   /** Runs a step like {@link WorkflowContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
   readonly step: (<T>(name: string, run: (step: StepAttempt) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     WorkflowContext['step'];
-  /** See {@link DefinitionContext.children}. */
+  /** Enqueues children like {@link WorkflowContext.children}. With requests of several definitions, the results are a union. */
   readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
     name: string,
     requests: Iterable<Request> | AsyncIterable<Request>,
@@ -83,16 +108,11 @@ export interface DefinedWorkflowContext extends WorkflowContext {
     WorkflowContext['children'];
 }
 
-/** The part of {@link WorkflowContext} that version 0.4.0 had. It does not grow, so that mocks of it keep compiling. */
+// The deprecated types do not change, so that hand-written mocks of them keep compiling. A new member belongs in WorkflowContext.
+
+/** @deprecated Use {@link WorkflowContext}. */
 export interface HandlerContext extends DurableContext, TransactionalContext {
-  /**
-   * Waits like `ctx.sleep` for a signal that `queue.signal` sends to this job. It takes the oldest signal of its name that no earlier wait
-   * has taken, even one that arrived before the job first ran. `T` is the type of the value, which is not validated.
-   *
-   * @param name identifies the wait, like the name of a step
-   * @param options.timeoutMs stops waiting after this many milliseconds, or when the job is run now. Defaults to no limit.
-   * @param options.signal the name of the signal, which several waits can share. Defaults to `name`. It is not an `AbortSignal`.
-   */
+  /** See {@link WorkflowContext.waitForSignal}. */
   waitForSignal<T = unknown>(
     this: void,
     name: string,
@@ -105,12 +125,12 @@ export interface HandlerContext extends DurableContext, TransactionalContext {
   ): Promise<SignalOutcome<T>>;
 }
 
-/** The part of {@link DefinedWorkflowContext} that version 0.4.0 had. */
+/** @deprecated Use {@link DefinedWorkflowContext}. */
 export interface DefinitionContext extends HandlerContext {
-  /** Runs a step like {@link DurableContext.step}. Its value has the type that JSON gives it, so a `Date` is a string. */
+  /** See {@link DefinedWorkflowContext.step}. */
   readonly step: (<T>(name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions) => Promise<JsonOf<T>>) &
     HandlerContext['step'];
-  /** Enqueues children like {@link DurableContext.children}. With requests of several definitions, the results are a union. */
+  /** See {@link DefinedWorkflowContext.children}. */
   readonly children: (<Request extends JobRequest & { readonly type: DefinedType }>(
     name: string,
     requests: Iterable<Request> | AsyncIterable<Request>,
@@ -119,18 +139,9 @@ export interface DefinitionContext extends HandlerContext {
     HandlerContext['children'];
 }
 
-/** The part of {@link HandlerContext} that adds steps, sleeps, children and live messages to {@link JobContext}. */
+/** @deprecated Use {@link WorkflowContext}. */
 export interface DurableContext extends JobContext {
-  /**
-   * Runs `run` and saves its value, or returns the value that an earlier delivery saved. Either way, the value has been through JSON. A value
-   * that is not JSON or exceeds 1 MiB makes the job dead.
-   *
-   * With `options`, or the option `steps` of the handler or the pool, the step has its own attempts, and rejects only when its failure is
-   * final. Otherwise it rejects with whatever `run` throws. An invalid argument rejects with `invalid_argument`, but with `steps` it fails the
-   * job's attempt instead.
-   *
-   * The step runs again if the process dies before the value is saved. {@link StepContext.complete} closes that gap on PostgreSQL.
-   */
+  /** See {@link WorkflowContext.step}. */
   step<T>(this: void, name: string, run: (step: StepContext) => Eventual<T>, options?: StepOptions): Promise<T>;
   /** This form lets a test's own context implement `step` without supporting Observables. */
   step<T>(this: void, name: string, run: (step: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
@@ -147,23 +158,14 @@ export interface DurableContext extends JobContext {
    * and resolves in a later delivery. Running the job now stops the sleep early.
    */
   sleep(this: void, name: string, ms: number): Promise<void>;
-  /**
-   * Enqueues any number of children, and waits like {@link sleep} until all of them are done, dead or cancelled. The requests must be the
-   * same in every delivery, and cannot have an `id`, a `dedupeKey`, `unique` or `debounce`.
-   *
-   * @param options.timeoutMs stops waiting after this many milliseconds, while the open children continue. Defaults to no limit.
-   * @param options.inheritMeta gives this job's `meta` to the children and their descendants, whose own entries win. Defaults to false.
-   */
+  /** See {@link WorkflowContext.children}. */
   children<C extends string = string>(
     this: void,
     name: string,
     requests: Iterable<ChildRequest<C>> | AsyncIterable<ChildRequest<C>>,
     options?: { readonly timeoutMs?: number; readonly inheritMeta?: boolean },
   ): Promise<ChildOutcomes<ResultOf<C>>> & Pick<ChildOutcomes<ResultOf<C>>, 'results'>;
-  /**
-   * The outcomes of the children that this job was enqueued with. If some of them have been retried, reading the outcomes first waits for those
-   * like {@link sleep}. `R` is the type of their results.
-   */
+  /** See {@link WorkflowContext.outcomes}. */
   outcomes<R = unknown>(this: void): ChildOutcomes<R>;
   /**
    * Sends a JSON value of up to 4 KiB to the watchers of this job or its queue, in any process. The message is not stored and can be
@@ -188,7 +190,7 @@ export interface StepAttempt extends StepContext {
   readonly attempt: number;
 }
 
-/** The part of {@link StepAttempt} that version 0.4.0 had. */
+/** @deprecated Use {@link StepAttempt}. */
 export interface StepContext {
   /**
    * Saves the step inside the handler's PostgreSQL transaction, so that both are committed or neither is. Call it just before the commit, and

@@ -1,6 +1,6 @@
 import type { AnyTransaction, Transaction } from '@orchd/storage/core';
 
-/** The basic part of `HandlerContext`. Middleware receives this type, and it is small enough for a test to build by hand. */
+/** The part of `WorkflowContext` that middleware receives. A handler declares `WorkflowContext`. */
 export interface JobContext {
   /**
    * Fires when the handler should stop: the job was cancelled, timed out, hung or lost its lease, or the shutdown grace period has expired.
@@ -28,7 +28,7 @@ export interface JobContext {
   log(this: void, line: string): void;
 }
 
-/** The argument of {@link TransactionalContext.complete}. */
+/** The argument of `ctx.complete`. */
 export interface Completion<T = Transaction> {
   /** The open transaction that contains the handler's writes. */
   readonly transaction: T;
@@ -36,7 +36,7 @@ export interface Completion<T = Transaction> {
   readonly result?: unknown;
 }
 
-/** The part of `HandlerContext` that adds `complete` to {@link JobContext}. */
+/** @deprecated Use `WorkflowContext`. */
 export interface TransactionalContext extends JobContext {
   /**
    * Completes the job inside the handler's transaction, so that both are committed or neither is. Call it just before the commit, and

@@ -1,4 +1,4 @@
-import type { Job, HandlerContext } from '@orchd/queue';
+import type { Job, WorkflowContext } from '@orchd/queue';
 import type { CpuPayload } from './cpu-payload.js';
 import { Sha256Chain } from './sha256-chain.js';
 
@@ -13,7 +13,7 @@ const PROGRESS_MS = 1000;
 const chain = new Sha256Chain();
 
 /** Returns the last digest of the chain, in hex. */
-export function handle({ payload: { rounds, seed = '' } }: Job<CpuPayload>, ctx: HandlerContext): string {
+export function handle({ payload: { rounds, seed = '' } }: Job<CpuPayload>, ctx: WorkflowContext): string {
   let reportedAt = performance.now();
   chain.begin(seed);
   for (let done = 1; done < rounds;) {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import type { Job, HandlerContext } from '@orchd/queue';
+import type { Job, WorkflowContext } from '@orchd/queue';
 import { createHash } from 'node:crypto';
 import type { CpuPayload } from './cpu-payload.js';
 import { handle } from './cpu.thread.js';
@@ -21,7 +21,7 @@ function run(payload: CpuPayload) {
       if (++calls.beats >= calls.abortAt) controller.abort(new Error('over'));
     },
     progress: () => undefined,
-  } as unknown as HandlerContext;
+  } as unknown as WorkflowContext;
   return { calls, handle: () => handle({ payload } as Job<CpuPayload>, ctx) };
 }
 

@@ -1,5 +1,5 @@
 import { Inject } from '@nestjs/common';
-import { DiscardJob, JobHandler, retryAfterMs, SnoozeJob, type Handler, type Job, type HandlerContext } from '@orchd/queue';
+import { DiscardJob, JobHandler, retryAfterMs, SnoozeJob, type Handler, type Job, type WorkflowContext } from '@orchd/queue';
 import { systemClock } from '@orchd/storage';
 import type { HttpHost } from '../../config/settings.js';
 import { HeartbeatTicker } from '../heartbeat-ticker.js';
@@ -26,7 +26,7 @@ export class HttpHandler implements Handler<unknown> {
 
   constructor(@Inject(HTTP_ALLOW) private readonly allowed: readonly HttpHost[]) {}
 
-  async handle(job: Job, ctx: HandlerContext): Promise<{ status: number; body: string }> {
+  async handle(job: Job, ctx: WorkflowContext): Promise<{ status: number; body: string }> {
     const payload = readHttpPayload(job.payload);
     if ('problem' in payload) throw new DiscardJob(`${['payload', payload.field].filter(Boolean).join('.')} ${payload.problem}`);
     const response = await this.#send(payload, ctx);
@@ -38,7 +38,7 @@ export class HttpHandler implements Handler<unknown> {
     throw status >= 400 && status < 500 && !TRANSIENT.has(status) ? new DiscardJob(refusal) : new Error(refusal);
   }
 
-  async #send(payload: HttpPayload, ctx: HandlerContext): Promise<OutboundResponse> {
+  async #send(payload: HttpPayload, ctx: WorkflowContext): Promise<OutboundResponse> {
     const stopBeating = this.#ticker.subscribe(() => ctx.heartbeat());
     const timeout = AbortSignal.timeout(payload.timeoutMs);
     const signal = AbortSignal.any([ctx.signal, timeout]);

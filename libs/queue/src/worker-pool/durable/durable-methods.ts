@@ -1,15 +1,8 @@
 import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
 import { invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
-import type {
-  ChildOutcomes,
-  DurableContext,
-  SignalDefinition,
-  SignalOutcome,
-  StepAttempt,
-  WorkflowContext,
-} from '../../handler/durable-context.js';
+import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../../handler/durable-context.js';
 import { failureText } from '../../handler/failure-text.js';
-import type { TransactionalContext } from '../../handler/job-context.js';
+import type { JobContext } from '../../handler/job-context.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
 import { parsePayload, type Job } from '../../job/job.js';
 import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from '../run/context-port.js';
@@ -27,14 +20,14 @@ const CURSOR = 'cursor';
 const MAX_MESSAGE_BYTES = 4096;
 const MAX_REASON_LENGTH = 500;
 
-type ChildrenOptions = NonNullable<Parameters<DurableContext['children']>[2]>;
+type ChildrenOptions = NonNullable<Parameters<WorkflowContext['children']>[2]>;
 interface SignalOptions {
   readonly timeoutMs?: number;
   readonly signal?: string | SignalDefinition;
 }
 
 /** The durable methods of `WorkflowContext`, for one delivery. They run where the handler runs, and use the storage through the port. */
-export class DurableMethods implements Omit<WorkflowContext, keyof TransactionalContext> {
+export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 'complete'> {
   readonly #scheduler: Scheduler;
   readonly #log: StepLog;
   readonly #history: History;

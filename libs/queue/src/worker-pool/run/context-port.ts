@@ -70,7 +70,7 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
   readonly thrown?: unknown;
 }
 
-/** The requests behind the methods of `DurableContext`. */
+/** The requests behind the durable methods of `WorkflowContext`. */
 export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: { page: SavedPage; facts: DeliveryFacts } };
   /** Makes a later cancellation run `onCancel`. Rejects if the job has already been cancelled. */

@@ -1,0 +1,75 @@
+import { checkOptions, is } from '@orchd/storage/internal';
+import type { CancelContext, DefinedWorkflowContext, WorkflowContext } from '../handler/durable-context.js';
+import { lastValue } from '../handler/observable.js';
+
+/** A context that a test can pass to a handler, to its `onCancel` or to middleware. */
+export type MockContext = DefinedWorkflowContext & Pick<CancelContext, 'stepValue'>;
+
+/** The members that a test replaces. The return types of functions are not checked, because a stub cannot satisfy a generic signature. */
+export type MockContextOverrides = {
+  readonly [Name in keyof MockContext]?: (WorkflowContext & CancelContext)[Name] extends (...args: infer Args) => unknown
+    ? (...args: Args) => unknown
+    : MockContext[Name];
+};
+
+/**
+ * Builds a `WorkflowContext` for a test that calls a handler directly. It has every member, including those that later versions add.
+ *
+ * A step makes one attempt, whatever its options. Step values and the cursor pass through JSON and stay in the context, so a second call of the
+ * handler skips the finished steps. `sleep` and `complete` resolve immediately, `version` resolves with its argument, and reports are dropped.
+ * `waitForSignal`, `children` and `outcomes` throw unless you replace them. To test real retries and waits, use `createTestQueue`.
+ *
+ * @param overrides replaces members, as in `{ attempt: 2, progress: jest.fn() }`. An unknown name throws `invalid_argument`.
+ */
+export function createMockContext(overrides: MockContextOverrides = {}): MockContext {
+  const steps = new Map<string, unknown>();
+  let cursor: unknown;
+  const defaults: Required<MockContextOverrides> = {
+    signal: new AbortController().signal,
+    shutdown: new AbortController().signal,
+    epoch: 1,
+    attempt: 1,
+    heartbeat: () => undefined,
+    progress: () => undefined,
+    log: () => undefined,
+    send: () => undefined,
+    complete: () => Promise.resolve(),
+    sleep: () => Promise.resolve(),
+    version: (version) => Promise.resolve(version),
+    cursor: () => Promise.resolve(throughJson(cursor)),
+    save: (value) => {
+      cursor = throughJson(value);
+      return Promise.resolve();
+    },
+    step: async (name, run) => {
+      if (!steps.has(name)) {
+        let completion: { result?: unknown } | undefined;
+        const complete = (given: { result?: unknown }): Promise<void> => {
+          completion = given;
+          return Promise.resolve();
+        };
+        const returned = await lastValue(run({ signal: ctx.signal, attempt: ctx.attempt, complete }), ctx);
+        steps.set(name, throughJson(completion ? completion.result : returned));
+      }
+      return throughJson(steps.get(name));
+    },
+    stepValue: (name) => Promise.resolve(steps.has(name) && steps.get(name) === undefined ? true : throughJson(steps.get(name))),
+    waitForSignal: withoutDefault('waitForSignal'),
+    children: withoutDefault('children'),
+    outcomes: withoutDefault('outcomes'),
+  };
+  checkOptions<object>('createMockContext', overrides, Object.fromEntries(Object.keys(defaults).map((name) => [name, is.anything])));
+  const replaced = Object.entries(overrides).filter(([, member]) => member !== undefined);
+  const ctx = { ...defaults, ...Object.fromEntries(replaced) } as MockContext;
+  return ctx;
+}
+
+function throughJson(value: unknown): unknown {
+  return value === undefined ? undefined : JSON.parse(JSON.stringify(value));
+}
+
+function withoutDefault(name: string): () => never {
+  return () => {
+    throw new Error(`ctx.${name} has no default in a mock context. Pass { ${name} } to createMockContext, or use createTestQueue`);
+  };
+}
