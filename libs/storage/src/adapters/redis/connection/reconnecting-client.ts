@@ -15,6 +15,8 @@ export interface ClientOptions {
   readonly onReady?: () => void;
   /** Called once per outage, when the connection is lost or cannot be established. */
   readonly onLost?: (error: OrchdError) => void;
+  /** Called for every further attempt that fails during the outage. */
+  readonly onRetryFailed?: (error: OrchdError) => void;
 }
 
 /** The backoff between connection attempts. With jitter, it is at most 1.5 s. */
@@ -124,6 +126,7 @@ export class ReconnectingClient {
     const first = this.#failures++ === 0;
     this.#failure = error;
     if (first) this.options.onLost?.(error);
+    else this.options.onRetryFailed?.(error);
   }
 
   #notify(): void {

@@ -16,7 +16,7 @@ import type { Connection } from './connection.js';
 import { Connector } from './connector.js';
 import { ReconnectingClient } from './reconnecting-client.js';
 import { parseRedisUrl } from './redis-url.js';
-import { isMoving } from './reply-errors.js';
+import { isMoving, startupError } from './reply-errors.js';
 import { assertNoEviction, durabilityOf, readSettings, UnfitServerError, type CommandCaller, type ServerSettings } from './server-facts.js';
 import { readStatus, WriteProbe, type NamespaceStatus } from './write-probe.js';
 import { MIGRATED_VERSIONS, migratedError, parseMarker } from '../../../moving/storage-site.js';
@@ -82,6 +82,7 @@ export class RedisConnections {
         void this.outage.probe();
         parts.onReady();
       },
+      onRetryFailed: (error) => this.#giveUpIfUnusable(error),
       onLost: (error) => this.#lost(error),
     });
     this.blocking = new ReconnectingClient({
@@ -165,9 +166,16 @@ export class RedisConnections {
     this.#runId = null;
   }
 
-  /** `open` waits for an unreachable server, but not for an unusable one. */
+  /** `open` waits for an unreachable server, but not for an unusable one, even if that server was unreachable at first. */
+  #giveUpIfUnusable(error: OrchdError): boolean {
+    const reason = startupError(error) ?? (this.#closing || isPermanent(error) ? error : null);
+    if (this.#giveUp === null || reason === null) return false;
+    this.#giveUp(reason);
+    return true;
+  }
+
   #lost(error: OrchdError): void {
-    if (this.#giveUp !== null && (isPermanent(error) || this.#closing)) return this.#giveUp(error);
+    if (this.#giveUpIfUnusable(error)) return;
     if (!isPermanent(error)) this.outage.lost(error);
     this.broadcaster.reconnect(error);
     this.parts.warn(this.#giveUp === null ? 'lost the connection to Redis' : 'waiting for Redis', { reason: error.message });

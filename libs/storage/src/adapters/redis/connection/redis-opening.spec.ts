@@ -5,19 +5,22 @@ import { eventually } from '../adapter.fixture.js';
 import { describeRedis, RedisServer } from '../redis-server.fixture.js';
 import { RedisStorageAdapter } from '../redis.adapter.js';
 
-/** Replies to INFO with the given text, and to every other command with OK. */
+/** Replies to INFO with the given text, and to every other command with `reply`. */
 class FakeRedis {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
 
-  constructor(info: string) {
+  constructor(
+    public info: string,
+    public reply = '+OK',
+  ) {
     this.#server = createServer((socket) => {
       this.#sockets.add(socket);
       socket.on('error', () => undefined);
       socket.on('data', (chunk) => {
         for (const command of chunk.toString().match(/\*\d+\r\n\$\d+\r\n(\w+)/g) ?? []) {
           const isInfo = /info$/i.test(command);
-          socket.write(isInfo ? `$${info.length}\r\n${info}\r\n` : '+OK\r\n');
+          socket.write(isInfo ? `$${this.info.length}\r\n${this.info}\r\n` : `${this.reply}\r\n`);
         }
       });
     });
@@ -61,6 +64,21 @@ describe('opening a Redis', () => {
     await fake.close();
   });
 
+  it.each([
+    ['is too old', { info: 'redis_version:6.2.14' }, /too old/],
+    ['has no script flags', { reply: "-ERR user_script:1: unexpected symbol near '#'" }, /unexpected symbol.*script flags/],
+    ['has no scripts', { reply: "-ERR unknown command 'evalsha'" }, /unknown command 'evalsha'/],
+    ['has other data under the prefix', { reply: '-WRONGTYPE Operation against a key' }, /choose a prefix/],
+  ])('waits for a busy server, and gives up once it turns out that the server %s', async (_, change, message) => {
+    const fake = new FakeRedis('redis_version:7.4.0', '-ERR max number of clients reached');
+    const adapter = new RedisStorageAdapter({ url: await fake.url() });
+    const opening = expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable', message: expect.stringMatching(message) });
+    await eventually(() => expect(adapter.health().reason).toMatch(/waiting for Redis.*max number/));
+    Object.assign(fake, change);
+    await opening;
+    await fake.close();
+  });
+
   it('closes although a TLS handshake hangs', async () => {
     const sockets = new Set<Socket>();
     const silent = createServer((socket) => sockets.add(socket.on('error', () => undefined)));
@@ -97,6 +115,8 @@ describeRedis('opening a Redis that denies the requested access', () => {
   beforeAll(async () => {
     server = await RedisServer.start('--databases', '4');
     await server.do('acl', 'setuser', 'narrow', 'on', '>pass', '~*', '&*', '+@all', '-select');
+    for (const command of ['info', 'eval', 'hsetnx'])
+      await server.do('acl', 'setuser', `no-${command}`, 'on', '>pass', '~*', '+@all', `-${command}`);
     cluster = await RedisServer.start('--cluster-enabled', 'yes');
   });
 
@@ -106,20 +126,28 @@ describeRedis('opening a Redis that denies the requested access', () => {
   });
 
   it.each([
-    ['a database that it does not have', () => `${server.url}/99`, /database 99: .*DB index/],
-    ['a database that the user may not choose', () => `redis://narrow:pass@127.0.0.1:${server.port}/3`, /database 3: NOPERM/],
-    ['a database other than 0 of a Cluster', () => `${cluster.url}/3`, /database 3: .*(SELECT is not allowed|DB index)/],
-    ['a user that it does not know', () => `redis://nobody:pass@127.0.0.1:${server.port}`, /WRONGPASS/],
-  ])('waits, reports the reason, and writes nothing to another database: %s', async (_, url, reason) => {
-    const adapter = new RedisStorageAdapter({ url: url() });
+    ['a database that it does not have', () => `${server.url}/99`, /DB index.*database number/],
+    ['a database that the user may not choose', () => `redis://narrow:pass@127.0.0.1:${server.port}/3`, /NOPERM.*'select'/],
+    ['a database other than 0 of a Cluster', () => `${cluster.url}/3`, /(SELECT is not allowed|DB index).*database number/],
+    ['a user without INFO', () => `redis://no-info:pass@127.0.0.1:${server.port}`, /user's ACL/],
+    ['a user without EVAL', () => `redis://no-eval:pass@127.0.0.1:${server.port}`, /user's ACL/],
+    ['a user without HSETNX', () => `redis://no-hsetnx:pass@127.0.0.1:${server.port}`, /user's ACL/],
+  ])('fails with the reason, and writes nothing to another database: %s', async (_, url, reason) => {
+    const opening = new RedisStorageAdapter({ url: url() }).open();
+    await expect(opening).rejects.toMatchObject({ code: 'storage_unavailable', message: expect.stringMatching(reason) });
+    for (const each of [server, cluster]) expect(await each.do('dbsize')).toBe(0);
+  });
+
+  it('waits for a user that it does not know, reports the reason, and writes nothing', async () => {
+    const adapter = new RedisStorageAdapter({ url: `redis://nobody:pass@127.0.0.1:${server.port}` });
     const opening = expect(adapter.open()).rejects.toMatchObject({ code: 'storage_unavailable' });
     try {
-      await eventually(() => expect(adapter.health().reason).toMatch(reason));
+      await eventually(() => expect(adapter.health().reason).toMatch(/WRONGPASS/));
     } finally {
       await adapter.close();
     }
     await opening;
-    for (const each of [server, cluster]) expect(await each.do('dbsize')).toBe(0);
+    expect(await server.do('dbsize')).toBe(0);
   });
 
   it('uses the requested database', async () => {

@@ -13,6 +13,15 @@ const NOT_RUN = new Set([
 /** The connection leads to the wrong server or to one that is not ready, so it must be replaced. */
 const WRONG_SERVER = new Set(['READONLY', 'MOVED', 'CLUSTERDOWN', 'MASTERDOWN', 'LOADING', 'UNBLOCKED', 'NOAUTH', 'WRONGPASS']);
 
+/** Servers and proxies have no specific code for limits, unreachable backends and some failed logins. */
+const TRANSIENT = /\bmax\b|limit|too many|time(d )?out|try again|unavailable|upstream|backend|connect|auth|password/i;
+
+const REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
+  [/^NOPERM|ACL|The user executing/, "extend the user's ACL"],
+  [/^WRONGTYPE/, 'choose a prefix that nothing else uses'],
+  [/DB index|SELECT/, 'change the database number in the URL'],
+];
+
 /** Returns the code of an error reply, which is its first word, or an empty string for any other error. */
 export function replyCode(error: unknown): string {
   return error instanceof Error && error.name === 'ReplyError' ? (/^[A-Z]+/.exec(error.message)?.[0] ?? '') : '';
@@ -21,6 +30,18 @@ export function replyCode(error: unknown): string {
 /** Checks whether a translated error means that the command is forbidden for this user, has been renamed or is not supported. */
 export function isDenied(error: unknown): error is OrchdError {
   return error instanceof OrchdError && ['NOPERM', 'ERR'].includes(replyCode(error.cause));
+}
+
+/**
+ * Explains a translated error of the first connection, or returns null if waiting may help. Waiting may also help with rejected credentials,
+ * because a new user or a rotated password can take time to reach the server.
+ */
+export function startupError({ cause }: OrchdError): OrchdError | null {
+  if (!(cause instanceof Error) || !['ERR', 'NOPERM', 'WRONGTYPE'].includes(replyCode(cause)) || TRANSIENT.test(cause.message)) return null;
+  const remedy =
+    REMEDIES.find(([problem]) => problem.test(cause.message))?.[1] ??
+    'use Redis 7.0 or Valkey 7.2 or later, with INFO and Lua script flags (#!lua)';
+  return new OrchdError('storage_unavailable', `Redis rejected a command that orchd requires: ${cause.message}; ${remedy}`, { cause });
 }
 
 /** Checks whether a translated error means that the namespace is being moved to another Cluster node. */

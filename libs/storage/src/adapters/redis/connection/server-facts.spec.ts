@@ -13,8 +13,8 @@ function server(config: readonly string[] | null, info = ''): { asked: string[];
   const asked: string[] = [];
   return {
     asked,
-    call(command) {
-      asked.push(command);
+    call(command, ...args: string[]) {
+      asked.push(command === 'info' ? `info ${args.join(' ')}` : command);
       if (command === 'info') return Promise.resolve(info);
       return config === null ? Promise.reject(refusal('NOPERM no permission')) : Promise.resolve(config);
     },
@@ -50,7 +50,7 @@ describe('the settings of a Redis', () => {
     expect([durabilityOf(settings), mayUseConfig]).toEqual(['unknown', false]);
     expect(() => assertNoEviction(settings)).toThrow(UnfitServerError);
     await readSettings(redis, mayUseConfig);
-    expect(redis.asked).toEqual(['config', 'info', 'info']);
+    expect(redis.asked).toEqual(['config', 'info memory', 'info persistence', 'info memory', 'info persistence']);
   });
 
   it('come from INFO if CONFIG omits them', async () => {

@@ -70,7 +70,8 @@ export async function readSettings(
 ): Promise<{ settings: ServerSettings; mayUseConfig: boolean }> {
   const config = mayUseConfig ? await readConfig(server) : null;
   if (config?.size === SETTING_NAMES.length) return { settings: config, mayUseConfig };
-  fromInfo ??= parseInfo(String(await server.call('info', 'memory', 'persistence'))).settings;
+  // Some hosted servers accept only one section in each INFO. The two commands share a round trip.
+  fromInfo ??= parseInfo((await Promise.all(['memory', 'persistence'].map((section) => server.call('info', section)))).join('\n')).settings;
   const settings = new Map([...fromInfo, ...(config ?? [])].filter(([, value]) => value !== ''));
   return { settings, mayUseConfig: config !== null };
 }
