@@ -22,7 +22,8 @@ const PROBES = 20;
  * prepared statements may outlive a transaction only if it did.
  *
  * At startup, a server sends the id of its process, with which a client cancels queries. A pooler that moves a client between sessions has to
- * make that id up, so a session with that id belongs to this client.
+ * make that id up, so a session with that id belongs to this client. The exception is PGlite, which is compiled with Emscripten and gives
+ * its only session to all clients.
  */
 export async function setUpOwnSession(client: pg.Client, database: Database, select = 'SELECT'): Promise<boolean> {
   return poolModeOf(database.url) !== 'transaction' && (await client.query(inOwnSession(client, database, select))).rows.length > 0;
@@ -33,7 +34,7 @@ export function inOwnSession(client: pg.Client, { url }: Database, select: strin
   const mode = poolModeOf(url);
   if (mode !== null) return mode === 'session' ? select : 'SELECT WHERE false';
   const { processID } = client as unknown as { processID: number | null };
-  return `${select} WHERE pg_backend_pid() = ${Number(processID)}`;
+  return `${select} WHERE pg_backend_pid() = ${Number(processID)} AND version() NOT LIKE '%emscripten%'`;
 }
 
 /**

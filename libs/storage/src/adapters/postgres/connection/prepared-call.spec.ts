@@ -1,7 +1,9 @@
 import type pg from 'pg';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { closeClient, connectClient } from './client.js';
+import { setUpOwnSession } from './poolers.js';
 import { runPrepared, runTogether, shapeOf } from './prepared-call.js';
+import { statementError } from './server-errors.js';
 
 describePostgres('calls that write their own protocol messages', () => {
   let server: PostgresServer;
@@ -32,6 +34,18 @@ describePostgres('calls that write their own protocol messages', () => {
     const { fields } = await client.query({ ...insert, values: [1] });
     await expect(runPrepared(client, insert, shapeOf(fields), [1])).rejects.toMatchObject({ code: '23505' });
     expect(await runPrepared(client, insert, shapeOf(fields), [2])).toEqual([{ n: 2 }]);
+  });
+
+  it('does not treat the session of PGlite as its own', async () => {
+    const database = { url: server.url(), schema: 'orchd' };
+    expect(await setUpOwnSession(client, database)).toBe(true);
+    await client.query(`BEGIN; SET LOCAL search_path = public, pg_catalog;
+      CREATE FUNCTION version() RETURNS text RETURN 'PostgreSQL 19.0 (PGlite 0.6.3) on wasm32-unknown-emscripten'`);
+    expect(await setUpOwnSession(client, database).finally(() => client.query('ROLLBACK'))).toBe(false);
+  });
+
+  it.each(['PREPARE twice AS SELECT; PREPARE twice AS SELECT', 'EXECUTE missing'])('recommends pool_mode after %s', async (text) => {
+    expect(await client.query(text).catch(statementError)).toMatchObject({ message: expect.stringContaining('pool_mode=transaction') });
   });
 
   it('applies a timeout that is set in the same flush', async () => {

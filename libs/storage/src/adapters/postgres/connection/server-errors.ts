@@ -24,6 +24,8 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 const MAY_FOLLOW_COMMIT = /^(08|57P|58|XX|40003)/;
 /** The server is full, starting, stopping or read-only. Supabase's pooler reports all of its own errors as XX000. */
 const TRANSIENT = /^(08|53|57P|XX000|25006)/;
+/** A prepared statement already exists or is missing, so something shares or replaces sessions without being detected. */
+const SHARED_SESSION = /^(42P05|26000)$/;
 /** The driver, TLS and poolers have no specific SQLSTATE for these errors. */
 const WRONG_SETTING = /SASL:|authentication failed|no such (user|database)|user not found|does not support SSL|certificate/i;
 const POOLER_IS_FULL = /max_client_conn|max(imum)? ?clients?|too many (clients|connections)/i;
@@ -100,7 +102,8 @@ export function statementError(error: unknown): OrchdError {
   if (error instanceof OrchdError) return error;
   if (!isRejection(error)) return new OrchdError('outcome_unknown', `PostgreSQL did not respond: ${messageOf(error)}`, { cause: error });
   const code = CODES[sqlState(error)] ?? 'storage_unavailable';
-  return new OrchdError(code, `PostgreSQL rejected the statement: ${messageOf(error)}`, { cause: error });
+  const advice = SHARED_SESSION.test(sqlState(error)) ? '; if connections share a session, set pool_mode=transaction in the URL' : '';
+  return new OrchdError(code, `PostgreSQL rejected the statement: ${messageOf(error)}${advice}`, { cause: error });
 }
 
 /** For a failure that cannot have changed anything: while connecting, during a read, or before `COMMIT` was sent. */
