@@ -284,6 +284,8 @@ metadata:
     app.kubernetes.io/instance: orchd-wal
 spec:
   type: ClusterIP
+  # There is no other pod to send requests to, and this one still accepts jobs while it shuts down.
+  publishNotReadyAddresses: true
   selector: *labels
   ports:
     - name: http

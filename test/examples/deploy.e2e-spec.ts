@@ -143,6 +143,7 @@ describe('deploy/orchd.yaml', () => {
       const pods = workloads.find((object) => object.metadata.name === instance)!.spec.template.metadata.labels;
       if (kind === 'Service') {
         expect(spec).toMatchObject({ selector: pods, ports: [{ targetPort: 'http' }] });
+        expect(spec.publishNotReadyAddresses ?? false).toBe(instance === 'orchd-wal');
         expect(spec.type ?? spec.clusterIP).toBe(metadata.name === instance ? 'ClusterIP' : 'None');
       } else if (kind === 'PodDisruptionBudget') {
         expect(spec).toMatchObject({ selector: { matchLabels: pods }, unhealthyPodEvictionPolicy: 'AlwaysAllow' });
