@@ -37,7 +37,7 @@ import { defineJob, DiscardJob, QueueModule, RateLimited, SnoozeJob } from 'orch
 import type { WorkflowContext, Job } from 'orchd/queue';
 import { StorageModule, type Transaction } from 'orchd/storage';
 declare const queue: import('orchd').Queue, job: Job, ctx: WorkflowContext, transaction: Transaction;
-declare const id: string, url: string, data: { to: string }, startDate: Date, endDate: Date;
+declare const id: string, url: string, priority: number, data: { to: string }, startDate: Date, endDate: Date;
 const sendMail = defineJob<{ to: string }>('mail.send');
 `;
 

@@ -2,19 +2,17 @@
 import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import * as nest from '@nestjs/common';
 import { Test } from '@nestjs/testing';
-import { transformSync } from '@swc/core';
 import * as bullmq from 'bullmq';
 import * as crypto from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { compileFunction } from 'node:vm';
 import * as orchd from 'orchd';
 import * as orchdNest from 'orchd/queue';
 import { StorageModule } from 'orchd/storage';
+import { moveFromBullMQ } from '../../examples/switching/src/from-bullmq.js';
 import { useRedis } from '../../libs/storage/src/adapters/redis/adapter.fixture.js';
 import { describeRedis } from '../../libs/storage/src/adapters/redis/redis-server.fixture.js';
 import { eventually } from '../harness/index.js';
+import { Guide } from './guide.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -32,22 +30,13 @@ interface PageModule {
   readonly MailModule: nest.Type;
 }
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/getting-started/from-bullmq.md'), 'utf8');
+const guide = new Guide('from-bullmq.md');
 const IMPORTS: Record<string, unknown> = { orchd, 'orchd/queue': orchdNest, '@nestjs/common': nest, 'node:crypto': crypto };
 
-/** Runs one of the page's own code blocks, so that the page cannot drift from the test. */
-function exportsOfBlock(index: number, log?: (line: string) => unknown): unknown {
-  const [, source] = Array.from(PAGE.matchAll(/^```ts\n(.*?)^```$/gms))[index]!;
-  const { code } = transformSync(source!, {
-    jsc: { parser: { syntax: 'typescript', decorators: true }, target: 'es2022' },
-    module: { type: 'commonjs' },
-  });
-  const exported = {};
-  compileFunction(code, ['exports', 'require', 'console']).call(null, exported, (name: string) => IMPORTS[name], { log });
-  return exported;
-}
+const { queueDefaults, workerDefaults, toPriority, toId, addOnce } = await guide.block<PageHelpers>(1, IMPORTS);
 
-const { queueDefaults, workerDefaults, toPriority, toId, addOnce } = exportsOfBlock(1) as PageHelpers;
+const row = <T>(label: string, variables: object) =>
+  guide.row<T>(label, { addOnce, sendMail: orchd.defineJob('send', { queue: 'mail' }), id: 'ada', ...variables });
 
 const ignore = (): void => undefined;
 
@@ -63,7 +52,10 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
   /** The handlers of a scenario record their observations here. */
   let seen: unknown[];
 
-  beforeEach(() => redis.server.do('FLUSHALL'));
+  beforeEach(async () => {
+    seen = [];
+    await redis.server.do('FLUSHALL');
+  });
   afterEach(async () => {
     for (const each of opened.splice(0).reverse()) await each.close();
   });
@@ -131,7 +123,7 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
       seen.push([await queue.getCompletedCount(), await queue.getFailedCount()]);
     },
     async orchd() {
-      const { MailModule, sendMail, sendDigest } = exportsOfBlock(0, (line) => seen.push(line)) as PageModule;
+      const { MailModule, sendMail, sendDigest } = await guide.block<PageModule>(0, IMPORTS, (line) => seen.push(line));
       const imports = [
         StorageModule.forRoot({ storage: 'redis', redisUrl: redis.server.url }),
         orchdNest.QueueModule.forRoot(queueDefaults),
@@ -441,5 +433,82 @@ describeRedis('docs/getting-started/from-bullmq.md', () => {
       const { nextAt } = await queue.schedules.put('yearly', { type: 'send', cron, timeZone: 'Asia/Tokyo', overlap: 'skip' });
       seen.push(new Date(nextAt!).toISOString().slice(5));
     },
+  });
+
+  it('throttles to one job per minute, although finished jobs are removed and the data differs', async () => {
+    const queue = await orchdQueue((job) => seen.push(job.payload), { removeOnDone: true });
+    queue.workerPool!.start();
+    for (const second of [0, 1, 59, 60, 61]) {
+      await row('ttl: 60_000', { queue, data: second, Date: { now: () => second * 1000 } });
+      await queue.untilEmpty();
+    }
+    expect(seen).toEqual([0, 60]);
+  });
+
+  it("lets an urgent job and another tenant overtake a tenant's backlog", async () => {
+    const queue = await orchdQueue((job) => seen.push(job.payload));
+    for (const job of [{ data: 1 }, { data: 2 }, { data: 3 }, { data: 'other', id: 'bob' }, { data: 'urgent', priority: 9 }])
+      await queue.enqueue(await row<orchd.JobRequest>('A priority computed', { priority: 5, ...job }));
+    queue.workerPool!.start();
+    await orchdFinished(queue, 5);
+    expect(seen).toEqual(['urgent', 1, 2, 'other', 3]);
+  });
+
+  const batch = [
+    { key: 'a', delay: 0 },
+    { key: 'a', delay: 1 },
+    { key: 'b', delay: HOUR_MS },
+  ];
+  scenario('skips the duplicates of a batch, and lists the jobs of several states', [0, HOUR_MS], {
+    async bullmq() {
+      const queue = await bullQueue();
+      await queue.addBulk(batch.map(({ key, delay }) => ({ name: 'send', data: delay, opts: { delay, deduplication: { id: key } } })));
+      seen = (await queue.getJobs(['waiting', 'delayed'])).map((job) => job.data);
+    },
+    async orchd() {
+      const queue = await orchdQueue(fail);
+      await queue.enqueueMany(batch.map(({ key, delay }) => ({ type: 'send', payload: delay, delayMs: delay, unique: { key } })));
+      seen = (await row<{ jobs: orchd.Job[] }>('queue.getJobs', { queue })).jobs.map((job) => job.payload);
+    },
+  });
+
+  it('reports whether an empty queue is paused', async () => {
+    const queue = await orchdQueue(fail);
+    for (const name of ['other', 'mail']) {
+      await queue.pause(name);
+      seen.push(await row('isPaused', { queue }));
+    }
+    expect(seen).toEqual([false, true]);
+  });
+
+  it('moves unfinished jobs, schedulers and a run that was missed during the switch, even if it is repeated', async () => {
+    const old = await bullQueue();
+    const waiting = Array.from({ length: 1001 }, (_, i) => `waiting ${i}`);
+    await old.addBulk(waiting.map((data) => ({ name: 'send', data })));
+    await (await bullWorker(fail, { autorun: false, skipStalledCheck: true })).getNextJob('lost');
+    await old.add('send', 'prioritized', { priority: 2 });
+    const delayed = await old.add('send', 'delayed', { jobId, delay: HOUR_MS, timestamp: Date.now() - HOUR_MS / 2 });
+    await delayed.changeDelay(2 * HOUR_MS);
+    await old.upsertJobScheduler('hourly', { every: HOUR_MS, limit: 3 }, { name: 'send', data: 'missed' });
+    await old.upsertJobScheduler('yearly', { pattern: cron, tz: 'Asia/Tokyo' }, { name: 'send', data: 'future' });
+
+    const queue = await orchdQueue((job) => seen.push(job.payload));
+    const toRequest = (type: string, payload: unknown, { priority }: bullmq.JobsOptions) => ({
+      type,
+      payload,
+      priority: toPriority(priority),
+    });
+    await moveFromBullMQ(old, queue, { toId, toRequest });
+    await moveFromBullMQ(old, queue, { toId, toRequest });
+    queue.workerPool!.start();
+    await queue.untilEmpty();
+
+    expect(seen).toEqual([...waiting, 'missed', 'prioritized']);
+    const { jobs } = await queue.list({ state: 'delayed' });
+    expect(jobs.map(({ id, runAt }) => [id, hoursUntil(runAt)])).toEqual([[toId('mail', jobId), 2]]);
+    expect(await queue.schedules.list()).toMatchObject([
+      { name: 'mail:hourly', nextAt: (await old.getJobScheduler('hourly'))!.next! + HOUR_MS, maxRuns: 2 },
+      { name: 'mail:yearly', nextAt: (await old.getJobScheduler('yearly'))!.next, payload: 'future' },
+    ]);
   });
 });
