@@ -151,6 +151,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     this.#capabilities = { ...CAPABILITIES, durability, records: this.#schema.has(RECORD_TABLE) };
     this.#connections = new PostgresConnections({
       ...this.#options,
+      // PGlite interleaves the messages of its clients until a transaction has started, so BEGIN has to arrive as one message.
+      pipeline: this.#options.pipeline && !facts.is_pglite,
       first: client && { client, ownsSession },
       outage: this.#outage,
       schemaVersion: () => this.#schema.version,

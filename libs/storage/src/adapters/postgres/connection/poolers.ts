@@ -1,6 +1,7 @@
 import type pg from 'pg';
 import { closeClient, connectClient } from './client.js';
 import { messageOf } from './server-errors.js';
+import { IS_PGLITE } from './server-facts.js';
 import type { Statement } from './statement.sql.js';
 import { poolModeOf, type CheckedOptions, type Database, type Warn } from '../postgres-options.js';
 
@@ -22,8 +23,7 @@ const PROBES = 20;
  * prepared statements may outlive a transaction only if it did.
  *
  * At startup, a server sends the id of its process, with which a client cancels queries. A pooler that moves a client between sessions has to
- * make that id up, so a session with that id belongs to this client. The exception is PGlite, which is compiled with Emscripten and gives
- * its only session to all clients.
+ * make that id up, so a session with that id belongs to this client, except on PGlite.
  */
 export async function setUpOwnSession(client: pg.Client, database: Database, select = 'SELECT'): Promise<boolean> {
   return poolModeOf(database.url) !== 'transaction' && (await client.query(inOwnSession(client, database, select))).rows.length > 0;
@@ -34,7 +34,7 @@ export function inOwnSession(client: pg.Client, { url }: Database, select: strin
   const mode = poolModeOf(url);
   if (mode !== null) return mode === 'session' ? select : 'SELECT WHERE false';
   const { processID } = client as unknown as { processID: number | null };
-  return `${select} WHERE pg_backend_pid() = ${Number(processID)} AND version() NOT LIKE '%emscripten%'`;
+  return `${select} WHERE pg_backend_pid() = ${Number(processID)} AND NOT ${IS_PGLITE}`;
 }
 
 /**

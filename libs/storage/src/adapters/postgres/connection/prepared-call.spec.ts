@@ -1,7 +1,8 @@
-import type pg from 'pg';
+import { jest } from '@jest/globals';
+import pg from 'pg';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
+import { PostgresStorageAdapter } from '../postgres.adapter.js';
 import { closeClient, connectClient } from './client.js';
-import { setUpOwnSession } from './poolers.js';
 import { runPrepared, runTogether, shapeOf } from './prepared-call.js';
 import { statementError } from './server-errors.js';
 
@@ -36,12 +37,20 @@ describePostgres('calls that write their own protocol messages', () => {
     expect(await runPrepared(client, insert, shapeOf(fields), [2])).toEqual([{ n: 2 }]);
   });
 
-  it('does not treat the session of PGlite as its own', async () => {
-    const database = { url: server.url(), schema: 'orchd' };
-    expect(await setUpOwnSession(client, database)).toBe(true);
-    await client.query(`BEGIN; SET LOCAL search_path = public, pg_catalog;
+  it('neither prepares statements nor pipelines BEGIN on PGlite', async () => {
+    await client.query(`CREATE ROLE lite LOGIN SUPERUSER; ALTER ROLE lite SET search_path = public, pg_catalog;
       CREATE FUNCTION version() RETURNS text RETURN 'PostgreSQL 19.0 (PGlite 0.6.3) on wasm32-unknown-emscripten'`);
-    expect(await setUpOwnSession(client, database).finally(() => client.query('ROLLBACK'))).toBe(false);
+    const adapter = new PostgresStorageAdapter({ url: server.url('lite') });
+    await adapter.open();
+    const parse = jest.spyOn(pg.Connection.prototype, 'parse');
+    try {
+      await adapter.enqueue([{ queue: 'default', type: 'noop', payload: '{}' }]);
+      expect(parse).toHaveBeenCalled();
+      expect(parse.mock.calls.filter(([{ name, text }]) => Boolean(name) || text.startsWith('BEGIN'))).toEqual([]);
+    } finally {
+      parse.mockRestore();
+      await adapter.close();
+    }
   });
 
   it.each(['PREPARE twice AS SELECT; PREPARE twice AS SELECT', 'EXECUTE missing'])('recommends pool_mode after %s', async (text) => {

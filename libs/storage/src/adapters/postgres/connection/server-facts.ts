@@ -10,6 +10,7 @@ export interface ServerFacts {
   readonly fsync: boolean;
   readonly replicated: boolean;
   readonly is_replica: boolean;
+  readonly is_pglite: boolean;
   readonly encoding: string;
   readonly user: string;
   readonly database: string;
@@ -17,10 +18,14 @@ export interface ServerFacts {
 
 const OLDEST = { number: 140_000, name: '14' };
 
+/** PGlite is PostgreSQL compiled to WebAssembly. Its socket server gives its only session to all clients. */
+export const IS_PGLITE = `version() LIKE '%emscripten%'`;
+
 export const FACTS = `
 SELECT current_setting('server_version') AS version, current_setting('server_version_num')::int AS number, current_setting('fsync') = 'on' AS fsync,
   current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') IN ('on', 'remote_apply') AS replicated,
-  pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database`;
+  pg_is_in_recovery() AS is_replica, current_setting('server_encoding') AS encoding, current_user AS "user", current_database() AS database,
+  ${IS_PGLITE} AS is_pglite`;
 
 /** Runs `work` on a temporary connection, after checking that orchd supports the server. */
 export async function onServer<T>(
