@@ -16,6 +16,7 @@ import { LocalRecords } from './local-records.js';
 import { Operator } from './operator.js';
 import { PendingClaims } from './pending-claims.js';
 import { StoredLeases, type StoredLease } from './stored-leases.js';
+import { SuspensionMeter } from './suspension.js';
 
 export interface LocalStorageOptions {
   /** The source of time. Default: the system clock. */
@@ -54,6 +55,7 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   #records!: LocalRecords;
   #listeners!: BroadcastListeners;
   #leases!: StoredLeases;
+  #suspension!: SuspensionMeter;
   /** Null until the journal is open. */
   #monoOffset: number | null = null;
   #prunesFromMs = -Infinity;
@@ -375,11 +377,15 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
   }
 
   protected override now(): Now {
-    const mono = this.#monoOffset === null ? (this.#table?.jobs.latestMono ?? 0) : this.#clock.monoMs() + this.#monoOffset;
-    return { wall: this.#clock.wallMs(), mono };
+    const mono = this.#clock.monoMs();
+    const wall = this.#clock.wallMs();
+    if (this.#monoOffset === null) return { wall, mono: this.#table?.jobs.latestMono ?? 0 };
+    this.#monoOffset += this.#suspension.takeMs(wall, mono);
+    return { wall, mono: mono + this.#monoOffset };
   }
 
   protected override continueClock(latestMono: number): void {
+    this.#suspension = new SuspensionMeter();
     this.#monoOffset = latestMono - this.#clock.monoMs();
   }
 

@@ -1,4 +1,4 @@
-import { LIMITS, type ClaimRequest, type Clock, type JobRecord, type Lease } from '../contract/index.js';
+import { LIMITS, realClock, systemClock, type ClaimRequest, type Clock, type JobRecord, type Lease } from '../contract/index.js';
 import type { JobEntry, JobTable, Now } from '../job-table/index.js';
 import { selectionOf } from '../long-poll/claim-lines.js';
 import { AWAITED_BATCHES } from '../long-poll/promoter.js';
@@ -35,6 +35,7 @@ export class PendingClaims {
   #isAtMaxActive = false;
   #wakesAtMs = Infinity;
   #stopTimer = (): void => undefined;
+  #stopPolling: (() => void) | null = null;
   #stopCatchingUp: (() => void) | null = null;
 
   constructor(private readonly options: PendingClaimsOptions) {}
@@ -87,6 +88,7 @@ export class PendingClaims {
   /** Resolves all waiting claims with no jobs. */
   close(): void {
     this.#stopCatchingUp?.();
+    this.#stopPolling?.();
     this.#stopTimer();
     for (const claims of this.#queues.values()) for (const claim of claims) claim.end([]);
   }
@@ -212,8 +214,18 @@ export class PendingClaims {
     }
   }
 
+  /** Timers stop while the machine is suspended. This polls in real time, so that fake timers can skip days without firing it. */
+  #pollForSuspension(): void {
+    if (this.options.clock !== systemClock && this.options.clock !== realClock) return;
+    this.#stopPolling ??= realClock.setTimer(WALL_CLOCK_POLL_MS, () => {
+      this.#stopPolling = null;
+      this.wake();
+    });
+  }
+
   /** One timer covers the next due job, the next opening in a rate limit and the end of a pause. It may fire early, and `wake` then sets it again. */
   #wakeIn(ms: number): void {
+    if (ms > WALL_CLOCK_POLL_MS && ms !== Infinity) this.#pollForSuspension();
     const atMs = this.options.clock.monoMs() + Math.max(0, ms);
     if (atMs >= this.#wakesAtMs) return;
     this.#stopTimer();
