@@ -1,4 +1,5 @@
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { closeSync, existsSync, lstatSync, openSync, symlinkSync, unlinkSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import path from 'node:path';
@@ -23,7 +24,10 @@ export function isNobodyListening(error: unknown): boolean {
 /** The Unix sockets in a data directory. None of them keeps the process alive. */
 export class DirectorySockets {
   readonly #listeners = new Map<string, { server: Server; readonly onSocket: (socket: Socket) => void }>();
-  readonly #base: string;
+  /** The directory, or a shorter path that leads to it. */
+  #base: string;
+  /** The directory, if `#base` is a symbolic link to it. */
+  #linkTarget: string | undefined;
   readonly #descriptor: number | undefined;
 
   /** Throws if the directory cannot have sockets. */
@@ -31,12 +35,17 @@ export class DirectorySockets {
     if (process.platform === 'win32') throw new Error('Windows has no Unix sockets');
     this.#base = path.resolve(dir);
     if (Buffer.byteLength(this.#path(peerSocket('0'.repeat(16)))) <= MAX_PATH_BYTES) return;
-    if (!existsSync('/proc/self/fd')) throw new Error('its path is too long for a socket');
-    this.#descriptor = openSync(dir, 'r');
-    this.#base = `/proc/self/fd/${this.#descriptor}`;
+    if (existsSync('/proc/self/fd')) {
+      this.#descriptor = openSync(dir, 'r');
+      this.#base = `/proc/self/fd/${this.#descriptor}`;
+    } else {
+      this.#linkTarget = this.#base;
+      this.#base = shortLinkTo(this.#linkTarget);
+    }
   }
 
   async connect(name: string): Promise<Socket> {
+    this.#restoreLink();
     const socket = connect(this.#path(name)).unref();
     await once(socket, 'connect');
     return socket;
@@ -44,6 +53,7 @@ export class DirectorySockets {
 
   /** Replaces a file with this name, so the caller must be the only process that may use the name. */
   async listen(name: string, onSocket: (socket: Socket) => void): Promise<void> {
+    this.#restoreLink();
     await this.remove(name);
     this.#listeners.set(name, { server: this.#server(name, onSocket), onSocket });
     await once(this.#listeners.get(name)!.server, 'listening');
@@ -51,6 +61,12 @@ export class DirectorySockets {
 
   /** Creates the sockets again that were deleted, for example by a cleaner of temporary files. */
   restore(): void {
+    try {
+      this.#restoreLink();
+    } catch {
+      // The sockets still work for other processes, and the next call tries again.
+      return;
+    }
     for (const [name, listener] of this.#listeners) {
       if (existsSync(this.#path(name))) continue;
       listener.server.close();
@@ -83,6 +99,13 @@ export class DirectorySockets {
   close(): void {
     for (const name of this.#listeners.keys()) this.stopListening(name);
     if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+    if (this.#linkTarget !== undefined && isOwnFile(this.#base)) unlinkSync(this.#base);
+    this.#linkTarget = undefined;
+  }
+
+  /** Replaces a link that a cleaner of temporary files has deleted, because every process would seem dead without it. */
+  #restoreLink(): void {
+    if (this.#linkTarget !== undefined && !isOwnFile(this.#base)) this.#base = shortLinkTo(this.#linkTarget);
   }
 
   #server(name: string, onSocket: (socket: Socket) => void): Server {
@@ -94,4 +117,16 @@ export class DirectorySockets {
   #path(name: string): string {
     return path.join(this.#base, name);
   }
+}
+
+/** Avoids `os.tmpdir()`, whose path can itself be too long on macOS. */
+function shortLinkTo(dir: string): string {
+  const link = `/tmp/orchd-${randomUUID()}`;
+  symlinkSync(dir, link);
+  return link;
+}
+
+/** Any user can reuse the name of a deleted file in /tmp. */
+function isOwnFile(file: string): boolean {
+  return lstatSync(file, { throwIfNoEntry: false })?.uid === process.geteuid!();
 }
