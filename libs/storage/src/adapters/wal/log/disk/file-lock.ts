@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
+import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { errorCode } from './file-system.js';
@@ -22,6 +23,8 @@ const LOCK_FLAGS: Partial<Record<NodeJS.Platform, Record<Sharing, number>>> = {
 };
 const HELD_BY_ANOTHER = ['EAGAIN', 'EBUSY'];
 const OWN_DESCRIPTORS = '/proc/self/fd';
+/** With these NFS and SMB mount options, a lock excludes only the processes of the same machine. */
+const LOCAL_LOCKS = /,(nolock|local_lock=all|nobrl)(,|$)/;
 
 /**
  * Opens and locks a file. The kernel holds the lock until the descriptor is closed or the process dies. An exclusive lock creates the file
@@ -45,6 +48,23 @@ export async function openLocked(file: string, sharing: Sharing): Promise<number
   }
   await close(descriptor);
   return undefined;
+}
+
+/** Returns false if the exclusive lock that the caller holds on `file` does not keep every other process out. */
+export async function isLockEnforced(file: string): Promise<boolean> {
+  const second = await openLocked(file, 'exclusive');
+  if (second === undefined) return !LOCAL_LOCKS.test(await mountOf(file).catch(() => ''));
+  await close(second);
+  return false;
+}
+
+/** Returns the line of the mount table for the volume of a file. Rejects if the system has no /proc. */
+async function mountOf(file: string): Promise<string> {
+  const mounts = await fs.promises.readFile('/proc/self/mountinfo', 'utf8');
+  const descriptor = await open(dirname(file), O_RDONLY);
+  const info = await fs.promises.readFile(`/proc/self/fdinfo/${descriptor}`, 'utf8').finally(() => close(descriptor));
+  const [, id = ''] = /^mnt_id:\s*(\d+)/m.exec(info) ?? [];
+  return mounts.split('\n').find((line) => line.startsWith(`${id} `)) ?? '';
 }
 
 /** Returns true if any thread of this process has the file open, and undefined if the system does not list open files in /proc. */

@@ -23,6 +23,8 @@ export interface FileSystem {
    * undefined if another process holds a conflicting lock.
    */
   openLocked(path: string, sharing: 'exclusive' | 'shared'): Promise<OpenFile | undefined>;
+  /** Checks whether the caller's exclusive lock on a file keeps other processes out. Without this method, locks are trusted. */
+  isLockEnforced?(path: string): Promise<boolean>;
   /**
    * Opens a file, fills `into` from `position` and closes the file, all without yielding. Returns the byte count, which is smaller only at the
    * end of the file. Without this method, the payloads and results of finished jobs stay in memory.

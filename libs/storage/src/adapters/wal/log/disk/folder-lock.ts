@@ -7,6 +7,8 @@ import { LOCK_NAME } from '../segments/file-names.js';
 import { errorCode, isGone, withFile, writeAll, type FileSystem, type OpenFile } from './file-system.js';
 import type { LogOptions } from '../log-options.js';
 
+const GUARD_NAME = `${LOCK_NAME}.guard`;
+const UNENFORCED_LINE = 'lock not enforced\n';
 const LINE_BYTES = 64;
 const LOCK_BYTES = 512;
 const SEGMENT_LINE = /^boot (\d{1,15}) pid (\d{1,10}) segment (\d{1,15}) *\n$/;
@@ -44,6 +46,7 @@ export class FolderLock {
     readonly lastSegment: LastSegment,
     /** The content of LOCK while no process holds it. */
     private unlockedContent: Buffer,
+    private readonly isEnforced: boolean,
   ) {}
 
   /**
@@ -59,10 +62,14 @@ export class FolderLock {
         const holder = await holderIn(fs, folder);
         if (!(await waits(holder))) throw await lockedError(folder, holder);
       }
-      const { boot, segment, bytes } = await readText(file);
-      // This line is only informational, so it does not matter if a full disk rejects it.
-      await writeAll(file, holderLine(boot), LINE_BYTES).catch(() => undefined);
-      return new FolderLock(fs, lockPath, file, { boot, segment }, bytes);
+      const isOwnEnforced = (await fs.isLockEnforced?.(lockPath)) ?? true;
+      const text = await readText(file);
+      // Locks can work here but not for the holder, such as a container that mounts a directory of this host.
+      const isEnforced = isOwnEnforced && !text.bytes.includes(UNENFORCED_LINE);
+      const { boot, segment, bytes } = isEnforced ? text : await claimWithoutLock(fs, folder, file);
+      // Under a working lock this line is only informational, so it does not matter if a full disk rejects it.
+      if (isEnforced) await writeAll(file, holderLine(boot, true), LINE_BYTES).catch(() => undefined);
+      return new FolderLock(fs, lockPath, file, { boot, segment }, bytes, isEnforced);
     } catch (error) {
       await file?.close();
       throw unavailable(`Cannot lock ${folder}`, error);
@@ -72,7 +79,7 @@ export class FolderLock {
   /** Records the current boot and segment for other processes and the next start. Call it once the segment is on disk. */
   async announce({ boot, segment }: LastSegment): Promise<void> {
     const line = Buffer.from(`boot ${boot} pid ${process.pid} segment ${segment}`.padEnd(LINE_BYTES - 1) + '\n');
-    await writeAll(this.file, Buffer.concat([line, holderLine(boot)]), 0);
+    await writeAll(this.file, Buffer.concat([line, holderLine(boot, this.isEnforced)]), 0);
     this.unlockedContent = line;
   }
 
@@ -111,6 +118,36 @@ export class FolderLock {
   async #clearHolder(): Promise<void> {
     await writeAll(this.file, this.unlockedContent.subarray(LINE_BYTES), LINE_BYTES);
     await this.file.truncate(this.unlockedContent.length);
+  }
+}
+
+/**
+ * Uses the holder line as the lock, on a volume whose locks exclude nobody. A guard file makes checking and writing the line atomic.
+ * Resolves with the earlier content of LOCK.
+ */
+async function claimWithoutLock(fs: FileSystem, folder: string, file: OpenFile): Promise<LockText> {
+  const inUse = (holder: string, name: string): Error =>
+    new Error(
+      `its volume does not enforce file locks, and ${holder} may be using it. Use a volume with working locks. ` +
+        `If that process has stopped, delete ${path.join(folder, name)} and start again.`,
+    );
+  const guardPath = path.join(folder, GUARD_NAME);
+  const guard = await fs.open(guardPath, 'create').catch((error: unknown) => {
+    throw errorCode(error) === 'EEXIST' ? inUse('another process', GUARD_NAME) : error;
+  });
+  try {
+    await guard.close();
+    // Opening the file again makes a network disk refresh its cache.
+    const text = await readLock(fs, folder);
+    const { holder } = text;
+    if (holder?.host !== undefined && (holder.host !== hostname() || isAlive(holder.pid))) {
+      throw inUse(`pid ${holder.pid} on ${holder.host}`, LOCK_NAME);
+    }
+    await writeAll(file, holderLine(text.boot, false), LINE_BYTES);
+    await file.sync();
+    return text;
+  } finally {
+    await fs.unlink(guardPath);
   }
 }
 
@@ -178,8 +215,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-function holderLine(boot: number): Buffer {
-  return Buffer.from(`held since boot ${boot} by pid ${process.pid} on ${hostname()}\n`);
+function holderLine(boot: number, isEnforced: boolean): Buffer {
+  return Buffer.from(`held since boot ${boot} by pid ${process.pid} on ${hostname()}\n${isEnforced ? '' : UNENFORCED_LINE}`);
 }
 
 function readLock(fs: FileSystem, folder: string): Promise<LockText> {

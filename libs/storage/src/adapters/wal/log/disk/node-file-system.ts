@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { realClock, sleep } from '../../../../contract/real-time.js';
-import { openLocked } from './file-lock.js';
+import { isLockEnforced, openLocked } from './file-lock.js';
 import { errorCode, type FileFacts, type FileSystem, type OpenFile, type OpenFolder } from './file-system.js';
 
 const FOLDER_MODE = 0o700;
@@ -40,6 +40,8 @@ export const nodeFileSystem: FileSystem = {
     const descriptor = await openLocked(file, sharing);
     return descriptor === undefined ? undefined : new NodeFile(descriptor);
   },
+
+  isLockEnforced,
 
   readNow(file, into, position) {
     const descriptor = fs.openSync(file, O_RDONLY);
