@@ -21,6 +21,10 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
   });
 }
 
+it('keeps the rules of workflows under one disturbance', async () => {
+  expect(await explore({ programs: 50, runs: 4, disturbances: 1 })).toEqual([]);
+});
+
 it('keeps the rules of workflows under two disturbances', async () => {
   expect(await explore({ programs: 200, runs: 4, disturbances: 2 })).toEqual([]);
 });
