@@ -1,5 +1,5 @@
 // npm run demo starts orchd with WAL storage, sends it 2,000 simulated jobs over HTTP, and stops it.
-import { spawn } from 'node:child_process';
+import { fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -39,9 +39,12 @@ await ensure();
 const dataDir = mkdtempSync(join(tmpdir(), 'orchd-demo-'));
 const url = `http://127.0.0.1:${await freePort()}`;
 const orchdArgs = ['--port', new URL(url).port, '--storage', 'wal', '--data-dir', dataDir];
-const orchd = spawn(process.execPath, [join(root, 'apps/orchd/dist/main.js'), ...orchdArgs], { stdio: ['ignore', 'ignore', 'inherit'] });
+const orchd = fork(join(root, 'scripts/demo-service.cjs'), orchdArgs, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
 const exited = once(orchd, 'exit').then(([code, signal]) => code ?? signal);
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => orchd.kill('SIGTERM'));
+const stop = () => {
+  if (orchd.connected) orchd.disconnect();
+};
+process.on('SIGINT', stop).on('SIGTERM', stop);
 
 try {
   await untilReady(url, exited);
@@ -55,7 +58,7 @@ try {
   console.error(error.message);
   process.exitCode = 1;
 } finally {
-  orchd.kill('SIGTERM');
+  stop();
   const code = await exited;
   console.log(code === 0 ? 'orchd stopped cleanly.' : `orchd exited with ${code}.`);
   if (code !== 0) process.exitCode = 1;

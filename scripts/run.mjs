@@ -1,17 +1,26 @@
 // Runs a step as a child process, and reports its outcome in one line.
-import { spawn } from 'node:child_process';
-import { dirname } from 'node:path';
+import { spawn, spawnSync } from 'node:child_process';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** The root of the workspace, which is the working directory of every step. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
+const IS_WINDOWS = process.platform === 'win32';
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 };
 /** The signal that stopped this process. No further step starts after it. */
 let stoppedBy = null;
 
 /** A step that runs longer is considered hung. It is killed together with its children, and fails. */
 const HANG_LIMIT_MS = 80 * 60_000;
+
+/** On Windows, `npm` is a batch file. Only a shell can start it, and a shell would split the arguments, so Node runs npm's script instead. */
+export function commandLine(command, args) {
+  if (command !== 'npm' || !IS_WINDOWS) return [command, args];
+  const caller = process.env.npm_execpath;
+  const npm = caller?.endsWith('npm-cli.js') ? caller : join(dirname(process.execPath), 'node_modules/npm/bin/npm-cli.js');
+  return [process.execPath, [npm, ...args]];
+}
 
 /**
  * Resolves with `{ name, ok, seconds, output }` when the step has finished, and never rejects. After a signal, this process exits instead.
@@ -20,11 +29,11 @@ const HANG_LIMIT_MS = 80 * 60_000;
 export function step(name, command, args, { quiet = false, env = {}, hangLimitMs = HANG_LIMIT_MS } = {}) {
   const started = performance.now();
   return new Promise((resolve) => {
-    const child = spawn(command, args, {
+    const child = spawn(...commandLine(command, args), {
       cwd: root,
       env: { ...process.env, ...env },
       stdio: ['ignore', quiet ? 'pipe' : 'inherit', quiet ? 'pipe' : 'inherit'],
-      detached: true,
+      detached: !IS_WINDOWS, // Windows has no process groups, and would open a console window.
     });
     const chunks = [];
     child.stdout?.on('data', (chunk) => chunks.push(chunk));
@@ -32,7 +41,8 @@ export function step(name, command, args, { quiet = false, env = {}, hangLimitMs
 
     const kill = (signal) => {
       try {
-        process.kill(-child.pid, signal);
+        if (IS_WINDOWS) spawnSync('taskkill', ['/pid', String(child.pid), '/t', '/f']);
+        else process.kill(-child.pid, signal);
       } catch {
         // The process group has already exited.
       }

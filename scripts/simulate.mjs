@@ -1,9 +1,9 @@
 // npm run simulate [-- --seed S --rounds N] runs a queue through random operations and crashes on a simulated disk.
 // Each round is determined by its seed, which is printed if the round fails.
+import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
-import { root } from './run.mjs';
-import { spawnSync } from 'node:child_process';
+import { commandLine, root } from './run.mjs';
 
 const { values } = parseArgs({ options: { seed: { type: 'string', default: '1' }, rounds: { type: 'string', default: '2000' } } });
 for (const [name, value] of Object.entries(values)) {
@@ -14,4 +14,4 @@ for (const [name, value] of Object.entries(values)) {
 await ensure();
 const jest = ['run', '--silent', 'jest', '--', '--selectProjects', 'e2e', '--testPathPatterns', 'simulation'];
 const env = { ...process.env, ORCHD_SIM_SEED: values.seed, ORCHD_SIM_ROUNDS: values.rounds };
-process.exit(spawnSync('npm', jest, { cwd: root, env, stdio: 'inherit' }).status ?? 1);
+process.exit(spawnSync(...commandLine('npm', jest), { cwd: root, env, stdio: 'inherit' }).status ?? 1);

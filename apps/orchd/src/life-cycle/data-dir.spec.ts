@@ -4,6 +4,9 @@ import { join } from 'node:path';
 import { prepareDataDir } from './data-dir.js';
 import { EXIT } from './exit-codes.js';
 
+/** Windows has no permission bits, and would create /proc like any other directory. */
+const itOnUnix = process.platform === 'win32' ? it.skip : it;
+
 describe('the data directory', () => {
   let root: string;
   beforeEach(() => {
@@ -11,7 +14,7 @@ describe('the data directory', () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
-  it('is created with its parents, readable only by its owner', () => {
+  itOnUnix('is created with its parents, readable only by its owner', () => {
     const dir = join(root, 'a/b/c');
     prepareDataDir(dir);
     prepareDataDir(dir);
@@ -39,7 +42,7 @@ describe('the data directory', () => {
     }
   });
 
-  it('is rejected, not retried forever, if it cannot be created', () => {
+  itOnUnix('is rejected, not retried forever, if it cannot be created', () => {
     expect(() => prepareDataDir('/proc/orchd/data')).toThrow(expect.objectContaining({ exitCode: EXIT.storageFailed }));
   });
 });

@@ -7,9 +7,12 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { createLogger, replayLog } from './logger.js';
 
-const PIPE_BYTES = 64 * 1024;
+const PIPE_BYTES = (process.platform === 'darwin' ? 8 : 64) * 1024;
 
-describe('log output that no listener receives', () => {
+const describeWithFifo = process.platform === 'win32' ? describe.skip : describe;
+const itWithFullDevice = process.platform === 'linux' ? it : it.skip;
+
+describeWithFifo('log output that no listener receives', () => {
   let folder: string;
   let reader: number;
   /** The logger owns this descriptor, and closes it when it gives up. */
@@ -55,7 +58,7 @@ describe('log output that no listener receives', () => {
   });
 });
 
-it('log output that cannot be written does not prevent the process from exiting', async () => {
+itWithFullDevice('log output that cannot be written does not prevent the process from exiting', async () => {
   const { log, end } = createLogger({ isTTY: false, fd: openSync('/dev/full', constants.O_WRONLY) });
   log.info('lost');
   await end();

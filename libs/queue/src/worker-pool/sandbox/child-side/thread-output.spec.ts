@@ -6,7 +6,9 @@ import { writerTo } from './thread-output.js';
 
 const LINE = `${'x'.repeat(99)}\n`;
 
-describe('The output of a thread', () => {
+const describeWithFifo = process.platform === 'win32' ? describe.skip : describe;
+
+describeWithFifo('The output of a thread', () => {
   let folder: string;
   let pipe: number;
   beforeEach(() => {

@@ -16,6 +16,9 @@ const HOLDER = `
   setInterval(() => {}, 1000);
 `;
 
+/** Windows has no permission bits or FIFOs, and a locked file cannot be read there. */
+const itOnUnix = process.platform === 'win32' ? it.skip : it;
+
 describe('the log on a real file system', () => {
   let parent: string;
   let dir: string;
@@ -62,7 +65,7 @@ describe('the log on a real file system', () => {
     await log.close();
   });
 
-  it('is readable only by its owner', async () => {
+  itOnUnix('is readable only by its owner', async () => {
     const log = await open();
     expect(fs.statSync(dir).mode & 0o777).toBe(0o700);
     for (const name of fs.readdirSync(dir)) expect([name, fs.statSync(path.join(dir, name)).mode & 0o777]).toEqual([name, 0o600]);
@@ -89,7 +92,7 @@ describe('the log on a real file system', () => {
     await (await open()).close();
   });
 
-  it('cannot be opened while another process holds it, and is free as soon as that process is killed', async () => {
+  itOnUnix('cannot be opened while another process holds it, and is free as soon as that process is killed', async () => {
     await (await open()).close();
     const holder = spawn(process.execPath, ['-e', HOLDER, path.join(dir, 'LOCK')], { stdio: ['ignore', 'pipe', 'inherit'] });
     try {
@@ -118,7 +121,7 @@ describe('the log on a real file system', () => {
     expect(await codeOf(open())).toBe('storage_unavailable');
   });
 
-  it('does not block on a named pipe: rejects one in place of a segment, and ignores one in place of a spare', async () => {
+  itOnUnix('does not block on a named pipe: rejects one in place of a segment, and ignores one in place of a spare', async () => {
     await (await open()).close();
     const segment = path.join(dir, 'wal-0000000002.log');
     execFileSync('mkfifo', [segment, path.join(dir, 'spare-9.tmp')]);
