@@ -42,7 +42,7 @@ const SERVERS = {
 const { quick, parts } = readOptions(Object.keys(SERVERS));
 const [SETTLE_S, WINDOW_S, WAKE_UPS] = quick ? [3, 10, 5] : [5, 40, 15];
 const work = workFolder();
-const report = new Report('idle', 'The cost of an idle process', work);
+const report = new Report('idle', 'The cost of an idle process', work, { needsIdleMachine: false });
 
 const servers = {};
 for (const name of parts) servers[name] = await SERVERS[name](freshFolder(work).folder);
