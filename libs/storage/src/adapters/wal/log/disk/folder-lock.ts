@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import path from 'node:path';
 import { OrchdError } from '../../../../contract/errors.js';
+import { clearInterval, realClock, setInterval, sleep } from '../../../../contract/real-time.js';
 import { unavailable } from '../recovery/damage.js';
 import { isOpenInThisProcess } from './file-lock.js';
 import { LOCK_NAME } from '../segments/file-names.js';
@@ -8,7 +9,9 @@ import { errorCode, isGone, withFile, writeAll, type FileSystem, type OpenFile }
 import type { LogOptions } from '../log-options.js';
 
 const GUARD_NAME = `${LOCK_NAME}.guard`;
-const UNENFORCED_LINE = 'lock not enforced\n';
+const UNENFORCED_LINE = 'lock not enforced';
+/** Without a working lock, the holder rewrites LOCK at this interval, and counts as dead after it has missed this many beats. */
+const BEAT = { everyMs: 1000, missed: 20 } as const;
 const LINE_BYTES = 64;
 const LOCK_BYTES = 512;
 const SEGMENT_LINE = /^boot (\d{1,15}) pid (\d{1,10}) segment (\d{1,15}) *\n$/;
@@ -38,6 +41,11 @@ export class FolderLockedError extends OrchdError {
 
 /** Allows one process per data directory. The kernel releases the lock when the process dies, so it cannot go stale. */
 export class FolderLock {
+  readonly #beats: NodeJS.Timeout | undefined;
+  #boot: number;
+  /** The last write of a beat or an announcement. Each waits for the previous one. */
+  #writing: Promise<unknown> = Promise.resolve();
+
   private constructor(
     private readonly fs: FileSystem,
     private readonly path: string,
@@ -47,7 +55,10 @@ export class FolderLock {
     /** The content of LOCK while no process holds it. */
     private unlockedContent: Buffer,
     private readonly isEnforced: boolean,
-  ) {}
+  ) {
+    this.#boot = lastSegment.boot;
+    if (!isEnforced) this.#beats = setInterval(() => void this.#write(holderLine(this.#boot, false), LINE_BYTES), BEAT.everyMs).unref();
+  }
 
   /**
    * Rejects with `storage_locked` if another process holds the lock. In that case the directory is not modified.
@@ -79,7 +90,8 @@ export class FolderLock {
   /** Records the current boot and segment for other processes and the next start. Call it once the segment is on disk. */
   async announce({ boot, segment }: LastSegment): Promise<void> {
     const line = Buffer.from(`boot ${boot} pid ${process.pid} segment ${segment}`.padEnd(LINE_BYTES - 1) + '\n');
-    await writeAll(this.file, Buffer.concat([line, holderLine(boot, this.isEnforced)]), 0);
+    this.#boot = boot;
+    await this.#write(Buffer.concat([line, holderLine(boot, this.isEnforced)]), 0);
     this.unlockedContent = line;
   }
 
@@ -111,8 +123,17 @@ export class FolderLock {
 
   /** @param hasFailed If true, nothing more is written. */
   async release(hasFailed = false): Promise<void> {
+    clearInterval(this.#beats);
+    if (!this.isEnforced) await this.#writing;
     if (!hasFailed) await this.#clearHolder().catch(() => undefined);
     await this.file.close();
+  }
+
+  #write(bytes: Buffer, position: number): Promise<void> {
+    const write = (): Promise<void> => writeAll(this.file, bytes, position);
+    const written = this.isEnforced ? write() : this.#writing.then(write);
+    this.#writing = written.catch(() => undefined);
+    return written;
   }
 
   async #clearHolder(): Promise<void> {
@@ -131,6 +152,7 @@ async function claimWithoutLock(fs: FileSystem, folder: string, file: OpenFile):
       `its volume does not enforce file locks, and ${holder} may be using it. Use a volume with working locks. ` +
         `If that process has stopped, delete ${path.join(folder, name)} and start again.`,
     );
+  const abandoned = await abandonedLock(fs, folder);
   const guardPath = path.join(folder, GUARD_NAME);
   const guard = await fs.open(guardPath, 'create').catch((error: unknown) => {
     throw errorCode(error) === 'EEXIST' ? inUse('another process', GUARD_NAME) : error;
@@ -140,7 +162,7 @@ async function claimWithoutLock(fs: FileSystem, folder: string, file: OpenFile):
     // Opening the file again makes a network disk refresh its cache.
     const text = await readLock(fs, folder);
     const { holder } = text;
-    if (holder?.host !== undefined && (holder.host !== hostname() || isAlive(holder.pid))) {
+    if (holder?.host !== undefined && (holder.host !== hostname() || isAlive(holder.pid)) && !abandoned?.equals(text.bytes)) {
       throw inUse(`pid ${holder.pid} on ${holder.host}`, LOCK_NAME);
     }
     await writeAll(file, holderLine(text.boot, false), LINE_BYTES);
@@ -149,6 +171,21 @@ async function claimWithoutLock(fs: FileSystem, folder: string, file: OpenFile):
   } finally {
     await fs.unlink(guardPath);
   }
+}
+
+/**
+ * Resolves with the content of LOCK if its holder's beats have stopped. This is how a container restarts after a crash: its predecessor had
+ * another host name or the same pid, so the pid proves nothing.
+ */
+async function abandonedLock(fs: FileSystem, folder: string): Promise<Buffer | undefined> {
+  const { holder, bytes } = await readLock(fs, folder);
+  if (holder?.host === undefined || !bytes.includes(UNENFORCED_LINE)) return undefined;
+  if (holder.host === hostname() && holder.pid !== process.pid) return undefined;
+  for (let missed = 0; missed < BEAT.missed; missed++) {
+    await sleep(BEAT.everyMs);
+    if (!(await readLock(fs, folder)).bytes.equals(bytes)) return undefined;
+  }
+  return bytes;
 }
 
 /** Reads LOCK without taking the lock. Windows cannot read it while a writer holds it (EBUSY), so no segment is reported then. */
@@ -216,7 +253,8 @@ function isAlive(pid: number): boolean {
 }
 
 function holderLine(boot: number, isEnforced: boolean): Buffer {
-  return Buffer.from(`held since boot ${boot} by pid ${process.pid} on ${hostname()}\n${isEnforced ? '' : UNENFORCED_LINE}`);
+  const beat = isEnforced ? '' : `${UNENFORCED_LINE} ${realClock.wallMs()}\n`;
+  return Buffer.from(`held since boot ${boot} by pid ${process.pid} on ${hostname()}\n${beat}`);
 }
 
 function readLock(fs: FileSystem, folder: string): Promise<LockText> {
