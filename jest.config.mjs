@@ -57,6 +57,8 @@ export default {
         '<rootDir>/apps/**/*.spec.ts',
         '<rootDir>/examples/**/*.spec.ts',
         '<rootDir>/test/bench/**/*.spec.mjs',
+        // Windows cannot share a data directory, because Node has no Unix sockets there.
+        ...(process.platform === 'win32' ? ['!**/wal/sharing/**'] : []),
       ],
     },
     { ...common, displayName: 'e2e', testMatch: ['<rootDir>/test/**/*.e2e-spec.ts'] },

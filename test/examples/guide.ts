@@ -30,5 +30,6 @@ export class Guide {
 }
 
 function run<T>(body: string, variables: object): Promise<T> {
-  return compileFunction(`return (async () => ${body})()`, Object.keys(variables)).apply(null, Object.values(variables)) as Promise<T>;
+  const compiled = compileFunction(`return (async () => ${body})()`, Object.keys(variables));
+  return Reflect.apply(compiled, null, Object.values(variables)) as Promise<T>;
 }

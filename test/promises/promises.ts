@@ -162,8 +162,11 @@ export const PROMISES: Record<string, (ledger: Ledger) => Iterable<Case>> = {
   },
 
   *'A parent continues only when all of its children have finished'(ledger) {
-    for (const { job, epoch, seq, outcomes, children } of summaries(ledger)) {
-      // A parent that is already running cannot know that a child is being retried.
+    for (const { job, seq, outcomes, children } of summaries(ledger)) {
+      // A parent that is already running cannot know that a child is being retried. Its later deliveries replay what it saw (W2).
+      const open = (list: typeof outcomes) => JSON.stringify(list.filter((outcome) => !isFinished(outcome)));
+      const reads = ledger.all('outcomesRead', job);
+      const { epoch } = reads.find((read) => read.seq === seq || (!outcomes.every(isFinished) && open(read.outcomes) === open(outcomes)))!;
       const started = ledger.all('started', job).find((start) => start.epoch === epoch)!.seq;
       const retries = outcomes.flatMap(({ id }) => ledger.changes(id, ['retry'], seq));
       if (isWaitChanged(ledger, job, seq) || retries.some(({ outcome, answered }) => outcome !== 'ok' || answered > started)) continue;
