@@ -38,7 +38,8 @@ export class BacklogRefresh {
   }
 
   async #refresh(): Promise<void> {
-    if (!this.storage.health().writable) return;
+    // A call to a server would wait through its outage. A local storage never waits, and its health costs more than a count.
+    if (this.storage.capabilities.shared && !this.storage.health().writable) return;
     await Promise.all([this.storage.readyDueJobs(), this.#reapIfUnattended()]);
     if (this.storage.capabilities.shared) this.#freshUntilMs = systemClock.monoMs() + FRESH_MS;
   }
