@@ -14,7 +14,7 @@ jobs ahead and completes them in batches.
 - A rival's enqueue is as durable as orchd's. On Redis, the server syncs its append-only file once a second. The write-ahead log (WAL) syncs every \
 write, so its rivals run on PostgreSQL, or on Redis with \`appendfsync always\`.
 - Acks are not equally durable. On the WAL, a worker starts its next job before its last acks are synced, whereas BullMQ waits for each sync. A \
-power cut can therefore repeat several finished jobs, which delivery at least once allows. This explains most of the lead with few workers.
+power cut can therefore repeat several finished jobs, which delivery at least once allows. This favors orchd, especially with few workers.
 - In the first two loads, one caller makes one call at a time. Four workers produce the results, and BullMQ's \`QueueEvents\` is open only in \
 that load.
 - One or four workers run a backlog of up to 28,000 jobs. Between their turns, they are held in the handler. On PostgreSQL, \`VACUUM ANALYZE\` runs after each refill.
