@@ -123,7 +123,7 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     const refused = await migrate('--from', `wal:${dataDir}`, ...to);
     expect(refused.code).toBe(75);
     expect(refused.stderr).toMatch(
-      /^orchd: .* is in use by another orchd \(pid \d+\)\. To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL\.\n$/,
+      /^orchd: .* is in use by another orchd \(pid \d+\)\. To run several processes, start all of them with --share-data-dir or the option shareDataDir, or use Redis or PostgreSQL\.\n$/,
     );
     expect(existsSync(join(dataDir, 'MIGRATED'))).toBe(false);
     expect(await redis.server.do('KEYS', `{${to.at(-1)!}}*`)).toEqual([]);

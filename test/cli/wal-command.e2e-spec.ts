@@ -258,7 +258,7 @@ describe('a directory that orchd wal cannot use', () => {
     const { code, stdout, stderr } = await wal(command, dataDir, ...target(command));
     expect({ code, stdout }).toEqual({ code: 75, stdout: '' });
     expect(stderr).toBe(
-      `orchd: ${dataDir} is in use by another orchd (pid ${service.pid}). To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL.\n`,
+      `orchd: ${dataDir} is in use by another orchd (pid ${service.pid}). To run several processes, start all of them with --share-data-dir or the option shareDataDir, or use Redis or PostgreSQL.\n`,
     );
     await new JobClient(service).accepted({ id: 'later', type: 't' });
   });

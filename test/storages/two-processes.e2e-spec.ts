@@ -15,7 +15,7 @@ async function expectOccupied(service: ServiceProcess, holder = /pid \d+/): Prom
   expect(await service.exited).toEqual(OCCUPIED);
   expect(service.stderr).toMatch(
     new RegExp(
-      `^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. To run several processes, start all of them with --share-data-dir, or use Redis or PostgreSQL\\.\n$`,
+      `^orchd: .* is in use by another orchd \\(${holder.source}\\)\\. To run several processes, start all of them with --share-data-dir or the option shareDataDir, or use Redis or PostgreSQL\\.\n$`,
     ),
   );
 }

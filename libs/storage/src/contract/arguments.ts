@@ -131,7 +131,7 @@ export function checkList({ lastEndedFirst }: StorageCapabilities, query: ListQu
     throw new InvalidArgumentError('order', 'must be oldest, newest or ended');
   }
   if (query.order === 'ended' && query.state !== 'done' && query.state !== 'dead' && query.state !== 'cancelled') {
-    throw new InvalidArgumentError('order', 'ended needs the state done, dead or cancelled');
+    throw new InvalidArgumentError('order', 'ended needs the state done, dead or cancelled, in the option state');
   }
   const cursorPattern = lastEndedFirst && query.order === 'ended' ? END_CURSOR_PATTERN : ID_PATTERN;
   if (query.cursor !== undefined) checkPattern('cursor', query.cursor, cursorPattern);

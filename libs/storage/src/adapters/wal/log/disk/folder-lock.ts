@@ -217,7 +217,7 @@ export async function lockWritersOut(fs: FileSystem, folder: string): Promise<()
 }
 
 /** Sharing a directory requires Unix sockets, which Node lacks on Windows. */
-export function adviceForSeveralProcesses(flag = '--share-data-dir'): string {
+export function adviceForSeveralProcesses(flag = '--share-data-dir or the option shareDataDir'): string {
   return process.platform === 'win32'
     ? 'use the remote storage, Redis or PostgreSQL'
     : `start all of them with ${flag}, or use Redis or PostgreSQL`;
