@@ -89,7 +89,7 @@ function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartia
     if (jobs <= 2 && failed < runs && !isPartial) return [];
     return [{ queue, type, step, error, jobs, runs, failed, since: Math.min(failingSince ?? firstAt, firstAt) }];
   });
-  // A job keeps only its last few errors, so the runs tell better when the main error of a failing type started.
+  // A job keeps only its last few errors, so the recorded runs show when the main error of a failing type started.
   const starts = new Map(failing.map((type) => [`${keyOf(type)} ${type.error}`, type.since]));
   const dated = retrying.map((group) => ({ ...group, first_at: starts.get(`${keyOf(group)} ${group.error}`) ?? group.first_at }));
   return { retrying: dated, retrying_partial: isPartial, failing: failing.sort((a, b) => b.jobs - a.jobs) };

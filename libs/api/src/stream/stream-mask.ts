@@ -78,7 +78,7 @@ export class StreamMask {
     return text.slice(0, start) + (omitted ? '' : mapJson(text.slice(start), '', mask));
   }
 
-  /** The paths cannot be applied to a text that is not JSON, so all of it is hidden. */
+  /** The paths cannot be applied to a string that is not JSON, so all of it is hidden. */
   #text(kind: ValueKind, text: string): string {
     if (text === '' || !this.#hides(kind)) return text;
     return mapJson(text, '"[redacted]"', (value) => this.redaction.maskValue(this.request, kind, value));

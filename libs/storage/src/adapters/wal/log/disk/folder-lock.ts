@@ -143,7 +143,7 @@ export class FolderLock {
 }
 
 /**
- * Uses the holder line as the lock, on a volume whose locks exclude nobody. A guard file makes checking and writing the line atomic.
+ * Uses the holder line as the lock, on a volume that ignores file locks. A guard file makes checking and writing the line atomic.
  * Resolves with the earlier content of LOCK.
  */
 async function claimWithoutLock(fs: FileSystem, folder: string, file: OpenFile): Promise<LockText> {
