@@ -5,8 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { createQueue } from 'orchd';
 import { freshFolder, workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
-import { startPostgres } from './postgres/server.mjs';
-import { urlOf } from './postgres/sides.mjs';
+import { startPostgres, urlOf } from './lib/postgres-server.mjs';
 
 const BATCH = Array.from({ length: 1000 }, (_, order) => ({ type: 'order', payload: { order } }));
 

@@ -9,9 +9,8 @@ import { shown } from './lib/format.mjs';
 import { readOptions } from './lib/options.mjs';
 import { Report } from './lib/report.mjs';
 import { median } from './lib/statistics.mjs';
-import { startPostgres } from './postgres/server.mjs';
-import { urlOf } from './postgres/sides.mjs';
-import { startRedis } from './rivals/redis-server.mjs';
+import { startPostgres, urlOf } from './lib/postgres-server.mjs';
+import { startRedis } from './lib/redis-server.mjs';
 
 /** Each function resolves with a server on which `database` creates a database with its own counter. */
 const SERVERS = {

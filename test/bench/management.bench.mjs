@@ -1,6 +1,6 @@
 // npm run bench -- management [--quick] [--only bulk,search]: measures bulk actions and a search by meta on every storage and on BullMQ. Each
 // figure comes from one run, in its own process.
-import { startStorages, STORAGES } from './composition/storages.mjs';
+import { startStorages, STORAGES } from './lib/storages.mjs';
 import { workFolder } from './lib/folders.mjs';
 import { shown } from './lib/format.mjs';
 import { readOptions } from './lib/options.mjs';

@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createStorage } from 'orchd/storage';
-import { startStorages } from './composition/storages.mjs';
+import { startStorages } from './lib/storages.mjs';
 import { freshFolder, workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 

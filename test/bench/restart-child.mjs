@@ -2,6 +2,7 @@
 import { own, takeOver } from './restart/large-payloads.mjs';
 import * as restart from './restart/measure.mjs';
 import { cost } from './restart/retention.mjs';
+import { waitingCost } from './restart/waiting-jobs.mjs';
 
 const MEASUREMENTS = {
   'restart-fill': restart.fill,
@@ -10,6 +11,7 @@ const MEASUREMENTS = {
   'restart-own': own,
   'restart-take-over': takeOver,
   'restart-cost': cost,
+  'restart-waiting': waitingCost,
 };
 
 const [measurement, args] = process.argv.slice(2);

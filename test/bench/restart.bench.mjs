@@ -1,5 +1,5 @@
-// npm run bench -- restart [--quick] [--only open,takeover,retention]: measures how long the write-ahead log takes to open. Every
-// measurement runs in its own process.
+// npm run bench -- restart [--quick] [--only open,takeover,retention,waiting]: measures how long the write-ahead log takes to open, and
+// the memory of its jobs. Every measurement runs in its own process.
 import { workFolder } from './lib/folders.mjs';
 import { readOptions } from './lib/options.mjs';
 import { runScript } from './lib/processes.mjs';
@@ -7,8 +7,9 @@ import { Report } from './lib/report.mjs';
 import { largePayloads } from './restart/large-payloads.mjs';
 import { restart } from './restart/measure.mjs';
 import { retention } from './restart/retention.mjs';
+import { waitingJobs } from './restart/waiting-jobs.mjs';
 
-const PARTS = { open: restart, takeover: largePayloads, retention };
+const PARTS = { open: restart, takeover: largePayloads, retention, waiting: waitingJobs };
 
 const { quick, parts } = readOptions(Object.keys(PARTS));
 const work = workFolder();

@@ -1,6 +1,6 @@
 // Compares the speed of enqueueing and of working with a small and with a large backlog.
 import pg from 'pg';
-import { SIDES } from '../rivals/sides.mjs';
+import { SIDES } from './sides.mjs';
 import { withStorage } from './servers.mjs';
 
 const CONTENDERS = { wal: [], redis: ['orchd', 'bullmq'], postgres: ['orchd on PostgreSQL', 'pg-boss', 'graphile-worker'] };

@@ -1,7 +1,6 @@
 import { freshFolder } from '../lib/folders.mjs';
-import { startPostgres } from '../postgres/server.mjs';
-import { urlOf } from '../postgres/sides.mjs';
-import { startRedis } from '../rivals/redis-server.mjs';
+import { startPostgres, urlOf } from '../lib/postgres-server.mjs';
+import { startRedis } from '../lib/redis-server.mjs';
 
 /** Calls `use` with the settings of an empty storage and with its server, and removes them afterwards. */
 export async function withStorage(storage, work, use) {

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, reachable } from '../postgres/server.mjs';
+import { freePort, reachable } from '../lib/postgres-server.mjs';
 
 /** Starts PgBouncer in transaction mode in front of the server of `url`. Resolves with the same URL through the pooler. */
 export async function startPooler(url, folder) {

@@ -1,9 +1,8 @@
 // Each server has `allot`, which returns the settings of a storage that no other library uses, and `empty`, which deletes those storages.
 import pg from 'pg';
 import { freshFolder } from '../lib/folders.mjs';
-import { startPostgres } from '../postgres/server.mjs';
-import { urlOf } from '../postgres/sides.mjs';
-import { startRedis } from '../rivals/redis-server.mjs';
+import { startPostgres, urlOf } from '../lib/postgres-server.mjs';
+import { startRedis } from '../lib/redis-server.mjs';
 
 /** All libraries of a load are connected at once, and each has 32 more connections for the application's transactions. */
 const MAX_CONNECTIONS = 300;

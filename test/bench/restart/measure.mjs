@@ -18,7 +18,7 @@ const BATCH = 1000;
 const CLAIM = { queue: 'default', limit: 4, owner: 'bench', leaseMs: 60_000 };
 
 /** A static import would load this checkout's packages into a process that measures the memory of another checkout. */
-const loadJobs = () => import('../in-process/jobs.mjs');
+const loadJobs = () => import('./jobs.mjs');
 
 /** @param checkout The root of another built checkout of orchd. Defaults to this one. */
 export function loadPackage(checkout, name) {
@@ -94,7 +94,7 @@ export async function timed(action) {
 async function redisLoad(work, { jobs, runs }) {
   const { payload, TYPE } = await loadJobs();
   const { Queue, Worker } = await import('bullmq');
-  const { startRedis } = await import('../rivals/redis-server.mjs');
+  const { startRedis } = await import('../lib/redis-server.mjs');
   const { folder, remove } = freshFolder(work);
   const filled = await startRedis('always', folder);
   const connection = { host: '127.0.0.1', port: filled.port };

@@ -1,9 +1,8 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { startPostgres } from '../postgres/server.mjs';
-import { urlOf } from '../postgres/sides.mjs';
-import { startRedis } from '../rivals/redis-server.mjs';
+import { startPostgres, urlOf } from '../lib/postgres-server.mjs';
+import { startRedis } from '../lib/redis-server.mjs';
 
 const TABLE_BYTES = `SELECT sum(pg_total_relation_size(oid)) AS bytes FROM pg_class WHERE relkind = 'r' AND relnamespace = 'orchd'::regnamespace`;
 

@@ -1,7 +1,6 @@
-import { freshFolder } from '../lib/folders.mjs';
-import { startPostgres } from '../postgres/server.mjs';
-import { urlOf } from '../postgres/sides.mjs';
-import { startRedis } from '../rivals/redis-server.mjs';
+import { freshFolder } from './folders.mjs';
+import { startPostgres, urlOf } from './postgres-server.mjs';
+import { startRedis } from './redis-server.mjs';
 
 export const STORAGES = ['write-ahead log', 'Redis', 'PostgreSQL'];
 

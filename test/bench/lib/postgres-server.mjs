@@ -4,7 +4,6 @@ import { chownSync, existsSync, readdirSync, realpathSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
-import { urlOf } from './sides.mjs';
 
 const DEBIAN = '/usr/lib/postgresql';
 
@@ -75,3 +74,5 @@ export async function freePort() {
   await new Promise((resolve) => probe.close(resolve));
   return port;
 }
+
+export const urlOf = (port) => `postgres://postgres@127.0.0.1:${port}/postgres`;

@@ -1,21 +1,17 @@
 import { Logger, makeWorkerUtils, run } from 'graphile-worker';
 import { PgBoss } from 'pg-boss';
+import { urlOf } from '../lib/postgres-server.mjs';
 
 const TASK = 'benchmark';
 const BATCH = 1000;
 const PAYLOAD = { text: 'x'.repeat(89) };
 /** graphile-worker would otherwise log every job. */
 const SILENT = new Logger(() => () => undefined);
-/** The settings with which graphile-worker batches its work. */
-const BATCHED = { localQueue: { size: 128 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
 
-export const urlOf = (port) => `postgres://postgres@127.0.0.1:${port}/postgres`;
-
-/** The queues that support only PostgreSQL. ../rivals/sides.mjs describes the interface. */
+/** The queues that support only PostgreSQL. ./sides.mjs describes the interface. */
 export const POSTGRES_SIDES = {
   'pg-boss': openPgBoss,
-  'graphile-worker': (port) => openGraphile(port, {}),
-  'graphile-worker, batched': (port) => openGraphile(port, { worker: BATCHED }),
+  'graphile-worker': openGraphile,
 };
 
 const inBatches = async (jobs, send) => {
@@ -40,45 +36,24 @@ async function openPgBoss(port) {
           Array.from({ length: size }, () => ({ data: PAYLOAD })),
         ),
       ),
-    async work(jobs, inFlight, report) {
-      let handled = 0;
-      await new Promise((resolve) => {
-        void work(inFlight, () => {
-          report(++handled);
-          if (handled === jobs) resolve();
-        });
-      });
-      await boss.offWork(TASK, { wait: true });
-    },
     wait: (inFlight, begun) => void work(inFlight, begun ?? (() => {})),
     close: () => boss.stop({ graceful: true, timeout: 5000 }),
   };
 }
 
-async function openGraphile(port, preset) {
+async function openGraphile(port) {
   const connectionString = urlOf(port);
   const utils = await makeWorkerUtils({ connectionString, logger: SILENT });
   await utils.migrate();
   let runner;
   const work = async (concurrency, handled) => {
     const taskList = { [TASK]: async () => handled() };
-    runner = await run({ connectionString, concurrency, noHandleSignals: true, taskList, preset, logger: SILENT });
+    runner = await run({ connectionString, concurrency, noHandleSignals: true, taskList, logger: SILENT });
   };
   return {
     enqueue: () => utils.addJob(TASK, PAYLOAD),
     preload: (jobs) =>
       inBatches(jobs, (size) => utils.addJobs(Array.from({ length: size }, () => ({ identifier: TASK, payload: PAYLOAD })))),
-    async work(jobs, inFlight, report) {
-      let handled = 0;
-      await new Promise((resolve, reject) => {
-        work(inFlight, () => {
-          report(++handled);
-          if (handled === jobs) resolve();
-        }).catch(reject);
-      });
-      await runner.stop();
-      runner = undefined;
-    },
     wait: (inFlight, begun) => void work(inFlight, begun ?? (() => {})),
     async close() {
       await runner?.stop();
