@@ -1,25 +1,77 @@
-// Compiles the workspace incrementally, copies the launcher into the service's output, and assembles the published package in dist/.
+// Compiles the workspace, copies the launcher into the service's output, and assembles the published package in dist/.
+// Installs and tests pass `--noCheck`, which skips the type checker, and keeps the previous build if nothing has changed.
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, lstatSync, symlinkSync, unlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
 import { root } from './run.mjs';
 
-const tsc = join(root, 'node_modules/typescript/bin/tsc');
-if (!existsSync(tsc)) {
+process.chdir(root);
+
+const TSC = 'node_modules/typescript-7/bin/tsc';
+const STAMP = 'node_modules/.cache/orchd/build-stamp';
+const PROJECTS = JSON.parse(readFileSync('tsconfig.build.json', 'utf8')).references.map(({ path }) => path);
+/** Everything that the build reads must be listed here. */
+const INPUTS = [
+  ...PROJECTS,
+  'scripts',
+  'docs/README.md',
+  'package.json',
+  'package-lock.json',
+  'node_modules/.package-lock.json',
+  'tsconfig.base.json',
+  'tsconfig.build.json',
+];
+const OUTPUTS = [...PROJECTS.map((project) => join(project, 'dist')), 'dist', 'llms.txt'];
+/** The entries of a directory that a digest skips. */
+const SKIPPED = /^(dist|node_modules|\.tsbuildinfo)$|\.(spec|fixture)\.ts$/;
+
+function filesIn(path) {
+  if (!existsSync(path)) return [];
+  if (!statSync(path).isDirectory()) return [path];
+  return readdirSync(path).flatMap((name) => (SKIPPED.test(name) ? [] : filesIn(join(path, name))));
+}
+
+function digestOf(paths) {
+  const hash = createHash('sha256');
+  for (const file of paths.flatMap(filesIn)) hash.update(`\0${file}\0`).update(readFileSync(file));
+  return hash.digest('hex');
+}
+
+const isChecked = !process.argv.includes('--noCheck');
+// A checked build needs more packages than `npm run demo` installs, such as Prettier.
+if (!existsSync(TSC) || (isChecked && !existsSync('node_modules/prettier'))) {
   console.error('The build tools are not installed. Run `npm install --include=dev` first.');
   process.exit(1);
 }
 
-const service = join(root, 'apps/orchd');
-cpSync(join(service, 'launch'), join(service, 'dist'), { recursive: true });
-// An install passes `--noCheck`, so that users do not wait for the type checker.
-const args = [tsc, '-b', 'tsconfig.build.json', ...process.argv.slice(2)];
-const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
-if (status !== 0) process.exit(status ?? 1);
-// Installs and tests pass `--noCheck` and use the checked-in document, so that a stale one fails its test.
-if (!process.argv.includes('--noCheck')) await import('./openapi.mjs');
-// A clone whose node_modules predates esbuild can still compile.
-if (existsSync(join(root, 'node_modules/esbuild'))) await import('./package.mjs');
+// The inputs are read first, so that an edit during the build makes it stale.
+const inputs = digestOf(INPUTS);
+if (isChecked || !existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== inputs + digestOf(OUTPUTS)) {
+  // tsc would keep the output of a deleted source file.
+  for (const path of OUTPUTS) rmSync(path, { recursive: true, force: true });
+  cpSync('apps/orchd/launch', 'apps/orchd/dist', { recursive: true });
+  const { status } = spawnSync(process.execPath, [TSC, '-b', 'tsconfig.build.json', ...process.argv.slice(2)], { stdio: 'inherit' });
+  if (status !== 0) process.exit(status ?? 1);
+  // Installs and tests use the checked-in document, so that a stale one fails its test.
+  if (isChecked) await import('./openapi.mjs');
+  await import('./package.mjs');
+  mkdirSync(dirname(STAMP), { recursive: true });
+  writeFileSync(STAMP, inputs + digestOf(OUTPUTS));
+}
+
 // The examples import `orchd` by name, and npm does not link a package to itself.
 const self = join(root, 'node_modules/orchd');
 // In some versions of Node 24, `rmSync` rejects a link to a directory.

@@ -35,7 +35,7 @@ async function untilReady(url, exited) {
   throw new Error(`orchd was not ready within ${READY_WITHIN_MS} ms`);
 }
 
-await ensure();
+await ensure({ buildOnly: true });
 const dataDir = mkdtempSync(join(tmpdir(), 'orchd-demo-'));
 const url = `http://127.0.0.1:${await freePort()}`;
 const orchdArgs = ['--port', new URL(url).port, '--storage', 'wal', '--data-dir', dataDir];

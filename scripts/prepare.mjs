@@ -3,13 +3,14 @@
 import { execSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { BUILD_ONLY, INSTALL_FLAGS } from './ensure.mjs';
 import { restore, strip } from './package/manifest.mjs';
 import { report, root, run, step } from './run.mjs';
 
 const event = process.env.npm_lifecycle_event;
 /** npm sets this variable in the clone that it makes for a Git URL. */
 const isForGitUrl = process.env._PACOTE_NO_PREPARE_ !== undefined;
-const hasTools = existsSync(join(root, 'node_modules/typescript'));
+const hasTools = existsSync(join(root, 'node_modules/typescript-7'));
 
 const build = ['build', process.execPath, ['scripts/build.mjs', '--noCheck']];
 
@@ -35,5 +36,5 @@ async function undoGlobalInstall() {
     mkdirSync(target);
   }
   const here = ['--global=false', '--location=project', `--prefix=${root}`];
-  await run('install', 'npm', ['ci', ...here, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
+  await run('install', 'npm', ['ci', ...here, ...BUILD_ONLY, ...INSTALL_FLAGS]);
 }

@@ -1,9 +1,7 @@
-import { describe, expect, it } from '@jest/globals';
-import { Deployment, StatefulSet } from 'kubernetes-models/apps/v1';
-import { NetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1';
-import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
-import { Service } from 'kubernetes-models/v1';
+import { beforeAll, describe, expect, it } from '@jest/globals';
+import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { ServiceFixture } from '../harness/index.js';
@@ -20,32 +18,33 @@ interface Manifest {
   readonly metadata: { readonly name: string; readonly labels: Record<string, string> };
 }
 
-/** The compiled Kubernetes schemas, by resource kind. `module` is the module that exports their types. */
-const MODELS: Record<string, { model: new (data: never) => { validate(): void }; module: string }> = {
-  'apps/v1 Deployment': { model: Deployment, module: 'kubernetes-models/apps/v1' },
-  'apps/v1 StatefulSet': { model: StatefulSet, module: 'kubernetes-models/apps/v1' },
-  'networking.k8s.io/v1 NetworkPolicy': { model: NetworkPolicy, module: 'kubernetes-models/networking.k8s.io/v1' },
-  'policy/v1 PodDisruptionBudget': { model: PodDisruptionBudget, module: 'kubernetes-models/policy/v1' },
-  'v1 Service': { model: Service, module: 'kubernetes-models/v1' },
-};
+type Models = Record<string, new (data: Manifest) => { validate(): void }>;
+
+const INSTALLER = join(ROOT, 'scripts/kubernetes/install.mjs');
+const requireModels = createRequire(INSTALLER);
+
+beforeAll(() => {
+  execFileSync(process.execPath, [INSTALLER]);
+}, 300_000);
 
 const text = readFileSync(join(ROOT, 'deploy/orchd.yaml'), 'utf8');
 const manifests = parseAllDocuments(text).map((document) => document.toJS() as Manifest);
 
-function modelOf({ apiVersion, kind }: Manifest) {
-  return MODELS[`${apiVersion} ${kind}`]!;
+/** Returns the path of the module that exports the compiled schema and the type of a resource. */
+function moduleOf({ apiVersion, kind }: Manifest): string {
+  return requireModels.resolve(`kubernetes-models/${apiVersion}/${kind}`);
 }
 
 function validate(manifest: Manifest): void {
-  const { model } = modelOf(manifest);
-  new model(manifest as never).validate();
+  const model = (requireModels(moduleOf(manifest)) as Models)[manifest.kind]!;
+  new model(manifest).validate();
 }
 
 /** The schemas accept unknown fields, but the types generated from them do not. */
 function unknownFields(objects: readonly Manifest[]): string[] {
   const modules = objects.map(
     (object) =>
-      `import type { I${object.kind} as Type } from '${modelOf(object).module}'; export const object: Type = ${JSON.stringify(object)};`,
+      `import type { I${object.kind} as Type } from ${JSON.stringify(moduleOf(object))}; export const object: Type = ${JSON.stringify(object)};`,
   );
   return typeErrors(...modules);
 }
