@@ -22,7 +22,7 @@ const ALL_PACKAGES = {
   'btrfs-progs': () => isCommand('mkfs.btrfs'),
   prometheus: () => isCommand('promtool'),
   python3: () => isCommand('python3'),
-  chromium: () => isCommand('chromium'),
+  'chromium-headless-shell': () => isCommand('chromium-headless-shell'),
   nginx: () => isCommand('nginx'),
 };
 

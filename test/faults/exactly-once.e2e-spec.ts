@@ -2,7 +2,6 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import type { StorageAdapter } from 'orchd/storage';
 import { postgres } from 'orchd/storage/postgres';
 import pg from 'pg';
@@ -15,6 +14,7 @@ const KILLS = Number(process.env.ORCHD_KILL9_ROUNDS ?? 4);
 const END = process.env.ORCHD_TEST_END ?? 'complete';
 const WORKERS = 2;
 const BATCH = 20;
+const BATCHES_PER_KILL = 5;
 const JOB = { queue: 'default', type: 'effect', payload: 'null', maxAttempts: 1000 };
 /** Half of the jobs use `ctx.complete`. The others commit a step, and then sleep and sometimes fail. */
 const PAYLOADS = ['null', '"step"'];
@@ -52,17 +52,17 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
     if (child.kill('SIGKILL')) await once(child, 'close');
   }
 
-  /** Enqueues jobs and records each one in the same transaction, until `isOver` returns true. Some transactions are rolled back. */
-  async function wish(random: SeededRandom, isOver: () => boolean): Promise<void> {
+  /** Enqueues jobs and records each one in the same transaction. One of the transactions is rolled back. */
+  async function wish(random: SeededRandom): Promise<void> {
     const transaction = new pg.Client({ connectionString: server.url() });
     await transaction.connect();
-    while (!isOver()) {
+    const rolledBack = random.between(1, BATCHES_PER_KILL);
+    for (let batch = 1; batch <= BATCHES_PER_KILL; batch++) {
       await transaction.query('BEGIN');
       const jobs = Array.from({ length: BATCH }, (_, i) => ({ ...JOB, payload: PAYLOADS[i % 2]!, maxRequeues: 1000 }));
       const made = await storage.enqueue(jobs, { transaction });
       await transaction.query('INSERT INTO wish SELECT unnest($1::text[])', [made.map(({ id }) => id)]);
-      await transaction.query(random.next() < 0.2 ? 'ROLLBACK' : 'COMMIT');
-      await setTimeout(random.between(50, 350));
+      await transaction.query(batch === rolledBack ? 'ROLLBACK' : 'COMMIT');
     }
     await transaction.end();
   }
@@ -72,14 +72,13 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
     async () => {
       await Promise.all(Array.from({ length: WORKERS }, start));
       await seeded(async (random) => {
-        let isOver = false;
-        const wishes = wish(random, () => isOver);
         for (let kills = 0; kills < KILLS; kills++) {
-          await setTimeout(random.between(0, 600));
+          // The kill comes while the workers are busy with the new jobs, however fast the machine is.
+          const doneAtKill = (await storage.counts()).done + random.between(1, BATCH);
+          await wish(random);
+          await eventually('some of the jobs to finish', async () => (await storage.counts()).done >= doneAtKill);
           await Promise.all([kill(random.pick([...workers])), start()]);
         }
-        isOver = true;
-        await wishes;
         const isDone = async (): Promise<boolean> => {
           const { ready, delayed, active } = await storage.counts();
           return ready + delayed + active === 0;
@@ -90,7 +89,7 @@ describePostgres('jobs that are enqueued, and completed, in transactions', () =>
           HAVING count(effect.job) <> 1 OR count(wish.job) <> 1`);
         expect(wrong).toEqual([]);
         const [{ wishes: wished }] = (await server.do('SELECT count(*)::int AS wishes FROM wish')) as [{ wishes: number }];
-        expect(wished).toBeGreaterThan(0);
+        expect(wished).toBe(KILLS * (BATCHES_PER_KILL - 1) * BATCH);
         expect(await storage.counts()).toMatchObject({ done: wished, dead: 0 });
       });
     },

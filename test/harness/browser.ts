@@ -4,7 +4,9 @@ import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import type { Need } from './describe-with.js';
 
-export const BROWSER = '/usr/bin/chromium';
+/** The headless shell has the same engine, and opens a page with much less CPU time than the whole browser. */
+const HEADLESS_SHELL = '/usr/bin/chromium-headless-shell';
+export const BROWSER = existsSync(HEADLESS_SHELL) ? HEADLESS_SHELL : '/usr/bin/chromium';
 
 export const CHROMIUM: Need = { name: 'chromium', met: existsSync(BROWSER) };
 export const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');

@@ -51,9 +51,9 @@ export class InstalledApp {
   }
 
   /** Compiles the application against the types of the packages. Rejects with the compiler's output. */
-  async build(): Promise<void> {
+  async build(...flags: string[]): Promise<void> {
     const tsc = join(SHARED, 'typescript/bin/tsc');
-    await run(process.execPath, [tsc, '--pretty', 'false'], { cwd: this.folder }).catch((error: { stdout: string }) => {
+    await run(process.execPath, [tsc, '--pretty', 'false', ...flags], { cwd: this.folder }).catch((error: { stdout: string }) => {
       throw new Error(error.stdout);
     });
   }

@@ -11,6 +11,8 @@ import { eventually } from './eventually.js';
 /** Tests run the published bundle, because that is what users install. */
 const MAIN = 'dist/service/main.js';
 const WORKSPACE = join(import.meta.dirname, '../..');
+/** These variables would change what the service does. Extra certificates also slow down every start. */
+const NOT_INHERITED = /^(ORCHD_|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/;
 /** How long to wait after a broken connection to find out whether the process has exited. */
 const EXIT_WAIT_MS = 1000;
 
@@ -57,7 +59,7 @@ export class ServiceProcess {
   constructor({ flags, env = {}, nodeFlags = [], cwd, uid, wrapper = [], command: given }: Launch) {
     const copy = uid === undefined ? null : readableCopy();
     const command = given ?? [copy ? join(copy, 'node') : process.execPath, ...nodeFlags, join(copy ?? WORKSPACE, MAIN)];
-    const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ORCHD_|NODE_OPTIONS$)/.test(name)));
+    const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name)));
     const [file, ...args] = [...wrapper, ...command, ...flags] as [string, ...string[]];
     this.#child = spawn(file, args, {
       env: { ...inherited, ...env },

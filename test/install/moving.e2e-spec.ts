@@ -11,7 +11,7 @@ describePlaces('examples/nest-app, installed from the tarball', (places) => {
     const app = new InstalledApp();
     try {
       await app.install('examples/nest-app');
-      await app.build();
+      await app.build('--noCheck'); // packages.e2e-spec.ts checks the types.
       const env = {
         ORCHD_STORAGE: 'wal',
         ORCHD_DATA_DIR: 'data',

@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { ClaimRequest, JobRecord, Lease, NewJob, StorageCapabilities } from '@orchd/storage';
 import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
@@ -198,8 +198,9 @@ export async function turns(n = 3): Promise<void> {
 /** Waits for a condition that does not depend on the manual clock, for at most a few seconds of real time. */
 export async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
   const deadline = performance.now() + 20_000;
-  while (!(await holds())) {
+  for (let turn = 0; !(await holds()); turn++) {
     if (performance.now() > deadline) throw new Error(`waited in vain for ${what}`);
-    await setImmediate();
+    // A longer wait is for a thread or a process, which needs the CPU.
+    await (turn < 1000 ? setImmediate() : setTimeout(2));
   }
 }

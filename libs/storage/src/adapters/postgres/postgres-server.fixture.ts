@@ -1,19 +1,22 @@
 import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { chownSync, existsSync, readdirSync, realpathSync, statfsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { chownSync, existsSync, readdirSync, realpathSync, statfsSync, statSync } from 'node:fs';
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { freemem, tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 
 /** Debian installs the programs outside the PATH, in one directory per version. Set ORCHD_TEST_POSTGRES to use another directory. */
 const DEBIAN = '/usr/lib/postgresql';
 const IN_MEMORY = '/dev/shm';
+const TEMPLATES = join(import.meta.dirname, '../../../../../node_modules/.cache/postgres');
 const SPARE_BYTES = 4 * 2 ** 30;
 const READY = /database system is ready to accept (read-only )?connections/;
 
+const run = promisify(execFile);
 const folder = findPrograms();
 
 function findPrograms(): string | null {
@@ -59,8 +62,7 @@ export class PostgresServer {
   /** @param settings Settings in the form of postgresql.conf, such as 'fsync=off'. */
   static async start(...settings: string[]): Promise<PostgresServer> {
     const dir = await ownFolder();
-    const args = ['-D', join(dir, 'data'), '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'];
-    await promisify(execFile)(join(folder!, 'initdb'), args, { ...postgresUser(), cwd: dir });
+    await initialize(dir);
     const server = new PostgresServer(await freePort(), dir, settings);
     await server.begin();
     return server;
@@ -126,6 +128,27 @@ export class PostgresServer {
     child.kill(signal);
     await once(child, 'close');
   }
+}
+
+/** Creates a cluster in `dir/data`. Copying one is much cheaper than initdb, so the first one is kept as a template. */
+async function initialize(dir: string): Promise<void> {
+  const initdb = join(folder!, 'initdb');
+  const data = join(dir, 'data');
+  const flags = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'];
+  const recipe = JSON.stringify([initdb, statSync(initdb).mtimeMs, flags, statSync(dir).uid]);
+  const template = join(TEMPLATES, createHash('sha256').update(recipe).digest('hex').slice(0, 8));
+  // Unlike Node's `cp`, the program keeps the owner.
+  const copy = (from: string, to: string): Promise<unknown> => run('cp', ['-Rp', from, to]);
+  if (existsSync(template)) {
+    await copy(template, data);
+    return;
+  }
+  await run(initdb, ['-D', data, ...flags], { ...postgresUser(), cwd: dir });
+  // Test files run in parallel, so none may see a partial copy. The rename fails if another file was faster.
+  const draft = join(TEMPLATES, basename(dir));
+  await mkdir(TEMPLATES, { recursive: true });
+  await copy(data, draft);
+  await rename(draft, template).catch(() => rm(draft, { recursive: true }));
 }
 
 /** Each schema is dozens of files, which are much cheaper to create in memory. A container's /dev/shm is often too small for that. */
