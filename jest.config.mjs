@@ -1,5 +1,5 @@
 // Jest runs in ES module mode (`npm run jest`). Unit tests import the sources, and end-to-end tests run the built service.
-// scripts/test-suites.mjs divides the files between `npm test` and `npm run test:all`.
+// scripts/test-suites.mjs divides the files between `npm test`, `.ci/run` and `npm run test:all`.
 import { deriveSeed } from './scripts/jest/commit-seed.mjs';
 
 // Jest's workers inherit the variable, so every randomized test of a run gets the same seed.
@@ -13,7 +13,7 @@ const swc = {
     keepClassNames: true,
   },
   module: { type: 'es6' },
-  sourceMaps: 'inline',
+  sourceMaps: true,
 };
 
 const common = {
@@ -43,6 +43,8 @@ export default {
   // The timeout only catches tests that hang. CI allows more time, because its machines are shared and nobody is waiting for them.
   testTimeout: process.env.CI === 'true' ? 300_000 : 60_000,
   maxConcurrency: 4,
+  // A worker needs longer than the default of 500 ms to free its heap. The environment reports real leaks for each file.
+  workerGracefulExitTimeout: 10_000,
   testSequencer: '<rootDir>/scripts/jest/slow-first-sequencer.mjs',
   reporters: ['default', '<rootDir>/scripts/jest/leak-reporter.mjs'],
   coverageProvider: 'v8',

@@ -4,7 +4,7 @@ import { join, relative } from 'node:path';
 import { root, step } from './run.mjs';
 import { SUITES } from './test-suites.mjs';
 
-const SLOWEST_FILES = 15;
+const SLOWEST_FILES = 20;
 
 const resultFile = (name) => join(root, 'reports', `${name}.json`);
 

@@ -1,4 +1,4 @@
-// A file's name decides whether `npm test` runs it. `npm run test:all` runs every file.
+// A file's name decides whether `npm test` runs it. `.ci/run` leaves out only the `install` project, and `npm run test:all` runs every file.
 
 /** Matches `*.slow.spec.ts`, and every end-to-end file except `*.smoke.e2e-spec.ts`. */
 export const SLOW = /[.]slow[.]spec[.]ts$|(?<![.]smoke)[.]e2e-spec[.]ts$/;
@@ -12,5 +12,6 @@ const RECYCLE = '--workerIdleMemoryLimit=1GB';
 export const SUITES = {
   unit: ['--selectProjects', 'unit', QUICK_ONLY, '--maxWorkers=3', RECYCLE],
   quick: ['--selectProjects', 'unit', 'e2e', QUICK_ONLY, '--maxWorkers=3', RECYCLE],
+  ci: ['--ignoreProjects', 'install', '--maxWorkers=4', RECYCLE],
   all: ['--maxWorkers=4', RECYCLE],
 };

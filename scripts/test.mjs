@@ -1,4 +1,4 @@
-// npm test runs the quick suite, and works in a fresh clone. `--all` runs every test file.
+// npm test runs the quick suite, and works in a fresh clone. `--ci` runs the short tier, and `--all` the full tier.
 // `--check` runs the static checks first, and runs no tests if one of them fails.
 import { parseArgs } from 'node:util';
 import { ensure } from './ensure.mjs';
@@ -6,10 +6,12 @@ import { providePrograms } from './provide-programs.mjs';
 import { jest, printSlowestFiles } from './run-jest.mjs';
 import { report, step } from './run.mjs';
 
-const { all, check } = parseArgs({ options: { all: { type: 'boolean' }, check: { type: 'boolean' } } }).values;
-const suite = all ? 'all' : 'quick';
+const flag = { type: 'boolean' };
+const { all, ci, check } = parseArgs({ options: { all: flag, ci: flag, check: flag } }).values;
+const suite = all ? 'all' : ci ? 'ci' : 'quick';
+if (all) process.env.ORCHD_TEST_TIER = 'full';
 
-const provided = providePrograms({ all });
+const provided = providePrograms({ all: suite !== 'quick' });
 await ensure();
 const checks = check ? await step('check', 'npm', ['run', '--silent', 'check', '--', '--static']) : null;
 // Even after a failed check, apt-get must finish before this process exits.

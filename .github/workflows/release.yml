@@ -9,17 +9,8 @@ concurrency: release
 
 jobs:
   test:
-    runs-on: ubuntu-latest
-    # The tests install Debian packages, mount small disks and create namespaces, so they run as root in a privileged container.
-    container:
-      image: node:20-bookworm
-      options: --privileged --init --shm-size=2g
+    uses: ./.github/workflows/full-tier.yml
     permissions: { contents: read }
-    steps:
-      - uses: actions/checkout@v6
-        with: { fetch-depth: 0 } # The upgrade tests build earlier releases from the history.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
 
   publish:
     needs: test

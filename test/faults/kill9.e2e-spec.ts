@@ -1,9 +1,9 @@
 import { describe, it } from '@jest/globals';
-import { C_COMPILER, describeWith, DiskShim, KillRounds, seeded, ServiceFixture, SUITE_STORAGE } from '../harness/index.js';
+import { byTier, C_COMPILER, describeWith, DiskShim, KillRounds, seeded, ServiceFixture, SUITE_STORAGE } from '../harness/index.js';
 
 const ON_LOG = SUITE_STORAGE === 'wal';
-const ROUNDS = Number(process.env.ORCHD_KILL9_ROUNDS ?? (ON_LOG ? 20 : 4));
-const FEW_ROUNDS = 3;
+const ROUNDS = Number(process.env.ORCHD_KILL9_ROUNDS ?? (ON_LOG ? byTier({ short: 5, full: 20 }) : 4));
+const FEW_ROUNDS = byTier({ short: 1, full: 3 });
 const SLOW_ROUNDS = 2;
 const ROUND_LIMIT_MS = 300_000;
 /** With the smallest size, new segments start and the compactor runs all the time. */

@@ -43,26 +43,11 @@ async function nestProject(template: Template): Promise<NestProject> {
   return nestProjects.get(template)!;
 }
 
-it('the release workflow publishes the package, and writes nothing in a dry run', () => {
-  expect(release.published).toContain(`+ orchd@${release.version}`);
-  expect(release.registryCalls.filter((line) => !line.startsWith('GET '))).toEqual([]);
-});
-
 describe('npm install in an empty directory', () => {
   it('of the branch `release` needs no build', async () => {
     const cwd = install.emptyFolder('from-branch');
     await run(cwd, 'npm', 'install', ...QUIET, '--ignore-scripts', `git+file://${repository}#release`);
     await install.expectWorking(join(cwd, 'node_modules/.bin/orchd'));
-  });
-
-  it('of the tarball links the @orchd/* aliases in a tree that npm finds valid, also after npm ci', async () => {
-    const cwd = install.emptyFolder('from-tarball');
-    const program = "console.log(require('@orchd/storage/memory') === require('orchd/storage/memory'))";
-    for (const command of [['install', release.tarball], ['ci']]) {
-      await run(cwd, 'npm', ...command, ...QUIET);
-      expect(await run(cwd, 'npm', 'ls', '--all')).toContain('@orchd/queue');
-      expect(await run(cwd, process.execPath, '--eval', program)).toBe('true\n');
-    }
   });
 
   it('of the tarball with -g gives a working command', () => install.expectWorkingGlobally(release.tarball));

@@ -1,9 +1,9 @@
-import { commitSeed } from '../harness/index.js';
+import { byTier, commitSeed } from '../harness/index.js';
 import { SimulatedRound } from './simulated-round.js';
 
 const FIRST_SEED = Number(process.env.ORCHD_SIM_SEED ?? 1);
 /** `npm run simulate` runs 2,000 rounds. */
-const ROUNDS = Number(process.env.ORCHD_SIM_ROUNDS ?? 500);
+const ROUNDS = Number(process.env.ORCHD_SIM_ROUNDS ?? byTier({ short: 100, full: 500 }));
 /** Only the last events of a long round are useful for debugging. */
 const TRACE_LINES = 80;
 

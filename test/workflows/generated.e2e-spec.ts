@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { createStorage, type StorageSettings } from 'orchd/storage';
 import { describePostgres, PostgresServer } from '../../libs/storage/src/adapters/postgres/postgres-server.fixture.js';
-import { describeWith, ServiceFixture } from '../harness/index.js';
+import { byTier, describeWith, ServiceFixture } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { explore } from './explore.js';
 
@@ -14,7 +14,7 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
     const storage = await createStorage(await settings());
     await storage.open();
     try {
-      expect(await explore({ storage, programs: 8, runs: 3, disturbances: 2 })).toEqual([]);
+      expect(await explore({ storage, programs: byTier({ short: 3, full: 8 }), runs: 3, disturbances: 2 })).toEqual([]);
     } finally {
       await storage.close();
     }
@@ -22,15 +22,15 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
 }
 
 it('keeps the rules of workflows under one disturbance', async () => {
-  expect(await explore({ programs: 50, runs: 4, disturbances: 1 })).toEqual([]);
+  expect(await explore({ programs: byTier({ short: 15, full: 50 }), runs: 4, disturbances: 1 })).toEqual([]);
 });
 
 it('keeps the rules of workflows under two disturbances', async () => {
-  expect(await explore({ programs: 200, runs: 4, disturbances: 2 })).toEqual([]);
+  expect(await explore({ programs: byTier({ short: 50, full: 200 }), runs: 4, disturbances: 2 })).toEqual([]);
 });
 
 it('keeps the rules of workflows in threads', async () => {
-  expect(await explore({ inThread: true, programs: 6, runs: 3, disturbances: 1 })).toEqual([]);
+  expect(await explore({ inThread: true, programs: byTier({ short: 2, full: 6 }), runs: 3, disturbances: 1 })).toEqual([]);
 });
 
 itKeepsTheRules('on the WAL', () => ({ storage: 'wal', dataDir: fixture.folder() }));

@@ -41,4 +41,7 @@ function create(): StorageFixture {
   };
 }
 
-describeStorageAdapter('SqliteStorageAdapter', { create, sample: new SqliteStorageAdapter({ path: 'never-opened.db' }) });
+// The random walks take most of the kit's time, so an ordinary run uses one seed for each.
+const seeds = process.env.ORCHD_TEST_TIER === 'full' ? undefined : 1;
+
+describeStorageAdapter('SqliteStorageAdapter', { create, seeds, sample: new SqliteStorageAdapter({ path: 'never-opened.db' }) });

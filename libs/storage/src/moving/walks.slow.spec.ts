@@ -5,6 +5,7 @@ import { seeds } from '../testing/chapters/walk.js';
 import { CLEAN_UP_STEPS, CLEAN_UP_WEIGHTS } from '../testing/walk/clean-up-steps.js';
 import { forgetSettles } from '../testing/walk/settle-steps.js';
 import { Walk } from '../testing/walk/walk.js';
+import { seedsOfTier } from '../testing/walks.fixture.js';
 import { Workbench } from '../testing/workbench.js';
 import { describePlaces } from './places.fixture.js';
 
@@ -15,7 +16,7 @@ const ROUTE = ['postgres', 'wal', 'redis', 'redis', 'wal', 'wal', 'postgres', 'p
 const STEPS_BETWEEN_MOVES = 60;
 
 describePlaces('A random walk whose jobs keep moving', (places) => {
-  it.each(seeds(1, 2))('matches the reference model (seed %d)', async (seed) => {
+  it.each(seedsOfTier(seeds(1, 2)))('matches the reference model (seed %d)', async (seed) => {
     // A walk that starts on a server does not expect to control the clock.
     let from = places.empty('redis');
     let moves = 0;

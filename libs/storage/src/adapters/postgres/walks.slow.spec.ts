@@ -1,10 +1,9 @@
 import { jest } from '@jest/globals';
-import { WALKS } from '../../testing/chapters/walk.js';
-import { describeChapters } from '../../testing/describe-storage-adapter.js';
+import { describeWalks } from '../../testing/walks.fixture.js';
 import { usePostgresKit } from './kit.fixture.js';
 import { describePostgres } from './postgres-server.fixture.js';
 
 // Several walks run at once, and each makes hundreds of calls.
 jest.setTimeout(300_000);
 
-describePostgres('PostgresStorageAdapter', () => describeChapters(WALKS, usePostgresKit()));
+describePostgres('PostgresStorageAdapter', () => describeWalks(usePostgresKit()));

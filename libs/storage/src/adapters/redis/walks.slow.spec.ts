@@ -1,7 +1,6 @@
-import { WALKS } from '../../testing/chapters/walk.js';
-import { describeChapters } from '../../testing/describe-storage-adapter.js';
+import { describeWalks } from '../../testing/walks.fixture.js';
 import { useRedis } from './adapter.fixture.js';
 import { redisKit } from './kit.fixture.js';
 import { describeRedis } from './redis-server.fixture.js';
 
-describeRedis('RedisStorageAdapter', () => describeChapters(WALKS, redisKit(useRedis())));
+describeRedis('RedisStorageAdapter', () => describeWalks(redisKit(useRedis())));

@@ -1,11 +1,10 @@
 import { describeStorageAdapter } from '../../testing/index.js';
+import { describeWalks } from '../../testing/walks.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 
-const sample = new WalFixture().adapter;
-
 // With small segments, the cases of the kit also rotate and compact the log.
-describeStorageAdapter('WalStorageAdapter with segments of 4 KiB', { create: () => new WalFixture({ segmentBytes: 4096 }), sample });
-describeStorageAdapter('WalStorageAdapter with fsync never', {
-  create: () => new WalFixture({ fsync: 'never', segmentBytes: 4096 }),
-  sample,
+describe.each(['always', 'never'] as const)('With segments of 4 KiB and fsync %s', (fsync) => {
+  const kit = { create: () => new WalFixture({ fsync, segmentBytes: 4096 }), sample: new WalFixture().adapter };
+  describeStorageAdapter('WalStorageAdapter', { ...kit, seeds: 0 });
+  describeWalks(kit);
 });

@@ -1,5 +1,4 @@
-import { WALKS } from '../../testing/chapters/walk.js';
-import { describeChapters } from '../../testing/describe-storage-adapter.js';
+import { describeWalks } from '../../testing/walks.fixture.js';
 import { WalFixture } from './wal.fixture.js';
 
-describe('WalStorageAdapter', () => describeChapters(WALKS, { create: () => new WalFixture(), sample: new WalFixture().adapter }));
+describe('WalStorageAdapter', () => describeWalks({ create: () => new WalFixture(), sample: new WalFixture().adapter }));

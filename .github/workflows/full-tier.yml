@@ -1,0 +1,20 @@
+# Runs all rounds of the randomized tests and all installs, every night and before a release.
+name: full tier
+on:
+  schedule: [{ cron: '17 2 * * *' }]
+  workflow_call:
+  workflow_dispatch:
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # The tests install Debian packages, mount small disks and create namespaces, so they run as root in a privileged container.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init --shm-size=2g
+    permissions: { contents: read }
+    steps:
+      - uses: actions/checkout@v6
+        with: { fetch-depth: 0 } # The upgrade tests build earlier releases from the history.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run --all
