@@ -274,3 +274,18 @@ it('asks before --all on a terminal, unless --yes is given', async () => {
   await addJob();
   expect(await onTerminal('n', '--yes')).toMatchObject({ code: 0, stdout: expect.stringContaining('Cancelled 1 job.') });
 });
+
+it.each([
+  [['top'], 'max-stale'],
+  [['top', '--json'], undefined],
+])('%j requests the counts with the Cache-Control header %s', async (flags, expected) => {
+  const sent: unknown[] = [];
+  const server = createServer(({ url, headers }, response) => {
+    if (/^[/](stats|queues|errors)/.test(url!)) sent.push(headers['cache-control']);
+    response.writeHead(200, { connection: 'close' }).end('{}');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await orchd.launchBare({ flags, env: { ORCHD_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } }).exited;
+  server.close();
+  expect(sent).toEqual([expected, expected, expected]);
+});

@@ -24,10 +24,11 @@ const EXACT_BUSY: Growth = { all: ['queues'], postgres: ['own', 'other'] };
 const MONITORING: Growth = { ...TOTALS, postgres: ['queues'] };
 
 const SCHEDULE = { ...JOB, everyMs: 24 * HOUR_MS };
+const CACHED = { 'cache-control': 'max-stale' };
 const get =
-  (path: string): Call =>
+  (path: string, headers?: Record<string, string>): Call =>
   (site) =>
-    site.get(path);
+    site.get(path, headers);
 const getOfJob =
   (suffix: string): Call =>
   async (site) =>
@@ -138,15 +139,18 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['GET /jobs/:id/events', NOTHING, getOfJob('/events')],
   ['GET /bulk/:action', READY_LIST, get('/bulk/delete?queue=small&state=ready')],
   ['GET /queues', EXACT_BUSY, get('/queues')],
-  ['GET /queues?states=all', QUEUES, get('/queues?states=all')],
+  ['GET /queues?states=all', { ...QUEUES, ...EXACT }, get('/queues?states=all')],
+  ['GET /queues?states=all, cached', QUEUES, get('/queues?states=all', CACHED)],
   ['GET /queues/:queue/counts', EXACT, get('/queues/own/counts')],
   ['GET /queues/:queue/groups', NOTHING, get('/queues/grouped/groups')],
-  ['GET /stats', MONITORING, get('/stats')],
+  ['GET /stats', { ...TOTALS, ...EXACT }, get('/stats')],
+  ['GET /stats, cached', MONITORING, get('/stats', CACHED)],
   ['GET /metrics', QUEUES, get('/metrics')],
   ['GET /activity', QUEUES, get('/activity')],
   // This and /metrics also sample the waiting jobs, within a time limit. Without failures, they do so every 15 seconds.
-  ['GET /errors', MONITORING, get('/errors')],
-  ['GET /errors, after a death', MONITORING, (site) => site.job('dead').then(() => site.get('/errors'))],
+  ['GET /errors', { ...TOTALS, ...EXACT }, get('/errors')],
+  ['GET /errors, cached', MONITORING, get('/errors', CACHED)],
+  ['GET /errors, cached, after a death', MONITORING, (site) => site.job('dead').then(() => site.get('/errors', CACHED))],
   ['GET /schedules', NOTHING, onSchedule(get('/schedules'))],
   ['GET /schedules/:name', NOTHING, onSchedule(get('/schedules/daily'))],
   ['GET /processes', NOTHING, get('/processes')],

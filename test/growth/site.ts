@@ -68,8 +68,8 @@ export class Site {
     return job.id;
   }
 
-  async get(path: string): Promise<void> {
-    const response = await this.api.fetch(new Request(`http://127.0.0.1${path}`));
+  async get(path: string, headers: Record<string, string> = {}): Promise<void> {
+    const response = await this.api.fetch(new Request(`http://127.0.0.1${path}`, { headers }));
     const text = await response.text();
     if (!response.ok) throw new Error(`GET ${path} responded with ${response.status}: ${text}`);
   }

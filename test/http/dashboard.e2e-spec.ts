@@ -355,10 +355,12 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('[inert] >> text=Ready for the first job').waitFor();
   });
 
-  it('works under a path prefix behind a proxy', async () => {
+  it('works under a path prefix behind a proxy, and asks for cached counts', async () => {
     const service = await orchd.start();
+    const cached = new Set<string>();
     const proxy = createServer((incoming, outgoing) => {
       const url = service.url + incoming.url!.replace(/^[/]tools[/]orchd/, '');
+      if (incoming.headers['cache-control'] === 'max-stale') cached.add(new URL(url).pathname);
       const onward = request(url, { method: incoming.method!, headers: incoming.headers }, (answer) => {
         outgoing.writeHead(answer.statusCode!, answer.headers);
         answer.pipe(outgoing);
@@ -368,6 +370,7 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
     const { page, complaints } = await open(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}/tools/orchd/dashboard`);
     await page.locator('text=Ready for the first job').waitFor();
+    await eventually('the requests for cached counts', () => ['/stats', '/queues', '/errors'].every((path) => cached.has(path)));
     expect(complaints).toEqual([]);
     await close();
     proxy.closeAllConnections();

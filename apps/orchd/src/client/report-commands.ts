@@ -65,16 +65,18 @@ const CLEAR_SCREEN = '\u001b[H\u001b[J';
 
 async function top({ service, answer, isJson }: ClientContext): Promise<void> {
   const isLive = process.stdout.isTTY && !isJson;
+  // A script that reads the JSON may be waiting for the counts to reach zero.
+  const counts = isJson ? service : service.withCachedCounts();
   let hasConnected = false;
   for (;;) {
     try {
       const [stats, all, activity, { processes }, errors, settings, overdue, active] = await Promise.all([
-        service.get<StatsDto>('/stats'),
-        service.get<AllQueuesDto>('/queues', { states: 'all' }),
+        counts.get<StatsDto>('/stats'),
+        counts.get<AllQueuesDto>('/queues', { states: 'all' }),
         service.get<ActivityDto>('/activity'),
         service.get<ProcessListDto>('/processes'),
         // Not every storage has schedules, and lists can fail on a slow disk.
-        service.get<ErrorsDto>('/errors').catch(() => null),
+        counts.get<ErrorsDto>('/errors').catch(() => null),
         service.get<QueueSettingsListDto>('/queue-settings').catch(() => null),
         service.get<SchedulesDto>('/schedules', { overdue: 'true' }).catch(() => null),
         service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).catch(() => null),

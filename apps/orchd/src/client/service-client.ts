@@ -38,7 +38,13 @@ export class ServiceClient {
   constructor(
     private readonly base: string,
     private readonly authorization?: string,
+    private readonly headers: Readonly<Record<string, string>> = {},
   ) {}
+
+  /** Returns a client that accepts cached counts. Use it only for the routes that count jobs, because a proxy may cache the others. */
+  withCachedCounts(): ServiceClient {
+    return new ServiceClient(this.base, this.authorization, { 'cache-control': 'max-stale' });
+  }
 
   async get<T>(path: string, query: Query = {}): Promise<T> {
     return (await this.request<T>('GET', path, query)).body;
@@ -60,7 +66,7 @@ export class ServiceClient {
     const url = new URL(this.base + path);
     for (const [name, values = []] of Object.entries(query))
       for (const value of [values].flat()) url.searchParams.append(name, String(value));
-    const headers: Record<string, string> = {};
+    const headers = { ...this.headers };
     if (this.authorization) headers.authorization = this.authorization;
     // Without quotes, HTTP would drop the spaces around a key.
     if (key !== undefined) headers['idempotency-key'] = JSON.stringify(key);

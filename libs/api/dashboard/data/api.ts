@@ -67,7 +67,8 @@ export async function call<T>(
     ...moreHeaders,
   };
   const signal = AbortSignal.timeout(method === 'GET' ? TIMEOUT_MS : CHANGE_TIMEOUT_MS);
-  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal });
+  // The browser must not apply `max-stale` to its own cache.
+  const response = await fetch(url, { method, headers, body: JSON.stringify(json), signal, cache: 'no-store' });
   const body = (await response.json().catch(() => ({}))) as Partial<ErrorDto>;
   if (!response.ok)
     throw new ApiError(response.status, body.code ?? '', body.message ?? `orchd responded with status ${response.status}`, body.fields);

@@ -69,7 +69,7 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
   const showsActive = view === 'overview' || view === 'workers';
   const [access, stats, list, fleet, settings, overdue, active, schedules, audit, details] = await Promise.all([
     loadAccess(),
-    counted(call<StatsDto>('GET', 'stats')).then((stats) => stats ?? agedStats(earlier)),
+    counted(getCached<StatsDto>('stats')).then((stats) => stats ?? agedStats(earlier)),
     earlier ?? counted(call<QueueListDto>('GET', 'queues')),
     optional(call<ProcessListDto>('GET', 'processes')),
     optional(call<QueueSettingsListDto>('GET', 'queue-settings')),
@@ -117,12 +117,12 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
     update({ errors, stats: stats && { ...stats, dead: Math.max(stats.dead, errors?.last_hour ?? 0) } });
   await Promise.all([
     view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
-    counted(call<QueueListDto>('GET', 'queues', { states: 'all' })).then(async (list) => {
+    counted(getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
       if (list && update(list) && view === 'overview') update({ groups: await loadGroups(mostParked(list), { limit: GROUPS.onOverview }) });
     }),
     view === 'groups' &&
       loadGroups([address.queue ?? 'default'], { limit: GROUPS.listed, key: address.group }).then((groups) => update({ groups })),
-    optional(call<ErrorsDto>('GET', 'errors', { limit: MAX_ERRORS })).then(updateErrors),
+    optional(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS })).then(updateErrors),
     (view === 'overview' || view === 'queues' || view === 'groups') &&
       optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
   ]);
@@ -141,6 +141,11 @@ async function loadGroups(queues: readonly string[], query: Query): Promise<Page
 
 function chartedQueue({ view, queue }: Address): string | undefined {
   return view === 'overview' ? queue : undefined;
+}
+
+/** Accepts cached counts, so that an open page does not make the storage count its jobs for every refresh. */
+function getCached<T>(path: string, query: Query = {}): Promise<T> {
+  return call<T>('GET', path, query, undefined, { 'cache-control': 'max-stale' });
 }
 
 /** The rest of the page must still work if a storage lacks a feature, or if a slow request times out. */

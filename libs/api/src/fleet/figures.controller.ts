@@ -6,6 +6,7 @@ import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
+import { maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
 import { ActivityQueryDto, ListErrorsQueryDto, type ActivityDto, type ErrorsDto } from '../monitoring/stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -45,9 +46,10 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   /** List the errors of dead and retrying jobs, grouped by queue, type and error. It covers the 10,000 jobs that died most recently. */
   @Get('errors')
   @Operation({ id: 'listErrors', scope: 'read', query: ListErrorsQueryDto, responses: { 200: 'The error groups.' } })
+  @NoStore()
   async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
-    const [dead, retries] = await Promise.all([this.dead.errors(), this.retrying.summary()]);
+    const [dead, retries] = await Promise.all([this.dead.errors(maxStaleMs(http)), this.retrying.summary()]);
     return { ...dead, ...retries, errors: dead.errors.slice(0, limit), retrying: retries.retrying?.slice(0, limit) };
   }
 

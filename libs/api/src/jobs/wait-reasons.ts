@@ -42,11 +42,17 @@ export class WaitReasons {
   }
 
   /** Lists the ready jobs that this process cannot run. On a shared storage, it adds those that no listed process can run. */
-  async unserved(): Promise<(UnservedJobs & { readonly message?: string })[]> {
-    const [own, others] = await Promise.all([this.queue.unserved({ sample: true }), this.#unservedInFleet().catch(() => [])]);
-    // Only the process itself knows that a module does not load.
-    const all = [...own, ...others, ...own.filter(({ reason }) => reason === 'not_loading')];
-    return [...new Map(all.map((jobs) => [`${jobs.queue} ${jobs.type}`, jobs])).values()];
+  async unserved(options: { readonly sample: boolean }): Promise<(UnservedJobs & { readonly message?: string })[]> {
+    const [own, others] = await Promise.all([this.queue.unserved(options), this.#unservedInFleet().catch(() => [])]);
+    const all = new Map(own.map((jobs) => [`${jobs.queue} ${jobs.type}`, jobs]));
+    for (const jobs of others) {
+      const key = `${jobs.queue} ${jobs.type}`;
+      const known = all.get(key);
+      // Only the process itself knows that a module does not load, and only it counts beyond the sample.
+      if (known?.reason === 'not_loading') continue;
+      all.set(key, known && !options.sample ? { ...jobs, ...known, reason: jobs.reason } : jobs);
+    }
+    return [...all.values()];
   }
 
   async #unservedInFleet(): Promise<(UnservedJobs & { readonly message: string })[]> {

@@ -4,6 +4,7 @@ import { StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, type Cause } from './error-causes.js';
 import { RecentDeaths, type Death } from './recent-deaths.js';
+import { cachedCounts } from './stale-counts.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
 
 const HOUR_MS = 3_600_000;
@@ -25,8 +26,9 @@ export class DeadJobs {
     this.#deaths = new RecentDeaths(queue);
   }
 
-  async errors(): Promise<ErrorsDto> {
-    const recent = await this.storage.recentCounts();
+  /** @param maxAgeMs how old the count may be that reveals new dead jobs */
+  async errors(maxAgeMs: number): Promise<ErrorsDto> {
+    const recent = await cachedCounts(this.storage, maxAgeMs);
     const dead = (recent ?? (await this.queue.stats())).counts?.dead;
     this.#isCountCached = recent !== null && recent.ageMs > 0;
     this.#count = dead;

@@ -2,6 +2,7 @@ import { Get, Req } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
 import { StorageAdapter, type RecentCounts } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
+import { cachedCounts, maxStaleMs, NoStore } from './stale-counts.js';
 import type { StatsDto, UnservedJobsDto } from './stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -19,17 +20,19 @@ export class StatsController {
   ) {}
 
   /**
-   * Get job counts and process statistics. The request never waits for the disk. On PostgreSQL, the counts are cached from 10,000 jobs, or from
-   * 250,000 jobs if the request has `Cache-Control: no-cache`.
+   * Get job counts and process statistics. The request never waits for the disk. On PostgreSQL, the counts are cached from 250,000 jobs, or from
+   * 10,000 jobs if the request has `Cache-Control: max-stale`.
    */
   @Get()
   @Operation({ id: 'getStats', scope: 'read', lenient: true, responses: { 200: 'The statistics.' } })
-  async get(@Req() { headers }: HttpRequest): Promise<StatsDto> {
+  @NoStore()
+  async get(@Req() http: HttpRequest): Promise<StatsDto> {
     await this.queue.backlogRefresh.run();
-    const recent = headers['cache-control']?.includes('no-cache') ? null : await this.storage.recentCounts();
+    const maxAgeMs = maxStaleMs(http);
+    const recent = await cachedCounts(this.storage, maxAgeMs);
     const [stats, unserved] = await Promise.all([
       recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),
-      this.waits.unserved(),
+      this.waits.unserved({ sample: maxAgeMs > 0 }),
     ]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = this.remote.addTo(stats);
     const { ready, delayed, active, done, dead, cancelled } = counts;

@@ -4,6 +4,7 @@ import { StorageAdapter, type JobState, type RecentCounts } from '@orchd/storage
 import { ApiController } from '../http/api-controller.js';
 import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
+import { cachedCounts, maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
 import type { QueueCountsDto } from '../jobs/job.dto.js';
 import {
   CountsQueryDto,
@@ -40,10 +41,11 @@ export class QueuesController {
   /** List queues. By default, only queues that are paused or have jobs that are ready, active or waiting for a slot are listed. */
   @Get()
   @Operation({ id: 'listQueues', scope: 'read', query: ListQueuesQueryDto, responses: { 200: 'The queues.' } })
+  @NoStore()
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
     await this.queue.backlogRefresh.run();
     if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues(null) };
-    const recent = await this.storage.recentCounts();
+    const recent = await cachedCounts(this.storage, maxStaleMs(http));
     // The dead count is the cache key, because it must not lag during an incident.
     const allStates = recent?.states ?? this.storage.counts().then(({ dead }) => this.#states.get(dead));
     const busy = this.#busyQueues(recent).then((queues) => this.slotWaits.addTo(queues));
