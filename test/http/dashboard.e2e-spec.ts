@@ -346,10 +346,14 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     await page.locator('h1', { hasText: /The job counts are 5\smin old/ }).waitFor();
   });
 
-  it('keeps its data while the service is down', async () => {
+  it('reports an outage of the storage, and keeps its data while the service is down', async () => {
     const service = await orchd.start();
     const { page } = await open(`${service.url}/dashboard`);
     await page.locator('text=Ready for the first job').waitFor();
+    const json = { code: 'storage_unavailable', message: 'the connection to Redis is lost' };
+    await page.route('**/stats', (route) => route.fulfill({ status: 503, json }));
+    await page.locator(`[role=alert] >> text=${json.message}`).waitFor();
+    await page.unroute('**/stats');
     await service.stop();
     await page.locator('[role=alert] >> text=orchd is not responding').waitFor();
     await page.locator('[inert] >> text=Ready for the first job').waitFor();

@@ -153,12 +153,20 @@ function optional<T>(request: Promise<T>): Promise<T | null> {
   return request.catch(() => null);
 }
 
-/** Counts and lists time out under a large backlog or on a slow disk, which is when an operator needs Pause and the bulk actions. */
+/**
+ * Counts and lists time out under a large backlog or on a slow disk, which is when an operator needs Pause and the bulk actions. Any other
+ * failure, such as an unreachable storage, has to be shown.
+ */
 function counted<T>(request: Promise<T>): Promise<T | null> {
   return request.catch((error: unknown) => {
-    if (error instanceof ApiError ? error.status >= 500 : error instanceof DOMException) return null;
+    if (isTimeout(error)) return null;
     throw error;
   });
+}
+
+function isTimeout(error: unknown): boolean {
+  if (!(error instanceof ApiError)) return error instanceof DOMException;
+  return error.code === 'storage_busy' || error.code === 'storage_slow' || error.status === 504;
 }
 
 function agedStats(earlier: PageData | null): StatsDto | null {
