@@ -89,6 +89,7 @@ export class QueueService {
   readonly deliveryPublisher: LivePublisher;
   /** @internal The HTTP API runs it before it reads counts from the storage. */
   readonly backlogRefresh: BacklogRefresh;
+  readonly #log: NonNullable<QueueOptions['log']>;
   readonly #ignored: IgnoredOptions;
   readonly #jobs: JobFactory;
   readonly #edits: JobEdits;
@@ -113,14 +114,15 @@ export class QueueService {
     options: QueueOptions = {},
     private readonly pool: WorkerPool | null = null,
   ) {
-    this.#ignored = new IgnoredOptions(options.log ?? defaultLog('QueueService'));
+    this.#log = options.log ?? defaultLog('QueueService');
+    this.#ignored = new IgnoredOptions(this.#log);
     this.#jobs = new JobFactory(storage, registry, options, pool, this.#ignored);
     const middleware = new EnqueueChain(options.enqueueMiddleware, (request) => this.#jobs.queueOf(request));
     this.backlogRefresh = new BacklogRefresh(storage, pool !== null);
     this.#events = registry.events;
     this.deliveryPublisher = pool?.deliveryPublisher ?? new LivePublisher(storage);
     const waits = (this.#waits = new JobWaits(storage, this.deliveryPublisher.outcomes));
-    this.#live = new LiveWatches(storage, waits, options.log ?? defaultLog('QueueService'));
+    this.#live = new LiveWatches(storage, waits, this.#log);
     const isRunning = (id: string): boolean => pool?.isRunning(id) === true;
     this.#enqueuer = new Enqueuer({ storage, jobs: this.#jobs, middleware, waits, ignored: this.#ignored, isRunning });
     this.#edits = new JobEdits(storage, this.#jobs, middleware);
@@ -516,19 +518,19 @@ export class QueueService {
   /**
    * Retries one page of dead jobs, selected as in {@link list} and at most 1,000. Resolves with their ids and the cursor of the next page,
    * which is null at the end. If the storage fails part-way, it rejects with `outcome_unknown`. Repeat the call to retry the rest.
-   * It skips the same jobs as {@link bulk}.
+   * It skips the same jobs as {@link bulk}, and counts them in `skippedBy`. It also logs a warning if their work was started over or undone.
    *
    * @deprecated Use {@link bulk} with the action `retry`, which processes all pages.
    */
-  retryMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
+  retryMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
     return this.redriveMany(query);
   }
 
   /** @deprecated Use {@link bulk} with the action `retry`, which processes all pages. */
-  redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null }> {
+  redriveMany(query: RetryQuery = {}): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
     const known = LIST_FIELDS.filter((field) => field !== 'state');
     this.#ignored.check('retryMany', query, known);
-    return retryPage(this.#bulk, query);
+    return retryPage(this.#bulk, query, this.#log);
   }
 
   #assertAccepting(): void {

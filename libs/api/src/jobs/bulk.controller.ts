@@ -64,10 +64,13 @@ export class BulkController {
   }
 }
 
-function toStepDto({ count, skipped, skippedBy, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
+export function toSkippedDtos(skippedBy: BulkReport['skippedBy']): BulkStepDto['skipped_by'] {
   const reasons = skippedBy && (Object.entries(skippedBy) as [SkipReason, number][]);
-  const described = reasons?.map(([reason, jobs]) => ({ reason, count: jobs, description: SKIP_DESCRIPTIONS[reason] }));
-  return { count, skipped, skipped_by: described, as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
+  return reasons?.map(([reason, count]) => ({ reason, count, description: SKIP_DESCRIPTIONS[reason] }));
+}
+
+function toStepDto({ count, skipped, skippedBy, asOf, nextCursor, cursorAtLimit }: BulkReport): BulkStepDto {
+  return { count, skipped, skipped_by: toSkippedDtos(skippedBy), as_of: asOf, next_cursor: nextCursor, cursor_at_limit: cursorAtLimit };
 }
 
 /** With `orchd/http`, the error comes from another copy of the code, so `instanceof` would not recognize it. */

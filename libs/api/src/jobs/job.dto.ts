@@ -247,6 +247,8 @@ export interface RedrivenDto {
   readonly ids: readonly string[];
   /** The `cursor` for the next page, or null on the last page. */
   readonly next_cursor: string | null;
+  /** The skipped jobs by reason. It is absent if no job was skipped. */
+  readonly skipped_by?: readonly SkippedJobsDto[];
 }
 
 /** A job that has been stored. */

@@ -1,7 +1,7 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { parseStored } from '../job/job.js';
 import { idPrefix } from '../saved/child-ids.js';
-import { actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
+import { actedOnFacts, actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
 import { savedValues } from '../saved/saved-values.js';
 import { readStep, type Phased } from '../saved/step-format.js';
 
@@ -9,6 +9,7 @@ import { readStep, type Phased } from '../saved/step-format.js';
 export class Ancestry {
   readonly #parents = new Map<string, Promise<JobRecord | null>>();
   readonly #facts = new Map<string, Promise<NoRetry[]>>();
+  readonly #actedOn = new Map<string, Promise<string | null>>();
   readonly #bare = new Set<string>();
 
   constructor(private readonly storage: StorageAdapter) {}
@@ -62,14 +63,20 @@ export class Ancestry {
     return facts.find(({ reason }) => reason === 'started_over') ?? facts[0] ?? null;
   }
 
-  async #factsOf(job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
-    const once = (key: string, read: () => Promise<NoRetry[]>): Promise<NoRetry[]> => {
-      if (!this.#facts.has(key)) this.#facts.set(key, read());
-      return this.#facts.get(key)!;
-    };
-    if (!this.isBare(job)) return once(job.id, () => readNoRetry(this.storage, job, parent));
-    return parent ? once(`${parent.id} ${actedOnKey(parent, job.id)}`, () => readActedOn(this.storage, job, parent)) : [];
+  #factsOf(job: JobRecord, parent: JobRecord | null): Promise<NoRetry[]> {
+    const { storage } = this;
+    return once(this.#facts, job.id, async () => {
+      if (!this.isBare(job)) return readNoRetry(storage, job, parent);
+      if (parent === null) return [];
+      const text = await once(this.#actedOn, `${parent.id} ${actedOnKey(parent, job.id)}`, () => readActedOn(storage, job, parent));
+      return actedOnFacts(storage, job, text);
+    });
   }
+}
+
+function once<T>(cache: Map<string, T>, key: string, read: () => T): T {
+  if (!cache.has(key)) cache.set(key, read());
+  return cache.get(key)!;
 }
 
 /** Resolves with the prefixes of the ids of the children that the job's `onCancel` has enqueued. */

@@ -4,6 +4,7 @@ import { MemoryStorageAdapter } from '@orchd/storage/memory';
 import { ManualClock } from '@orchd/storage/testing';
 import { HandlerRegistry } from '../handler/handler.registry.js';
 import type { JobRequest } from '../job/job-request.js';
+import { silentLog } from '../logging/log.js';
 import { QueueService } from '../queue.service.js';
 import { childId, idPrefix } from '../saved/child-ids.js';
 import { markChildrenActedOn } from '../saved/no-retry.js';
@@ -11,11 +12,13 @@ import type { BulkFilter, BulkOptions } from './bulk-types.js';
 
 let storage: MemoryStorageAdapter;
 let queue: QueueService;
+let warnings: string[];
 
 beforeEach(async () => {
   storage = new MemoryStorageAdapter({ clock: new ManualClock() });
   await storage.open();
-  queue = new QueueService(storage, new HandlerRegistry());
+  warnings = [];
+  queue = new QueueService(storage, new HandlerRegistry(), { log: { ...silentLog, warn: (line: string) => warnings.push(line) } });
 });
 afterEach(() => storage.close());
 
@@ -76,7 +79,8 @@ describe('a job that was started over', () => {
     expect(await queue.whyNotRetry('order')).toEqual({ reason: 'started_over', copy });
     expect((await queue.timeline('order'))!.entries.map(({ kind }) => kind)).not.toContain('received');
     for (const dryRun of [true, false]) expect(await retry({}, { dryRun })).toEqual({ ids: [], started_over: 2 });
-    expect((await queue.retryMany()).ids).toEqual([]);
+    expect(await queue.retryMany()).toEqual({ ids: [], nextCursor: null, skippedBy: { started_over: 2 } });
+    expect(warnings).toEqual([expect.stringContaining('retryMany skipped 2 of 2')]);
     await queue.delete('order');
     expect(await retry({ parent: 'order' })).toEqual({ ids: [], started_over: 1 });
   });
@@ -123,6 +127,25 @@ describe('the children that a parent has acted on', () => {
     for (const id of ['order', 'dead']) await queue.delete(id);
     expect(await retry()).toEqual({ ids: [], parent_acted: 2 });
     expect(await retry({ parent: 'order' })).toEqual({ ids: ['late'] });
+  });
+
+  it('are skipped only if they have saved steps, if the parent lacks the option steps', async () => {
+    await queue.enqueue(tree('order', tree('plain'), tree('early'), tree('late')));
+    const dieAfterStep = async (type: string) => {
+      const child = await claim(type);
+      await storage.save(child, 'step:reserve', '');
+      await storage.nack(child, { code: 'failed', message: 'down' }, { dead: true });
+    };
+    await kill('plain');
+    await dieAfterStep('early');
+    await queue.runNow('order');
+    const order = await claim('order');
+    await markChildrenActedOn(storage, order, null, false);
+    await dieAfterStep('late');
+    expect([await queue.whyNotRetry('plain'), await queue.whyNotRetry('late')]).toEqual([null, { reason: 'parent_acted' }]);
+    expect(await retry()).toEqual({ ids: ['plain'], parent_acted: 2 });
+    await storage.ack(order, null, { remove: true });
+    expect(await queue.whyNotRetry('early')).toEqual({ reason: 'parent_acted' });
   });
 
   it('are marked per call, again after a failure, and with one read after that', async () => {

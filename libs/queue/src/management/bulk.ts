@@ -1,6 +1,7 @@
 import { InvalidArgumentError, OrchdError, requireCapability } from '@orchd/storage/core';
 import type { JobRecord, ListQuery } from '@orchd/storage/core';
 import { checkChoice, checkDuration, checkObject, checkOptions, is, type OptionChecks } from '@orchd/storage/internal';
+import type { Log } from '../logging/log.js';
 import { nextTurn } from '../real-timers.js';
 import { Ancestry } from './ancestry.js';
 import { ACTIONS, applyToPage, type ActionRules, type BulkHost, type PageContext, type PageOutcome } from './bulk-actions.js';
@@ -39,7 +40,11 @@ export async function runBulk(host: BulkHost, action: BulkAction, filter: BulkFi
 }
 
 /** Implements `QueueService.retryMany`, which processes one page and has no cutoff. */
-export async function retryPage(host: BulkHost, query: ListQuery): Promise<{ ids: string[]; nextCursor: string | null }> {
+export async function retryPage(
+  host: BulkHost,
+  query: ListQuery,
+  log: Pick<Log, 'warn'>,
+): Promise<{ ids: string[]; nextCursor: string | null; skippedBy?: BulkReport['skippedBy'] }> {
   host.assertAccepting();
   const { jobs, nextCursor } = await host.storage.list({ ...query, state: 'dead', brief: true });
   const { rules, context } = await planOf(host, 'retry', {}, {});
@@ -47,7 +52,17 @@ export async function retryPage(host: BulkHost, query: ListQuery): Promise<{ ids
   const page = new BulkPage({ rules, context, query: {}, tests: [({ id }) => listed.has(id)] }, Infinity);
   await page.run(jobs);
   const { ids, failure } = page;
-  if (failure === undefined) return { ids, nextCursor };
+  const skippedBy: Partial<Record<SkipReason, number>> = {};
+  for (const reason of page.skipped) skippedBy[reason] = (skippedBy[reason] ?? 0) + 1;
+  // Programs that were written for version 0.5.0 do not read `skippedBy`.
+  const undone = (skippedBy.started_over ?? 0) + (skippedBy.parent_acted ?? 0);
+  if (undone > 0) {
+    log.warn(
+      `retryMany skipped ${undone} of ${jobs.length} dead jobs, because they were started over or their parent has moved on. ` +
+        'queue.whyNotRetry(id) returns the reason for a job',
+    );
+  }
+  if (failure === undefined) return { ids, nextCursor, ...(page.skipped.length > 0 && { skippedBy }) };
   if (ids.length === 0 && !failure.isUncertain) throw failure.error;
   const message = `at least ${ids.length} of ${jobs.length} jobs were retried before the storage failed; repeat the call to retry the rest`;
   throw new OrchdError('outcome_unknown', message, { cause: failure.error });

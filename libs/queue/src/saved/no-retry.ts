@@ -7,6 +7,8 @@ import { firstSaved, savedValues } from './saved-values.js';
 /** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
 export const NO_RETRY_SIGNAL = 'orchd:no-retry';
 const ACTED_ON = 'orchd:acted-on:';
+/** The text of a parent's value if it applies only to the children that have saved steps. An empty text applies to all children. */
+const WITH_STEPS = 'with-steps';
 /** The job is cancelled or gone, it has too many signals, the storage has none, or the token may not send one. */
 const NO_SIGNAL = ['already_finished', 'not_found', 'conflict', 'invalid_argument', 'forbidden'] as const;
 
@@ -27,14 +29,25 @@ export function copyKey({ id, finishedAt }: JobRecord): string {
  * Records that a running parent has acted on the failures among its children. It can be repeated, and then costs one read.
  *
  * @param name the name of a `ctx.children` call, null for the children that the job was enqueued with, or undefined for all that it has now
+ * @param coversAll is false for a parent without the option `steps`, which has probably only reported the failures. A child with saved steps
+ *   is marked anyway, because its retry would rely on steps that may have been undone.
  */
-export async function markChildrenActedOn(storage: StorageAdapter, parent: JobRecord, name?: string | null): Promise<void> {
+export async function markChildrenActedOn(
+  storage: StorageAdapter,
+  parent: JobRecord,
+  name?: string | null,
+  coversAll = true,
+): Promise<void> {
   const prefix = typeof name === 'string' ? idPrefix(parent, name) : '';
   const key = name === undefined ? `${ACTED_ON}all` : actedOnKey(parent, prefix);
-  if (await isSaved(storage, parent, key)) return;
-  await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, (id) => name === undefined || actedOnKey(parent, id) === key);
+  const text = coversAll ? '' : WITH_STEPS;
+  const saved = await savedText(storage, parent, key);
+  if (saved === '' || saved === text) return;
+  const selects = async (id: string): Promise<boolean> =>
+    (name === undefined || actedOnKey(parent, id) === key) && covers(storage, text, id);
+  await markChildren(storage, parent, { reason: 'parent_acted' }, prefix, selects);
   // This value comes last, so that an interrupted call is repeated. It also covers the children that could not take the signal.
-  if (storage.capabilities.steps) await storage.save(parent, key, '');
+  if (storage.capabilities.steps) await storage.save(parent, key, text);
 }
 
 /** Marks a job, which must come from `get`, and its descendants that are not done. */
@@ -50,13 +63,13 @@ async function markChildren(
   { id }: JobRecord,
   fact: NoRetry,
   prefix: string,
-  selects: (id: string) => boolean,
+  selects: (id: string) => boolean | Promise<boolean>,
 ): Promise<void> {
   // In this order, a child that finishes between the two reads appears in both instead of in neither.
   for (const kind of ['open', 'outcomes'] as const) {
     for await (const page of savedValues(storage, id, { of: kind, prefix })) {
       const found = await Promise.all(
-        page.filter(({ name, state }) => state !== 'done' && selects(name)).map(({ name }) => storage.get(name)),
+        page.map(async ({ name, state }) => (state !== 'done' && (await selects(name)) ? storage.get(name) : null)),
       );
       // An unrelated job may have reused the id of a deleted child.
       const children = found.filter((child): child is JobRecord => child?.parent === id);
@@ -73,16 +86,21 @@ export async function readNoRetry(storage: StorageAdapter, job: JobRecord, paren
   const marks = signals ? await storage.signals(job.id, { name: NO_RETRY_SIGNAL, limit: LIMITS.signals }) : [];
   if (marks.length > 0) return marks.map(({ text }) => Object(parseStored(text)) as NoRetry).reverse();
   if (job.state === 'done') return [];
-  if (parent) return readActedOn(storage, job, parent);
+  if (parent) return actedOnFacts(storage, job, await readActedOn(storage, job, parent));
   // Without `filters`, each lookup would have to read all jobs.
   if (!filters || job.finishedAt === null) return [];
   const { jobs } = await storage.list({ dedupeKey: copyKey(job), limit: 1, brief: true });
   return jobs.filter(({ dedupeKey }) => dedupeKey === copyKey(job)).map(({ id }) => ({ reason: 'started_over', copy: id }));
 }
 
-/** Resolves with the fact that the parent has saved. All children with the same `actedOnKey` share it. */
-export async function readActedOn(storage: StorageAdapter, job: JobRecord, parent: JobRecord): Promise<NoRetry[]> {
-  return (await isSaved(storage, parent, actedOnKey(parent, job.id))) ? [{ reason: 'parent_acted' }] : [];
+/** Resolves with the text that the parent has saved, if any. All children with the same `actedOnKey` share it. */
+export function readActedOn(storage: StorageAdapter, job: JobRecord, parent: JobRecord): Promise<string | null> {
+  return savedText(storage, parent, actedOnKey(parent, job.id));
+}
+
+/** Resolves with what the text from `readActedOn` means for this child. */
+export async function actedOnFacts(storage: StorageAdapter, { id }: JobRecord, text: string | null): Promise<NoRetry[]> {
+  return text !== null && (await covers(storage, text, id)) ? [{ reason: 'parent_acted' }] : [];
 }
 
 /** The name of the parent's value for the call that created this child. */
@@ -90,6 +108,12 @@ export function actedOnKey(parent: JobRecord, childId: string): string {
   return `${ACTED_ON}${childId.startsWith(idPrefix(parent, null)) ? childId.split('-').at(-2) : 'request'}`;
 }
 
-async function isSaved(storage: StorageAdapter, { id }: JobRecord, key: string): Promise<boolean> {
-  return storage.capabilities.steps === true && (await firstSaved(storage, id, { of: 'steps', prefix: key })) !== undefined;
+async function covers(storage: StorageAdapter, text: string, id: string): Promise<boolean> {
+  return text !== WITH_STEPS || (await savedText(storage, { id }, 'step')) !== null;
+}
+
+/** Resolves with null if the job has no value with this prefix. */
+async function savedText(storage: StorageAdapter, { id }: Pick<JobRecord, 'id'>, prefix: string): Promise<string | null> {
+  const value = storage.capabilities.steps && (await firstSaved(storage, id, { of: 'steps', prefix, maxBytes: LIMITS.savedBytes }));
+  return value ? (value.text ?? '') : null;
 }

@@ -78,6 +78,17 @@ describe('A retry', () => {
   });
 });
 
+it.each([
+  [{}, 1],
+  [ONCE, 0],
+])('after the summary of a parent with the options %j, a bulk retry repeats %d children', async (options, count) => {
+  await w.start(async (ctx) => {
+    for await (const { state } of await ctx.children('parts', [{ type: 'child' }])) await ctx.step('summary', () => state);
+  }, options);
+  await w.finish();
+  expect(await w.f.queue.bulk('retry', { type: 'child' })).toMatchObject({ count, skipped: 1 - count });
+});
+
 describe('A branch next to a failure', () => {
   const order = (last: (ctx: WorkflowContext) => Promise<unknown>) => async (ctx: WorkflowContext) => {
     await Promise.all([step(ctx, 'a', 1), ctx.sleep('packing', 1).then(() => step(ctx, 'b'))]).catch(() => step(ctx, 'refund'));

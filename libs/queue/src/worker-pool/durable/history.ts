@@ -117,7 +117,7 @@ export class History {
       const { id } = current;
       const saved = isReplayed ? log.reserved.get(prefix + id) : undefined;
       if (saved === undefined && current.state === 'done') return current;
-      if (!hasFailed) (step?.beforeSave ?? this.#uncommitted).push(() => port.call('actedOnChildren', { name }));
+      if (!hasFailed) (step?.beforeSave ?? this.#uncommitted).push(() => this.#actedOn(name));
       hasFailed = true;
       if (!isReplayed) return current;
       this.scheduler.noteFailure();
@@ -147,6 +147,10 @@ export class History {
     if (saved !== undefined) return saved;
     const isOld = version > Number(log.reserved.get(RESERVED.version) ?? 0) && log.hasBeyond(called);
     return Number(await log.save('version', String(version), isOld ? version - 1 : version));
+  }
+
+  #actedOn(name: string | null): Promise<void> {
+    return this.port.call('actedOnChildren', { name, coversAll: this.port.workflow.steps !== undefined });
   }
 
   #lock(name: string, state: SavedAttempts, overtaken?: true): void {
