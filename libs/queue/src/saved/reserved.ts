@@ -61,6 +61,15 @@ export const refusalStreak = {
   },
 };
 
+function callDigest(call: string | null): string {
+  return hash('sha256', stringify(call), 'hex').slice(0, 16);
+}
+
+/** The name of the value which records that a `ctx.children` call has enqueued all of its requests. */
+export function enqueuedKey(call: string): string {
+  return `orchd:enqueued:${callDigest(call)}`;
+}
+
 interface SeenChild {
   readonly state: JobState;
   readonly error: string | null;
@@ -69,7 +78,7 @@ interface SeenChild {
 /** The outcome of a child that was not done when the handler read it. The name is the prefix of that reading, followed by the child's id. */
 export const seenChild = {
   prefix: (call: string | null, reading: number, inCleanUp: boolean): string =>
-    `orchd:seen:${hash('sha256', stringify(call), 'hex').slice(0, 16)}:${inCleanUp ? 'c' : ''}${reading}:`,
+    `orchd:seen:${callDigest(call)}:${inCleanUp ? 'c' : ''}${reading}:`,
   text: ({ state, error }: SeenChild): string => (error === null ? state : `${state} ${error}`),
   read(text: string): SeenChild {
     const [state] = text.split(' ', 1) as [JobState];

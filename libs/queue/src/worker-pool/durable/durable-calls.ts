@@ -15,7 +15,7 @@ import { savedError, waitCall } from '../../handler/context-errors.js';
 import { failureText } from '../../handler/failure-text.js';
 import { HANDLER_OUTCOME } from '../../handler/handler-outcome.js';
 import { checkCleanUp } from '../../handler/handler-options.js';
-import { parseStored } from '../../job/job.js';
+import { isLastAttempt, parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
 import { retryLine, stepFailureLine } from '../../handler/last-failure.js';
@@ -73,6 +73,7 @@ export class DurableCallHandler {
       return this.storage.save(delivery.job, key, text, { transaction, note: delivery.times.note(key, place) });
     },
     failStep: async (delivery, attempt) => this.#failStep(delivery, attempt),
+    isLastAttempt: async ({ job, handler, signals }) => handler.options.atMostOnce === true || (isLastAttempt(job) && !signals.isDraining),
     stop: async (delivery, { message, outcome }) => {
       assertActive(delivery);
       this.loop.suspend(delivery, { kind: 'threw', error: Object.assign(new Error(message), { [HANDLER_OUTCOME]: outcome }) });

@@ -1,12 +1,13 @@
 import type { AnyTransaction, TransactionOption } from '@orchd/storage/core';
-import { invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
+import { invalidArgument, strictJson } from '../../handler/context-errors.js';
 import type { ChildOutcomes, SignalDefinition, SignalOutcome, StepAttempt, WorkflowContext } from '../../handler/durable-context.js';
 import { failureText } from '../../handler/failure-text.js';
 import type { JobContext } from '../../handler/job-context.js';
 import { checkInteger, MAX_WAIT_MS, type StepOptions } from '../../handler/step-options.js';
 import { parsePayload, type Job } from '../../job/job.js';
 import { reportLoss, RETRIED_CHILDREN, type ContextPort, type WaitState } from '../run/context-port.js';
-import { batchesOf, childOutcomes, countOf, type ChildRequests } from './children.js';
+import { childOutcomes, type ChildRequests } from './children.js';
+import { FanOut } from './fan-out.js';
 import { History } from './history.js';
 import type { Call } from './pause-order.js';
 import { handled, runningStep, Scheduler } from './scheduler.js';
@@ -32,6 +33,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
   readonly #log: StepLog;
   readonly #history: History;
   readonly #steps: Steps;
+  readonly #fanOut: FanOut;
   readonly #signals: SignalWaits;
   /** Cursors are saved one at a time, so that a retried write cannot replace a newer one. */
   #lastSave: Promise<unknown> = Promise.resolve();
@@ -46,6 +48,7 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     this.#log = new StepLog(port, scheduler, job.cleanUp !== undefined);
     this.#history = new History(port, job, this.#log, scheduler);
     this.#steps = new Steps(port, job, this.#log, scheduler, this.#history);
+    this.#fanOut = new FanOut(port, job, this.#log, scheduler, this.#history);
     this.#signals = new SignalWaits(port, this.#log);
     // Branches of the handler that are still running must not start a step or a wait. A clean-up needs the values of their running steps (W5).
     const close = async (): Promise<void> => {
@@ -187,7 +190,8 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     for (const option in others) throw invalidArgument(option, 'is not an option of ctx.children');
     if (typeof inheritMeta !== 'boolean') throw invalidArgument('inheritMeta', 'must be true or false');
     const ms = durationOf('timeoutMs', timeoutMs);
-    const state = await this.#log.named('children', name, (saved) => this.#enqueue(name, requests, stateOf(saved), inheritMeta));
+    const state = await this.#log.named('children', name, (saved) => this.#fanOut.enqueue(name, requests, stateOf(saved), inheritMeta));
+    if ('error' in state) return this.#history.deliverFailure(call, state);
     await this.#wait(call, () => this.port.call('wait', { kind: 'children', name, ms, state }));
     return childOutcomes(this.port, this.#history, name);
   }
@@ -201,30 +205,6 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
       const state = stateOf(this.#log.get('children', name));
       await this.#wait(call, () => this.port.call('wait', { kind: 'children', name, ms: MAX_WAIT_MS, state }));
     });
-  }
-
-  /** Saves its position before each further batch, so that a later delivery repeats one batch at most. */
-  async #enqueue(name: string, requests: ChildRequests, state: WaitState, inheritMeta: boolean): Promise<WaitState> {
-    await this.#history.commit(name);
-    if (state.until !== undefined) return this.#checkCount(name, requests, state);
-    const resumeAt = state.count ?? 0;
-    let count = resumeAt;
-    for await (const batch of batchesOf(requests, resumeAt)) {
-      // Cancelling a tree must recognize the children of a clean-up, in order to spare them.
-      if (count > resumeAt || this.#log.inCleanUp) await this.#log.save('children', name, this.#log.stamped<WaitState>({ count }));
-      await this.port.call('addChildren', { name, start: count, requests: batch, inheritMeta });
-      count += batch.length;
-    }
-    return count > resumeAt ? this.#log.stamped<WaitState>({ count }) : { ...state, count };
-  }
-
-  /** An async iterable is not counted, because it usually reads from a database. */
-  #checkCount(name: string, requests: ChildRequests, state: WaitState): WaitState {
-    const count = countOf(requests);
-    if (count === undefined || count === state.count || this.#log.inCleanUp) return state;
-    const problem = `${waitCall('children', name)} now has ${count} requests, but returns the outcomes of the ${state.count} that it has enqueued`;
-    this.port.call('warn', { message: `${problem}. Compute the requests in a step, or give the call a new name` }).catch(() => undefined);
-    return state;
   }
 }
 

@@ -121,7 +121,7 @@ describe('An error of orchd', () => {
     ['timeoutMs', (ctx) => ctx.step('ship', () => 1, { timeoutMs: -1 })],
     ['used twice', (ctx) => ctx.sleep('ship', 0).then(() => step(ctx, 'ship'))],
     ['ms', (ctx) => ctx.sleep('wait', NaN)],
-    ['children[0].id', (ctx) => ctx.children('parts', [{ type: 'child', id: 'x' }])],
+    ['inheritMeta', (ctx) => ctx.children('parts', [{ type: 'child' }], { inheritMeta: 1 as never })],
   ])('about %s fails the job without reaching its catch block', async (text, call) => {
     await w.start((ctx) => call(ctx).catch(() => step(ctx, 'refund')), ONCE);
     expect(await w.finish()).toMatchObject({ state: 'dead', error: { message: expect.stringContaining(text) } });

@@ -62,7 +62,7 @@ export class History {
   async commit(next?: string): Promise<void> {
     for (const [call, state] of this.#undelivered) {
       // The handler is reacting to another failure, perhaps in a `catch` block that also undoes this step.
-      if (this.scheduler.isOvertaken(call) && this.#undelivered.delete(call)) this.#lock(call.name, state, true);
+      if (this.scheduler.isOvertaken(call) && this.#undelivered.delete(call)) this.#lock(call, state, true);
     }
     while (this.#uncommitted.length > 0) {
       const writes = this.#uncommitted.splice(0, WRITES_AT_ONCE);
@@ -77,7 +77,7 @@ export class History {
     if (!state.locked) this.#undelivered.set(call, state);
     await this.scheduler.pause({ call, rank: 'failure', ask: () => Promise.resolve(false) });
     this.#undelivered.delete(call);
-    if (!isPermanent(state)) this.#lock(call.name, state);
+    if (!isPermanent(state)) this.#lock(call, state);
     this.scheduler.noteFailure();
     const error = savedError(state.error);
     this.#delivered.set(error, call.name);
@@ -153,8 +153,12 @@ export class History {
     return this.port.call('actedOnChildren', { name, coversAll: this.port.workflow.steps !== undefined });
   }
 
-  #lock(name: string, state: SavedAttempts, overtaken?: true): void {
-    this.#uncommitted.push(() => this.log.save('attempts', name, { ...state, locked: true, overtaken }));
+  #lock({ kind, name }: Call, state: SavedAttempts, overtaken?: true): void {
+    this.#uncommitted.push(async () => {
+      // The batches before the failure stay enqueued, and the handler may be about to undo their work.
+      if (kind === 'children') await this.#actedOn(name);
+      await this.log.save('attempts', name, { ...state, locked: true, overtaken });
+    });
   }
 }
 

@@ -87,6 +87,8 @@ export interface DurableCalls {
   saveStep: { argument: { key: string; text: string; transaction?: AnyTransaction; place?: StepPlace }; result: void };
   /** Reports the failure, and decides whether and when the step runs again. The caller saves the result. */
   failStep: { argument: FailedAttempt; result: SavedAttempts };
+  /** Whether the job would be dead if this delivery failed now. */
+  isLastAttempt: { argument: object; result: boolean };
   /** Finishes the delivery as if the handler had thrown. The result is true, like that of a `wait` that has started. */
   stop: { argument: { message: string; outcome: HandlerOutcome | null }; result: boolean };
   /** The result is true if the job is now waiting, and false if the handler can continue. */

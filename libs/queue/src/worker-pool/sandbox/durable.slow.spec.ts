@@ -43,6 +43,19 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
+  it('receives an invalid child as a final failure', async () => {
+    f.handler(
+      'main',
+      `export const handle = (job, ctx) => ctx.children('bad', [{ type: 'echo', priority: 10 }]).catch(async (error) => {
+         await ctx.step('refund', () => [job.attempts, error.code]);
+         throw error;
+       });`,
+      { steps: {}, maxAttempts: 2 },
+    );
+    const { id } = await f.dead(await f.enqueue('main'));
+    expect((await f.queue.saved(id, { of: 'steps', name: 'refund' })).values).toMatchObject([{ value: [1, 'invalid_argument'] }]);
+  });
+
   it('gives steps their own attempts and timeouts, keeps the winner of a race, and validates signals', async () => {
     f.handler(
       'main',
