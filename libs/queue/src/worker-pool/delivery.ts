@@ -49,6 +49,8 @@ export class Delivery implements ContextPort {
   exit: ContextPort['exit'] = null;
   hasReturned = false;
   onStepFailed: ContextPort['onStepFailed'];
+  /** Explains that the handler has thrown after a failure that was only replayed. */
+  replayNote: string | undefined;
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
   silentMs: (() => number) | null = null;
   /** Set for a handler in a sandbox, to forward signals to it. */

@@ -58,6 +58,9 @@ export class DurableCallHandler {
     blameStep: async (delivery, { name }) => {
       delivery.times.culprit = name;
     },
+    noteReplay: async (delivery, { note }) => {
+      delivery.replayNote = note;
+    },
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
       return { text: first?.name === key ? first.text : null };

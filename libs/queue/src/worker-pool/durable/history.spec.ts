@@ -5,7 +5,7 @@ import type { WorkflowContext } from '../../handler/durable-context.js';
 import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
 import { silentLog } from '../../logging/log.js';
 import { createTestQueue } from '../../testing/create-test-queue.js';
-import { turns } from '../pool.fixture.js';
+import { turns, until } from '../pool.fixture.js';
 import { HOUR, Workflow } from './workflow.fixture.js';
 
 const ONCE = { steps: { maxAttempts: 1 } };
@@ -87,6 +87,41 @@ it.each([
   }, options);
   await w.finish();
   expect(await w.f.queue.bulk('retry', { type: 'child' })).toMatchObject({ count, skipped: 1 - count });
+});
+
+describe('The stored error of a retried job', () => {
+  const parts = (ctx: WorkflowContext) => ctx.children('parts', [{ type: 'child' }]).results();
+
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>, Error | undefined]>([
+    ["step 'ship'", (ctx) => step(ctx, 'ship', 1), undefined],
+    ['(now done)', parts, undefined],
+    ['(now done)', parts, new Error('incomplete')],
+  ])('reports a replayed failure, which starting over repairs (%#)', async (subject, call, own) => {
+    const seen = new Set<string>();
+    await w.start(
+      (ctx) =>
+        call(ctx).catch(async (error: Error) => {
+          await step(ctx, 'alert');
+          seen.add(error.message);
+          throw own ?? error;
+        }),
+      ONCE,
+    );
+    const first = (await w.finish()).error!.message;
+    await w.f.queue.bulk('retry', { parent: w.id });
+    await until(async () => (await w.f.queue.list({ type: 'child' })).jobs.every(({ state }) => state === 'done'), 'the retried child');
+    const [line, note] = (await retried()).error!.message.split('\n');
+    expect([line, seen.size]).toEqual([first, 1]);
+    expect(note).toContain(`${subject} was only replayed`);
+    expect(note).toContain('start the job over');
+    w.id = (await w.f.queue.startOver(w.id)).id;
+    expect((await w.finish()).state).toBe('done');
+  });
+
+  it('does not advise starting over if a later step has failed again', async () => {
+    await w.start((ctx) => parts(ctx).catch(() => step(ctx, 'refund', 2)), ONCE);
+    expect((await retried()).error!.message).toBe("step 'refund' failed after 1 attempt: refund is down");
+  });
 });
 
 describe('A branch next to a failure', () => {

@@ -38,6 +38,8 @@ export class History {
   readonly #delivered = new Map<unknown, string>();
   /** How often the handler has read the outcomes of each `ctx.children` call. */
   readonly #readings = new Map<string | null, number>();
+  /** Describes the last failure that the handler has received, if it was replayed in spite of a retry. */
+  #lastReplayed: string | undefined;
   readonly #uncommitted: (() => Promise<unknown>)[] = [];
   #committing: Promise<unknown> | undefined;
 
@@ -79,6 +81,7 @@ export class History {
     this.#undelivered.delete(call);
     if (!isPermanent(state)) this.#lock(call, state);
     this.scheduler.noteFailure();
+    this.#lastReplayed = this.#replayedStep(call.name);
     const error = savedError(state.error);
     this.#delivered.set(error, call.name);
     throw error;
@@ -87,6 +90,25 @@ export class History {
   /** Returns the name of the step whose final failure is this error or has caused it. */
   failedStep(thrown: unknown): string | undefined {
     return causesOf(thrown).flatMap((cause) => this.#delivered.get(cause) ?? [])[0];
+  }
+
+  /** Returns a note for the error of a retried job that has received an old failure again. The handler's own error may be unrelated to it. */
+  replayNote(thrown: unknown): string | undefined {
+    const step = this.failedStep(thrown);
+    const replayed = step === undefined ? this.#lastReplayed : this.#replayedStep(step);
+    // A job cannot be started over during its clean-up.
+    if (replayed === undefined || this.log.inCleanUp) return undefined;
+    const target = this.job.parent === undefined ? 'the job' : 'its top-level parent';
+    return (
+      `The ${replayed} was only replayed. A retry cannot change it, because the job has already acted on it. If it caused this error, ` +
+      `start ${target} over (queue.startOver), unless that has been done. Starting over repeats all steps and children in a new job.`
+    );
+  }
+
+  #replayedStep(name: string): string | undefined {
+    const state = this.log.value<SavedAttempts>('attempts', name);
+    const isReplayed = state?.locked && wasRetriedSince(state, this.job, this.log.reserved.get(RESERVED.retried));
+    return isReplayed ? `failure of step '${name}'` : undefined;
   }
 
   /**
@@ -121,6 +143,8 @@ export class History {
       hasFailed = true;
       if (!isReplayed) return current;
       this.scheduler.noteFailure();
+      const wasRetried = log.reserved.has(RESERVED.retried) || current.state === 'done';
+      this.#lastReplayed = saved !== undefined && wasRetried ? `earlier outcome of child ${id} (now ${current.state})` : undefined;
       if (saved !== undefined) return { id, result: null, ...seenChild.read(saved) };
       const text = seenChild.text(current);
       this.#uncommitted.push(() => log.saveReserved(prefix + id, text));

@@ -116,7 +116,8 @@ describe('a step with its own attempts', () => {
     const error = { code: 'discarded', message: "step 'ship' failed after 3 attempts: ship is down" };
     expect(await w.finish()).toMatchObject({ state: 'dead', attempts: 1, error });
     await w.f.queue.retry(w.id);
-    expect([await w.finish(), w.ran]).toMatchObject([{ state: 'dead', error }, ['charge', 'ship', 'ship', 'ship', 'refund']]);
+    const replayed = { ...error, message: expect.stringContaining(`${error.message}\nThe failure of step 'ship' was only replayed`) };
+    expect([await w.finish(), w.ran]).toMatchObject([{ state: 'dead', error: replayed }, ['charge', 'ship', 'ship', 'ship', 'refund']]);
     expect((await w.f.queue.saved(w.id, { of: 'steps' })).values).toContainEqual(
       expect.objectContaining({ kind: 'step', name: 'ship', error: 'ship is down' }),
     );

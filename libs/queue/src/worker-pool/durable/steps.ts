@@ -60,6 +60,8 @@ export class Steps {
   async unwind(thrown: unknown): Promise<unknown> {
     const thrower = causesOf(thrown).flatMap((cause) => this.#throwers.get(cause) ?? [])[0];
     if (thrower !== undefined) void handled(this.port.call('blameStep', { name: thrower }));
+    const note = this.history.replayNote(thrown);
+    if (note !== undefined) void handled(this.port.call('noteReplay', { note }));
     const name = this.history.failedStep(thrown);
     if (name === undefined || (outcomeOf(thrown)?.verb ?? 'discard') !== 'discard') return this.history.plainFailures.unwind(thrown);
     const state = this.log.value<SavedAttempts>('attempts', name)!;

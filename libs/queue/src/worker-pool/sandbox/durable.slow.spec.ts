@@ -43,7 +43,7 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     expect([job.attempts, readFileSync(trace, 'utf8')]).toEqual([1, 'step JobSuspended ']);
   });
 
-  it('receives an invalid child as a final failure', async () => {
+  it('receives an invalid child as a final failure, which a retry only replays', async () => {
     f.handler(
       'main',
       `export const handle = (job, ctx) => ctx.children('bad', [{ type: 'echo', priority: 10 }]).catch(async (error) => {
@@ -54,6 +54,8 @@ describe.each(['thread', 'process'] as const)('a durable handler in a %s', (runI
     );
     const { id } = await f.dead(await f.enqueue('main'));
     expect((await f.queue.saved(id, { of: 'steps', name: 'refund' })).values).toMatchObject([{ value: [1, 'invalid_argument'] }]);
+    await f.queue.retry(id);
+    expect((await f.dead(id)).error!.message).toContain("step 'bad' was only replayed");
   });
 
   it('gives steps their own attempts and timeouts, keeps the winner of a race, and validates signals', async () => {

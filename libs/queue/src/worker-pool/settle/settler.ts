@@ -321,7 +321,9 @@ export class Settler {
     // An error stores only one location, so the last attempt writes more of its stack to the job's log.
     if (isLast && !isDiscarded) for (const frame of stackFrames(thrown)) delivery.progress.log(frame);
     const { retryInMs, message } = isLast ? { retryInMs: 0, ...error } : this.#planRetry(delivery, error.message, thrown);
-    const located = { code: error.code, message, place: this.#locationOf(thrown) };
+    // Dead jobs are grouped by the first line of their error, so the note has a line of its own.
+    const note = isLast && delivery.replayNote ? `\n${delivery.replayNote}` : '';
+    const located = { code: error.code, message: message + note, place: this.#locationOf(thrown) };
     this.#saveProgress(delivery);
     const nack = this.#nack(delivery, located, isFinal ? { dead: true } : { retryInMs }, cancelRequested, thrown);
     this.#send(this.#withFailedSteps(delivery, error.code, nack));
