@@ -58,7 +58,11 @@ function connectPool(
     await storage.open();
     if (!isCopyInSandbox(storage, registry)) pool.start?.();
   };
-  lifecycle.workers = { start: autoStart === false ? undefined : start, stopClaiming: () => pool.stopClaiming?.() };
+  lifecycle.workers = {
+    start: autoStart === false ? undefined : start,
+    hasStarted: () => pool.hasStarted === true,
+    stopClaiming: () => pool.stopClaiming?.(),
+  };
   // A copy must not claim jobs even if the application calls `start()` itself.
   return { onApplicationBootstrap: () => isCopyInSandbox(storage, registry) && pool.stopClaiming?.() };
 }

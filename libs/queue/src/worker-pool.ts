@@ -108,6 +108,11 @@ export class WorkerPool {
     return this.#state === 'draining' || this.#state === 'stopped';
   }
 
+  /** @internal Whether the pool has been started or drained. */
+  get hasStarted(): boolean {
+    return this.#state !== 'new';
+  }
+
   /** The clock from the options, or the system clock. */
   get clock(): Clock {
     return this.#settings.clock;

@@ -9,6 +9,7 @@ import { nestLog } from './nest-log.js';
 const INIT_WAIT_MS = 3000;
 /** Bootstrap hooks that have used the queue and take longer than this may be waiting for a job. */
 const HOOK_WAIT_MS = 5000;
+const REMINDER_MS = 60_000;
 const WAITING_METHODS = ['enqueueAndWait', 'waitFor', 'result', 'untilEmpty'];
 /** A hook that only sets up schedules and queues does not wait for a job. */
 const SETUP_METHODS = ['put', 'pause', 'resume', 'delete'];
@@ -16,7 +17,10 @@ const NOT_INITIALIZED =
   'the Nest application has not been initialized. Call app.init() or app.listen() before using the queue. ' +
   'A provider must use it in a hook such as onModuleInit instead of its factory';
 const EARLY_WAIT = 'No worker of this process runs during onModuleInit. Wait for jobs in onApplicationBootstrap instead';
-const SLOW_HOOKS = `The onApplicationBootstrap hooks have not finished after ${HOOK_WAIT_MS} ms`;
+const slowHooks = (ms: number): string => `The onApplicationBootstrap hooks have not finished after ${ms} ms`;
+const NO_WORKERS =
+  'No job runs until they have. If a hook never finishes or waits for a scheduled run, inject WorkerPool and call this.workerPool.start() ' +
+  'in that hook, once it is safe to run jobs';
 
 type Methods = Record<string, (...args: unknown[]) => unknown>;
 type SyncMethod<T> = {
@@ -27,7 +31,7 @@ type SyncMethod<T> = {
 @Injectable()
 export class Lifecycle {
   /** `WorkerPoolModule` sets this. `start` is absent if the application starts the workers itself. */
-  workers: { start?: () => Promise<void>; stopClaiming(): void } | undefined;
+  workers: { start?: () => Promise<void>; hasStarted(): boolean; stopClaiming(): void } | undefined;
   #phase: 'created' | 'init' | 'bootstrap' | 'finished' = 'created';
   /** These release the waiting calls, clear the timers and remove the wrappers. */
   readonly #onFinish: (() => void)[] = [];
@@ -71,9 +75,11 @@ export class Lifecycle {
     const start = this.workers?.start;
     if (!start) return;
     this.#hookTimer = this.#after(HOOK_WAIT_MS, () => {
-      const log = nestLog('WorkerPool');
-      if (!this.#isUsedByHooks) return log.warn(`${SLOW_HOOKS}. No job runs until they have`);
-      log.warn(`${SLOW_HOOKS} and may be waiting for a job, so the workers do not wait for them. To prevent that, set autoStart: false`);
+      if (this.workers?.hasStarted()) return;
+      if (!this.#isUsedByHooks) return this.#remind(HOOK_WAIT_MS);
+      nestLog('WorkerPool').warn(
+        `${slowHooks(HOOK_WAIT_MS)} and may be waiting for a job, so the workers do not wait for them. To prevent that, set autoStart: false`,
+      );
       // `afterBootstrap` tries again, and reports the error.
       start().catch(() => undefined);
     });
@@ -88,6 +94,14 @@ export class Lifecycle {
     this.#finish();
     this.workers?.stopClaiming();
     this.#storageModule()?.onModuleDestroy();
+  }
+
+  /** No timer can start the workers here, because jobs would overtake a hook that runs a long migration. */
+  #remind(waitedMs: number): void {
+    if (this.workers?.hasStarted()) return;
+    nestLog('WorkerPool').warn(`${slowHooks(waitedMs)}. ${NO_WORKERS}`);
+    // If a hook throws, nothing clears this timer, and the process must still be able to exit.
+    this.#after(REMINDER_MS, () => this.#remind(waitedMs + REMINDER_MS)).unref();
   }
 
   /** Returns what a call has to wait for, if anything. */
