@@ -6,7 +6,7 @@ const QUEUE = '^libs/queue/src';
 /** The code that runs inside a handler thread or process. */
 const CHILD_SIDE = `${QUEUE}/worker-pool/sandbox/child-side/`;
 /** The files that the child side shares with the main process. */
-const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|job-context|context-errors|durable-context|failure-text|observable|payload-rules|step-options|with-schemas)|job/(job|progress|schema(-issues)?|(json|result)-text)|saved/(reserved|step-(format|note))|worker-pool/(run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|history|(outcome|pause)-order|scheduler|shape-warnings|signal-waits|steps|step-(attempt|failures|log))))[.]ts$`;
+const LIGHT = `${QUEUE}/(real-timers|backoff/checked-delay|handler/(handler(-outcome)?|job-context|context-errors|durable-context|failure-text|observable|payload-rules|step-options|with-schemas)|job/(job|progress|schema(-issues)?|(json|result)-text)|saved/(reserved|step-(format|note))|worker-pool/(run/(handler-context|context-port|progress-buffer)|durable/(children|durable-methods|fan-out|history|(outcome|pause)-order|scheduler|shape-warnings|signal-waits|steps|step-(attempt|failures|log))))[.]ts$`;
 /** Published for applications' tests. Production code never imports it. */
 const QUEUE_TESTING = `${QUEUE}/testing/`;
 const HEALTH = '^libs/health/src';

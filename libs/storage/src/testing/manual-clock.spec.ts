@@ -55,6 +55,7 @@ describe('ManualClock', () => {
   it('rounds a fractional delay up to a whole millisecond, as the system clock does', () => {
     const clock = new ManualClock();
     const fired = jest.fn();
+    clock.advance(1000); // Adding the delay to this time would not change it.
     clock.setTimer(1e-14, fired);
     clock.advance(0);
     expect(fired).not.toHaveBeenCalled();
