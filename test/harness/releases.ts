@@ -8,7 +8,7 @@ import type * as current from 'orchd';
 import type { createStorage } from 'orchd/storage';
 import type { Need } from './describe-with.js';
 
-const COMMITS = { '0.4.0': 'f4bfb7b', '0.5.0': 'fcfe8fe' };
+const COMMITS = { '0.4.0': 'f4bfb7b', '0.5.0': 'fcfe8fe', '0.6.0': '413111a' };
 const ROOT = join(import.meta.dirname, '../..');
 const ENTRY = `export * from './libs/queue/src/standalone/index.ts'; export { createStorage } from './libs/storage/src/storage.factory.ts';`;
 /** A commit never changes, so a bundle stays valid until this file does. */

@@ -95,7 +95,7 @@ export function stepSummary(
   maxLength: number,
 ): string {
   const { kind, value, error } = step;
-  const { until, count } = Object(value) as { until?: number; count?: number };
+  const { until, count = 0 } = Object(value) as { until?: number; count?: number };
   // The `until` of children is left out, because it is 100 years ahead if they have no timeout.
   if (kind === 'children') return `added ${count} ${count === 1 ? 'child' : 'children'}`;
   if (kind === 'sleep') return `sleep until ${new Date(until ?? 0).toJSON()}`;

@@ -108,9 +108,20 @@ export function culpritValue(name: string): { key: string; text: string } {
   return { key: CULPRIT_PREFIX + hash('sha256', stringify(name), 'base64url'), text: `${stringify(name)}\n` };
 }
 
+const FAILED_CALL = 'failed:';
+
+/**
+ * The value of a `ctx.children` call whose failure the handler has acted on. Workers up to version 0.6.0 do not replay that failure, and would
+ * enqueue the children after the undo. The text is not JSON, so their call fails instead.
+ */
+export function failedChildrenValue(name: string, json = ''): { key: string; text: string } {
+  return { key: stepKey('children', name), text: stepText(name, FAILED_CALL + json) };
+}
+
 /** The inverse of `stepKey` and `stepText`. A value that other software has saved is read as a step with its stored name. */
 export function readStep(key: string, text: string): Step {
   const [, kind = 'step', separator, name = key] = KEY.exec(key) ?? [];
   const end = separator === '#' ? text.indexOf('\n') : -1;
-  return { kind: kind as StoredKind, name: end < 0 ? name : String(parseStored(text.slice(0, end))), json: text.slice(end + 1) };
+  const start = end + 1 + (kind === 'children' && text.startsWith(FAILED_CALL, end + 1) ? FAILED_CALL.length : 0);
+  return { kind: kind as StoredKind, name: end < 0 ? name : String(parseStored(text.slice(0, end))), json: text.slice(start) };
 }

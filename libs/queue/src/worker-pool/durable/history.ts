@@ -3,7 +3,7 @@ import type { ChildOutcome } from '../../handler/durable-context.js';
 import { causesOf } from '../../handler/failure-text.js';
 import type { Job } from '../../job/job.js';
 import { RESERVED, seenChild, wasRetriedSince } from '../../saved/reserved.js';
-import type { SavedAttempts } from '../../saved/step-format.js';
+import { failedChildrenValue, type SavedAttempts } from '../../saved/step-format.js';
 import type { ContextPort } from '../run/context-port.js';
 import { OutcomeOrder } from './outcome-order.js';
 import type { Call } from './pause-order.js';
@@ -179,8 +179,11 @@ export class History {
 
   #lock({ kind, name }: Call, state: SavedAttempts, overtaken?: true): void {
     this.#uncommitted.push(async () => {
-      // The batches before the failure stay enqueued, and the handler may be about to undo their work.
-      if (kind === 'children') await this.#actedOn(name);
+      if (kind === 'children') {
+        // The batches before the failure stay enqueued, and the handler may be about to undo their work.
+        await this.#actedOn(name);
+        await this.port.call('saveStep', failedChildrenValue(name, this.log.get(kind, name)));
+      }
       await this.log.save('attempts', name, { ...state, locked: true, overtaken });
     });
   }
