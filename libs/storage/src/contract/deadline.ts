@@ -1,0 +1,29 @@
+import { inCleanContext } from './clean-context.js';
+import { MAX_TIMER_MS } from './clock.js';
+import { clearImmediate, clearTimeout, setImmediate, setTimeout } from './real-time.js';
+
+/** A deadline is counted in this many steps. However long the event loop is blocked, that uses up only one of them. */
+const STEPS = 10;
+
+/**
+ * Calls `onExpired` when a server has had `ms` of real time to respond, and returns a function that cancels the deadline. The wait does not
+ * keep the process alive.
+ *
+ * A plain timer would blame the server for a blocked event loop. It fires before the reply is read, and possibly before the request or the
+ * next step of a handshake was even sent. This deadline leaves out most of the blocked time, and expires only after sockets have been read.
+ */
+export function setDeadline(ms: number, onExpired: () => void): () => void {
+  const stepMs = Math.min(Math.ceil(ms / STEPS), MAX_TIMER_MS);
+  let leftMs = ms;
+  let afterReading: NodeJS.Immediate | undefined;
+  const step = (): void => {
+    leftMs -= stepMs;
+    if (leftMs > 0) timer.refresh();
+    else afterReading = setImmediate(onExpired);
+  };
+  const timer: NodeJS.Timeout = inCleanContext(() => setTimeout(step, stepMs).unref());
+  return () => {
+    clearTimeout(timer);
+    clearImmediate(afterReading);
+  };
+}
