@@ -1,4 +1,5 @@
 import pg from 'pg';
+import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
 import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
 import type { Database } from '../postgres-options.js';
@@ -39,12 +40,16 @@ export async function connectClient(database: Database, signal?: AbortSignal): P
   const abort = (): unknown => client.connection.stream.destroy();
   signal?.addEventListener('abort', abort);
   client.once('end', () => signal?.removeEventListener('abort', abort));
+  const timeoutMs = connectTimeoutMs(database.url);
+  const cancelDeadline = timeoutMs > 0 ? destroyAfter(client, timeoutMs, 'timeout expired') : undefined;
   try {
     await client.connect();
     return client;
   } catch (error) {
     client.connection.stream.destroy();
     throw connectionError(error);
+  } finally {
+    cancelDeadline?.();
   }
 }
 
@@ -62,7 +67,6 @@ function createClient({ url, password }: Database): pg.Client {
     client = new pg.Client({
       connectionString: urlForDriver(url),
       application_name: 'orchd',
-      connectionTimeoutMillis: connectTimeoutMs(url),
       query_timeout: RESPONSE_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
@@ -74,8 +78,32 @@ function createClient({ url, password }: Database): pg.Client {
   // These cannot go in the config above, where `pg.defaults.binary` and the URL's password (even an empty one) would override them.
   Object.assign(client, { binary: false });
   if (password) Object.assign(client, { password: typeof password === 'string' ? password : () => fetchPassword(password) });
+  replaceQueryTimeout(client);
   // The query that fails reports the error. Without a listener, the event would crash the process.
   return client.on('error', () => undefined);
+}
+
+/** Enforces `query_timeout` with a deadline. After a blocked event loop, the timer of `pg` would fail a query whose reply has arrived. */
+function replaceQueryTimeout(client: pg.Client): void {
+  const { connectionParameters } = client as unknown as { connectionParameters: { query_timeout: unknown } };
+  const defaultMs = Number(connectionParameters.query_timeout) || RESPONSE_TIMEOUT_MS;
+  connectionParameters.query_timeout = 0;
+  // A tracer may patch the prototype at any time, so the method is looked up for each query.
+  const prototype = Object.getPrototypeOf(client) as { query(...args: unknown[]): unknown };
+  let cancelDeadline: (() => void) | undefined;
+  const query = (config: { readonly query_timeout?: number }, ...rest: unknown[]): unknown => {
+    const ownMs = config.query_timeout;
+    cancelDeadline?.();
+    if (!client.connection.stream.destroyed) cancelDeadline = destroyAfter(client, ownMs ?? defaultMs, 'Query read timeout');
+    return prototype.query.call(client, ownMs === undefined ? config : { ...config, query_timeout: 0 }, ...rest);
+  };
+  Object.assign(client, { query });
+  client.on('drain', () => cancelDeadline?.()).on('end', () => cancelDeadline?.());
+}
+
+/** Fails whatever the client is waiting for, unless the returned function is called in time. */
+function destroyAfter(client: pg.Client, ms: number, message: string): () => void {
+  return setDeadline(ms, () => client.connection.stream.destroy(new Error(message)));
 }
 
 async function fetchPassword(password: () => string | Promise<string>): Promise<string> {

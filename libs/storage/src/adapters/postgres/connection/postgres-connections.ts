@@ -6,13 +6,14 @@ import { ConnectionPool } from './connection-pool.js';
 import { setUpOwnSession } from './poolers.js';
 import { runPrepared, runScript, runTogether, shapeOf, type RowShape } from './prepared-call.js';
 import type { Database } from '../postgres-options.js';
-import { connectionError, isOutage, isReadOnly, isRejection, isUnsent, isWorthRetrying, statementError } from './server-errors.js';
+import { connectionError, isIdleTimeout, isNetworkFailure, isOutage, isReadOnly, isRejection, isUnsent } from './server-errors.js';
+import { isWorthRetrying, statementError } from './server-errors.js';
 import { COMMIT_LOCALLY, FREE_PLANS, raiseTick, SESSION_SETTINGS, TRANSACTION_SETTINGS } from './session.sql.js';
 import { forVersion, inSchema, type Lane, type Statement } from './statement.sql.js';
 
 export interface ConnectionOptions extends Database {
   readonly connections: number;
-  /** Whether a statement is sent together with the `BEGIN` and `COMMIT` around it. Default: true. */
+  /** Whether a statement is sent together with the `BEGIN` before it. Default: true. */
   readonly pipeline?: boolean;
   /** The connection that has checked the server. If it owns its session, it already has the settings. The first call takes it over. */
   readonly first?: Pick<Connection, 'client' | 'ownsSession'>;
@@ -36,6 +37,8 @@ interface Connection {
   mayHaveCommitted: boolean;
   /** Whether the current call committed locally, but its wait for the synchronous standby was cancelled. */
   skippedStandby: boolean;
+  /** The first error that arrived between two statements. */
+  lostBecause?: Error;
   close(): Promise<void>;
 }
 
@@ -70,8 +73,9 @@ export class PostgresConnections {
       const isPlannedScan = lane === 'scan' && statement.name === undefined;
       const mayPipeline = this.options.pipeline !== false || statement.isSelfContained;
       if (isPlannedScan || (needsBegin && !mayPipeline)) return this.#transact(connection, lane, (run) => run(statement, values));
+      if (needsBegin) return this.#transactPipelined(connection, statement, values);
       connection.mayHaveCommitted = lane !== 'read';
-      return needsBegin ? this.#transactAtOnce(connection, statement, values) : this.#send(connection, statement, values);
+      return this.#send(connection, statement, values);
     });
   };
 
@@ -98,21 +102,27 @@ export class PostgresConnections {
     try {
       this.#recordTick(connection, lane, await runScript(client, this.#begin(connection, lane)));
       const result = await work((statement, values = []) => this.#send(connection, statement, values));
-      connection.mayHaveCommitted = lane !== 'read';
-      await client.query('COMMIT');
+      await commit(connection, lane);
       return result;
     } catch (error) {
       return rollBack(connection, error);
     }
   }
 
-  async #transactAtOnce<R>(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+  async #transactPipelined<R>(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    const { client, ownsSession } = connection;
+    const { lane, mayCommitLate, isSelfContained } = statement;
     const { text } = this.#queriesFor(statement).sharedSession;
+    // A busy pooler still forwards what it has queued after the client has given up, so COMMIT has to wait for the reply (ADR 0067).
+    const commitsAtOnce = ownsSession || lane === 'read' || mayCommitLate === true || isSelfContained === true;
     // On its own session the statement commits by itself. `orchd migrate` recognizes a session by the schema in its last statement.
-    const [before, after] = connection.ownsSession ? [this.#raiseTickAlone(), []] : [this.#begin(connection, statement.lane), ['COMMIT']];
+    const before = ownsSession ? this.#raiseTickAlone() : this.#begin(connection, lane);
+    const after = commitsAtOnce && !ownsSession ? ['COMMIT'] : [];
     try {
-      const results = await runTogether(connection.client, before, text, values, after);
-      this.#recordTick(connection, statement.lane, results);
+      connection.mayHaveCommitted = commitsAtOnce && lane !== 'read';
+      const results = await runTogether(client, before, text, values, after);
+      this.#recordTick(connection, lane, results);
+      if (!commitsAtOnce) await commit(connection, lane);
       return results.at(-1 - after.length) as R[];
     } catch (error) {
       return rollBack(connection, error);
@@ -163,15 +173,23 @@ export class PostgresConnections {
         throw new OrchdError('outcome_unknown', 'PostgreSQL committed locally, but the wait for its synchronous standby was cancelled');
       } catch (error) {
         isBroken = !isRejection(error);
-        if (isBroken) throw connection.mayHaveCommitted && !isUnsent(error) ? statementError(error) : connectionError(error);
-        // After a switchover, the old primary may keep running read-only while the address already leads to the new one.
-        if (isReadOnly(error)) this.#pool.renew();
-        const mayRetry = isReadOnly(error) ? tries === 1 : isWorthRetrying(error) && tries < MAX_TRIES;
-        if (!mayRetry) throw statementError(error);
+        this.#throwUnlessRetryable(connection, error, tries);
       } finally {
         this.#pool.release(connection, lane, { isBroken });
       }
     }
+  }
+
+  #throwUnlessRetryable(connection: Connection, error: unknown, tries: number): void {
+    // The server has rolled back, usually because the event loop was blocked in the middle of the transaction.
+    if ([error, connection.lostBecause].some(isIdleTimeout) && tries < MAX_TRIES) return;
+    // The idle connections have probably been cut too, and each would take a timeout to find that out.
+    if (isNetworkFailure(error)) this.#pool.closeIdle();
+    if (!isRejection(error)) throw connection.mayHaveCommitted && !isUnsent(error) ? statementError(error) : connectionError(error);
+    // After a switchover, the old primary may keep running read-only while the address already leads to the new one.
+    if (isReadOnly(error)) this.#pool.renew();
+    const mayRetry = isReadOnly(error) ? tries === 1 : isWorthRetrying(error) && tries < MAX_TRIES;
+    if (!mayRetry) throw statementError(error);
   }
 
   async #connect(onLost: (connection: Connection) => void): Promise<Connection> {
@@ -187,7 +205,10 @@ export class PostgresConnections {
       skippedStandby: false,
       close: () => closeClient(client),
     };
-    client.on('error', () => onLost(connection));
+    client.on('error', (error) => {
+      connection.lostBecause ??= error;
+      onLost(connection);
+    });
     // The message may be translated, but the name of the C function is not.
     client.on('notice', ({ routine }) => (connection.skippedStandby ||= routine === 'SyncRepWaitForLSN'));
     try {
@@ -233,6 +254,11 @@ export class PostgresConnections {
  */
 function needsTick({ ownsSession, hasRaisedTick }: Connection, lane: Lane): boolean {
   return (lane === 'worker' || lane === 'write') && !(ownsSession && hasRaisedTick);
+}
+
+function commit(connection: Connection, lane: Lane): Promise<unknown> {
+  connection.mayHaveCommitted = lane !== 'read';
+  return connection.client.query('COMMIT');
 }
 
 /** Rethrows the error. Unless the server has rejected a statement, the pool closes the connection, which also rolls back. */

@@ -152,19 +152,22 @@ describePostgres('behind PgBouncer', () => {
   }
 
   itWithPgBouncer.each([
-    { route: 'direct', query: '', start: 4, call: 1 },
-    { route: 'pooled', query: '?pool_mode=transaction', start: 4, call: 1 },
-    { route: 'pooled', query: '?pool_mode=transaction&pipeline=false', start: 8, call: 3 },
-  ])('takes $start round trips to connect and enqueue, and $call for each call ($route$query)', async ({ route, query, start, call }) => {
-    await withWire(route === 'direct' ? server.url() : await pooler('transaction'), query, async (adapter, { links }) => {
-      await adapter.enqueue([JOB]);
-      expect(links.map(({ roundTrips }) => roundTrips)).toEqual([start]);
-      const [job] = await adapter.claim(CLAIM);
-      await adapter.ack(job!);
-      expect(await adapter.get(job!.id)).toMatchObject({ state: 'done' });
-      expect(links[0]!.roundTrips).toBe(start + 3 * call);
-    });
-  });
+    { route: 'direct', query: '', start: 4, write: 1, read: 1 },
+    { route: 'pooled', query: '?pool_mode=transaction', start: 5, write: 2, read: 1 },
+    { route: 'pooled', query: '?pool_mode=transaction&pipeline=false', start: 8, write: 3, read: 3 },
+  ])(
+    'takes $start round trips to connect and enqueue, and $write for a write ($route$query)',
+    async ({ route, query, start, write, read }) => {
+      await withWire(route === 'direct' ? server.url() : await pooler('transaction'), query, async (adapter, { links }) => {
+        await adapter.enqueue([JOB]);
+        expect(links.map(({ roundTrips }) => roundTrips)).toEqual([start]);
+        const [job] = await adapter.claim(CLAIM);
+        await adapter.ack(job!);
+        expect(await adapter.get(job!.id)).toMatchObject({ state: 'done' });
+        expect(links[0]!.roundTrips).toBe(start + 2 * write + read);
+      });
+    },
+  );
 
   itWithPgBouncer("enqueues before it has detected the pooler's mode, and polls if the detection fails", async () => {
     await withWire(await pooler('session'), '?connect_timeout=0', async (adapter, wire) => {
@@ -175,7 +178,7 @@ describePostgres('behind PgBouncer', () => {
         };
       });
       await adapter.enqueue([JOB]);
-      expect(wire.links.map(({ roundTrips }) => roundTrips)).toEqual([4]);
+      expect(wire.links.map(({ roundTrips }) => roundTrips)).toEqual([5]);
       (await detection).destroy();
       expect(await adapter.claim(CLAIM)).toHaveLength(1);
       expect(adapter.health().missesBroadcasts).toBe(true);

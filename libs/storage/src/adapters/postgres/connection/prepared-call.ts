@@ -67,7 +67,7 @@ export function runTogether(
  * Tracers read `name` and `text`. The name must be defined even if it is empty, or OpenTelemetry may replace this object with a plain query.
  */
 class Call implements pg.Submittable {
-  /** The client sets this, and wraps it to enforce its timeout. */
+  /** The client sets this. */
   callback!: Callback;
   readonly #results: unknown[][] = [];
   #rows: unknown[] = [];

@@ -4,6 +4,7 @@ import { hasCode, OrchdError, type ErrorCode, type Lease } from '../../../contra
 const UNIQUE_VIOLATION = '23505';
 const READ_ONLY = '25006';
 const NO_TRANSACTION = '25P01';
+const IDLE_IN_TRANSACTION_TIMEOUT = '25P03';
 const SERIALIZATION_FAILURE = '40001';
 const DEADLOCK = '40P01';
 const DISK_FULL = '53100';
@@ -68,6 +69,8 @@ export const isDuplicate = (error: unknown): boolean => causeState(error) === UN
 export const isLocked = (error: unknown): boolean => causeState(error) === LOCK_NOT_AVAILABLE;
 export const isOverLimit = (error: unknown): boolean => causeState(error) === PROGRAM_LIMIT_EXCEEDED;
 export const isReadOnly = (error: unknown): boolean => sqlState(error) === READ_ONLY;
+export const isIdleTimeout = (error: unknown): boolean => sqlState(error) === IDLE_IN_TRANSACTION_TIMEOUT;
+export const isNetworkFailure = (error: unknown): boolean => !(error instanceof OrchdError) && sqlState(error) === '';
 export const isUnsent = (error: unknown): boolean => POOLER_HAS_NO_SERVER.test(messageOf(error));
 export const isWorthRetrying = (error: unknown): boolean => [DEADLOCK, SERIALIZATION_FAILURE].includes(sqlState(error));
 export const isConnectionLimit = (error: unknown): boolean =>

@@ -15,13 +15,15 @@ export interface Statement {
   readonly name?: string;
   readonly lane: Lane;
   readonly text: string;
+  /** The statement is harmless if it runs after its caller has given up, so it is sent with its commit even behind a pooler. */
+  readonly mayCommitLate?: true;
   /** Even with `pipeline=false`, the statement is sent with its commit, so its locks are not held during a round trip. It has no values. */
   readonly isSelfContained?: true;
 }
 
 /** Declares a named statement, like SQL's `PREPARE name AS text`. The text is fixed, and each call passes its values as `$1`, `$2` and so on. */
-export function prepare(name: string, lane: Lane): { as(text: string): Statement } {
-  return { as: (text) => ({ name, lane, text }) };
+export function prepare(name: string, lane: Lane, options?: Pick<Statement, 'mayCommitLate'>): { as(text: string): Statement } {
+  return { as: (text) => ({ name, lane, text, ...options }) };
 }
 
 /** The server's clock in epoch ms. To compare it with an indexed column, write `(SELECT ${NOW})`, so that the clock is only read once. */

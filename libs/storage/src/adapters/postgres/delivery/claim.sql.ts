@@ -182,6 +182,7 @@ export const CLAIM_FROM_BOOKMARKS = prepare('orchd_claim_from_bookmarks', 'worke
  */
 export const promote = (bookmark: number): Statement => ({
   lane: 'worker',
+  mayCommitLate: true,
   text: `
 SELECT pg_advisory_xact_lock(hashtextextended('orchd.promote', 0));
 WITH due AS MATERIALIZED (

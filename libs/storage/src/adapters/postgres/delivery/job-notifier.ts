@@ -82,8 +82,6 @@ export class JobNotifier {
     if (client === null) return this.#reconnectLater();
     if (!this.#isRunning) return closeClient(client);
     this.#client = client;
-    // A process that has only waited for a result must be able to exit.
-    (client as pg.Client & { unref(): void }).unref();
     client.on('notification', ({ channel, payload = '' }) => this.#channels.get(channel)?.receive(payload));
     client.on('error', () => void this.#drop(client));
     await setUpOwnSession(client, this.options.database, NO_IDLE_TIMEOUT).catch(() => this.#drop(client));
@@ -97,9 +95,12 @@ export class JobNotifier {
 
   /** Drops the connection if the query fails. */
   async #query<R extends pg.QueryResultRow>(query: string | pg.QueryConfig): Promise<R | undefined> {
-    const client = this.#client;
+    const client = this.#client as (pg.Client & { ref(): void; unref(): void }) | null;
     if (client === null) return undefined;
+    client.ref();
     const result = await client.query<R>(query).catch(() => this.#drop(client));
+    // A process that has only waited for a result must be able to exit.
+    client.unref();
     return result?.rows?.[0];
   }
 

@@ -39,7 +39,7 @@ FROM (
 ) AS holders WHERE xid IS NOT NULL`;
 
 /** Polls for all waiting claims of a process that receives no notifications. */
-export const SWEEP = prepare('orchd_sweep', 'worker').as(`SELECT ${QUEUES_TO_POLL}`);
+export const SWEEP = prepare('orchd_sweep', 'worker', { mayCommitLate: true }).as(`SELECT ${QUEUES_TO_POLL}`);
 
 /** The processes of an older version would treat an expired pause as unlimited. */
 const DELETE_EXPIRED_PAUSES = `,
@@ -59,7 +59,7 @@ expired AS (
  * whether other commits have been waiting for one for several seconds. The probe also returns the schema's version and the ages of the oldest
  * hint and snapshot, and deletes expired pauses, expired times of groups and the rows of processes that are gone.
  */
-export const PROBE = prepare('orchd_probe', 'worker').as(`
+export const PROBE = prepare('orchd_probe', 'worker', { mayCommitLate: true }).as(`
 WITH written AS (
   INSERT INTO orchd.idle (queue, process, until) SELECT queue, $6::text, ${NOW} + $7::bigint FROM unnest(''::text || $1::text[]) AS queue
   ON CONFLICT (queue, process) DO UPDATE SET until = excluded.until
