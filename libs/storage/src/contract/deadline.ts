@@ -6,13 +6,13 @@ import { clearImmediate, clearTimeout, setImmediate, setTimeout } from './real-t
 const STEPS = 10;
 
 /**
- * Calls `onExpired` when a server has had `ms` of real time to respond, and returns a function that cancels the deadline. The wait does not
- * keep the process alive.
+ * Calls `onExpired` when a server has had `ms` of real time to respond, and returns a function that cancels the deadline. The wait keeps the
+ * process alive only if `ref` is set.
  *
  * A plain timer would blame the server for a blocked event loop. It fires before the reply is read, and possibly before the request or the
  * next step of a handshake was even sent. This deadline leaves out most of the blocked time, and expires only after sockets have been read.
  */
-export function setDeadline(ms: number, onExpired: () => void): () => void {
+export function setDeadline(ms: number, onExpired: () => void, { ref = false } = {}): () => void {
   const stepMs = Math.min(Math.ceil(ms / STEPS), MAX_TIMER_MS);
   let leftMs = ms;
   let afterReading: NodeJS.Immediate | undefined;
@@ -21,7 +21,8 @@ export function setDeadline(ms: number, onExpired: () => void): () => void {
     if (leftMs > 0) timer.refresh();
     else afterReading = setImmediate(onExpired);
   };
-  const timer: NodeJS.Timeout = inCleanContext(() => setTimeout(step, stepMs).unref());
+  const timer: NodeJS.Timeout = inCleanContext(() => setTimeout(step, stepMs));
+  if (!ref) timer.unref();
   return () => {
     clearTimeout(timer);
     clearImmediate(afterReading);

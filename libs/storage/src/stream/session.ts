@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { InvalidArgumentError, OrchdError, type ClaimRequest, type JobRecord } from '../contract/index.js';
-import { clearTimeout, setTimeout } from '../contract/real-time.js';
+import { setDeadline } from '../contract/deadline.js';
 import { SAVED_PAGE_BYTES } from '../contract/saved-values.js';
 import { Channel, type Message } from './channel.js';
 import { CALLS, MAX_LINE_BYTES, restoreOmitted, toWireError, type CallName, type Notice } from './protocol.js';
@@ -88,9 +88,9 @@ export class Session {
   async #close(problem: string | undefined): Promise<void> {
     this.#stopServing();
     const isIdle = await new Promise<boolean>((resolve) => {
-      const timer = setTimeout(() => resolve(false), FINISH_MS);
+      const cancelDeadline = setDeadline(FINISH_MS, () => resolve(false), { ref: true });
       this.#onIdle = () => {
-        clearTimeout(timer);
+        cancelDeadline();
         resolve(true);
       };
       if (this.#running + this.#claims.size === 0) this.#onIdle();
@@ -98,8 +98,8 @@ export class Session {
     if (isIdle) this.#channel.send(JSON.stringify([0, { type: 'bye', problem } satisfies Notice]));
     this.#channel.flush();
     this.socket.end();
-    const linger = setTimeout(() => this.socket.destroy(), LINGER_MS);
-    void this.closed.then(() => clearTimeout(linger));
+    const stopLingering = setDeadline(LINGER_MS, () => this.socket.destroy(), { ref: true });
+    void this.closed.then(stopLingering);
   }
 
   #stopServing(): void {

@@ -1,7 +1,8 @@
 import { checkAckBroadcast } from '../contract/ack-options.js';
+import { setDeadline } from '../contract/deadline.js';
 import type { BroadcastListener, ClaimRequest, JobRecord, Lease, StorageCapabilities, StorageEvent } from '../contract/index.js';
 import { hasCode, type StorageHealth } from '../contract/index.js';
-import { clearInterval, clearTimeout, setInterval, setTimeout, sleep } from '../contract/real-time.js';
+import { clearInterval, setInterval, setTimeout, sleep } from '../contract/real-time.js';
 import { BroadcastListeners } from '../contract/shared-records.js';
 import type { Message } from './channel.js';
 import type { Connection } from './connection.js';
@@ -225,9 +226,9 @@ export class StorageClient {
   /** Resolves with true if it gave up waiting. */
   #untilIdle(): Promise<boolean> {
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(true), CLOSE_MS);
+      const cancelDeadline = setDeadline(CLOSE_MS, () => resolve(true), { ref: true });
       this.#onIdle = () => {
-        clearTimeout(timer);
+        cancelDeadline();
         setTimeout(() => resolve(false), 0);
       };
     });

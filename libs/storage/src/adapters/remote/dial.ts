@@ -1,8 +1,8 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { Socket } from 'node:net';
+import { setDeadline } from '../../contract/deadline.js';
 import { OrchdError } from '../../contract/index.js';
-import { clearTimeout, setTimeout } from '../../contract/real-time.js';
 import { Connection } from '../../stream/connection.js';
 import { STREAM_PROTOCOL } from '../../stream/protocol.js';
 
@@ -27,7 +27,7 @@ export class NoRouteError extends RejectedError {}
 export async function dial(target: Target, closed: AbortSignal): Promise<Connection> {
   const stop = new AbortController();
   const abort = (): void => stop.abort();
-  const timer = setTimeout(abort, DIAL_MS).unref();
+  const cancelDeadline = setDeadline(DIAL_MS, abort);
   closed.addEventListener('abort', abort);
   if (closed.aborted) abort();
   try {
@@ -39,7 +39,7 @@ export async function dial(target: Target, closed: AbortSignal): Promise<Connect
     const reason = stop.signal.aborted ? 'there was no response' : message.trim() || code;
     throw new Failure('storage_unavailable', `cannot connect to ${target.url.href}: ${reason}`, { cause });
   } finally {
-    clearTimeout(timer);
+    cancelDeadline();
     closed.removeEventListener('abort', abort);
   }
 }

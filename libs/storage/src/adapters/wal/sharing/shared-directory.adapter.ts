@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
+import { setDeadline } from '../../../contract/deadline.js';
 import { hasCode, OrchdError, type Durability, type StorageCapabilities, type StorageHealth } from '../../../contract/index.js';
 import { clearInterval, setInterval, sleep } from '../../../contract/real-time.js';
 import { DEFAULT_OUTAGE_WAIT_MS } from '../../../settings/storage.settings.js';
@@ -156,8 +157,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
     let hasWarned = false;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       try {
-        // A frozen owner accepts the connection but sends nothing, which must not block `close` or outlast `lockWaitMs`.
-        return await this.#join(() => AbortSignal.timeout(WARN_AFTER_MS));
+        return await this.#join(() => this.#connectInTime());
       } catch (error) {
         const waitedMs = performance.now() - startMs;
         if (!hasCode(error, 'storage_locked') || waitedMs >= lockWaitMs) throw error;
@@ -172,7 +172,7 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
 
   async #takeOverOrConnect(signal: AbortSignal): Promise<Connection> {
     try {
-      return (await this.#join(() => signal))!;
+      return (await this.#join(() => this.#connect(signal)))!;
     } catch (error) {
       const isTemporary = signal.aborted || hasCode(error, 'storage_locked') || hasCode(error, 'storage_full');
       if (!isTemporary) this.#fail(error as Error);
@@ -184,16 +184,22 @@ export class SharedDirectoryAdapter extends ForwardingAdapter {
    * Connects to the owner, or else becomes the owner. The owner connects to itself, so that its pending claims and subscriptions are repeated like those of any
    * client. Resolves with null if there are no sockets. Rejects with `storage_locked` if the process must try again.
    */
-  async #join(signal: () => AbortSignal): Promise<Connection | null> {
+  async #join(connect: () => Promise<Connection | null>): Promise<Connection | null> {
     const sockets = this.#sockets;
     sockets?.restore();
-    const connection = await this.#connect(signal());
+    const connection = await connect();
     if (connection !== null) return connection;
     if (this.#leaving !== null) throw new OrchdError('not_open', 'the storage is closing');
     if (!this.#isDirect) await this.#becomeOwner(sockets);
-    const own = await this.#connect(signal());
+    const own = await connect();
     if (own === null && sockets !== null) throw this.#waiting('its socket does not accept connections');
     return own;
+  }
+
+  /** A frozen owner accepts the connection but sends nothing, which must not block `close` or outlast `lockWaitMs`. */
+  #connectInTime(): Promise<Connection | null> {
+    const late = new AbortController();
+    return this.#connect(late.signal).finally(setDeadline(WARN_AFTER_MS, () => late.abort()));
   }
 
   async #connect(signal: AbortSignal): Promise<Connection | null> {
