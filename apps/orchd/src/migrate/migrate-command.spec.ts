@@ -6,6 +6,7 @@ describe('the flags of orchd migrate', () => {
   it.each([
     ['redis:redis://h:1', { storage: 'redis', redisUrl: 'redis://h:1' }],
     ['redis://h:1/2', { storage: 'redis', redisUrl: 'redis://h:1/2' }],
+    ['valkeys://h', { storage: 'redis', redisUrl: 'valkeys://h' }],
     ['rediss://u:p@h', { storage: 'redis', redisUrl: 'rediss://u:p@h' }],
     ['redis+sentinel://h/m', { storage: 'redis', redisUrl: 'redis+sentinel://h/m' }],
     ['wal:~/jobs', { storage: 'wal', dataDir: `${homedir()}/jobs` }],
@@ -35,7 +36,7 @@ describe('the flags of orchd migrate', () => {
   it.each([
     [{ to: 'redis:' }, '--from must be wal:DIR'],
     [{ from: 'wal:', to: 'redis:' }, '--from must be wal:DIR'],
-    [{ from: 'valkey://u:secret@h', to: 'wal:a' }, '--from must be wal:DIR'],
+    [{ from: 'mysql://u:secret@h', to: 'wal:a' }, '--from must be wal:DIR'],
     [{ from: 'postgres://u:secret@h', to: 'wal:a', fromRedisPrefix: 'p' }, 'requires a Redis source'],
     [{ from: 'wal:a', to: 'wal:b', unmark: true as const }, 'cannot be combined'],
     [{ from: 'wal:a' }, '--to must be'],

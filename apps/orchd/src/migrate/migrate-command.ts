@@ -121,7 +121,7 @@ export function readMigration(flags: MigrateFlags): { from: PlaceSettings; to?: 
 
 function readStorage(flag: string, text = ''): PlaceSettings {
   if (/^redis:?$/.test(text)) return { storage: 'redis' };
-  if (/^rediss?(\+sentinel)?:\/\//.test(text)) return { storage: 'redis', redisUrl: text };
+  if (/^(redis|valkey)s?(\+sentinel)?:\/\//.test(text)) return { storage: 'redis', redisUrl: text };
   if (text.startsWith('redis:')) return { storage: 'redis', redisUrl: text.slice('redis:'.length) };
   if (/^postgres:?$/.test(text)) return { storage: 'postgres' };
   if (/^postgres(ql)?:\/\//.test(text)) return { storage: 'postgres', postgresUrl: text };

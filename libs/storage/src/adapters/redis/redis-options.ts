@@ -7,6 +7,7 @@ export interface RedisStorageOptions {
   /**
    * The server's URL: `redis://[user:password@]host[:port][/db]`, or `rediss://` for TLS. For a Cluster, separate several hosts with
    * commas. For Sentinel, use `redis+sentinel://host[:port],.../master-name`. Defaults to `redis://127.0.0.1:6379`.
+   * With `rediss://`, add `?sslmode=no-verify` to skip the verification of the server's certificate.
    */
   readonly url?: string;
   /** The namespace. Processes with the same prefix share their jobs. Defaults to `orchd`. */

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { CommandBatcher, ConcurrencyLimiter } from '../../batching/command-batcher.js';
 import { BUILT_IN_CAPABILITIES } from '../../contract/capabilities.js';
+import { setDeadline } from '../../contract/deadline.js';
 import { hasCode, InvalidArgumentError, LIMITS, OrchdError, realClock, StorageAdapter } from '../../contract/index.js';
 import type { AckBroadcast, Backlog, BroadcastListener, CheckedJob, CheckedSignalQuery, ClaimRequest } from '../../contract/index.js';
 import type { Clock, EnqueueOutcome, ExtendOutcome, ExtendRequest, GroupList, ImportOutcome, JobCounts } from '../../contract/index.js';
@@ -9,7 +10,6 @@ import type { MovedGroupHold, MovedJob, NackDisposition, NewSignal, PendingJobs,
 import type { QueueStates, RecordChange, RecordQuery, RequeueReason, SavedPage, SavedQuery, ScheduleChange } from '../../contract/index.js';
 import type { ScheduleQuery, ScheduleRecord, SharedRecord, SignalWait, StorageCapabilities, StorageHealth } from '../../contract/index.js';
 import type { StoredSignal, Transaction, StorageExport } from '../../contract/index.js';
-import { setImmediate } from '../../contract/real-time.js';
 import { RecordSweeper } from '../../contract/record-sweeper.js';
 import type { PendingClaims } from '../../long-poll/pending-claims.js';
 import type { OutageGate } from '../../outage/outage-gate.js';
@@ -489,9 +489,11 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
   #withReadTimeout<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const slow = (): void => reject(new OrchdError('storage_slow', `Redis did not reply within ${READ_TIMEOUT_MS} ms`));
-      // If this process was blocked, the reply may already have arrived. setImmediate lets it be read first.
-      const cancel = this.#clock.setTimer(READ_TIMEOUT_MS, () => setImmediate(slow));
-      reading.then(resolve, reject).finally(cancel);
+      // Only the second half needs to allow for a blocked event loop, and few reads reach it.
+      let cancel = this.#clock.setTimer(READ_TIMEOUT_MS / 2, () => {
+        cancel = setDeadline(READ_TIMEOUT_MS / 2, slow);
+      });
+      reading.then(resolve, reject).finally(() => cancel());
     });
   }
 }

@@ -1,12 +1,20 @@
 import type { Redis } from 'ioredis';
+import { setDeadline } from '../../../contract/deadline.js';
 import { inCleanContext, OrchdError } from '../../../contract/index.js';
 import { clearTimeout, realClock, setTimeout } from '../../../contract/real-time.js';
 import type { Script, ScriptMode } from '../lua/script.js';
+import type { Connected } from './connector.js';
+import { unrefSentinels } from './ioredis-client.js';
 import { replyCode, requiresReconnect, translate } from './reply-errors.js';
 import type { ServerFacts } from './server-facts.js';
 
 /** A connection counts as busy after this many commands that were each sent shortly after the previous one. */
 const BUSY = { commands: 16, gapMs: 20 };
+/**
+ * Only the last part of a timeout uses `setDeadline`: half of it, and at most this much. Until then, all commands share one plain timer,
+ * which costs less and does not wake an idle process during a blocking read.
+ */
+const MAX_GRACE_MS = 1000;
 
 /**
  * A single connection to Redis, which never reconnects. All its errors are converted with `translate`. It keeps the process alive only while
@@ -15,27 +23,27 @@ const BUSY = { commands: 16, gapMs: 20 };
 export class Connection {
   /** Resolves when either side has closed the connection. */
   readonly ended: Promise<void>;
+  readonly facts: ServerFacts;
   readonly #redis: Redis;
   /** The number of keys that every script declares, followed by those keys. */
   readonly #keys: readonly string[];
   readonly #timeoutMs: number;
-  /** For each command that awaits a reply, the function that fails it and its deadline. The deadlines ascend, so they share one timer. */
+  readonly #graceMs: number;
+  /** For each command that awaits a reply, the function that fails it and the start of its grace period, in ascending order. */
   readonly #pending = new Map<(error: unknown) => void, number>();
   #timer: NodeJS.Timeout | undefined;
+  /** It is set during the grace period of the oldest command. */
+  #cancelGrace: (() => void) | undefined;
   #lastSentAtMs = 0;
   #commandsInBurst = 0;
   #dropped = false;
 
   /** @param key a key of the namespace. Every script declares it, and its slot determines which node runs the script. */
-  constructor(
-    redis: Redis,
-    readonly facts: ServerFacts,
-    key: string,
-  ) {
+  constructor({ redis, facts, timeoutMs }: Connected, key: string) {
     this.#redis = redis;
-    // The timeout has covered the handshake. From now on this class enforces it, because ioredis creates a timer for every command.
-    this.#timeoutMs = redis.options.commandTimeout!;
-    redis.options.commandTimeout = undefined;
+    this.facts = facts;
+    this.#timeoutMs = timeoutMs;
+    this.#graceMs = Math.min(timeoutMs / 2, MAX_GRACE_MS);
     // The second key never exists. While the slot migrates, Redis therefore rejects a script with TRYAGAIN before it starts. Otherwise the
     // script would fail partway, at the first job that has already moved.
     this.#keys = facts.cluster ? ['2', key, `${key}:absent`] : ['1', key];
@@ -84,6 +92,8 @@ export class Connection {
         resolve(reply);
       };
       const fail = (error: unknown): void => {
+        // A reply can still arrive after the command has timed out.
+        if (!this.#pending.has(fail)) return;
         if (requiresReconnect(error)) this.drop();
         if (onMissingScript !== undefined && replyCode(error) === 'NOSCRIPT') return succeed(onMissingScript());
         this.#untrack(fail);
@@ -96,56 +106,41 @@ export class Connection {
 
   #track(fail: (error: unknown) => void): void {
     const nowMs = realClock.monoMs();
-    if (this.#pending.set(fail, nowMs + this.#timeoutMs).size === 1) this.#redis.stream.ref();
+    if (this.#pending.set(fail, nowMs + this.#timeoutMs - this.#graceMs).size === 1) this.#redis.stream.ref();
     this.#commandsInBurst = nowMs - this.#lastSentAtMs < BUSY.gapMs ? this.#commandsInBurst + 1 : 1;
     this.#lastSentAtMs = nowMs;
-    if (this.#timer === undefined) this.#watchOldest();
+    if (this.#timer === undefined && this.#cancelGrace === undefined) this.#watchOldest();
   }
 
   #untrack(fail: (error: unknown) => void): void {
-    if (!this.#pending.delete(fail) || this.#pending.size > 0) return;
+    if (!this.#pending.delete(fail)) return;
+    if (this.#cancelGrace !== undefined) this.#watchOldest();
+    if (this.#pending.size > 0) return;
     if (!this.#dropped) this.#redis.stream.unref();
     // A busy connection keeps its timer for the next command. On any other connection, the timer would only wake an idle process.
     if (this.#commandsInBurst < BUSY.commands) this.#stopTimer();
   }
 
-  /** Sets the timer for the oldest command. If that command has timed out, it fails, and the connection is closed. */
   readonly #watchOldest = (): void => {
     this.#stopTimer();
-    for (const [fail, deadlineMs] of this.#pending) {
-      const leftMs = Math.ceil(deadlineMs - realClock.monoMs());
-      if (leftMs > 0) {
-        this.#timer = inCleanContext(() => setTimeout(this.#watchOldest, leftMs).unref());
-        return;
-      }
-      this.drop();
-      fail(new Error('Command timed out'));
-    }
+    const [graceFromMs] = this.#pending.values();
+    if (graceFromMs === undefined) return;
+    const leftMs = Math.ceil(graceFromMs - realClock.monoMs());
+    if (leftMs > 0) this.#timer = inCleanContext(() => setTimeout(this.#watchOldest, leftMs).unref());
+    else this.#cancelGrace = setDeadline(this.#graceMs, () => this.#timeOut());
   };
 
+  /** Fails all commands. If a later claim succeeded, the jobs of the one that timed out would count as received. */
+  #timeOut(): void {
+    this.#stopTimer();
+    this.drop();
+    for (const fail of this.#pending.keys()) fail(new Error('Command timed out'));
+  }
+
   #stopTimer(): void {
+    this.#cancelGrace?.();
+    this.#cancelGrace = undefined;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-  }
-}
-
-/** The private fields in which ioredis keeps its connections to the Sentinels. They are optional, because another version may lack them. */
-interface SentinelInternals {
-  readonly connector?: { readonly failoverDetector?: { readonly sentinels?: readonly { readonly client: Redis }[] } | null };
-}
-
-/**
- * Stops the connections on which ioredis listens for a failover from keeping the process alive. ioredis has no option for that. It creates
- * them as soon as the master is connected.
- */
-function unrefSentinels(redis: Redis): void {
-  for (const { client } of (redis as unknown as SentinelInternals).connector?.failoverDetector?.sentinels ?? []) {
-    const unref = (): void => {
-      const { stream, reconnectTimeout } = client as unknown as { stream?: Redis['stream']; reconnectTimeout?: NodeJS.Timeout | null };
-      stream?.unref();
-      reconnectTimeout?.unref();
-    };
-    client.on('connect', unref).on('reconnecting', unref);
-    unref();
   }
 }

@@ -1,7 +1,8 @@
-import { Redis, type RedisOptions } from 'ioredis';
+import type { Redis, RedisOptions } from 'ioredis';
 import { isIP } from 'node:net';
+import { setDeadline } from '../../../contract/deadline.js';
 import { OrchdError } from '../../../contract/index.js';
-import { clearTimeout, setTimeout } from '../../../contract/real-time.js';
+import { createClient, NODE_TIMEOUT_MS, replyWithin } from './ioredis-client.js';
 import type { Address, RedisTarget } from './redis-url.js';
 import { replyCode, translate } from './reply-errors.js';
 import { assertVersion, parseInfo, UnfitServerError, type ServerFacts } from './server-facts.js';
@@ -21,16 +22,29 @@ export interface ConnectorOptions {
 export interface Connected {
   readonly redis: Redis;
   readonly facts: ServerFacts;
+  /** How long to wait for a reply. The client does not enforce it. */
+  readonly timeoutMs: number;
 }
 
 /** The number of MOVED redirections to follow. */
 const MAX_HOPS = 5;
-/** How long to wait for a Sentinel or a Cluster node before trying the next one. */
-const NODE_TIMEOUT_MS = 1000;
 /** How long to wait for a graceful disconnect before destroying the socket. */
 const DISCONNECT_MS = 100;
 /** An idle producer sends no commands, so TCP keepalive stops routers from forgetting its connection. */
 const KEEP_ALIVE_MS = 30_000;
+
+const TLS_REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
+  [/does not match certificate/i, 'set ORCHD_REDIS_TLS_NAME to a name that the certificate lists'],
+  [
+    /self.signed certificate|unable to (verify|get).*certificate/i,
+    "set ORCHD_REDIS_CA_FILE to your provider's CA certificate, or add sslmode=no-verify to the URL to encrypt without verifying the server",
+  ],
+  [
+    /certificate required|alert (unknown ca|bad certificate)/i,
+    'set ORCHD_REDIS_CERT_FILE and ORCHD_REDIS_KEY_FILE to a client certificate that Redis trusts',
+  ],
+  [/wrong version number|packet length too long/i, 'check that the port in the URL uses TLS'],
+];
 
 /**
  * Connects to the master that holds the namespace: the given server, the master that the Sentinels report, or the Cluster node that owns
@@ -93,17 +107,17 @@ export class Connector {
 
   async #open(node: Address | null, signal: AbortSignal): Promise<Connected> {
     if (signal.aborted) throw new OrchdError('storage_unavailable', 'the attempt to connect to Redis was aborted');
-    const redis = new Redis(this.#redisOptions(node));
+    const redis = createClient(this.#redisOptions(node), this.options.timeoutMs);
     let cause: unknown;
     redis.on('error', (error: unknown) => (cause = error));
     redis.on('sentinelError', () => this.#putLast(this.#nodes[0]!));
     const abort = (): void => redis.disconnect();
     signal.addEventListener('abort', abort, { once: true });
     const timeoutMs = this.#connectTimeoutMs(node);
-    const timer = setTimeout(() => {
+    const cancelDeadline = setDeadline(timeoutMs, () => {
       cause = new Error(`no reply within ${timeoutMs} ms`);
       redis.disconnect();
-    }, timeoutMs);
+    });
     try {
       await redis.connect();
       // ioredis would wait for this reply before it sends INFO. The name is optional, and some users may not set it.
@@ -113,22 +127,19 @@ export class Connector {
       // If the server rejects the user or the database number, ioredis would continue without a user, or in database 0.
       if (replyCode(cause) !== '') throw cause;
       if (facts.loading) throw new Error('LOADING Redis is loading its data');
-      return { redis, facts };
+      return { redis, facts, timeoutMs: this.options.timeoutMs };
     } catch (error) {
       redis.disconnect();
       if (error instanceof OrchdError) throw error;
       const { db } = this.options.target;
       const where = `${node === null ? 'behind the Sentinels' : `at ${node.host}:${node.port}`}${db === 0 ? '' : `, database ${db}`}`;
-      const why = cause instanceof Error ? cause.message || cause.name : error instanceof Error ? error.message : String(error);
-      const last = why.replace(/^All sentinels are unreachable.* Last error: /, '');
-      // ioredis does not report why a connection to a Sentinel was closed.
-      const advice =
-        node === null && last.includes('Connection is closed')
-          ? ' If the Sentinels use TLS, check the CA, the certificate and the server name.'
-          : '';
-      throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${last}${advice}`, { cause: cause ?? error });
+      const { message, name } = (cause ?? error) as Error;
+      const last = (message || name).replace(/^All sentinels are unreachable.* Last error: /, '');
+      throw new OrchdError('storage_unavailable', `cannot connect to Redis ${where}: ${withRemedy(last, node === null)}`, {
+        cause: cause ?? error,
+      });
     } finally {
-      clearTimeout(timer);
+      cancelDeadline();
       signal.removeEventListener('abort', abort);
     }
   }
@@ -141,17 +152,20 @@ export class Connector {
   }
 
   #redisOptions(node: Address | null): RedisOptions {
-    const { target, timeoutMs } = this.options;
+    const { target } = this.options;
     const { username, password, db, tls } = target;
     const ioredis = typeof this.options.ioredis === 'function' ? this.options.ioredis() : this.options.ioredis;
+    const trust = target.skipsVerification && { rejectUnauthorized: false };
     const sentinel = {
       sentinels: [...this.#nodes],
       name: target.sentinelName!,
       sentinelRetryStrategy: () => null,
+      // This applies only if `createClient` cannot replace the timers of this ioredis version.
       sentinelCommandTimeout: NODE_TIMEOUT_MS,
       // Sentinel announces a new master seconds before the old one knows, and writes to the old one in that time are lost.
       failoverDetector: true,
       enableTLSForSentinelMode: tls,
+      ...(ioredis?.sentinelTLS && { sentinelTLS: { ...trust, ...ioredis.sentinelTLS } }),
       ...(this.#sentinelsShareThePassword && { sentinelPassword: password! }),
     };
     return {
@@ -159,13 +173,14 @@ export class Connector {
       ...target.options,
       ...ioredis,
       // A proxy needs the server name (SNI) for routing, and Node sends it automatically only for HTTPS.
-      ...((tls || ioredis?.tls) && { tls: { ...(node !== null && !isIP(node.host) && { servername: node.host }), ...ioredis?.tls } }),
+      ...((tls || ioredis?.tls) && {
+        tls: { ...(node !== null && !isIP(node.host) && { servername: node.host }), ...trust, ...ioredis?.tls },
+      }),
       ...(node === null ? sentinel : { host: node.host, port: node.port }),
       ...(username !== null && { username }),
       ...(password !== null && { password }),
       db,
       protocol: 2,
-      lazyConnect: true,
       // ioredis must never delay or repeat a command, and must not reconnect. ReconnectingClient creates a new connection instead.
       enableOfflineQueue: false,
       autoResendUnfulfilledCommands: false,
@@ -173,8 +188,6 @@ export class Connector {
       maxRetriesPerRequest: 0,
       enableReadyCheck: false,
       disableClientInfo: true,
-      commandTimeout: timeoutMs,
-      connectTimeout: timeoutMs,
       disconnectTimeout: DISCONNECT_MS,
     };
   }
@@ -182,7 +195,7 @@ export class Connector {
   /** Resolves with null if this node owns the slot. */
   async #slotOwner(redis: Redis, asked: Address): Promise<Address | null> {
     try {
-      await redis.exists(this.options.key);
+      await replyWithin(this.options.timeoutMs, redis.exists(this.options.key));
       return null;
     } catch (error) {
       if (replyCode(error) === 'MOVED') return movedTo(error as Error, asked);
@@ -192,7 +205,8 @@ export class Connector {
   }
 
   async #learnNodes(redis: Redis, owner: Address): Promise<void> {
-    const ranges = (await redis.call('cluster', 'slots').catch(() => [])) as [number, number, ...[string, number][]][];
+    const reply = replyWithin(this.options.timeoutMs, redis.call('cluster', 'slots'));
+    const ranges = (await reply.catch(() => [])) as [number, number, ...[string, number][]][];
     const others = ranges.flatMap(([, , ...nodes]) => nodes.map(([host, port]) => ({ host: host || owner.host, port })));
     const known = new Map([owner, ...this.options.target.seeds, ...others].map((node) => [`${node.host}:${node.port}`, node]));
     this.#nodes = [...known.values()];
@@ -201,6 +215,13 @@ export class Connector {
   #putLast(node: Address): void {
     this.#nodes = [...this.#nodes.filter((other) => other !== node), node];
   }
+}
+
+function withRemedy(reason: string, hasSentinels: boolean): string {
+  const remedy = TLS_REMEDIES.find(([problem]) => problem.test(reason))?.[1];
+  if (remedy !== undefined) return `${reason.trim()}; ${remedy}`;
+  const mayNeedTls = hasSentinels && /Connection is closed|ECONNRESET/.test(reason);
+  return mayNeedTls ? `${reason.replace(/\.$/, '')}. If the Sentinels use TLS, check the CA, the certificate and the server name.` : reason;
 }
 
 /** Parses `MOVED 3999 127.0.0.1:6381`. The host is empty if the node does not know its own name. */

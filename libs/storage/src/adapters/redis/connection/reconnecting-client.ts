@@ -109,8 +109,7 @@ export class ReconnectingClient {
     let connection: Connection | null = null;
     const { signal } = (this.#attempt = new AbortController());
     try {
-      const { redis, facts } = await this.options.connector.connect(signal);
-      connection = new Connection(redis, facts, this.options.key);
+      connection = new Connection(await this.options.connector.connect(signal), this.options.key);
       signal.addEventListener('abort', () => connection!.drop(), { once: true });
       if (!this.#closed) await this.options.prepare(connection);
       if (!this.#closed && connection.isUsable) return connection;

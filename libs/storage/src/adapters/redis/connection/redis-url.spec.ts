@@ -7,6 +7,8 @@ describe('parseRedisUrl', () => {
     ['redis://localhost', { ...PLAIN, seeds: [{ host: 'localhost', port: 6379 }] }],
     ['redis://10.0.0.1:7000/', { ...PLAIN, seeds: [{ host: '10.0.0.1', port: 7000 }] }],
     ['rediss://h:1/3', { ...PLAIN, tls: true, db: 3, seeds: [{ host: 'h', port: 1 }] }],
+    ['valkeys://h:1?sslmode=no-verify', { ...PLAIN, tls: true, skipsVerification: true, seeds: [{ host: 'h', port: 1 }] }],
+    ['valkey://h:1?sslmode=no-verify', { ...PLAIN, warnings: [expect.stringContaining('use rediss://')], seeds: [{ host: 'h', port: 1 }] }],
     ['redis://[::1]:7000', { ...PLAIN, seeds: [{ host: '::1', port: 7000 }] }],
     ['redis://:p%40ss@h', { ...PLAIN, password: 'p@ss', seeds: [{ host: 'h', port: 6379 }] }],
     ['redis://me:a:b@h', { ...PLAIN, username: 'me', password: 'a:b', seeds: [{ host: 'h', port: 6379 }] }],

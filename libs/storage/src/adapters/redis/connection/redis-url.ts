@@ -13,6 +13,8 @@ export interface RedisTarget {
   /** The name of the master, if the seeds are Sentinels. */
   readonly sentinelName: string | null;
   readonly tls: boolean;
+  /** Set by `sslmode=no-verify`. It also applies to the Sentinels. */
+  readonly skipsVerification?: boolean;
   readonly username: string | null;
   readonly password: string | null;
   readonly db: number;
@@ -28,9 +30,10 @@ const DEFAULT_PORT = { server: 6379, sentinel: 26_379 };
 /**
  * Parses `redis://[user:password@]host[:port][,host[:port]...][/db]`, or `rediss://` for TLS. Several hosts are nodes of one Cluster. In
  * `redis+sentinel://hosts/master-name[/db]`, they are Sentinels. A query with ioredis options may follow. Throws `invalid_argument`, with
- * a message that never contains the password.
+ * a message that never contains the password. In the scheme, `valkey` is an alias of `redis`.
  */
-export function parseRedisUrl(url: string): RedisTarget {
+export function parseRedisUrl(text: string): RedisTarget {
+  const url = text.replace(/^valkey/, 'redis');
   const scheme = SCHEMES.find((known) => url.startsWith(`${known}//`));
   if (scheme === undefined) throw invalidUrl(`must start with ${SCHEMES.map((known) => `${known}//`).join(', ')}`);
   const sentinel = scheme.endsWith('+sentinel:');
@@ -97,7 +100,7 @@ interface Access {
   db: number | null;
 }
 
-type AppliedQuery = Access & { db: number; options: QueryOptions; warnings: string[] };
+type AppliedQuery = Omit<RedisTarget, 'seeds' | 'sentinelName'>;
 
 /** ioredis's `keyPrefix` is not adopted, because it does not apply to the keys that scripts compute. */
 const PREFIX_ADVICE = ' on orchd: set ORCHD_REDIS_PREFIX instead';
@@ -110,6 +113,7 @@ function applyQuery(given: Readonly<Access>, query: string, hasSentinels: boolea
   const access = { ...given };
   const options: QueryOptions = {};
   const warnings: string[] = [];
+  let skipsVerification = false;
   for (const [name, value] of new URLSearchParams(query)) {
     const warn = (reason: string): void => {
       warnings.push(`The parameter ${/^\w{1,40}$/.test(name) ? name : 'with an invalid name'} in the Redis URL has no effect${reason}`);
@@ -125,11 +129,13 @@ function applyQuery(given: Readonly<Access>, query: string, hasSentinels: boolea
       if (hasSentinels) options[name] = value;
       else warn(': the URL has no Sentinels');
     } else if (name === 'family') options.family = Number(matching(name, value, /^[046]$/, '0, 4 or 6'));
+    else if (name === 'sslmode' && value === 'no-verify') skipsVerification = true;
     else if (name === 'keepAlive') options.keepAlive = integer(name, value);
     else if (name === 'noDelay') options.noDelay = isOn(name, value);
     else warn(name === 'keyPrefix' ? PREFIX_ADVICE : ' on orchd');
   }
-  return { ...access, db: access.db ?? 0, options, warnings };
+  if (skipsVerification && !access.tls) warnings.push('The parameter sslmode in the Redis URL has no effect: use rediss:// for TLS');
+  return { ...access, ...(skipsVerification && access.tls && { skipsVerification }), db: access.db ?? 0, options, warnings };
 }
 
 function integer(name: string, value: string): number {

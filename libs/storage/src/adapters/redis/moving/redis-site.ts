@@ -53,8 +53,7 @@ export function redisSite(options: RedisStorageOptions & { url: string; prefix: 
   const connector = new Connector({ target, key, name: 'orchd-migrate', timeoutMs: commandTimeout(options), ioredis });
 
   async function send<T>(command: (connection: Connection) => Promise<unknown>): Promise<T> {
-    const { redis, facts } = await connector.connect(signal);
-    const connection = new Connection(redis, facts, key);
+    const connection = new Connection(await connector.connect(signal), key);
     try {
       return (await command(connection)) as T;
     } finally {
