@@ -1,9 +1,11 @@
 // What the other packages of orchd share with this one. The published package does not export this entry point, so it can change freely.
 export { checkUpdate } from './contract/arguments.js';
 export { leaveLoadingContext } from './contract/clean-context.js';
+export { setDeadline } from './contract/deadline.js';
 export { problemOf, rephrased } from './contract/errors.js';
 export { withQuery } from './contract/orm-transactions.js';
 export { CLEAN_UP_VALUE, RETRIED_VALUE } from './contract/saved-values.js';
+export { NO_RETRY_SIGNAL } from './contract/signals.js';
 export { checkChoice, checkDuration, checkFlag, checkInteger, checkObject, checkOptions, is, shownValue } from './contract/value-checks.js';
 export type { OptionChecks } from './contract/value-checks.js';
 export { createStorageFor } from './storage.factory.js';

@@ -1,11 +1,12 @@
 // Records that the work of a job was started over or undone, so that a bulk retry does not repeat it (rule W4).
 import { hasCode, LIMITS, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { NO_RETRY_SIGNAL } from '@orchd/storage/internal';
 import { parseStored } from '../job/job.js';
 import { idPrefix } from './child-ids.js';
 import { firstSaved, savedValues } from './saved-values.js';
 
 /** The fact is a signal of this name with a `NoRetry` as its value, so it moves with its job and outlives the copy or the parent. */
-export const NO_RETRY_SIGNAL = 'orchd:no-retry';
+export { NO_RETRY_SIGNAL };
 const ACTED_ON = 'orchd:acted-on:';
 /** The text of a parent's value if it applies only to the children that have saved steps. An empty text applies to all children. */
 const WITH_STEPS = 'with-steps';

@@ -10,6 +10,9 @@ export const SIGNAL_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}$/;
 /** The start of the key that a client gives to a signal without one, so that it can repeat the call. `signals` reports such a key as null. */
 export const GENERATED_KEY_PREFIX = 'orchd:repeat:';
 
+/** Keeps a bulk retry from repeating a job. A parent cannot finish until its failed children have this signal, so memory limits exempt it. */
+export const NO_RETRY_SIGNAL = 'orchd:no-retry';
+
 export interface SignalOptions<T = Transaction> extends TransactionOption<T> {
   /** Detects a repeat. A job stores only one signal with this name and key. It has 1 to 255 characters. */
   readonly key?: string;

@@ -76,7 +76,11 @@ export class Enqueuer {
     const { memoryBytes, finishedBytes } = table.jobs;
     const room = maxMemoryBytes - bytes;
     if (memoryBytes - finishedBytes <= room) return this.shrinkTo(room);
-    throw new OrchdError('storage_full', `the jobs have reached their memory limit of ${Math.round(maxMemoryBytes / 2 ** 20)} MiB`);
+    const remedy = 'Let workers drain the queue, purge dead jobs, or raise the limit (by default a third of --max-old-space-size)';
+    throw new OrchdError(
+      'storage_full',
+      `the jobs have reached their memory limit of ${Math.round(maxMemoryBytes / 2 ** 20)} MiB. ${remedy}`,
+    );
   }
 
   #store<T>(plan: Writes, result: () => T, afterCommit?: () => void): Promise<T> {

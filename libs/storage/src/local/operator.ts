@@ -1,4 +1,5 @@
 import { jobIsRunning } from '../contract/index.js';
+import { NO_RETRY_SIGNAL } from '../contract/signals.js';
 import type {
   JobRecord,
   JobState,
@@ -151,7 +152,7 @@ export class Operator {
     journal.assertAccepts('enqueue');
     const event = table.prepareSignal(id, signal, now());
     if (event === null) return whenDurable(false);
-    makeRoom(signal.text.length);
+    if (signal.name !== NO_RETRY_SIGNAL) makeRoom(signal.text.length);
     await journal.atomically(() => this.#append(table.commitSignal(event, now()))).durable();
     return true;
   }

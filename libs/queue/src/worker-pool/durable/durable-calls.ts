@@ -25,10 +25,11 @@ import { firstSaved } from '../../saved/saved-values.js';
 import { readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
 import { changedDeadline, waitId } from '../../saved/wait-changes.js';
-import { inWords, jobLog } from '../../logging/log.js';
+import { inWords, jobLabel, jobLog } from '../../logging/log.js';
 import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../delivery.js';
+import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
-import type { ChildBatch, DurableCalls, FailedAttempt, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
+import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
@@ -186,15 +187,33 @@ export class DurableCallHandler {
     }
   }
 
-  async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<void> {
+  async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<NoRoom | null> {
     requireCapability(this.storage.capabilities, 'children', 'children');
     delivery.times.startOnce(stepKey('children', batch.name));
-    await this.#retrying(delivery, async () => {
+    // Reading a stream can have side effects, which an `atMostOnce` job must not repeat.
+    const keepsWorker = batch.isStreamed && delivery.handler.options.atMostOnce === true;
+    return this.#retrying(delivery, async () => {
       // The lease keeper learns of a cancellation only every few seconds, and `cancel` would miss the children added in that time.
       await this.#renewLease(delivery);
       delivery.signals.signal.throwIfAborted();
-      await this.children.add(delivery.job, batch);
+      try {
+        await this.children.add(delivery.job, batch);
+        return null;
+      } catch (error) {
+        if (keepsWorker || !hasCode(error, 'storage_full')) throw error;
+        return this.#reportNoRoom(delivery, error);
+      }
     });
+  }
+
+  /** Only other jobs can make room, by finishing, and they need the parent's worker for that. */
+  #reportNoRoom({ job, progress, earlierWaits }: Delivery, error: unknown): NoRoom {
+    const { deliveryEvents, random } = this.settings;
+    const problem = 'is delayed until the storage has room for its children';
+    const line = `the job ${problem}`;
+    if (!job.log.includes(line)) progress.log(line);
+    deliveryEvents.emit({ kind: 'warning', job, topic: 'storage full', message: `${jobLabel(job)} ${problem}: ${inWords(error)}` });
+    return { retryInMs: backoffDelayMs(POLICY.noRoomBackoff, Math.max(0, job.releases - earlierWaits) + 1, random) };
   }
 
   async #wait(delivery: Delivery, { kind, name, ms, state }: WaitRequest): Promise<boolean> {

@@ -191,6 +191,8 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     if (typeof inheritMeta !== 'boolean') throw invalidArgument('inheritMeta', 'must be true or false');
     const ms = durationOf('timeoutMs', timeoutMs);
     const state = await this.#log.named('children', name, (saved) => this.#fanOut.enqueue(name, requests, stateOf(saved), inheritMeta));
+    if ('retryInMs' in state)
+      return this.#scheduler.stop(call, new Error('the storage is full'), { verb: 'snooze', inMs: state.retryInMs });
     if ('error' in state) return this.#history.deliverFailure(call, state);
     await this.#wait(call, () => this.port.call('wait', { kind: 'children', name, ms, state }));
     return childOutcomes(this.port, this.#history, name);

@@ -2,7 +2,7 @@ import { jest } from '@jest/globals';
 import { OrchdError } from '@orchd/storage';
 import type { WorkflowContext } from '../../handler/durable-context.js';
 import { DiscardJob, SnoozeJob } from '../../handler/thrown-outcomes.js';
-import { until } from '../pool.fixture.js';
+import { turns, until } from '../pool.fixture.js';
 import type { ChildRequests } from './children.js';
 import { HOUR, Workflow } from './workflow.fixture.js';
 
@@ -123,4 +123,60 @@ it('withholds an error of the storage in the last attempt of ctx.children', asyn
     return order(() => [PART])(ctx);
   }, OPTIONS);
   expect([(await w.finish()).state, w.ran]).toEqual(['dead', []]);
+});
+
+describe('A parent whose children do not fit in the storage', () => {
+  let room: number;
+  beforeEach(() => {
+    room = 1;
+    const enqueue = w.f.storage.enqueue.bind(w.f.storage);
+    jest.spyOn(w.f.storage, 'enqueue').mockImplementation((jobs, options) => {
+      if (jobs.length > room) return Promise.reject(new OrchdError('storage_full', 'no room'));
+      room -= jobs.length;
+      return enqueue(jobs, options);
+    });
+  });
+
+  it.each([{ maxAttempts: 1 }, OPTIONS, { atMostOnce: true }])('backs off, and repeats no work with %j', async (options) => {
+    const slowStep = (ctx: WorkflowContext) => ctx.step('charge', () => turns(10).then(w.work('charge')));
+    await w.start((ctx) => Promise.all([slowStep(ctx), order(() => [PART])(ctx)]).then(() => null), options);
+    expect([await w.skipWait(), await w.skipWait()]).toEqual([500, 1000]);
+    room = 1;
+    expect(await w.finish()).toMatchObject({ state: 'done', error: null, log: [expect.stringContaining('room for its children')] });
+    expect(w.ran).toEqual(['charge', 'part']);
+  });
+
+  it('continues after the batches that did fit', async () => {
+    room = 1001;
+    await w.start(order(() => Array.from({ length: 1002 }, () => PART)));
+    await until(() => w.ran.length === 1000, 'the first batch');
+    room = 2;
+    await w.skipWait();
+    await w.f.inState(w.id, 'done');
+    expect(w.ran).toHaveLength(1002);
+  });
+
+  it('can be cancelled and retried', async () => {
+    await w.start(order(() => [PART]));
+    await w.settled();
+    await w.f.queue.cancel(w.id);
+    await w.f.inState(w.id, 'cancelled');
+    room = 1;
+    await w.f.queue.retry(w.id);
+    await w.f.inState(w.id, 'done');
+    expect(w.ran).toEqual(['part']);
+  });
+
+  it('reads a stream only once with atMostOnce', async () => {
+    async function* stream() {
+      yield* rows(0);
+    }
+    await w.start(order(stream), { atMostOnce: true });
+    await until(() => w.warnings(/no room/).length > 0, 'the rejection');
+    await turns();
+    room = 1;
+    w.f.clock.advance(1000);
+    await w.f.inState(w.id, 'done');
+    expect(w.ran).toEqual(['read', 'part']);
+  });
 });

@@ -4,7 +4,7 @@ import { outcomeOf } from '../../handler/handler-outcome.js';
 import type { Job } from '../../job/job.js';
 import { enqueuedKey } from '../../saved/reserved.js';
 import type { SavedAttempts } from '../../saved/step-format.js';
-import type { ContextPort, WaitState } from '../run/context-port.js';
+import type { ContextPort, NoRoom, WaitState } from '../run/context-port.js';
 import { batchesOf, countOf, type ChildRequests } from './children.js';
 import type { History } from './history.js';
 import type { Scheduler } from './scheduler.js';
@@ -21,8 +21,13 @@ export class FanOut {
     private readonly history: History,
   ) {}
 
-  /** Resolves with the state of the wait, or with the saved final failure. */
-  async enqueue(name: string, requests: ChildRequests, state: WaitState, inheritMeta: boolean): Promise<WaitState | SavedAttempts> {
+  /** Resolves with the state of the wait, with the saved final failure, or with a delay if the storage is full. */
+  async enqueue(
+    name: string,
+    requests: ChildRequests,
+    state: WaitState,
+    inheritMeta: boolean,
+  ): Promise<WaitState | SavedAttempts | NoRoom> {
     const { port, log, history } = this;
     await history.commit(name);
     if (state.until !== undefined) return this.#checkCount(name, requests, state);
@@ -40,8 +45,13 @@ export class FanOut {
     return count > resumeAt ? log.stamped<WaitState>({ count }) : { ...state, count };
   }
 
-  /** Saves its position before each further batch, so that a later delivery repeats one batch at most. Resolves with the count or the failure. */
-  async #addBatches(name: string, requests: ChildRequests, resumeAt: number, inheritMeta: boolean): Promise<number | SavedAttempts> {
+  /** Saves its position before each further batch, so that a later delivery repeats one batch at most. Resolves with the count on success. */
+  async #addBatches(
+    name: string,
+    requests: ChildRequests,
+    resumeAt: number,
+    inheritMeta: boolean,
+  ): Promise<number | SavedAttempts | NoRoom> {
     const { port, log } = this;
     let count = resumeAt;
     let phase: 'reading' | 'saving' | 'adding' = 'reading';
@@ -51,7 +61,9 @@ export class FanOut {
         // Cancelling a tree must recognize the children of a clean-up, in order to spare them.
         if (count > resumeAt || log.inCleanUp) await log.save('children', name, log.stamped<WaitState>({ count }));
         phase = 'adding';
-        await port.call('addChildren', { name, start: count, requests: batch, inheritMeta });
+        const isStreamed = Symbol.asyncIterator in requests;
+        const noRoom = await port.call('addChildren', { name, start: count, requests: batch, inheritMeta, isStreamed });
+        if (noRoom) return noRoom;
         count += batch.length;
         phase = 'reading';
       }

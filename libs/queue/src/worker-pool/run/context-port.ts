@@ -47,6 +47,13 @@ export interface ChildBatch {
   /** The JSON of each request. */
   readonly requests: readonly string[];
   readonly inheritMeta?: boolean;
+  /** Whether the requests come from an async iterable, which is normally read in only one delivery. */
+  readonly isStreamed: boolean;
+}
+
+/** The storage has no room for a batch of children, so their parent must free its worker and try again later. */
+export interface NoRoom {
+  readonly retryInMs: number;
 }
 
 /** What the handler's side needs to know about its delivery. */
@@ -98,7 +105,7 @@ export interface DurableCalls {
   /** The outcome is null if the job is now waiting. Otherwise the caller saves it, or skips the signal and waits on `until` then. */
   waitForSignal: { argument: SignalRequest; result: { outcome: SignalState | null; until?: number } };
   readSignal: { argument: { seq: number }; result: { text: string } };
-  addChildren: { argument: ChildBatch; result: void };
+  addChildren: { argument: ChildBatch; result: NoRoom | null };
   /** Keeps a bulk retry from repeating the failed children of this call, or of all calls so far (W4). */
   actedOnChildren: { argument: { name?: string | null; coversAll?: boolean }; result: void };
   /** Whether the job has open children, and all of them have been retried. */

@@ -22,6 +22,10 @@ const REMEDIES: readonly (readonly [problem: RegExp, remedy: string])[] = [
   [/DB index|SELECT/, 'change the database number in the URL'],
 ];
 
+const FULL =
+  'Redis has reached its maxmemory limit. Raise maxmemory, or keep fewer finished jobs: lower keepFinished, or call ' +
+  "queue.purge({ states: ['done'] }). Deleting a job frees its id and dedupe key";
+
 /** Returns the code of an error reply, which is its first word, or an empty string for any other error. */
 export function replyCode(error: unknown): string {
   return error instanceof Error && error.name === 'ReplyError' ? (/^[A-Z]+/.exec(error.message)?.[0] ?? '') : '';
@@ -67,7 +71,7 @@ export function translate(error: unknown, mode: ScriptMode): OrchdError {
   if (error instanceof OrchdError) return error;
   const code = replyCode(error);
   const message = error instanceof Error ? error.message : String(error);
-  if (code === 'OOM') return new OrchdError('storage_full', 'Redis has reached its maxmemory limit', { cause: error });
+  if (code === 'OOM') return new OrchdError('storage_full', FULL, { cause: error });
   if (MOVING.has(code)) {
     return new OrchdError('storage_unavailable', 'the jobs are being moved to another node of the Redis Cluster', { cause: error });
   }

@@ -11,9 +11,10 @@ import {
 import type { JobRecord, JobState, JobUpdate, NewSignal, PrunePolicy } from '../../../contract/index.js';
 import { jobWasCleanedUp } from '../../../contract/saved-values.js';
 import { limitsOf, retentionRules } from '../../../contract/retention-rules.js';
+import { NO_RETRY_SIGNAL } from '../../../contract/signals.js';
 import { MAX_WEIGHT, weightOf, type Script, type ScriptRunner } from '../lua/script.js';
 import { decodeRecord, type JobReply } from '../schema/record-codec.js';
-import { retire, revise } from './operate.lua.js';
+import { markNoRetry, retire, revise } from './operate.lua.js';
 import { prune } from './prune.lua.js';
 
 /** The actions that reply with the job. */
@@ -39,7 +40,7 @@ const MAX_RESTARTS = 2;
  */
 export class JobActions {
   /** A reply is undefined if the action did not run, because earlier actions filled the reply. */
-  readonly #batchers: Record<'retire' | 'revise', CommandBatcher<Action, ActionReply | undefined>>;
+  readonly #batchers: Record<'retire' | 'revise' | 'markNoRetry', CommandBatcher<Action, ActionReply | undefined>>;
   readonly #onEnded: (id: string) => void;
 
   /** @param onEnded is called for a job that may have been cancelled or deleted */
@@ -54,7 +55,7 @@ export class JobActions {
           return (await runner.run(script, flat)) as ActionReply[];
         },
       });
-    this.#batchers = { retire: batcher(retire), revise: batcher(revise) };
+    this.#batchers = { retire: batcher(retire), revise: batcher(revise), markNoRetry: batcher(markNoRetry) };
     this.#onEnded = onEnded;
   }
 
@@ -94,7 +95,8 @@ export class JobActions {
 
   async #send(action: Action): Promise<ActionReply> {
     const retires = action.name === 'cancel' || action.name === 'forget' || action.name === 'delete';
-    const reply = await this.#batchers[retires ? 'retire' : 'revise'].push(action);
+    const marks = action.name === 'signal' && action.args[0] === NO_RETRY_SIGNAL;
+    const reply = await this.#batchers[retires ? 'retire' : marks ? 'markNoRetry' : 'revise'].push(action);
     if (reply === undefined) return this.#send(action);
     if (retires) this.#onEnded(action.id);
     return reply;

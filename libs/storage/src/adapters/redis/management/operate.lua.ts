@@ -122,6 +122,32 @@ function actions.delete(job, fields, args)
 end`),
 );
 
+const SIGNAL = `
+-- Stores a signal (R37), and wakes the job if it is waiting for that signal (R38).
+function actions.signal(job, fields, args)
+  local owner, name, key, text = owner_of(job), args[1], args[2], args[3]
+  local received = signals().signals_of(owner)
+  for _, signal in ipairs(received) do
+    if key ~= '' and signal.key == key and signal.name == name then return 'repeated' end
+  end
+  if job.is == 'done' or job.is == 'cancelled' or job.emptied then return job.is end
+  if #received >= ${LIMITS.signals} then return 'too_many' end
+  local seq = #received == 0 and 1 or received[#received].seq + 1
+  signals().store_signal(owner, { seq = int(seq), at = NOW, name = name, key = key }, text)
+  signals().hide_from_older_workers(job, fields)
+  local is_awaited = job.is == 'delayed' and job.waits == 'signal' and job.signal == name
+  if is_awaited and signals().count_named(received, name) + 1 > tonumber(job.seen or 0) then
+    remove_delayed(job)
+    put(fields, 'due', int(math.min(now, tonumber(job.due))))
+    make_due(job, fields)
+  end
+  commit(job, fields)
+  return 'stored'
+end`;
+
+/** Stores a `NO_RETRY_SIGNAL`, even on a full Redis. Its arguments and reply are those of `revise`. */
+export const markNoRetry = script('mark-no-retry', 'drain', PARTS, forEachAction(SIGNAL));
+
 /**
  * Promotes, redrives, updates and signals jobs. Unlike `retire`, it adds work, so a full Redis rejects it.
  *
@@ -170,28 +196,7 @@ function actions.redrive(job, fields)
   commit(job, fields)
   return reply_with(job)
 end
-
--- Stores a signal (R37), and wakes the job if it is waiting for that signal (R38).
-function actions.signal(job, fields, args)
-  local owner, name, key, text = owner_of(job), args[1], args[2], args[3]
-  local received = signals().signals_of(owner)
-  for _, signal in ipairs(received) do
-    if key ~= '' and signal.key == key and signal.name == name then return 'repeated' end
-  end
-  if job.is == 'done' or job.is == 'cancelled' or job.emptied then return job.is end
-  if #received >= ${LIMITS.signals} then return 'too_many' end
-  local seq = #received == 0 and 1 or received[#received].seq + 1
-  signals().store_signal(owner, { seq = int(seq), at = NOW, name = name, key = key }, text)
-  signals().hide_from_older_workers(job, fields)
-  local is_awaited = job.is == 'delayed' and job.waits == 'signal' and job.signal == name
-  if is_awaited and signals().count_named(received, name) + 1 > tonumber(job.seen or 0) then
-    remove_delayed(job)
-    put(fields, 'due', int(math.min(now, tonumber(job.due))))
-    make_due(job, fields)
-  end
-  commit(job, fields)
-  return 'stored'
-end
+${SIGNAL}
 
 local function set_priority(job, fields, priority)
   local new = ''
