@@ -1,7 +1,9 @@
+import { setDeadline } from '@orchd/storage/internal';
+
 /** Resolves with the fallback if the lookup fails or takes too long. */
 export function orElse<T>(lookup: Promise<T>, fallback: T, patienceMs: number): Promise<T> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, patienceMs, fallback);
-    void lookup.then(resolve, () => resolve(fallback)).finally(() => clearTimeout(timer));
+    const cancel = setDeadline(patienceMs, () => resolve(fallback));
+    void lookup.then(resolve, () => resolve(fallback)).finally(cancel);
   });
 }

@@ -1,4 +1,5 @@
 import { leasesExpire, systemClock, type StorageAdapter } from '@orchd/storage/core';
+import { setDeadline } from '@orchd/storage/internal';
 import { readProcesses } from '../fleet/process.js';
 
 /** How long a count waits. The refresh then continues in the background. */
@@ -27,7 +28,7 @@ export class BacklogRefresh {
   async run(): Promise<void> {
     if (systemClock.monoMs() < this.#freshUntilMs) return;
     await (this.#running ??= new Promise((resolve) => {
-      const cancelTimer = systemClock.setTimer(PATIENCE_MS, resolve);
+      const cancelTimer = setDeadline(PATIENCE_MS, resolve);
       const finish = (): void => {
         this.#running = null;
         cancelTimer();

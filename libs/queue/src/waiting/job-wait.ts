@@ -1,4 +1,5 @@
-import { OrchdError, realClock, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { OrchdError, type Clock, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { setDeadline } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
 import { toJob, type Job } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
@@ -96,7 +97,7 @@ export class JobWait {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#wake?.();
-    const giveUpIn = (ms: number, then: () => void): number => this.#cleanups.push(realClock.setTimer(ms, then));
+    const giveUpIn = (ms: number, then: () => void): number => this.#cleanups.push(setDeadline(ms, then));
     giveUpIn(LAST_READ.ms, () => {
       if (this.seen === null && this.host.storage.health().writable) giveUpIn(LAST_READ.firstMs - LAST_READ.ms, () => this.#giveUp());
       else this.#giveUp();

@@ -1,4 +1,4 @@
-import { inCleanContext, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
+import { inCleanContext, leasesExpire, LIMITS, type JobRecord, type Lease, type StorageAdapter } from '@orchd/storage/core';
 import { storageRetryMs } from '../backoff/storage-retry.js';
 import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
@@ -349,6 +349,17 @@ export class WorkerLoop implements Capacity, DeliveryHost {
     lane.busy--;
     this.#suspects.finished(delivery);
     lane.pacer.wake();
+    this.#warnIfBlocked(delivery);
+  }
+
+  /** In an outage, the lease keeper abandons a delivery before its lease expires. A delivery outlasts its lease only if timers could not run. */
+  #warnIfBlocked({ job, leaseUntilMs }: Delivery): void {
+    const { clock, leaseMs, deliveryEvents } = this.settings;
+    if (!leasesExpire(this.storage.capabilities) || clock.monoMs() <= leaseUntilMs) return;
+    const message =
+      `${jobLabel(job)} outlasted its lease of ${leaseMs} ms because the event loop was blocked or the process was suspended, ` +
+      "so another worker may take the job. Move blocking code to a handler module with runIn: 'thread', or raise leaseMs";
+    deliveryEvents.emit({ kind: 'warning', job, topic: 'blocked event loop', message });
   }
 
   /**

@@ -1,5 +1,5 @@
 import { OrchdError, type ExtendRequest } from '@orchd/storage';
-import { PoolFixture, turns, until } from '../pool.fixture.js';
+import { PoolFixture, turns, until, type Entry } from '../pool.fixture.js';
 
 describe('LeaseKeeper', () => {
   let fixture: PoolFixture;
@@ -74,6 +74,56 @@ describe('LeaseKeeper', () => {
     await turns();
     expect(second.ctx.signal.aborted).toBe(false);
     expect((await fixture.queue.stats()).workers).toMatchObject({ busy: 1, replaced: 0 });
+  });
+
+  describe('with a blocked event loop', () => {
+    const advice = (): string[] => fixture.warned.filter((line) => /event loop was blocked.*runIn: 'thread'.*leaseMs/.test(line));
+    let entry: Entry;
+
+    async function tick(lateMs = 0): Promise<void> {
+      fixture.clock.stall(lateMs);
+      fixture.clock.advance(1000);
+      await turns();
+    }
+
+    beforeEach(async () => {
+      await start({ leaseMs: 3000 }, true);
+      await fixture.enqueue('job');
+      entry = await fixture.entry(1);
+    });
+
+    it.each(['returns', 'continues'])('logs the cause of a lost lease if the handler then %s', async (next) => {
+      await fixture.storage.release(entry.lease, { inMs: 60_000 });
+      fixture.clock.stall(5000);
+      if (next === 'returns') entry.resolve();
+      else await tick();
+      await turns();
+      expect(advice()).toEqual([expect.stringContaining(entry.job.id)]);
+    });
+
+    it('does not blame it for an outage', async () => {
+      fixture.storage.hang('extend');
+      await tick(200);
+      await tick(200);
+      expect(entry.ctx.signal.aborted).toBe(true);
+      expect(advice()).toEqual([]);
+    });
+
+    it('asks the storage before it gives up a lease', async () => {
+      await tick(950);
+      expect(entry.ctx.signal.aborted).toBe(false);
+    });
+
+    it.each([950, 5000])('reads an answer that arrived during a block of %i ms', async (blockedMs) => {
+      let answer!: (outcomes: 'held'[]) => void;
+      fixture.storage.extend = () => new Promise((resolve) => (answer = resolve));
+      await tick();
+      fixture.storage.extend = () => Promise.resolve(['held']);
+      setImmediate(() => answer(['held']));
+      await tick(blockedMs);
+      await tick();
+      expect(entry.ctx.signal.aborted).toBe(false);
+    });
   });
 
   describe('progress and log lines', () => {

@@ -1,10 +1,14 @@
 import { leasesExpire, type ExtendOutcome, type ExtendRequest, type StorageAdapter } from '@orchd/storage/core';
 import { inWords } from '../../logging/log.js';
+import { nextTurn } from '../../real-timers.js';
 import { PeriodicService } from '../../time/periodic-service.js';
 import type { Delivery } from '../delivery.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { WorkerLoop } from '../worker-loop.js';
+
+/** A tick may be late by this share of the interval before the event loop counts as blocked. */
+const TOLERANCE = 0.1;
 
 /**
  * Renews the leases of all running jobs in one call: after a third of the lease, or after a second if a job has new progress. The answer
@@ -15,7 +19,9 @@ export class LeaseKeeper extends PeriodicService {
   protected readonly name = 'lease keeper';
   /** Ticks do not await this, because expiring leases must still be noticed while the storage does not answer. */
   #inFlight: Promise<boolean> | null = null;
-  #hasWarned = false;
+  #isFailing = false;
+  /** Whether the event loop has been blocked since the last renewal was sent. */
+  #wasBlocked = false;
 
   constructor(
     private readonly settings: PoolSettings,
@@ -29,10 +35,19 @@ export class LeaseKeeper extends PeriodicService {
     return Math.min(POLICY.progressMs, this.settings.leaseMs / 3);
   }
 
-  protected tick(_signal: AbortSignal, lateMs: number): void {
+  protected tick(_signal: AbortSignal, lateMs: number): void | Promise<void> {
+    const isLate = lateMs > this.intervalMs() * TOLERANCE;
+    this.#wasBlocked ||= isLate;
+    // Timers run before sockets are read, so the answer to a renewal may already have arrived.
+    return isLate && this.#inFlight ? nextTurn().then(() => this.#check(lateMs)) : this.#check(lateMs);
+  }
+
+  #check(lateMs: number): void {
     const nowMs = this.clock.monoMs();
     // After a long pause of this process, ask the storage first: the leases may still be valid (R8).
-    if (lateMs < this.intervalMs()) this.#abandonExpiring(nowMs);
+    // The same applies after a shorter pause, if the storage has granted the last renewal.
+    const asksFirst = lateMs >= this.intervalMs() || (this.#wasBlocked && !this.#inFlight && !this.#isFailing);
+    if (!asksFirst) this.#abandonExpiring(nowMs);
     // A job that cleans up keeps its worker only for as long as its steps need it.
     for (const delivery of this.loop.active()) if (delivery.cancelRequested && !delivery.steps?.isBusy) delivery.stopCancelled();
     if (this.#inFlight) return;
@@ -49,6 +64,7 @@ export class LeaseKeeper extends PeriodicService {
   }
 
   #extend(deliveries: readonly Delivery[], nowMs: number): Promise<boolean> {
+    this.#wasBlocked = false;
     const requests = deliveries.map((delivery) => extendRequest(delivery, nowMs));
     requests.forEach(({ progress }, i) => {
       if (progress) this.settings.deliveryEvents.emit({ kind: 'progressSent', job: deliveries[i]!.job, progress });
@@ -56,13 +72,13 @@ export class LeaseKeeper extends PeriodicService {
     const work = this.storage
       .extend(requests, this.settings.leaseMs)
       .then((outcomes) => {
-        this.#hasWarned = false;
+        this.#isFailing = false;
         deliveries.forEach((delivery, i) => this.#apply(delivery, outcomes[i]!, nowMs));
         return true;
       })
       .catch((error: unknown) => {
-        if (!this.#hasWarned) this.log.warn(`cannot renew leases, trying again: ${inWords(error)}`);
-        this.#hasWarned = true;
+        if (!this.#isFailing) this.log.warn(`cannot renew leases, trying again: ${inWords(error)}`);
+        this.#isFailing = true;
         requests.forEach((request, i) => deliveries[i]!.progress.putBack(request));
         return false;
       })
@@ -83,7 +99,7 @@ export class LeaseKeeper extends PeriodicService {
   #abandonExpiring(nowMs: number): void {
     if (!leasesExpire(this.storage.capabilities)) return;
     // A lease that could expire before the next tick has to be given up now.
-    const marginMs = this.intervalMs() * 1.1;
+    const marginMs = this.intervalMs() * (1 + TOLERANCE);
     for (const delivery of this.loop.active()) {
       if (delivery.leaseUntilMs - marginMs <= nowMs) this.loop.abandon(delivery, 'lease_lost');
     }
