@@ -157,6 +157,7 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
       outage: this.#outage,
       schemaVersion: () => this.#schema.version,
       onCall: this.#watch.onCall,
+      onWritten: this.#watch.onWritten,
     });
     const { run } = this.#connections;
     const bookmarks = (this.#bookmarks = new Bookmarks(run, this.#clock, () => this.#watch.snapshot.ageMs));

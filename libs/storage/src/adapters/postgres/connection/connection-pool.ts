@@ -15,6 +15,8 @@ export interface ConnectionPoolOptions<C> {
   readonly timers?: Pick<typeof globalThis, 'setInterval' | 'clearInterval'>;
 }
 
+export type PoolStatus = Pick<ConnectionPool<Closable>, 'isBusy' | 'isMostlyFree' | 'isWorkerLaneQueued' | 'connectError'>;
+
 interface Waiter<C> {
   readonly sinceTick: number;
   readonly resolve: (connection: C) => void;
@@ -73,8 +75,29 @@ export class ConnectionPool<C extends Closable> {
     this.#dispatch();
   }
 
+  /** Whether a call is running or waiting for a connection. */
   get isBusy(): boolean {
     return LANES.some((lane) => this.#inUse[lane] + this.#waiters[lane].length > 0);
+  }
+
+  /** Whether half of the connections would still be free after one more call. */
+  get isMostlyFree(): boolean {
+    return LANES.reduce((calls, lane) => calls + this.#inUse[lane] + this.#waiters[lane].length, 1) <= this.#capacity / 2;
+  }
+
+  /** Whether the other lanes hold all connections. */
+  get isWorkerLaneQueued(): boolean {
+    const { write, read, scan } = this.#inUse;
+    return write + read + scan >= Math.max(1, this.#capacity);
+  }
+
+  /** Why the last attempt to connect failed, or undefined if it succeeded. */
+  get connectError(): unknown {
+    return this.#failure?.error;
+  }
+
+  get #capacity(): number {
+    return this.#failure === null ? this.options.size : this.#open.size;
   }
 
   /** Replaces every connection. Those that are in use are closed when they are released. */
@@ -100,8 +123,7 @@ export class ConnectionPool<C extends Closable> {
 
   #dispatch(): void {
     while (this.#idle.length > 0) {
-      const capacity = this.#failure === null ? this.options.size : this.#open.size;
-      const lane = this.#turns.find((next) => this.#runnable(next, capacity) > 0);
+      const lane = this.#turns.find((next) => this.#runnable(next, this.#capacity) > 0);
       if (lane === undefined) break;
       this.#turns.push(...this.#turns.splice(this.#turns.indexOf(lane), 1));
       this.#inUse[lane]++;

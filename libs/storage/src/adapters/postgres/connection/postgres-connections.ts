@@ -2,7 +2,7 @@ import type pg from 'pg';
 import { OrchdError } from '../../../contract/index.js';
 import type { OutageGate } from '../../../outage/outage-gate.js';
 import { closeClient, connectClient } from './client.js';
-import { ConnectionPool } from './connection-pool.js';
+import { ConnectionPool, type PoolStatus } from './connection-pool.js';
 import { setUpOwnSession } from './poolers.js';
 import { runPrepared, runScript, runTogether, shapeOf, type RowShape } from './prepared-call.js';
 import type { Database } from '../postgres-options.js';
@@ -21,6 +21,8 @@ export interface ConnectionOptions extends Database {
   readonly schemaVersion: () => number;
   /** Called when a statement or a transaction starts. */
   readonly onCall: () => void;
+  /** Called when a call in the worker or write lane has succeeded. */
+  readonly onWritten: () => void;
 }
 
 export type Row = Readonly<Record<string, unknown>>;
@@ -84,9 +86,8 @@ export class PostgresConnections {
     return this.#withConnection(lane, (connection) => this.#transact(connection, lane, work));
   }
 
-  /** Whether a call is running or waiting for a connection. */
-  get isBusy(): boolean {
-    return this.#pool.isBusy;
+  get pool(): PoolStatus {
+    return this.#pool;
   }
 
   closeIdle(): void {
@@ -149,12 +150,14 @@ export class PostgresConnections {
   }
 
   async #withConnection<T>(lane: Lane, work: (connection: Connection) => Promise<T>): Promise<T> {
-    const { outage, onCall } = this.options;
+    const { outage, onCall, onWritten } = this.options;
     const blockedBy = lane === 'write' ? outage.blockedBy : null;
     if (blockedBy !== null) throw blockedBy;
     onCall();
     try {
-      return await this.#tryRepeatedly(lane, work);
+      const result = await this.#tryRepeatedly(lane, work);
+      if (isWriting(lane)) onWritten();
+      return result;
     } catch (error) {
       if (error instanceof OrchdError && isOutage(error)) outage.lost(error);
       throw error;
@@ -253,7 +256,11 @@ export class PostgresConnections {
  * transactions checks which server it is on.
  */
 function needsTick({ ownsSession, hasRaisedTick }: Connection, lane: Lane): boolean {
-  return (lane === 'worker' || lane === 'write') && !(ownsSession && hasRaisedTick);
+  return isWriting(lane) && !(ownsSession && hasRaisedTick);
+}
+
+function isWriting(lane: Lane): boolean {
+  return lane === 'worker' || lane === 'write';
 }
 
 function commit(connection: Connection, lane: Lane): Promise<unknown> {

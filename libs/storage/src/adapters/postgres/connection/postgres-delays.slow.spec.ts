@@ -96,6 +96,29 @@ describePostgres('delays between orchd and PostgreSQL', () => {
     expect(await adapter.get('none')).toBeNull();
   });
 
+  it('is not writable without any connection, but stays writable behind a slow statement or with a slow probe', async () => {
+    await other.query('CREATE ROLE limited LOGIN IN ROLE postgres');
+    const clock = new ManualClock();
+    const busy = await open('', { clock });
+    await other.query('BEGIN; SELECT FROM orchd.idle FOR UPDATE');
+    const small = await open('', { clock, connections: 1 });
+    const limited = await open('', { clock, url: server.url('limited') });
+    await server.do('ALTER ROLE limited CONNECTION LIMIT 0');
+    await server.do(`SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'limited'`);
+    await other.query('LOCK orchd.schedule');
+    const slow = small.schedules();
+    await eventually(async () => (await countSessions(`wait_event_type = 'Lock'`)) === 1);
+
+    clock.advance(1000);
+    for (const adapter of adapters) void adapter.checkHealth();
+    await eventually(() => busy.enqueue([JOB]).then(() => !limited.health().writable));
+    expect(adapters.map((adapter) => adapter.health().reason)).toEqual([null, null, expect.stringMatching(/^no connection.*too many/)]);
+
+    await other.query('COMMIT; ALTER ROLE limited CONNECTION LIMIT -1');
+    await slow;
+    await eventually(() => limited.health().writable);
+  });
+
   it('does not count a blocked event loop against the timeouts of a login or a query', async () => {
     const client = await connectClient({ url: `${server.url()}?query_timeout=1000`, schema: 'orchd' });
     const connecting = connectClient({ url: `${server.url()}?connect_timeout=1`, schema: 'orchd' });

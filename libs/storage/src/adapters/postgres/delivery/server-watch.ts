@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { hasCode, OrchdError, type Clock, type StorageHealth, type StorageState } from '../../../contract/index.js';
 import type { Sweep } from '../../../long-poll/pending-claims.js';
+import { SilenceAlarm, SILENT_MS, waitBriefly } from '../../../outage/probe-timing.js';
 import type { PostgresConnections } from '../connection/postgres-connections.js';
 import { messageOf } from '../connection/server-errors.js';
 import { NOW, PAUSE_LASTS, prepare, sinceVersion2, sinceVersion3 } from '../connection/statement.sql.js';
@@ -99,6 +100,7 @@ export class ServerWatch {
   /** Identifies this process in the table `idle`. */
   readonly process = randomBytes(8).toString('hex');
   readonly snapshot = new SnapshotAge();
+  readonly #silence = new SilenceAlarm(() => this.#onSilence());
   #bookmarks!: Bookmarks;
   #connections: PostgresConnections | null = null;
   #oldestHintAgeMs = 0;
@@ -106,7 +108,6 @@ export class ServerWatch {
   #cancelTimer: (() => void) | null = null;
   #checking: Promise<unknown> | null = null;
   #probedMs = -Infinity;
-  #runningProbes = 0;
   #wasInUse = false;
 
   constructor(
@@ -134,6 +135,8 @@ export class ServerWatch {
     this.#schedule();
   };
 
+  readonly onWritten = (): void => this.#silence.restart();
+
   /** Returns true if there has been a statement since the last call of this function. */
   readonly wasInUse = (): boolean => {
     const wasInUse = this.#wasInUse;
@@ -144,10 +147,7 @@ export class ServerWatch {
   /** Probes the server unless the last result is recent. It waits at most a second for the reply. */
   async refresh(): Promise<void> {
     if (this.#connections === null || this.clock.monoMs() - this.#probedMs < PROBE_MS) return;
-    await new Promise<void>((resolve) => {
-      const cancelTimer = this.clock.setTimer(PROBE_MS, resolve);
-      void this.check().then(cancelTimer).then(resolve);
-    });
+    await waitBriefly(this.check(), this.clock);
   }
 
   /** Returns the one poll that covers all waiting claims. */
@@ -179,6 +179,14 @@ export class ServerWatch {
     return { state: lifecycle, writable: false, reason, ...rest };
   }
 
+  #onSilence(): void {
+    if (this.#connections === null || this.#problem !== null) return;
+    const { isWorkerLaneQueued, connectError } = this.#connections.pool;
+    // In a small pool, the probe may be waiting behind one slow statement, which has a deadline of its own.
+    if (isWorkerLaneQueued) this.#silence.restart();
+    else this.failed(connectError ?? new OrchdError('storage_unavailable', `PostgreSQL has not accepted a write for ${SILENT_MS} ms`));
+  }
+
   #schedule(): void {
     if (this.#connections !== null) this.#cancelTimer ??= this.clock.setTimer(PROBE_MS, () => void this.check());
   }
@@ -201,9 +209,8 @@ export class ServerWatch {
     const probing = connections.run<Probe>(PROBE, [...this.#pollValues(queues, PROBE_MS), this.process, forMs]);
     // A probe replaces the one that was scheduled, and does not count as a reason for the next one.
     this.#unschedule();
-    this.#runningProbes++;
     try {
-      const row = (await probing)[0]!;
+      const row = (await this.#silence.during(probing))[0]!;
       this.#observe(row);
       // On an old schema, the probes must continue, because the statements have to change as soon as someone upgrades it.
       if (row.hint_age !== null || row.schema_version < SCHEMA_VERSION) this.#schedule();
@@ -213,9 +220,8 @@ export class ServerWatch {
       throw error;
     } finally {
       this.#probedMs = this.clock.monoMs();
-      this.#runningProbes--;
       // A call that is still running may be waiting for a standby.
-      if (this.#problem !== null || (connections.isBusy && this.#runningProbes === 0)) this.#schedule();
+      if (this.#problem !== null || (connections.pool.isBusy && !this.#silence.isProbing)) this.#schedule();
     }
   }
 

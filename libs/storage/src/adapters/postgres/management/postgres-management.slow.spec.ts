@@ -150,7 +150,12 @@ describePostgres('managing jobs on PostgreSQL', () => {
   it('enforces the limit on schedules without counting them for each new one', async () => {
     await open('limited');
     const options = { url: server.url(), schema: 'limited', connections: 1, outage: { blockedBy: null, lost: () => undefined } };
-    const connections = new PostgresConnections({ ...options, schemaVersion: () => 3, onCall: () => undefined });
+    const connections = new PostgresConnections({
+      ...options,
+      schemaVersion: () => 3,
+      onCall: () => undefined,
+      onWritten: () => undefined,
+    });
     toClose.push(() => connections.close());
     const create = (schedules: ScheduleCalls, name: string) => schedules.change({ name, expected: null, next: { text: 'text', dueAt: 1 } });
     const roomy = new ScheduleCalls(connections.run);

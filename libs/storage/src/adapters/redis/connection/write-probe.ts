@@ -1,13 +1,10 @@
 import { hasCode, OrchdError, type Clock } from '../../../contract/index.js';
+import { SilenceAlarm, SILENT_MS, waitBriefly } from '../../../outage/probe-timing.js';
 import type { Script, ScriptRunner } from '../lua/script.js';
 import { probe } from '../lua/session.lua.js';
 import type { ReconnectingClient } from './reconnecting-client.js';
 
 const INTERVAL_MS = 1000;
-/** Redis counts as unwritable once a probe has waited this long for its reply. */
-const SILENT_MS = 2000;
-/** How long a health check waits for a probe. Kubernetes gives up on a readiness probe after one second by default. */
-const CHECK_WAIT_MS = 800;
 
 export interface NamespaceStatus {
   readonly version: string;
@@ -38,6 +35,10 @@ export interface Unwritable {
  * writes or the last probe has failed. Otherwise it probes only on request, so an idle process sends nothing.
  */
 export class WriteProbe {
+  /** Redis replies in order, so no write can overtake a probe. */
+  readonly #silence = new SilenceAlarm(() => {
+    this.#failure = new OrchdError('storage_unavailable', `Redis has not accepted a write for ${SILENT_MS} ms`);
+  });
   #startedAtMs = -Infinity;
   #failure: OrchdError | null = null;
   #running = false;
@@ -90,23 +91,18 @@ export class WriteProbe {
 
   /** Resolves when the last probe is recent, or when a new one takes too long. */
   check(): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.clock.setTimer(CHECK_WAIT_MS, resolve);
-      void this.refresh(INTERVAL_MS).then(cancel).then(resolve);
-    });
+    return waitBriefly(this.refresh(INTERVAL_MS), this.clock);
   }
 
   /** Returns null if an enqueue would be accepted. */
   unwritable(): Unwritable | null {
     if (!this.client.isReady) return { full: false, reason: this.client.failure?.message ?? 'there is no connection to Redis' };
-    if (this.#failure !== null) return { full: hasCode(this.#failure, 'storage_full'), reason: this.#failure.message };
-    const silentMs = this.#probing === null ? 0 : this.clock.monoMs() - this.#startedAtMs;
-    return silentMs > SILENT_MS ? { full: false, reason: `Redis has not accepted a write for ${Math.round(silentMs)} ms` } : null;
+    return this.#failure && { full: hasCode(this.#failure, 'storage_full'), reason: this.#failure.message };
   }
 
   async #probe(): Promise<void> {
     try {
-      const status = await readStatus(this.runner, probe);
+      const status = await this.#silence.during(readStatus(this.runner, probe));
       this.#failure = null;
       await this.onStatus(status);
     } catch (error) {
