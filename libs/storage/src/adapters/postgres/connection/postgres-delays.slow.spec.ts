@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
 import { ManualClock } from '../../../testing/index.js';
 import type { PostgresStorageOptions } from '../postgres-options.js';
@@ -117,6 +118,25 @@ describePostgres('delays between orchd and PostgreSQL', () => {
     await other.query('COMMIT; ALTER ROLE limited CONNECTION LIMIT -1');
     await slow;
     await eventually(() => limited.health().writable);
+  });
+
+  it.each([
+    { connections: 2, batches: 1 },
+    { connections: 4, batches: 2 },
+    { connections: 12, batches: 4 },
+  ])('renews a lease while slow claims hold $batches of $connections connections', async ({ connections, batches }) => {
+    const adapter = await open('', { connections });
+    await adapter.enqueue(Array.from({ length: 7 }, () => JOB));
+    const [lease] = await adapter.claim(CLAIM);
+    await onWrite('UPDATE', `OLD.state = 'ready'`, 'pg_advisory_xact_lock_shared(1)');
+    await other.query('SELECT pg_advisory_lock(1)');
+    const claims: Promise<unknown[]>[] = [];
+    for (; claims.length < 6; await setImmediate()) claims.push(adapter.claim(CLAIM));
+    await eventually(async () => (await countSessions(`wait_event = 'advisory'`)) >= batches);
+    expect(await adapter.extend([{ lease: lease! }], 60_000)).not.toContain('lost');
+    expect(await countSessions(`wait_event = 'advisory'`)).toBe(batches);
+    await other.query('SELECT pg_advisory_unlock(1)');
+    expect((await Promise.all(claims)).flat()).toHaveLength(6);
   });
 
   it('does not count a blocked event loop against the timeouts of a login or a query', async () => {

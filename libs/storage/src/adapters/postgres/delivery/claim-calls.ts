@@ -1,4 +1,4 @@
-import { CommandBatcher } from '../../../batching/command-batcher.js';
+import { CommandBatcher, ConcurrencyLimiter } from '../../../batching/command-batcher.js';
 import { LIMITS, type ClaimRequest, type JobRecord } from '../../../contract/index.js';
 import type { ClaimReply } from '../../../long-poll/pending-claims.js';
 import type { Promotion } from '../../../long-poll/promoter.js';
@@ -43,6 +43,8 @@ const AT_LIMIT_MS = 100;
 const FLAT_AFTER_FULL_CLAIMS = 2;
 /** A flat claim looks up every listed type. With more types, it is cheaper to find those that have ready jobs. */
 const MAX_FLAT_TYPES = 32;
+/** With several batches in flight, a claim seldom has to wait for the round trip of an earlier one. */
+const MAX_BATCHES = 4;
 
 /** Claims jobs. Concurrent claims with the same parameters share a statement, and the earliest claim is served first. */
 export class ClaimCalls {
@@ -73,7 +75,9 @@ export class ClaimCalls {
     let batcher = this.#batchers.get(key);
     if (batcher === undefined) {
       const send = (requests: readonly ClaimRequest[]): Promise<ClaimReply[]> => this.#claimTogether(requests, mayDefer);
-      batcher = new CommandBatcher({ send, weigh: ({ limit }) => limit, limit: LIMITS.claim });
+      // Further batches must leave connections for lease renewals. With `maxActive`, they would only wait for the queue's lock.
+      const limiter = new ConcurrencyLimiter(() => (maxActive === undefined && this.connections.pool.isMostlyFree ? MAX_BATCHES : 1));
+      batcher = new CommandBatcher({ send, limiter, weigh: ({ limit }) => limit, limit: LIMITS.claim });
       this.#batchers.set(key, batcher);
     }
     try {
