@@ -36,6 +36,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
   readonly #options: RemoteStorageOptions;
   #client: StorageClient | null = null;
   #waitReason: string | null = null;
+  #checking: Promise<unknown> | null = null;
   #stopOpening: AbortController | undefined;
 
   /** Throws `invalid_argument` for an invalid URL or token. */
@@ -53,6 +54,12 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
 
   health(): StorageHealth {
     return this.lifecycle === 'open' ? this.#client!.health() : this.healthWhileNotOpen(this.#waitReason);
+  }
+
+  override checkHealth(): Promise<StorageHealth> {
+    // An idle service does not watch its own server. This read makes it notice an outage, which its next health notice reports.
+    if (this.health().writable) this.#checking ??= Promise.allSettled([this.wallTime()]).then(() => (this.#checking = null));
+    return super.checkHealth();
   }
 
   override close(): Promise<void> {

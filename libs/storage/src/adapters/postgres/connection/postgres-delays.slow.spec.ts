@@ -1,6 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import pg from 'pg';
+import { realClock } from '../../../contract/index.js';
+import { ServedStorage } from '../../../stream/served-storage.fixture.js';
 import { ManualClock } from '../../../testing/index.js';
+import { RemoteStorageAdapter } from '../../remote/index.js';
 import type { PostgresStorageOptions } from '../postgres-options.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
@@ -118,6 +121,18 @@ describePostgres('delays between orchd and PostgreSQL', () => {
     await other.query('COMMIT; ALTER ROLE limited CONNECTION LIMIT -1');
     await slow;
     await eventually(() => limited.health().writable);
+  });
+
+  it('reports an outage to the remote client of an idle service', async () => {
+    const served = new ServedStorage();
+    await served.serve(await open('', { clock: realClock }));
+    const remote = new RemoteStorageAdapter({ url: served.url });
+    await remote.open();
+    await proxy.close();
+    await eventually(async () => !(await remote.checkHealth()).writable);
+    expect(remote.health().reason).toContain('PostgreSQL');
+    await remote.close();
+    await served.dispose();
   });
 
   it.each([
