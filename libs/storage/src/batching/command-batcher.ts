@@ -159,14 +159,18 @@ export class ConcurrencyLimiter {
   readonly #waiting: Send[] = [];
   #inFlight = 0;
 
-  constructor(private readonly maxInFlight: () => number) {}
+  /** @param splits Returns whether a lone batch is split in two. By default it is split if the limit is two. */
+  constructor(
+    private readonly maxInFlight: () => number,
+    private readonly splits = (): boolean => maxInFlight() === 2,
+  ) {}
 
   /**
-   * Whether the command that is about to be sent should leave half of its work to a second one. With a limit of two, the server then works
+   * Whether the command that is about to be sent should leave half of its work to a second one. The server then works
    * on one half while this process handles the replies to the other.
    */
   get shouldSplit(): boolean {
-    return this.#inFlight === 1 && this.maxInFlight() === 2;
+    return this.#inFlight === 1 && this.splits();
   }
 
   /** Calls `send` as soon as the limit allows, possibly at once. `send` must call `leave` when its reply arrives. */

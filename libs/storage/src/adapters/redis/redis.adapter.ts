@@ -43,13 +43,10 @@ const CAPABILITIES = { kind: 'redis', shared: true, persistent: true, pipelinesC
 
 /** New jobs are rejected while earlier ones have waited this long to be sent. A dozen concurrent large batches stay below it. */
 const ENQUEUES_BUSY = { afterMs: 5000, message: 'too many jobs are waiting to be sent to Redis' };
-/**
- * The number of batches in flight. With two, Redis works on one while this process decodes the other. More would only add latency, because
- * Redis replies to everything it has read at once. It runs the calls of a connection in the order in which they were sent.
- */
-const MAX_IN_FLIGHT = 2;
-/** The limit if Redis syncs before it replies. Calls that are answered together share one fsync. */
-const MAX_IN_FLIGHT_SYNCED = 6;
+/** The number of batches in flight. With fewer, concurrent callers wait for each other's round trips and syncs. */
+const MAX_IN_FLIGHT = 6;
+/** With two listings in flight, Redis works on one while this process decodes the other. */
+const MAX_LISTINGS = 2;
 /** A read fails with `storage_slow` if Redis has not replied within this time (R14). */
 const READ_TIMEOUT_MS = 1000;
 
@@ -125,7 +122,7 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     this.#timedReads = { run: (script, args) => this.#withReadTimeout(connections.run(script, args)) };
     const runner = (this.#runner = { run });
     this.#reads = new ReadCalls(runner);
-    const lists = new ConcurrencyLimiter(() => MAX_IN_FLIGHT);
+    const lists = new ConcurrencyLimiter(() => MAX_LISTINGS);
     this.#largeReads = new ReadCalls({ run: (script, args) => lists.run(() => connections.run(script, args)) });
     this.#counts = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.counts()));
     this.#queues = new LastKnown(clock, () => this.#withReadTimeout(this.#reads.queues()));
@@ -134,7 +131,9 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     this.#backlog = new LastKnown(clock, () => backlogReads.backlog());
     this.#backlogSample = new LastKnown(clock, () => backlogReads.sampleBacklog());
 
-    const limiter = new ConcurrencyLimiter(() => (connections.durability === 'fsync' ? MAX_IN_FLIGHT_SYNCED : MAX_IN_FLIGHT));
+    // If Redis syncs before it replies, splitting a batch would cost a second fsync.
+    const splits = (): boolean => connections.durability !== 'fsync';
+    const limiter = new ConcurrencyLimiter(() => MAX_IN_FLIGHT, splits);
     const shared = { limiter, limit: MAX_WEIGHT };
     this.#enqueues = new CommandBatcher({
       ...shared,

@@ -34,6 +34,9 @@ export class Connection {
   #timer: NodeJS.Timeout | undefined;
   /** It is set during the grace period of the oldest command. */
   #cancelGrace: (() => void) | undefined;
+  readonly #sentSources = new Set<Script>();
+  /** The writes that wait while an earlier one is repeated with its source. It is null at other times. */
+  #heldWrites: (() => void)[] | null = null;
   #lastSentAtMs = 0;
   #commandsInBurst = 0;
   #dropped = false;
@@ -59,10 +62,21 @@ export class Connection {
     return !this.#dropped && this.#redis.status === 'ready';
   }
 
-  /** Runs a script by its hash, and sends the source if the server does not have it (after a restart or SCRIPT FLUSH). */
+  /**
+   * Runs a script by its hash, and sends the source if the server does not have it (after a restart or SCRIPT FLUSH). Later enqueues could
+   * overtake such a repeat. Therefore a `write` script is first sent with its source, and new writes wait while one is repeated.
+   */
   run(script: Script, args: readonly string[]): Promise<unknown> {
     const sendSource = (): Promise<unknown> => this.#send('eval', [script.source].concat(this.#keys, args), script.mode);
-    return this.#send('evalsha', [script.sha].concat(this.#keys, args), script.mode, sendSource);
+    const isWrite = script.mode === 'write';
+    const held = this.#heldWrites;
+    if (isWrite && held !== null) return new Promise((resolve) => held.push(() => resolve(this.run(script, args))));
+    if (isWrite && !this.#sentSources.has(script)) {
+      this.#sentSources.add(script);
+      return sendSource();
+    }
+    const repeat = isWrite ? () => this.#holdWritesUntil(sendSource()) : sendSource;
+    return this.#send('evalsha', [script.sha].concat(this.#keys, args), script.mode, repeat);
   }
 
   /** Runs a command that changes no stored data. */
@@ -81,6 +95,16 @@ export class Connection {
     this.#dropped = true;
     this.#redis.stream.ref();
     this.#redis.disconnect();
+  }
+
+  #holdWritesUntil(reply: Promise<unknown>): Promise<unknown> {
+    if (this.#heldWrites !== null) return reply;
+    const held: (() => void)[] = (this.#heldWrites = []);
+    return reply.finally(() => {
+      this.#heldWrites = null;
+      this.#sentSources.clear();
+      for (const send of held) send();
+    });
   }
 
   #send(name: string, args: string[], mode: ScriptMode, onMissingScript?: () => Promise<unknown>): Promise<unknown> {

@@ -99,6 +99,22 @@ describeRedis('a connection to Redis', () => {
     expect(await reply).toBe(0);
   });
 
+  it('keeps the order of writes whose scripts the server does not have', async () => {
+    const connected = await connect(server.url);
+    const connection = new Connection(connected, KEY);
+    connections.push(connection);
+    const [known, unknown] = [1, 2].map((n) => script('count', 'write', [], `return redis.call('INCR', 'order') + 0 * ${n}`));
+    await connection.run(known!, []);
+    expect(await Promise.all([connection.run(unknown!, []), connection.run(known!, [])])).toEqual([2, 3]);
+
+    await server.do('script', 'flush');
+    const first = connection.run(known!, []);
+    // This write starts after the first NOSCRIPT and before the second one.
+    const third = connected.redis.ping().then(() => connection.run(known!, []));
+    const second = connection.run(known!, []);
+    expect(await Promise.all([first, second, third])).toEqual([4, 5, 6]);
+  });
+
   it('ignores a NOSCRIPT that arrives after the timeout', async () => {
     const connected = await connect(server.url);
     const connection = new Connection({ ...connected, timeoutMs: 20 }, KEY);
