@@ -92,7 +92,7 @@ export class IndexRepair {
       } catch {
         this.#needed = true; // The connection was lost during the scan.
       }
-      if (!this.#needed) return;
+      if (!this.#needed || this.#stopped) return;
       await this.#sleep.wait(MIN_INTERVAL_MS);
     }
   }
