@@ -23,8 +23,11 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 
 /** Connection failures, shutdowns, system errors and internal errors can all happen after the commit. */
 const MAY_FOLLOW_COMMIT = /^(08|57P|58|XX|40003)/;
-/** The server is full, starting, stopping or read-only. Supabase's pooler reports all of its own errors as XX000. */
-const TRANSIENT = /^(08|53|57P|XX000|25006)/;
+/**
+ * The server is full, starting, stopping or read-only, or it has closed a stalled transaction. Supabase's pooler reports all of its own errors
+ * as XX000.
+ */
+const TRANSIENT = /^(08|53|57P|XX000|25006|25P03)/;
 /** A prepared statement already exists or is missing, so something shares or replaces sessions without being detected. */
 const SHARED_SESSION = /^(42P05|26000)$/;
 /** The driver, TLS and poolers have no specific SQLSTATE for these errors. */

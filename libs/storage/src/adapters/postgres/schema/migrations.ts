@@ -2,6 +2,7 @@ import pg from 'pg';
 import { setUpOwnSession } from '../connection/poolers.js';
 import { sqlState } from '../connection/server-errors.js';
 import { onServer, setupError, type ServerFacts } from '../connection/server-facts.js';
+import { STATEMENT_TIMEOUT_MS } from '../connection/session.sql.js';
 import { inSchema } from '../connection/statement.sql.js';
 import { DEFAULT_SCHEMA, type Database, type SchemaMigration } from '../postgres-options.js';
 import { ADDITIONS, LIST_OBJECTS } from './additions.sql.js';
@@ -85,7 +86,9 @@ export async function migrateSchema(database: Database, grantTo?: string): Promi
  */
 async function create(client: pg.Client, schema: string, grantTo?: string): Promise<{ before: number | null; added: string[] }> {
   // At a stricter level, the transaction would not see a schema that was created while it waited for the lock.
-  await client.query('BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0');
+  // Without the idle timeout, a connection that went silent would keep the lock until TCP gives up, which can take hours.
+  await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0;
+SET LOCAL idle_in_transaction_session_timeout = ${STATEMENT_TIMEOUT_MS}`);
   try {
     await client.query(LOCK_SCHEMAS);
     const { rows: keywords } = await client.query(`SELECT FROM pg_get_keywords() WHERE word = $1 AND catcode IN ('R', 'T')`, [schema]);
