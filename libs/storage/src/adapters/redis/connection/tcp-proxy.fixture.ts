@@ -1,5 +1,16 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { setTimeout } from 'node:timers/promises';
+
+/** A server may skip the requests of a closed connection, so it gets this long to execute a late one. */
+const LINGER_MS = 200;
+
+export interface Chunk {
+  readonly kind: 'request' | 'reply';
+  readonly text: string;
+  /** The connections are numbered from 1, in the order in which they were opened. */
+  readonly connection: number;
+}
 
 /** A proxy between an adapter and its server, with which a test can cut or stall the connections. */
 export class TcpProxy {
@@ -7,6 +18,11 @@ export class TcpProxy {
   readonly #sockets = new Set<Socket>();
   /** How often a client has sent data after a reply, or as its first message. */
   roundTrips = 0;
+  /** How many connections have been forwarded. */
+  connections = 0;
+  /** The data that is being held, by the socket that it is addressed to. */
+  readonly #held = new Map<Socket, { readonly from: Socket; readonly chunks: Buffer[] }>();
+  #shouldHold: ((chunk: Chunk) => boolean) | null = null;
   #cut = false;
   #deaf = false;
   #mute = false;
@@ -51,6 +67,37 @@ export class TcpProxy {
     this.#mute = true;
   }
 
+  /** Holds each chunk that matches, and all later data of its connection. TCP needs acknowledgements, so both directions stall. */
+  hold(matches: (chunk: Chunk) => boolean): void {
+    this.#shouldHold = matches;
+  }
+
+  get isHolding(): boolean {
+    return this.#held.size > 0;
+  }
+
+  /** Whether a connection was closed while its data was being held. */
+  get isAbandoned(): boolean {
+    return [...this.#held.values()].some(({ from }) => from.destroyed);
+  }
+
+  /** Stops holding and delivers the data, even if its sender has closed the connection. */
+  async deliver(): Promise<void> {
+    const held = [...this.#held];
+    this.#shouldHold = null;
+    this.#held.clear();
+    for (const [to, { chunks }] of held) if (!to.destroyed) to.write(Buffer.concat(chunks));
+    await setTimeout(LINGER_MS);
+    for (const [to, { from }] of held) if (from.destroyed) to.destroy();
+  }
+
+  /** Stops holding and closes the affected connections, as TCP keepalive eventually does. */
+  discard(): void {
+    this.#shouldHold = null;
+    for (const [to, { from }] of this.#held) for (const socket of [to, from]) socket.destroy();
+    this.#held.clear();
+  }
+
   /** Makes new connections work again. Stalled connections stay stalled. */
   heal(): void {
     this.#cut = this.#deaf = this.#mute = false;
@@ -71,16 +118,24 @@ export class TcpProxy {
   #connect(client: Socket): void {
     const server = connect(this.targetPort, '127.0.0.1');
     this.#keep(server);
+    const connection = ++this.connections;
     let silent = false;
     let lastSender = server;
     const forward = (from: Socket, to: Socket): void => {
-      from.on('data', (chunk) => {
+      const kind = from === client ? 'request' : 'reply';
+      from.on('data', (chunk: Buffer) => {
         if (from === client && lastSender === server) this.roundTrips++;
         lastSender = from;
         silent ||= this.#deaf || (this.#mute && from === server);
-        if (!to.destroyed && !(silent && (this.#deaf || from === server))) to.write(chunk);
+        const held = this.#held.get(to);
+        if (held) held.chunks.push(chunk);
+        else if (this.#held.has(from) || this.#shouldHold?.({ kind, text: chunk.toString('latin1'), connection }))
+          this.#held.set(to, { from, chunks: [chunk] });
+        else if (!to.destroyed && !(silent && (this.#deaf || from === server))) to.write(chunk);
       });
-      from.on('close', () => to.destroy());
+      from.on('close', () => {
+        if (!this.#held.has(to)) to.destroy();
+      });
     };
     forward(client, server);
     forward(server, client);
