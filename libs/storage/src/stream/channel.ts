@@ -17,6 +17,8 @@ export class Channel {
   readonly closed: Promise<void>;
   /** Why the socket closed, if it failed. */
   error: Error | null = null;
+  messagesSent = 0;
+  messagesRead = 0;
   #partial: Buffer[] = [];
   #partialBytes = 0;
   #isDiscarding = false;
@@ -40,6 +42,7 @@ export class Channel {
   /** @param message One message as JSON. */
   send(message: string): void {
     if (this.#outgoing.length === MAX_LINE_MESSAGES || this.#outgoingLength + message.length > FULL_LINE) this.flush();
+    this.messagesSent++;
     this.#outgoing.push(message);
     this.#outgoingLength += message.length;
     if (this.#isFlushDue) return;
@@ -78,6 +81,7 @@ export class Channel {
       const messages = parseLine(line);
       if (messages === null)
         return this.#reject(`a line must be a JSON array of up to ${MAX_LINE_MESSAGES} arrays that start with a number`);
+      this.messagesRead += messages.length;
       this.onMessages(messages);
     }
   }

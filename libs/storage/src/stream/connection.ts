@@ -13,9 +13,11 @@ export class Connection {
   hasSaidBye = false;
   /** Set if the reason for the `bye` is an orderly shutdown. */
   hasShutDown = false;
-  /** How long the server has sent nothing, as counted by `tick`. */
+  /** How long the server has sent nothing, or has not received what was sent to it, as counted by `tick`. */
   silentMs = 0;
   #bytesRead = 0;
+  /** Whether the server's last health notice showed that it is missing messages. */
+  #missesMessages = false;
   #clockOffsetMs: number | undefined;
 
   private constructor(
@@ -59,7 +61,7 @@ export class Connection {
   /** Call this at regular intervals. Counting ticks ignores the time during which this process was blocked. */
   tick(elapsedMs: number): void {
     const { bytesRead } = this.channel.socket;
-    this.silentMs = bytesRead === this.#bytesRead ? this.silentMs + elapsedMs : 0;
+    this.silentMs = bytesRead === this.#bytesRead || this.#missesMessages ? this.silentMs + elapsedMs : 0;
     this.#bytesRead = bytesRead;
   }
 
@@ -72,12 +74,12 @@ export class Connection {
   }
 
   #receive(messages: readonly Message[]): void {
-    this.silentMs = 0;
     for (const message of messages) {
       const notice = message[0] === 0 ? (message[1] as Notice | null) : null;
       if (notice?.type === 'health') {
         this.health = notice.health;
         this.#setClock(notice.at);
+        this.#missesMessages = (notice.idleAfter ?? Infinity) < this.channel.messagesSent;
       } else if (notice?.type !== 'bye') this.onMessage(message);
       else {
         this.hasSaidBye = true;
@@ -85,6 +87,7 @@ export class Connection {
         this.destroy(notice.problem ?? 'the server is shutting down');
       }
     }
+    if (!this.#missesMessages) this.silentMs = 0;
   }
 }
 

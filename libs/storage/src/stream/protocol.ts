@@ -100,7 +100,7 @@ export interface Hello {
 /** What a server sends with the number 0, because it answers no call. */
 export type Notice =
   | Hello
-  | { readonly type: 'health'; readonly health: StorageHealth; readonly at?: number | undefined }
+  | { readonly type: 'health'; readonly health: StorageHealth; readonly at?: number | undefined; readonly idleAfter?: number }
   | { readonly type: 'cancel_requested'; readonly lease: Lease }
   | { readonly type: 'broadcast'; readonly channel: string; readonly text: string }
   /** The calls that have no response yet were not executed. If there is a `problem`, the client broke the protocol. */

@@ -44,6 +44,7 @@ export class Session {
   #waiting: Message[] = [];
   #running = 0;
   #stalledNotices = 0;
+  #bytesRead = 0;
   #hasClaimed = false;
   #closing: Promise<void> | null = null;
   #onIdle = (): void => undefined;
@@ -70,7 +71,7 @@ export class Session {
   /** Notices may be lost, so they are not queued for a client that is not reading. */
   notify(notice: Notice): void {
     if (notice.type === 'cancel_requested' && !this.#hasClaimed) return;
-    if (!this.socket.writableNeedDrain) this.#channel.send(JSON.stringify([0, notice]));
+    if (!this.socket.writableNeedDrain) this.#channel.send(JSON.stringify([0, this.#withIdleness(notice)]));
     else if (notice.type === 'health' && ++this.#stalledNotices > MAX_STALLED_NOTICES) this.socket.destroy();
   }
 
@@ -83,6 +84,14 @@ export class Session {
   destroy(): void {
     this.#stopServing();
     this.socket.destroy();
+  }
+
+  /** Lets the client notice that its messages do not arrive. A session that is busy, or is reading a long line, is not idle. */
+  #withIdleness(notice: Notice): Notice {
+    if (notice.type !== 'health') return notice;
+    const isIdle = this.socket.bytesRead === this.#bytesRead && !this.socket.isPaused();
+    this.#bytesRead = this.socket.bytesRead;
+    return isIdle ? { ...notice, idleAfter: this.#channel.messagesRead } : notice;
   }
 
   async #close(problem: string | undefined): Promise<void> {

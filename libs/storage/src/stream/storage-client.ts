@@ -210,7 +210,8 @@ export class StorageClient {
     const { leasesExpire } = this.options.capabilities();
     this.#connection.tick(TICK_MS);
     // A network can lose a connection silently. A local socket cannot, so its server is only blocked and will respond later.
-    if (leasesExpire && this.#connection.silentMs >= SILENT_MS) this.#connection.destroy(`the server has sent nothing for ${SILENT_MS} ms`);
+    if (leasesExpire && this.#connection.silentMs >= SILENT_MS)
+      this.#connection.destroy(`the server has not responded for ${SILENT_MS} ms`);
   }
 
   #waitLimitMs({ name }: OutgoingCall): number {

@@ -67,7 +67,7 @@ export class TcpProxy {
     this.#mute = true;
   }
 
-  /** Holds each chunk that matches, and all later data of its connection. TCP needs acknowledgements, so both directions stall. */
+  /** Holds each chunk that matches, and all later data of its connection in the same direction. */
   hold(matches: (chunk: Chunk) => boolean): void {
     this.#shouldHold = matches;
   }
@@ -129,8 +129,7 @@ export class TcpProxy {
         silent ||= this.#deaf || (this.#mute && from === server);
         const held = this.#held.get(to);
         if (held) held.chunks.push(chunk);
-        else if (this.#held.has(from) || this.#shouldHold?.({ kind, text: chunk.toString('latin1'), connection }))
-          this.#held.set(to, { from, chunks: [chunk] });
+        else if (this.#shouldHold?.({ kind, text: chunk.toString('latin1'), connection })) this.#held.set(to, { from, chunks: [chunk] });
         else if (!to.destroyed && !(silent && (this.#deaf || from === server))) to.write(chunk);
       });
       from.on('close', () => {
