@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
+import { RemoteStorageAdapter } from '../adapters/remote/index.js';
 import type { StorageAdapter } from '../contract/index.js';
 import type { CallInterceptor } from './session.js';
 import { StorageServer } from './storage-server.js';
@@ -48,6 +49,11 @@ export class ServedStorage {
   kill(): void {
     this.cut();
     void this.stop();
+  }
+
+  /** Returns an unopened client of this server. */
+  client(): RemoteStorageAdapter {
+    return new RemoteStorageAdapter({ url: this.url });
   }
 
   async dispose(): Promise<void> {

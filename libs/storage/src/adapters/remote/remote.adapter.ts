@@ -36,7 +36,7 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
   readonly #options: RemoteStorageOptions;
   #client: StorageClient | null = null;
   #waitReason: string | null = null;
-  #checking: Promise<unknown> | null = null;
+  #isChecking = false;
   #stopOpening: AbortController | undefined;
 
   /** Throws `invalid_argument` for an invalid URL or token. */
@@ -58,7 +58,10 @@ export class RemoteStorageAdapter extends ForwardingAdapter {
 
   override checkHealth(): Promise<StorageHealth> {
     // An idle service does not watch its own server. This read makes it notice an outage, which its next health notice reports.
-    if (this.health().writable) this.#checking ??= Promise.allSettled([this.wallTime()]).then(() => (this.#checking = null));
+    if (this.health().writable && !this.#isChecking) {
+      this.#isChecking = true;
+      void Promise.allSettled([this.wallTime()]).then(() => (this.#isChecking = false));
+    }
     return super.checkHealth();
   }
 

@@ -3,7 +3,6 @@ import pg from 'pg';
 import { realClock } from '../../../contract/index.js';
 import { ServedStorage } from '../../../stream/served-storage.fixture.js';
 import { ManualClock } from '../../../testing/index.js';
-import { RemoteStorageAdapter } from '../../remote/index.js';
 import type { PostgresStorageOptions } from '../postgres-options.js';
 import { describePostgres, PostgresServer } from '../postgres-server.fixture.js';
 import { PostgresStorageAdapter } from '../postgres.adapter.js';
@@ -126,7 +125,7 @@ describePostgres('delays between orchd and PostgreSQL', () => {
   it('reports an outage to the remote client of an idle service', async () => {
     const served = new ServedStorage();
     await served.serve(await open('', { clock: realClock }));
-    const remote = new RemoteStorageAdapter({ url: served.url });
+    const remote = served.client();
     await remote.open();
     await proxy.close();
     await eventually(async () => !(await remote.checkHealth()).writable);
