@@ -43,6 +43,10 @@ describe('Timings copied from other systems', () => {
     expect(findAmbiguities({ timeZone })).toEqual([{ field: 'timeZone', problem: expect.stringContaining(spelling) }]);
   });
 
+  it.each(['CRON_TZ=Asia/Tokyo 0 3 * * *', 'CRON_TZ=UTC 0 0 3 * * *', 'TZ=UTC @daily'])('points from %s to timeZone', (cron) => {
+    expect(() => readTiming({ cron })).toThrow('set timeZone');
+  });
+
   it('accepts every IANA zone', () => {
     const zones = [
       ...Intl.supportedValuesOf('timeZone'),

@@ -1,3 +1,4 @@
+import { expandShortSteps } from './short-steps.js';
 import { resolveTimeZone } from './time-zone.js';
 
 /** A cron expression or time zone that probably does not mean here what its author intended. */
@@ -19,10 +20,10 @@ export function findAmbiguities({ cron, timeZone }: { readonly cron?: unknown; r
 const WEEKDAYS = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
 /** Matches the number of a weekday, but not a step (`/2`) or a week of the month (`#2`). */
 const WEEKDAY_NUMBER = /(?<![/#\d])\d+/g;
-/** The largest value of each field, from the second to the weekday. */
-const FIELD_MAXIMA = ['59', '59', '23', '31', '12', 'SAT'];
 
 function cronProblem(cron: string): string | null {
+  const zonePrefix = /^(?:CRON_)?TZ=\S*/i.exec(cron)?.[0];
+  if (zonePrefix) return `cannot contain a time zone. Remove '${zonePrefix}' and set timeZone (time_zone over HTTP, --zone in the CLI)`;
   const unwrapped = /^cron\((.*)\)$/i.exec(cron)?.[1];
   const fields = (unwrapped ?? cron).trim().split(/\s+/);
   if (fields.length < 5 || fields.length > 7) return null;
@@ -70,10 +71,7 @@ function respell(fields: readonly string[], sunday: 0 | 1): string {
     .at(-1)!
     .replace(/^L$/i, 'SAT')
     .replace(WEEKDAY_NUMBER, (day) => WEEKDAYS[(Number(day) - sunday) % 7] ?? day);
-  const maxima = FIELD_MAXIMA.slice(-fields.length);
-  return [...fields.slice(0, -1), weekday]
-    .map((field, i) => field.replace('?', '*').replace(/(?<=^|,)(\w+)\//g, (_, from) => (from === '0' ? '*/' : `${from}-${maxima[i]}/`)))
-    .join(' ');
+  return expandShortSteps([...fields.slice(0, -1), weekday].join(' ').replaceAll('?', '*'));
 }
 
 /** Three-letter IANA names that mean the same everywhere. Node.js also accepts Java's abbreviations, in which BST is Bangladesh. */

@@ -2,6 +2,7 @@ import { Cron, CronPattern } from 'croner';
 import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import { readInstant, type Instant } from '../job/instant.js';
 import { findAmbiguities } from './ambiguity.js';
+import { expandShortSteps } from './short-steps.js';
 import { firstReachedAt, resolveTimeZone, toLocalTime } from './time-zone.js';
 
 /** When a schedule runs. Set either `cron` or `everyMs`. */
@@ -80,6 +81,14 @@ export function assertUnambiguous(timing: ScheduleTiming): void {
   if (ambiguity) throw new InvalidArgumentError(ambiguity.field, ambiguity.problem);
 }
 
+/**
+ * Returns the form of an expression that is parsed, stored and reported. An ambiguous expression keeps its short steps and therefore stays
+ * invalid. Otherwise AWS's `0/5 * * * ? *` would run every five seconds instead of every five minutes.
+ */
+export function portableCron(cron: string): string {
+  return findAmbiguities({ cron }).length > 0 ? cron : expandShortSteps(cron);
+}
+
 /** Describes an `endAt` that has passed, or returns null. */
 export function endProblem(timing: ScheduleTiming, now: number): string | null {
   const { endAt = Infinity } = windowOf(timing);
@@ -120,7 +129,7 @@ function byCron(pattern: string, timeZone: string): NextRun {
   // croner would also accept a date, which runs only once.
   if (typeof pattern !== 'string' || !CRON_SHAPE.test(pattern)) throw new Error('must have five or six fields, such as 30 3 * * MON');
   const key = `${timeZone} ${pattern}`;
-  const next = cached.get(key) ?? parseCron(pattern, timeZone);
+  const next = cached.get(key) ?? parseCron(portableCron(pattern), timeZone);
   cached.delete(key);
   cached.set(key, next);
   if (cached.size > MAX_CACHED) cached.delete(cached.keys().next().value!);

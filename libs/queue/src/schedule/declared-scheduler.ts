@@ -6,7 +6,7 @@ import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
-import { endProblem } from '../recurrence/timing.js';
+import { endProblem, portableCron } from '../recurrence/timing.js';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
@@ -210,7 +210,10 @@ export class DeclaredScheduler extends PeriodicService {
 }
 
 export function declaredSchedules(type: string, { queue, schedules = {} }: HandlerOptions): DeclaredSchedule[] {
-  return Object.entries(schedules).map(([name, schedule]) => [`${type}:${name}`, { ...schedule, type, queue }]);
+  return Object.entries(schedules).map(([name, schedule]) => [
+    `${type}:${name}`,
+    { ...schedule, ...(schedule.cron && { cron: portableCron(schedule.cron) }), type, queue },
+  ]);
 }
 
 /** A due job stays `delayed` until the next claim. */

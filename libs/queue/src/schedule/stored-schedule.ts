@@ -4,7 +4,7 @@ import { checkInteger, checkObject } from '@orchd/storage/internal';
 import { payloadText, type JobRequest, type RequestDefaults } from '../job/job-request.js';
 import { nextTurn } from '../real-timers.js';
 import { checkOverlap, JOB_OPTIONS, jobOptionsOf, type JobSchedule } from '../recurrence/job-schedule.js';
-import { firstRuns, lastRuns, readTiming, windowOf } from '../recurrence/timing.js';
+import { firstRuns, lastRuns, portableCron, readTiming, windowOf } from '../recurrence/timing.js';
 
 /** A message on this channel is the time of a run that a change has brought close, in epoch ms. */
 export const SCHEDULE_CHANNEL = 'schedules';
@@ -68,7 +68,7 @@ export function checkedRequest(request: ScheduleRequest): ScheduleRequest {
   if (missed !== 'one' && missed !== 'none' && !(Number.isInteger(missed) && missed >= 1 && missed <= MAX_MISSED))
     throw new InvalidArgumentError('missed', `must be 'one', 'none' or an integer 1..${MAX_MISSED}`);
   payloadText(payload);
-  const timing = cron === undefined ? { everyMs } : { cron: cron.trim().split(/\s+/).join(' '), timeZone: timeZone ?? 'UTC' };
+  const timing = cron === undefined ? { everyMs } : { cron: portableCron(cron).trim().split(/\s+/).join(' '), timeZone: timeZone ?? 'UTC' };
   // An option that has its default is omitted, so that orchd 0.2.0 can still run the schedule.
   const options = { ...jobOptionsOf(request), overlap: overlap === 'skip' ? overlap : undefined, maxRuns, ...windowOf(request) };
   const text = JSON.stringify({ type, queue, payload, meta, ...timing, missed, ...options });
