@@ -87,7 +87,7 @@ describeWith([REDIS], 'orchd migrate from a WAL to Redis', () => {
     const service = await orchd.start({ storage: 'redis', flags });
     const advice = () => /unfinished jobs.* run: orchd migrate ([^"\n]+)/.exec(service.stdout + service.stderr)?.[1];
     await eventually('the warning', () => advice() !== undefined);
-    expect((await migrate(...advice()!.split(' '))).code).toBe(0);
+    for (let i = 0; i < 2; i++) expect((await migrate(...advice()!.split(' '))).code).toBe(0);
     expect(await listAll(service)).toHaveLength(before.size);
   });
 

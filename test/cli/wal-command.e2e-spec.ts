@@ -213,12 +213,14 @@ describe('orchd wal dump', () => {
 
 describe('orchd wal salvage', () => {
   it('copies everything except the damage, when it is run as the failed startup printed it', async () => {
-    const dir = corrupt();
+    const dir = corrupt("it's here");
     const { LOCK: _held, ...before } = contents(dir);
     const start = orchd.launch({ dataDir: dir, flags: API });
     await start.exited;
     const to = join(orchd.folder(), 'saved');
     expect(await runPrinted(start.stderr, to)).toBe(0);
+    // A repeat must not overwrite the copy.
+    expect(await runPrinted(start.stderr, to)).toBe(78);
     expect(contents(dir)).toMatchObject(before);
     expect(statSync(to).mode & 0o777).toBe(0o700);
     expect(await idsIn(to)).toEqual(ids.toSpliced(HIT, 1));

@@ -54,9 +54,13 @@ export function migratedError(subject: string, { to, begunAt, finishedAt }: Migr
 /** Converts the description of a storage, as in {@link MigratedMarker.to}, to arguments of `orchd migrate`. */
 export function flagsOf(side: 'from' | 'to', description: string): string {
   const [, location = description, kind, name] = /^(\S+) \((prefix|schema) ([\w.-]+)\)$/.exec(description) ?? [];
-  const quoted = /^[\w:/.,+-]+$/.test(location) ? location : `'${location.replaceAll("'", `'\\''`)}'`;
   const flag = `--${side === 'from' ? 'from-' : ''}${kind === 'prefix' ? 'redis-prefix' : 'postgres-schema'}`;
-  return `--${side} ${quoted}${kind === undefined ? '' : ` ${flag} ${name}`}`;
+  return `--${side} ${shellWord(location)}${kind === undefined ? '' : ` ${flag} ${name}`}`;
+}
+
+/** Quotes an argument of an advised command, if a shell would split or expand it. */
+export function shellWord(text: string): string {
+  return /^[\w:/.,+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Markers store the result and compare it, so it must stay the same across versions. */

@@ -127,7 +127,7 @@ describePostgres('opening a PostgreSQL storage', () => {
     expect(await openingError(server.url('reader'), 'granted')).toContain(
       'orchd postgres migrate --postgres-schema granted --grant reader',
     );
-    expect(await migrateSchema(place, 'the app')).toEqual({ before: SCHEMA_VERSION, after: SCHEMA_VERSION });
+    for (let i = 0; i < 2; i++) expect(await migrateSchema(place, 'the app')).toEqual({ before: SCHEMA_VERSION, after: SCHEMA_VERSION });
     const adapter = new PostgresStorageAdapter({ url: server.url('the%20app'), schema: 'granted' });
     await adapter.open();
     await adapter.pause('default');

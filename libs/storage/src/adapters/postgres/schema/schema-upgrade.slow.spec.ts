@@ -257,7 +257,7 @@ describePostgres('the versions of the schema', () => {
     await adapter.ack(job!, null, { transaction: await begin('') });
     await toClose.pop()!();
     expect([await adapter.getByKey('noop', 'key'), (await adapter.saved('plain', { of: 'steps' })).values]).toEqual([null, []]);
-    await migrateSchema({ url: server.url(), schema });
+    for (let i = 0; i < 2; i++) await migrateSchema({ url: server.url(), schema });
     expect(await adapter.enqueue([IN_GROUP, IN_GROUP])).toMatchObject([{ state: 'ready' }, { state: 'delayed' }]);
     const missing = ['record', 'insert_jobs', 'enqueue'].map((name): unknown => expect.stringContaining(`${schema}.${name} is missing`));
     expect(warnings).toEqual([...missing, message]);

@@ -1,4 +1,5 @@
 import { OrchdError } from '../../../../contract/errors.js';
+import { shellWord } from '../../../../moving/storage-site.js';
 import { errorCode } from '../disk/file-system.js';
 
 /** The log is damaged, and continuing would hide data loss. Nothing has been changed. */
@@ -12,7 +13,7 @@ export class LogDamagedError extends OrchdError {
     super(
       'storage_damaged',
       `${file}, offset ${offset}: ${reason}. Nothing was changed. ` +
-        `To copy the intact records to a new directory, run: orchd wal salvage ${folder} --to NEW_DIR`,
+        `To copy the intact records to a new directory, run: orchd wal salvage ${shellWord(folder)} --to NEW_DIR`,
     );
   }
 }
