@@ -8,6 +8,8 @@ const MOVING = new Set(['ASK', 'TRYAGAIN']);
 const NOT_RUN = new Set([
   ...['READONLY', 'MOVED', 'CLUSTERDOWN', 'CROSSSLOT', 'MASTERDOWN', 'LOADING', 'BUSY', 'UNBLOCKED'],
   ...['MISCONF', 'NOREPLICAS', 'NOAUTH', 'WRONGPASS', 'NOPERM', 'NOSCRIPT'],
+  // The scripts return this code themselves, before their first write.
+  'MIGRATED',
 ]);
 
 /** The connection leads to the wrong server or to one that is not ready, so it must be replaced. */

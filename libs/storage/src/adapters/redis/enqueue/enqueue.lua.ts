@@ -4,7 +4,7 @@ import { CHANGE_IDS, IDS } from '../lua/ids.lua.js';
 import { DELAY_IN_ORDER } from '../lua/index-writes.lua.js';
 import { FIELDS, LONG_VALUES, piecesOf } from '../lua/job.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
-import { ARGUMENTS, CLOCK, NAMES, NAMESPACE } from '../lua/prelude.lua.js';
+import { ARGUMENTS, CLOCK, NAMES, NAMESPACE, REJECT_MIGRATED } from '../lua/prelude.lua.js';
 import { REQUESTS } from './requests.lua.js';
 import { ENTRY_TIME, STREAMS } from '../lua/streams.lua.js';
 
@@ -20,7 +20,7 @@ import { ENTRY_TIME, STREAMS } from '../lua/streams.lua.js';
 export const enqueue = script(
   'enqueue',
   'write',
-  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, IDS, CHANGE_IDS, DELAY_IN_ORDER, UNIQUE_KEYS, REQUESTS],
+  [...STATE_MACHINE, ARGUMENTS, ENTRY_TIME, IDS, CHANGE_IDS, DELAY_IN_ORDER, UNIQUE_KEYS, REQUESTS, REJECT_MIGRATED],
   `
 local ids_are_sorted = next_arg() == '1'
 read_headers()
@@ -150,14 +150,14 @@ const OPEN_STREAM = scopedFunction('open_stream_of(options_text)', [NAMES, FIELD
  *
  * - Arguments: runs of jobs with the same options. A run is the options, the queue, the priority, the number of jobs, and the id, payload
  *   and metadata (empty for none) of each job. Ids ascend.
- * - Reads: `lanes`.
+ * - Reads: `fmt` and `lanes`.
  * - Writes: the job hashes and long values, the streams and the id index.
  * - Reply: `ready`, the state of all the jobs.
  */
 export const enqueuePlain = script(
   'enqueue-plain',
   'write',
-  [NAMESPACE, CLOCK, LONG_VALUES, ENTRY_TIME, IDS, CHANGE_IDS, OPEN_STREAM],
+  [NAMESPACE, CLOCK, LONG_VALUES, ENTRY_TIME, IDS, CHANGE_IDS, OPEN_STREAM, REJECT_MIGRATED],
   `
 local ARGV, call = ARGV, redis.call
 local run, streams = 1, {}

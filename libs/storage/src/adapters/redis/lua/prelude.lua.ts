@@ -6,6 +6,13 @@ local FORMAT, CONSUMER_GROUP = KEYS[1], 'orchd'
 local NS = string.sub(FORMAT, 1, -4)
 `;
 
+/** Rejects a change that would be lost. A process that was idle during a move has not seen the marker yet. */
+export const REJECT_MIGRATED = `
+if redis.call('HEXISTS', KEYS[1], 'migrated') == 1 then
+  return redis.error_reply('MIGRATED the prefix is marked MIGRATED, because orchd migrate has moved its jobs to another storage')
+end
+`;
+
 /** The key names, which KEYS.md describes. */
 export const NAMES = `${NAMESPACE}local JOB, DEDUPE, LOG, STREAM = NS .. 'j:', NS .. 'd:', NS .. 'l:', NS .. 's:'
 local LEASES, DELAYED, PRIORITIES, CONTROL = NS .. 'lease', NS .. 'delayed', NS .. 'lanes', NS .. 'ctl'

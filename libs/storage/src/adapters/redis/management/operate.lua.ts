@@ -4,12 +4,12 @@ import { IMPLIED } from '../schema/format.js';
 import { script } from '../lua/script.js';
 import { REPLY_BUDGET } from '../lua/job.lua.js';
 import { STATE_MACHINE } from '../lua/parts.js';
-import { ARGUMENTS } from '../lua/prelude.lua.js';
+import { ARGUMENTS, REJECT_MIGRATED } from '../lua/prelude.lua.js';
 import { REMOVALS } from '../lua/removal.lua.js';
 import { SIGNALS } from '../lua/signals.lua.js';
 import { LEAVE_FINISHED } from './prune.lua.js';
 
-const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED, SIGNALS];
+const PARTS = [...STATE_MACHINE, ARGUMENTS, REPLY_BUDGET, REMOVALS, LEAVE_FINISHED, SIGNALS, REJECT_MIGRATED];
 
 /**
  * Builds a script from the functions of the table `actions`. Each action is written completely before the next one starts, because two

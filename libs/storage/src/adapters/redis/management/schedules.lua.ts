@@ -1,7 +1,7 @@
 import { LIMITS } from '../../../contract/index.js';
 import { script } from '../lua/script.js';
 import { RAISE_FORMAT } from '../lua/composition.lua.js';
-import { NAMES, SLICES } from '../lua/prelude.lua.js';
+import { NAMES, SLICES, REJECT_MIGRATED } from '../lua/prelude.lua.js';
 
 /** How many names one call examines. Up to this many due schedules are listed at once. */
 const NAMES_STEP = 2000;
@@ -75,7 +75,7 @@ return found
 export const changeSchedule = script(
   'change-schedule',
   'drain',
-  [NAMES, SLICES, RAISE_FORMAT, SCHEDULE_KEYS],
+  [NAMES, SLICES, RAISE_FORMAT, SCHEDULE_KEYS, REJECT_MIGRATED],
   `
 local name, expected, text, due = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
 if (redis.call('HGET', SCHEDULES, name) or '') ~= expected then return 'differs' end
