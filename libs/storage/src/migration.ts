@@ -5,8 +5,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { assertApart } from './adapters/wal/wal-tools.js';
 import { InvalidArgumentError, isJobImporter, newJobId, OrchdError, type Durability, type StorageAdapter } from './contract/index.js';
-import { assertNoClients, assertNoWorkers } from './moving/live-processes.js';
-import { MIGRATION_RECORDS, StorageCopy } from './moving/storage-copy.js';
+import { assertNoClients, assertNoWorkers, findWorker, hasHeartbeats } from './moving/live-processes.js';
+import { MIGRATION_RECORDS, readProgress, readRecord, writeProgress } from './moving/move-progress.js';
+import { StorageCopy } from './moving/storage-copy.js';
 import { describeStorage, migratedError, type MigratedMarker, type StorageSite } from './moving/storage-site.js';
 import { createAdapter, locateStorage, migratePostgres, postgresMigrationScript } from './storage.factory.js';
 import { recordMove, unfinishedMove } from './moving/unfinished-moves.js';
@@ -18,7 +19,7 @@ export type { PlaceSettings };
 export interface Migration<From = string> {
   /** The source, as a data directory or as the settings of a `wal`, `redis` or `postgres` storage. It must not be in use. */
   readonly from: From;
-  /** The target (`wal`, `redis` or `postgres`) and its settings. A Redis or PostgreSQL target may be in use during the migration. */
+  /** The target (`wal`, `redis` or `postgres`) and its settings. A Redis or PostgreSQL target may be in use, unless parents have unfinished children. */
   readonly to: PlaceSettings;
   /** Moves the jobs even if the source was moved to a different target before, or if its server lists connections of orchd. */
   readonly force?: boolean;
@@ -35,7 +36,7 @@ export interface MigrationReport {
   readonly total: number;
   /** How many jobs this run moved. */
   readonly imported: number;
-  /** How many jobs an earlier run had moved. They are left unchanged. */
+  /** How many jobs an earlier run had moved, plus the runs of schedules that the target had enqueued itself. */
   readonly present: number;
   /** The ids of jobs that could not be moved, because other jobs in the target have the same id or key. */
   readonly taken: readonly string[];
@@ -50,6 +51,7 @@ const CONNECT_TIMEOUT_MS = 5000;
  *
  * Rejects with the errors of `open` and `enqueue`, with `storage_locked` if the source is in use, and with `storage_migrated` if the jobs were
  * moved to a different target. If the target lacks a feature that a job uses, it rejects with `invalid_argument` before anything is moved or marked.
+ * It also rejects with `storage_locked`, before marking the source, if parents have unfinished children and the target has workers.
  */
 export async function migrate(migration: Migration<string | PlaceSettings>): Promise<MigrationReport> {
   const { force = false, onProgress, warn = () => undefined } = migration;
@@ -71,35 +73,38 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
     await copy.assertSupported();
 
     const earlier = found?.to === to ? found : null;
-    // A finished migration is only checked for newer jobs, so that whatever was deleted from the target since then stays deleted.
-    const movedUntil = earlier && (await readRecord(target, earlier.begunAt));
-    const isFinished = earlier !== null && movedUntil !== undefined;
-    if (earlier?.finishedAt && !isFinished)
+    const progress = earlier && (await readProgress(target, earlier.begunAt));
+    // Children are imported before their parent, and the outcome of a child that finishes in between would be lost.
+    const worker = (await hasHeartbeats(target)) && (await copy.hasOpenChildren(progress)) && (await findWorker(target, warn));
+    if (worker) {
+      const problem = `${to} is in use by the process ${worker}, which could finish child jobs before their parents arrive`;
+      throw new OrchdError('storage_locked', `${problem}. Stop the target's workers, and then run the command again`);
+    }
+    const isRepeat = earlier !== null && progress !== null;
+    if (earlier?.finishedAt && !isRepeat)
       warn(
         `${to} has no record of the earlier move, so it receives every job that it lacks. Jobs that have finished since then run again`,
         {},
       );
-    if (earlier === null || (earlier.finishedAt && !isFinished)) await copy.pauses();
-    const marker = isFinished ? earlier : { to, begunAt: await timestamp(source), finishedAt: null };
+    if (earlier === null || (earlier.finishedAt && !isRepeat)) await copy.pauses();
+    const marker = isRepeat ? earlier : { to, begunAt: await timestamp(source), finishedAt: null };
     await mark(site, marker, found);
-    if (!isFinished) await recordMove(target, from, 'started');
+    if (!isRepeat) await recordMove(target, from, 'started');
 
     const exported = await source.exportAll();
     const counts = await source.counts();
     const total = Object.values(counts).reduce((sum, jobs) => sum + jobs, 0);
-    if (!isFinished) await copy.recordsAndHolds(exported);
-    const report = await copy.jobs(exported, isFinished ? Date.parse(movedUntil!) : -Infinity, (done) => onProgress?.(done, total));
-    if (!isFinished) await copy.schedules(exported);
+    if (!isRepeat) await copy.recordsAndHolds(exported);
+    const report = await copy.jobs(exported, progress, (done) => onProgress?.(done, total));
+    if (!isRepeat) await copy.schedules(exported);
     if (source.capabilities.shared && !isDeepStrictEqual(await source.counts(), counts))
       throw new OrchdError('storage_locked', `a process has changed ${from}. Stop it, and run the command again`);
     if (report.total < total) warn(`${total - report.total} jobs of ${from} are damaged, and were not moved`, {});
 
     await recordMove(target, from, 'finished');
-    if (report.taken.length === 0) {
-      const finishedAt = await timestamp(source);
-      await target.changeRecord({ kind: MIGRATION_RECORDS, name: marker.begunAt, text: finishedAt, durable: true });
-      await mark(site, { ...marker, finishedAt: marker.finishedAt ?? finishedAt }, marker);
-    }
+    const until = await timestamp(source);
+    await writeProgress(target, marker.begunAt, { until, conflicts: new Set(report.taken) }, progress);
+    if (report.taken.length === 0) await mark(site, { ...marker, finishedAt: marker.finishedAt ?? until }, marker);
     return { to, durability: target.capabilities.durability, ...report };
   }).finally(() => target.close());
 }
@@ -152,10 +157,6 @@ async function assertDifferent(source: StorageAdapter, target: StorageAdapter): 
   const name = newJobId();
   await source.changeRecord({ kind: MIGRATION_RECORDS, name, text: 'probe', ttlMs: 60_000 });
   if (await readRecord(target, name)) throw new InvalidArgumentError('to', 'is the same storage as the source');
-}
-
-async function readRecord(storage: StorageAdapter, name: string): Promise<string | undefined> {
-  return (await storage.listRecords(MIGRATION_RECORDS, { prefix: name }))[0]?.text;
 }
 
 async function timestamp(storage: StorageAdapter): Promise<string> {

@@ -33,7 +33,8 @@ Exit codes:
   0   all jobs are in the target
   65  the log is damaged
   74  the source or the target cannot be used, or the target is full
-  75  a process is using the source, or the target's directory
+  75  a process is using the source, or the target's directory, or the target
+      has workers and the source has parents with unfinished children
   78  invalid arguments, the source does not exist or was moved elsewhere, or
       some jobs conflict with jobs in the target (all others are moved)`;
 
@@ -95,7 +96,8 @@ async function runMigration(flags: MigrateFlags): Promise<void> {
   print(`${summary(source, result)}\n`);
   if (result.taken.length > 0) {
     const ids = abbreviatedList(result.taken, MAX_LISTED_IDS);
-    throw new CommandError(EXIT.badSetting, `${ids}: the target has other jobs with the same ID or dedupe key, so these stay in ${source}`);
+    const problem = `${ids}: the target has other jobs with the same ID or dedupe key, so these stay in ${source}`;
+    throw new CommandError(EXIT.badSetting, `${problem}. To move them, delete those other jobs and run the command again`);
   }
 }
 

@@ -16,20 +16,31 @@ export async function assertNoClients(site: StorageSite, place: string): Promise
   }
 }
 
-/** A killed worker leaves its last heartbeat behind, so this waits until each heartbeat has either been renewed or become too old. */
 export async function assertNoWorkers(
   source: StorageAdapter,
   place: string,
   warn: (message: string, details: object) => void,
 ): Promise<void> {
-  let earlier = await recentHeartbeats(source);
+  const name = await findWorker(source, warn);
+  if (name !== null) throw inUse(place, `the process ${name}`);
+}
+
+/** Unlike `findWorker`, this does not wait, so it also counts a worker that was just killed. */
+export async function hasHeartbeats(storage: StorageAdapter): Promise<boolean> {
+  return storage.capabilities.records === true && (await recentHeartbeats(storage)).size > 0;
+}
+
+/** A killed worker leaves its last heartbeat behind, so this waits until a heartbeat has been renewed or all have become too old. */
+export async function findWorker(storage: StorageAdapter, warn: (message: string, details: object) => void): Promise<string | null> {
+  let earlier = await recentHeartbeats(storage);
   if (earlier.size > 0) warn(`waiting to see whether these processes have stopped: ${[...earlier.keys()].join(', ')}`, {});
   while (earlier.size > 0) {
     await sleep(POLL_MS);
-    const current = await recentHeartbeats(source);
-    for (const [name, ageMs] of current) if (ageMs <= (earlier.get(name) ?? Infinity)) throw inUse(place, `the process ${name}`);
+    const current = await recentHeartbeats(storage);
+    for (const [name, ageMs] of current) if (ageMs <= (earlier.get(name) ?? Infinity)) return name;
     earlier = current;
   }
+  return null;
 }
 
 /** Resolves with the age of each heartbeat whose process does not count as missing yet. The queue's `writeHeartbeat` stores them. */

@@ -1,6 +1,7 @@
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import pg from 'pg';
 import type { JobImporter, StorageAdapter } from '../contract/index.js';
 import { migrate, migratePostgres, unmark, type PlaceSettings } from '../migration.js';
 import { resolveStorageSettings, type StorageSettings } from '../settings/storage.settings.js';
@@ -90,6 +91,7 @@ describePlaces('Moving and swapping', (places) => {
       expect(await warnings({ ...from, ...to }, true)).toContain('has not finished');
       await expect(migrate({ from: to, to: target() })).rejects.toThrow('has not finished, so jobs are missing');
       expect(await migrate({ from, to })).toMatchObject({ total: 300, present: 250, imported: 50 });
+      expect(await migrate({ from, to })).toMatchObject({ present: 300, imported: 0 });
       expect(await places.use(to, unfinishedMove)).toBeUndefined();
       expect(await warnings({ ...from, ...to })).toBe('');
       expect(await places.use(to, drain)).toEqual(idsOf(300));
@@ -109,8 +111,39 @@ describePlaces('Moving and swapping', (places) => {
       await expect(migrate({ from, to: target() })).rejects.toMatchObject(error);
       await expect(migrate({ from: to, to: from })).rejects.toMatchObject(error);
       const back = places.empty(kind);
-      await migrate({ from: to, to: back });
+      for (const imported of [2, 0]) expect(await migrate({ from: to, to: back })).toMatchObject({ imported });
       expect(await places.use(back, drain)).toEqual(['job-3', 'job-1']);
+    });
+
+    it('counts the scheduled runs of both storages as present, and keeps a cancelled run cancelled', async () => {
+      const [from, to] = [places.empty(kind), target()];
+      const time = '2100-01-01T00:00:00.000Z';
+      const runs = ['kept', 'cancelled'].map((name) => ({ ...JOB, id: `t:${name}:${time}`, runAt: Date.parse(time) }));
+      await places.use(from, async (storage) => {
+        await storage.enqueue(runs);
+        await storage.cancel(runs[1]!.id);
+      });
+      await places.use(to, (storage) => storage.enqueue(runs.map((run) => ({ ...run, payload: '"new"' }))));
+      for (let i = 0; i < 2; i++) expect(await migrate({ from, to })).toMatchObject({ imported: 0, present: 2, taken: [] });
+      expect(await (await siteOf(from)).marker()).toMatchObject({ finishedAt: expect.any(String) });
+      const storage = await places.open(to);
+      expect(await Promise.all(runs.map(({ id }) => storage.get(id)))).toMatchObject([{ state: 'delayed' }, { state: 'cancelled' }]);
+    });
+
+    it('imports only the jobs that conflicted when a move is repeated, and each of them once', async () => {
+      const [from, to] = [await filled(kind), target()];
+      const repeatWithout = async (...ids: string[]) => {
+        await places.use(to, (storage) => Promise.all(ids.map((id) => storage.deleteJob(id))));
+        return migrate({ from, to });
+      };
+      await places.use(to, (storage) => storage.enqueue(idsOf(2).map((id) => ({ ...JOB, id }))));
+      expect(await migrate({ from, to })).toMatchObject({ imported: 1, taken: idsOf(2) });
+      expect(await repeatWithout('job-3', 'job-2')).toMatchObject({ imported: 1, taken: ['job-1'] });
+      // Version 0.6.0 would take such a record for a finished move.
+      const { begunAt } = (await (await siteOf(from)).marker())!;
+      expect(await places.use(to, (storage) => storage.listRecords('migration', { prefix: begunAt }))).toEqual([]);
+      expect(await repeatWithout('job-2', 'job-1')).toMatchObject({ imported: 1, taken: [] });
+      expect(await repeatWithout('job-1')).toMatchObject({ imported: 0, taken: [] });
     });
 
     it('works again after an unfinished move is abandoned, and causes no warning once it is drained', async () => {
@@ -156,6 +189,39 @@ describePlaces('Moving and swapping', (places) => {
       expect([await storage.get('job-1'), await storage.listRecords('process')]).toMatchObject([{ requeues: 1 }, []]);
     });
 
+    it('rejects a target with workers only while open children have to be moved, and leaves the source unmarked', async () => {
+      const [from, to] = [places.empty('wal'), places.empty(kind)];
+      await places.use(from, async (storage) => {
+        await storage.enqueue([{ ...JOB, id: 'parent' }]);
+        await storage.enqueue([{ ...JOB, parent: 'parent' }], { lease: (await storage.claim(CLAIM))[0]! });
+      });
+      const worker = await places.open(to);
+      await heartbeat(worker, 600_000);
+      let beat: Promise<unknown> = Promise.resolve();
+      const beating = setInterval(() => (beat = beat.then(() => heartbeat(worker, 600_000))), 100);
+      await expect(migrate({ from, to }).finally(() => clearInterval(beating))).rejects.toThrow("Stop the target's workers");
+      await beat;
+      expect(await (await siteOf(from)).marker()).toBeNull();
+      expect(await migrate({ from: await filled('wal'), to })).toMatchObject({ imported: 3 });
+      await heartbeat(worker, 1);
+      expect(await migrate({ from, to })).toMatchObject({ imported: 2 });
+      await heartbeat(worker, 600_000);
+      expect(await migrate({ from, to })).toMatchObject({ imported: 0 });
+    });
+
+    it('rejects the changes of a process that was idle while the source was marked', async () => {
+      const from = await filled(kind);
+      const producer = await places.open(from);
+      await (await siteOf(from)).mark({ to: 'elsewhere', begunAt: 'now', finishedAt: null }, null);
+      const outcomes = await Promise.allSettled([
+        producer.enqueue([JOB]).catch(() => producer.enqueue([{ ...JOB, id: 'named' }])),
+        producer.cancel('job-1'),
+        producer.updateJob('job-2', { priority: 1 }),
+        producer.changeSchedule({ name: 'new', expected: null, next: { text: 'at night', dueAt: 1000 } }),
+      ]);
+      expect(outcomes).toMatchObject(outcomes.map(() => ({ reason: { code: 'storage_unavailable' } })));
+    });
+
     it('rejects the source under another URL as the target', async () => {
       const from = await filled(kind);
       const alias = kind === 'redis' ? { redisUrl: `${from.redisUrl}/0` } : { postgresUrl: `${from.postgresUrl}?notify=false` };
@@ -185,9 +251,15 @@ describePlaces('Moving and swapping', (places) => {
     expect(await migrate({ from, to })).toMatchObject({ imported: 3 });
   });
 
-  it('rejects SQL that enqueues into a marked schema, and reuses the name once the schema is dropped', async () => {
+  it('rejects SQL and transactions that enqueue into a marked schema, and reuses the name once the schema is dropped', async () => {
     const [from, to] = [await filled('postgres'), places.empty('wal')];
-    await migrate({ from, to });
+    const producer = await places.open(from);
+    await migrate({ from, to, force: true });
+    const transaction = new pg.Client(from.postgresUrl);
+    await transaction.connect();
+    await transaction.query('BEGIN');
+    await expect(producer.enqueue([JOB], { transaction }).finally(() => transaction.end())).rejects.toThrow('is marked MIGRATED');
+    await producer.close();
     await expect(places.postgres.do(`SELECT ${from.postgresSchema}.enqueue('t', '{}')`)).rejects.toThrow('is marked MIGRATED');
     await places.postgres.do(`DROP SCHEMA ${from.postgresSchema} CASCADE`);
     expect(await migrate({ from: to, to: from })).toMatchObject({ imported: 3 });

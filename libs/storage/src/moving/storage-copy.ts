@@ -10,13 +10,13 @@ import type {
   StorageCapabilities,
   StorageExport,
 } from '../contract/index.js';
+import { isPending, MIGRATION_RECORDS, type MoveProgress } from './move-progress.js';
+import { mergeScheduledRun } from './scheduled-runs.js';
 import { batches } from './server-export.js';
 
 /** One call moves little enough that it does not delay the target's other clients. */
 const STEP_JOBS = 250;
 const STEP_CHARACTERS = 1024 * 1024;
-/** The records in which migrations note their progress. */
-export const MIGRATION_RECORDS = 'migration';
 /** These records describe the source and its processes, so they mean nothing in the target. */
 const UNMOVED_RECORDS = ['process', 'process-orders', 'figures', MIGRATION_RECORDS];
 
@@ -47,6 +47,13 @@ export class StorageCopy {
     for await (const _ of groupHolds) requireCapability(capabilities, 'groupHolds', 'groupHolds');
   }
 
+  /** Checks whether an unfinished child of an existing parent has yet to be moved. */
+  async hasOpenChildren(progress: MoveProgress | null): Promise<boolean> {
+    const { jobs } = await this.source.exportAll();
+    for await (const job of jobs) if (job.parentCreatedAt && job.finishedAt === null && isPending(job, progress)) return true;
+    return false;
+  }
+
   /** Pauses the queues that are paused in the source, so that the target's workers never run their jobs. */
   async pauses(): Promise<void> {
     const [queues, existing] = await Promise.all([pausedQueues(this.source), pausedQueues(this.target)]);
@@ -68,13 +75,13 @@ export class StorageCopy {
     for await (const step of batches(groupHolds, STEP_JOBS)) await this.target.importGroupHolds!(step);
   }
 
-  /** @param movedUntil The jobs that were created up to this time have been moved before. Those that the target has deleted stay deleted. */
-  async jobs({ jobs, epochFloor }: StorageExport, movedUntil: number, onProgress: (done: number) => void) {
+  /** Skips the jobs that an earlier pass has moved. Those that the target has deleted stay deleted. */
+  async jobs({ jobs, epochFloor }: StorageExport, progress: MoveProgress | null, onProgress: (done: number) => void) {
     const paused = await pausedQueues(this.source);
     const taken: string[] = [];
     let [total, imported] = [0, 0];
     for await (const read of steps(jobs, charactersOf)) {
-      const step = read.filter(({ createdAt }) => createdAt > movedUntil);
+      const step = read.filter((job) => isPending(job, progress));
       // A queue that was resumed in the target is paused again only if more of its jobs arrive.
       const added = await this.#pause([...queuesWithWaitingJobs(step)].filter((queue) => paused.get(queue) === Infinity));
       const outcomes = await this.target.importJobs(step, epochFloor).catch(async (error: unknown) => {
@@ -84,7 +91,8 @@ export class StorageCopy {
       const moved = step.filter((_, i) => outcomes[i] === 'imported');
       await this.#resumeUnneeded(added, moved);
       imported += moved.length;
-      taken.push(...step.filter((_, i) => outcomes[i] === 'taken').map(({ id }) => id));
+      for (const job of step.filter((_, i) => outcomes[i] === 'taken'))
+        if (!(await mergeScheduledRun(this.target, job))) taken.push(job.id);
       onProgress((total += read.length));
     }
     // The epoch floor is moved even if there are no jobs.

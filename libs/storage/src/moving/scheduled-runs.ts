@@ -1,0 +1,27 @@
+// An application that has started on both storages has enqueued the next run of each schedule in both, under the same id.
+import { hasCode, type MovedJob, type StorageAdapter } from '../contract/index.js';
+
+/** The queue's schedulers use `TYPE:NAME:TIME` for declared schedules, and `schedule:NAME:TIME` for stored ones. */
+const RUN_ID = /^.+:.+:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/;
+
+/**
+ * Resolves with true if the target has its own job for the same run of a schedule, so that the source's job is not needed. If the run has
+ * finished or been cancelled in the source, the target's job is cancelled unless it has started.
+ */
+export async function mergeScheduledRun(target: StorageAdapter, job: MovedJob): Promise<boolean> {
+  const { id, type } = job;
+  const [, time] = RUN_ID.exec(id) ?? [];
+  if (time === undefined || ![type, 'schedule'].some((prefix) => id.startsWith(`${prefix}:`))) return false;
+  const other = await target.get(id);
+  if (other?.type !== type) return false;
+  // A deploy can change the payload of a run, and a retry changes its time. If neither matches, the id only resembles that of a run.
+  if (other.payload !== job.payload && ![job.runAt, other.runAt].includes(Date.parse(time))) return false;
+  // A run that is partly done has steps or children that the target's job lacks.
+  if (job.finishedAt === null) return job.starts === 0;
+  if (other.starts === 0) {
+    await target.cancel(id).catch((error: unknown) => {
+      if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
+    });
+  }
+  return true;
+}
