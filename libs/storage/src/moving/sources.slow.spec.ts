@@ -122,12 +122,18 @@ describePlaces('Moving and swapping', (places) => {
       await places.use(from, async (storage) => {
         await storage.enqueue(runs);
         await storage.cancel(runs[1]!.id);
+        await storage.changeRecord({ kind: 'cancelled-run', name: runs[1]!.id, text: '1', ttlMs: 3_600_000, durable: true });
       });
       await places.use(to, (storage) => storage.enqueue(runs.map((run) => ({ ...run, payload: '"new"' }))));
       for (let i = 0; i < 2; i++) expect(await migrate({ from, to })).toMatchObject({ imported: 0, present: 2, taken: [] });
       expect(await (await siteOf(from)).marker()).toMatchObject({ finishedAt: expect.any(String) });
       const storage = await places.open(to);
       expect(await Promise.all(runs.map(({ id }) => storage.get(id)))).toMatchObject([{ state: 'delayed' }, { state: 'cancelled' }]);
+      const records: unknown[] = [];
+      for await (const record of (await storage.exportAll()).records!) records.push(record);
+      expect(records).toContainEqual(
+        expect.objectContaining({ kind: 'cancelled-run', name: runs[1]!.id, ttlMs: expect.closeTo(3_600_000, -6) }),
+      );
     });
 
     it('imports only the jobs that conflicted when a move is repeated, and each of them once', async () => {
