@@ -46,6 +46,7 @@ import { countQueue } from './management/queue-counts.js';
 import { sendSignal } from './management/send-signal.js';
 import { EnqueueChain } from './middleware/chain.js';
 import type { QueueOptions } from './queue-options.js';
+import { CancelledRuns } from './schedule/cancelled-runs.js';
 import { Schedules } from './schedule/schedules.js';
 import { JobResults } from './waiting/job-results.js';
 import { JobWaits } from './waiting/job-waits.js';
@@ -98,6 +99,7 @@ export class QueueService {
   readonly #waits: JobWaits;
   readonly #live: LiveWatches;
   readonly #enqueuer: Enqueuer;
+  readonly #cancelledRuns: CancelledRuns;
   readonly #bulk: BulkHost;
   #draining = false;
 
@@ -134,9 +136,15 @@ export class QueueService {
       waitFor: (id, how) => this.waitFor(id, how),
       isDraining: () => this.#draining,
     });
+    this.#cancelledRuns = new CancelledRuns(storage, this.#log);
     this.#bulk = {
       storage,
       cancel: (id, options) => this.cancel(id, options),
+      delete: async (job, states) => {
+        const isDeleted = await storage.deleteJob(job.id, { states });
+        if (isDeleted) await this.#cancelledRuns.remove(job.id, job);
+        return isDeleted;
+      },
       runNow: (job) => this.#edits.runNow(job.id, job),
       assertAccepting: () => this.#assertAccepting(),
     };
@@ -357,9 +365,11 @@ export class QueueService {
     this.#ignored.check('cancel', options, ['children', 'force']);
     const children = checkFlag('children', options?.children ?? false);
     const how = { force: options?.force };
-    return toJob(
-      await (children ? cancelTree(this.storage, this.#waits, this.#events, id, how) : cancelJob(this.storage, this.#events, id, how)),
-    );
+    const job = await (children
+      ? cancelTree(this.storage, this.#waits, this.#events, id, how)
+      : cancelJob(this.storage, this.#events, id, how));
+    await this.#cancelledRuns.add(job);
+    return toJob(job);
   }
 
   /** Resolves with the reason why a bulk retry skips this dead or cancelled job, such as its copy. Resolves with null for any other job. */
@@ -414,7 +424,10 @@ export class QueueService {
   delete(id: string, extra?: unknown): Promise<boolean> {
     this.#ignored.none('delete', extra);
     this.#waits.forget(id);
-    return this.storage.deleteJob(id);
+    return this.storage.deleteJob(id).then(async (isDeleted) => {
+      await this.#cancelledRuns.remove(id);
+      return isDeleted;
+    });
   }
 
   /** Lists the queues that are paused or have ready or active jobs, across all processes, sorted by name. */
@@ -512,7 +525,9 @@ export class QueueService {
    * @deprecated Use {@link delete}, which also deletes a waiting job and resolves with a boolean.
    */
   async forget(id: string): Promise<Job> {
-    return toJob(await this.storage.forget(id));
+    const job = await this.storage.forget(id);
+    await this.#cancelledRuns.remove(id, job);
+    return toJob(job);
   }
 
   /**

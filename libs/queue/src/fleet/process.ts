@@ -110,14 +110,19 @@ export async function readRunningSteps(storage: StorageAdapter, job: JobRecord):
 
 /** Resolves with the schedules of the processes that are not missing. Those of the process that has started last come last. */
 export async function readDeclaredSchedules(storage: StorageAdapter): Promise<DeclaredSchedule[]> {
+  return [...(await readSchedulesByProcess(storage)).values()].flat();
+}
+
+/** Like {@link readDeclaredSchedules}, by process id. */
+export async function readSchedulesByProcess(storage: StorageAdapter): Promise<Map<string, DeclaredSchedule[]>> {
   const records = await readRecords<{ status?: ProcessStatus; missingAfterMs: number; schedules?: DeclaredSchedule[] }>(
     storage,
     KINDS.process,
   );
-  return records
+  const living = records
     .filter(({ value, ageMs }) => value.status && ageMs <= value.missingAfterMs)
-    .sort((a, b) => a.value.status!.startedAt - b.value.status!.startedAt)
-    .flatMap(({ value }) => value.schedules ?? []);
+    .sort((a, b) => a.value.status!.startedAt - b.value.status!.startedAt);
+  return new Map(living.map(({ value }) => [value.status!.id, value.schedules ?? []]));
 }
 
 export async function deleteHeartbeat(storage: StorageAdapter, id: string): Promise<void> {

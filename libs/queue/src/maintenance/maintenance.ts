@@ -82,7 +82,8 @@ export class Maintenance {
       if (handler.options.schedules === undefined) return;
       const queue = host.queue();
       if (queue === null) throw new InvalidArgumentError('schedules', `of '${handler.type}' need a QueueService in this process`);
-      if (!scheduler) this.#schedulers.push((scheduler = new DeclaredScheduler(this.settings, queue, serves)));
+      if (!scheduler)
+        this.#schedulers.push((scheduler = new DeclaredScheduler(this.settings, this.storage, this.registry.events, queue, serves)));
       scheduler.add({ ...handler, options: this.#withQueueRemoval(handler.options) });
     };
     for (const handler of this.registry.all()) add(handler);

@@ -8,6 +8,7 @@ import type { BulkAction, BulkOptions, SkipReason } from './bulk-types.js';
 export interface BulkHost {
   readonly storage: StorageAdapter;
   cancel(id: string, options: Pick<BulkOptions, 'children' | 'force'>): Promise<unknown>;
+  delete(job: JobRecord, states: readonly JobState[]): Promise<boolean>;
   runNow(job: JobRecord): Promise<unknown>;
   /** Throws `draining` if this process accepts no more jobs. */
   assertAccepting(): void;
@@ -94,7 +95,7 @@ export const ACTIONS: Readonly<Record<BulkAction, ActionRules>> = {
     states: ['delayed', 'ready', 'done', 'dead', 'cancelled'],
     skipReason: (job, context) => whyStillNeeded(job, context, () => true),
     first: parents,
-    apply: ({ id }, { host, states }) => host.storage.deleteJob(id, { states }),
+    apply: (job, { host, states }) => host.delete(job, states),
   },
 };
 

@@ -232,6 +232,69 @@ describe('Declared schedules', () => {
     expect(await fixture.record(FIRST)).toMatchObject({ state: 'cancelled', starts: 0 });
   });
 
+  const minutes = async (count: number): Promise<void> => {
+    for (let step = 0; step < count * 12; step++) {
+      fixture.clock.advance(5000);
+      await turns();
+    }
+  };
+
+  it.each<[string, (producer: QueueService) => Promise<unknown>, string[]]>([
+    ['pruning', () => fixture.storage.forget(FIRST), []],
+    ['delete', (producer) => producer.delete(FIRST), [FIRST]],
+    ['purge', (producer) => producer.purge({ states: ['cancelled'] }), [FIRST]],
+  ])('restore a cancelled run only if its job is deleted on purpose: %s', async (_, remove, expected) => {
+    await start(another(NIGHTLY));
+    await minutes(1);
+    const producer = new QueueService(fixture.storage, new HandlerRegistry());
+    await producer.bulk('cancel', { type: 'report' });
+    await minutes(1);
+    await remove(producer);
+    await start(another(NIGHTLY));
+    expect(await ids()).toEqual(expected);
+  });
+
+  it('cancel a run again that an older worker has enqueued after pruning', async () => {
+    await start(another(NIGHTLY));
+    await fixture.queue.cancel(FIRST);
+    await fixture.storage.forget(FIRST);
+    await minutes(1);
+    await fixture.enqueueRaw({ id: FIRST, delayMs: HOUR });
+    await minutes(1);
+    expect(await jobs()).toMatchObject([{ id: FIRST, state: 'cancelled' }]);
+  });
+
+  it('keep their job if workers differ only in routing or removal', async () => {
+    const registry = new HandlerRegistry();
+    registry.register('report', () => null, { schedules: NIGHTLY });
+    const routing = new WorkerPool(fixture.storage, registry, { clock: fixture.clock, queues: { default: 1, routed: 1 } });
+    const queue = new QueueService(fixture.storage, registry, {}, routing);
+    const enqueue = queue.enqueue.bind(queue);
+    queue.enqueue = (request, options) => enqueue({ ...request, queue: 'routed' }, { sentAs: options?.sentAs ?? request });
+    others.push(routing);
+    for (const pool of [routing, another(NIGHTLY, { removeOnDone: true }), another(NIGHTLY)]) {
+      await start(pool);
+      const before = await jobs();
+      await minutes(2);
+      expect(await jobs()).toEqual(before);
+    }
+  });
+
+  it('warn once about a disagreement and about a leftover job, and keep all jobs', async () => {
+    await start(another({ renamed: NIGHTLY.nightly }));
+    await others.pop()!.stop();
+    await start(another({ nightly: { cron: '0 4 * * *' } }, {}, { log: silentLog }));
+    const warn = jest.fn();
+    await start(another(NIGHTLY, {}, { log: { ...silentLog, warn } }));
+    await minutes(3);
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining('withdrew the job report:nightly:2030-01-01T04:00:00.000Z')],
+      [expect.stringContaining("'report:nightly': running workers declare it differently")],
+      [expect.stringContaining('orchd jobs cancel report:renamed:2030-01-01T03:00:00.000Z')],
+    ]);
+    expect(await ids()).toHaveLength(3);
+  });
+
   it('try again after a second when the storage fails', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     const enqueue = fixture.storage.enqueue.bind(fixture.storage);

@@ -1,13 +1,17 @@
-import { hasCode, type ErrorCode, type ListQuery } from '@orchd/storage/core';
+import { hasCode, type EnqueueOutcome, type ErrorCode, type ListQuery, type StorageAdapter } from '@orchd/storage/core';
 import type { DeclaredSchedule } from '../fleet/process.js';
 import type { HandlerOptions } from '../handler/handler.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
+import type { JobEvents } from '../handler/job-events.js';
 import type { JobRequest } from '../job/job-request.js';
 import type { Job } from '../job/job.js';
+import { cancelJob } from '../management/cancel-tree.js';
 import { findAmbiguities } from '../recurrence/ambiguity.js';
 import { isUnfinished, Recurrence, unfinishedManualRun, withRunId } from '../recurrence/job-schedule.js';
 import { endProblem, portableCron } from '../recurrence/timing.js';
 import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
+import { CancelledRuns } from './cancelled-runs.js';
+import { FleetDeclarations } from './fleet-declarations.js';
 
 /** Sleep is limited because the wall clock may be adjusted, or another version of a schedule may remove its job. */
 const MAX_SLEEP_MS = 60_000;
@@ -15,6 +19,8 @@ const RETRY_MS = 1000;
 const MIN_RETRY_MS = 100;
 /** A job that is due within this time is never replaced. */
 const IMMINENT_MS = 5000;
+/** A job is confirmed this long before it is due, when no other version of its schedule can withdraw it any more. */
+const LAST_CONFIRMATION_MS = IMMINENT_MS / 2;
 /** With `overlap: 'skip'`, the next job is already stored when a manual run starts. It is withdrawn this long before it is due. */
 const LAST_CHECK_MS = 300;
 const PAGE = 100;
@@ -23,13 +29,13 @@ const PAGE = 100;
 export interface ScheduledQueue {
   get(id: string): Promise<Job | null>;
   /** Schedulers skip the schema, so that a payload that is no longer valid becomes a dead job instead of blocking its schedule. */
-  enqueue(request: JobRequest, options: { validate: false }): Promise<unknown>;
+  enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<EnqueueOutcome>;
   list(query: Pick<ListQuery, 'cursor' | 'limit' | 'state' | 'type' | 'order' | 'brief'>): Promise<{ readonly jobs: readonly Job[] }>;
-  cancel(id: string): Promise<unknown>;
-  forget(id: string): Promise<unknown>;
 }
 
 interface Plan {
+  /** The schedule's `type:name`. */
+  readonly name: string;
   readonly recurrence: Recurrence;
   readonly handler: HandlerOptions;
   /** The queue that its jobs go to. */
@@ -44,8 +50,10 @@ interface Plan {
   unfinishedId: string | null;
   /** Whether the last tick could not enqueue the next job and must be retried soon. */
   isBehind: boolean;
-  /** When the next job was last enqueued or confirmed, in monotonic ms. */
-  confirmedMs: number;
+  /** Whether the next job has had its last confirmation. */
+  isConfirmed: boolean;
+  /** Whether middleware sends its jobs to another queue. */
+  isRouted: boolean;
 }
 
 /**
@@ -56,26 +64,38 @@ export class DeclaredScheduler extends PeriodicService {
   protected readonly name = 'scheduler';
   protected override readonly ticksAtStart = true;
   readonly #plans: Plan[] = [];
+  readonly #types = new Set<string>();
+  readonly #cancelled: CancelledRuns;
+  readonly #fleet: FleetDeclarations;
+  /** When all jobs are next confirmed and compared with their declarations, in monotonic ms. */
+  #reviewMs: number;
 
   /** @param serves whether this process has workers for a queue. Schedules of other queues are left to the processes that do. */
   constructor(
-    settings: PeriodicSettings,
+    settings: PeriodicSettings & { readonly owner: string },
+    private readonly storage: StorageAdapter,
+    private readonly events: JobEvents,
     private readonly queue: ScheduledQueue,
     private readonly serves: (queue: string) => boolean,
   ) {
     super(settings);
+    this.#cancelled = new CancelledRuns(storage, this.log);
+    this.#fleet = new FleetDeclarations(storage, settings.owner, this.log);
+    this.#reviewMs = this.clock.monoMs() + MAX_SLEEP_MS;
   }
 
   /** Adds the schedules of a handler. It can be called while the scheduler is running. */
   add({ type, options }: RegisteredHandler): void {
     const { queue = 'default', schedules = {} } = options;
     if (!this.serves(queue)) return;
+    this.#types.add(type);
     for (const [name, schedule] of Object.entries(schedules)) {
       const recurrence = new Recurrence(type, name, schedule, options);
       for (const { problem } of findAmbiguities(schedule)) this.log.warn(`schedule '${type}:${name}': ${problem}`);
       const ended = endProblem(schedule, this.clock.wallMs());
       if (ended) this.log.warn(`schedule '${type}:${name}': ${ended}`);
       this.#plans.push({
+        name: `${type}:${name}`,
         recurrence,
         handler: options,
         queue,
@@ -84,7 +104,8 @@ export class DeclaredScheduler extends PeriodicService {
         checkedAt: null,
         previousAt: null,
         isBehind: false,
-        confirmedMs: -Infinity,
+        isConfirmed: false,
+        isRouted: false,
       });
     }
     this.hasten();
@@ -92,62 +113,96 @@ export class DeclaredScheduler extends PeriodicService {
 
   protected intervalMs(): number {
     const now = this.clock.wallMs();
-    const untilNext = this.#plans.map(({ recurrence, isBehind, plannedAt, checkedAt, unfinishedId }) => {
+    const untilNext = this.#plans.map(({ recurrence, isBehind, isConfirmed, plannedAt, checkedAt, unfinishedId }) => {
       const isCheckAhead = recurrence.skipsOverlap && checkedAt !== plannedAt;
+      if (!isBehind && !isConfirmed) return Math.max(0, plannedAt - now - LAST_CONFIRMATION_MS);
       if (!isBehind) return Math.max(0, plannedAt - now - (isCheckAhead ? LAST_CHECK_MS : 0));
       // A job that finishes shortly before the next run must not cause that run to be skipped.
       return unfinishedId === null ? RETRY_MS : Math.max(MIN_RETRY_MS, Math.min(RETRY_MS, (recurrence.after(now) - now) / 2));
     });
-    return Math.min(...untilNext, MAX_SLEEP_MS);
+    return Math.min(...untilNext, Math.max(0, this.#reviewMs - this.clock.monoMs()));
   }
 
   protected async tick(): Promise<void> {
+    const isReview = this.clock.monoMs() >= this.#reviewMs;
+    if (isReview) this.#reviewMs = this.clock.monoMs() + MAX_SLEEP_MS;
     const outcomes = await Promise.allSettled(
       this.#plans.map(async (plan) => {
+        const confirms = isReview || plan.isBehind;
         plan.isBehind = true;
-        plan.isBehind = !(await this.#keepPlanned(plan));
+        let isPlanned = await this.#keepPlanned(plan, confirms);
+        // The job may have become due while it was being confirmed.
+        if (isPlanned && plan.plannedAt <= this.clock.wallMs()) isPlanned = await this.#keepPlanned(plan, false);
+        plan.isBehind = !isPlanned;
       }),
     );
+    if (isReview) outcomes.push(...(await this.#review()));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failure) throw failure.reason;
   }
 
   /** Makes sure that the next job is enqueued. Resolves with false if that has to wait. */
-  async #keepPlanned(plan: Plan): Promise<boolean> {
-    const [now, nowMs] = [this.clock.wallMs(), this.clock.monoMs()];
+  async #keepPlanned(plan: Plan, confirms: boolean): Promise<boolean> {
+    const now = this.clock.wallMs();
     const { recurrence } = plan;
     const next = recurrence.after(now);
     if (next === Infinity) {
       // A version of the schedule with a later `endAt` may have enqueued another job.
-      if (plan.plannedAt === -Infinity) for (const { id } of await this.#replaceable(recurrence, now)) await this.#withdraw(id);
+      if (plan.plannedAt === -Infinity) for (const { id } of await this.#replaceable(recurrence, now)) await this.#withdraw(plan, id);
       plan.plannedAt = Infinity;
       return true;
     }
     if (recurrence.skipsOverlap && plan.plannedAt === next && next - now <= LAST_CHECK_MS) {
       if (await this.#hasManualRun(plan)) {
-        await this.#withdraw(recurrence.idAt(next));
-        plan.confirmedMs = -Infinity;
+        await this.#withdraw(plan, recurrence.idAt(next), 'a manual run is unfinished');
         return false;
       }
       plan.checkedAt = next;
     }
-    if (plan.plannedAt === next && nowMs - plan.confirmedMs < MAX_SLEEP_MS) return true;
+    const isLastConfirmation = next - now <= LAST_CONFIRMATION_MS;
+    if (plan.plannedAt === next && !confirms && plan.isConfirmed === isLastConfirmation) return true;
     if (plan.plannedAt !== next && (await (recurrence.skipsOverlap ? this.#wouldOverlap(plan, now) : this.#hasBacklog(plan)))) return false;
     const id = recurrence.idAt(next);
     const existing = plan.plannedAt === -Infinity ? await this.#replaceable(recurrence, now) : [];
     const sameRun = existing.find((job) => job.id === id);
-    const request = withRunId({ ...recurrence.job, runAt: next }, id, plan.handler);
     // A job that another version of the schedule has enqueued for this run is replaced. Others are removed once the new job exists.
-    const isCurrent = await this.#enqueue(request);
-    if (sameRun && (!isCurrent || sameRun.queue !== plan.queue)) {
-      await this.#withdraw(id);
-      await this.#enqueue(request);
+    const isCurrent = await this.#enqueue(plan, next);
+    if (sameRun && (!isCurrent || isMisplaced(sameRun, plan))) {
+      await this.#withdraw(plan, id);
+      await this.#enqueue(plan, next);
     }
-    for (const other of existing) if (other !== sameRun) await this.#withdraw(other.id);
+    for (const other of existing) if (other !== sameRun) await this.#withdraw(plan, other.id);
     if (plan.plannedAt !== next && Number.isFinite(plan.plannedAt)) plan.previousAt = plan.plannedAt;
     plan.plannedAt = next;
-    plan.confirmedMs = nowMs;
+    plan.isConfirmed = isLastConfirmation;
     return true;
+  }
+
+  /** Repeats the replacement of the start, because a worker of another version may have enqueued its job again before it stopped. */
+  async #review(): Promise<PromiseSettledResult<void>[]> {
+    const plans = [...this.#plans];
+    // The jobs are listed before the heartbeats are read, so that the heartbeats include the workers that enqueued them.
+    const waiting = await Promise.all(plans.map(({ recurrence }) => this.#replaceable(recurrence, this.clock.wallMs())));
+    const names = plans.map(({ name }) => name);
+    const agreed = await this.#fleet.compare(this.#types, names);
+    return Promise.allSettled(
+      plans.flatMap((plan, i) => (agreed.has(plan.name) ? waiting[i]!.map((job) => this.#replaceIfOutdated(plan, job)) : [])),
+    );
+  }
+
+  async #replaceIfOutdated(plan: Plan, job: Job): Promise<void> {
+    if ((await this.#isCurrent(plan, job)) || job.runAt - this.clock.wallMs() <= IMMINENT_MS) return;
+    await this.#withdraw(plan, job.id);
+    if (job.runAt === plan.plannedAt) await this.#enqueue(plan, job.runAt);
+  }
+
+  /** The storage compares the requests, because middleware or an operator may have changed the job itself. */
+  async #isCurrent(plan: Plan, job: Job): Promise<boolean> {
+    const { id, runAt } = job;
+    if (plan.recurrence.after(runAt - 1) !== runAt || isMisplaced(job, plan)) return false;
+    // Workers that agree on the schedule can differ in whether they remove jobs, and so in the dedupe key.
+    const sentAs = { ...plan.recurrence.job, runAt, id };
+    return (await this.#enqueue(plan, runAt, sentAs)) || this.#enqueue(plan, runAt, { ...sentAs, dedupeKey: id });
   }
 
   /** Checks whether the job of an earlier run is unfinished, whichever process has enqueued it. */
@@ -192,10 +247,14 @@ export class DeclaredScheduler extends PeriodicService {
     return jobs.filter((job) => job.id === recurrence.idAt(job.runAt) && job.type === recurrence.type && job.state === 'delayed');
   }
 
-  /** Resolves with false if the run already has a job from a different request. */
-  async #enqueue(request: JobRequest): Promise<boolean> {
+  /** Enqueues a run unless it was cancelled. Resolves with false if the run already has a job from a different request. */
+  async #enqueue(plan: Plan, runAt: number, sentAs?: JobRequest): Promise<boolean> {
+    const id = plan.recurrence.idAt(runAt);
+    if (await this.#keepCancelled(id)) return true;
     try {
-      await this.queue.enqueue(request, { validate: false });
+      const request = withRunId({ ...plan.recurrence.job, runAt }, id, plan.handler);
+      const { created } = await this.queue.enqueue(request, { validate: false, sentAs });
+      if (created && !plan.isRouted) plan.isRouted = ((await this.queue.get(id))?.queue ?? plan.queue) !== plan.queue;
       return true;
     } catch (error) {
       if (hasCode(error, 'conflict')) return false;
@@ -203,9 +262,23 @@ export class DeclaredScheduler extends PeriodicService {
     }
   }
 
-  async #withdraw(id: string): Promise<void> {
-    await this.queue.cancel(id).catch(ignore('already_finished', 'not_found'));
-    await this.queue.forget(id).catch(ignore('not_finished', 'not_found'));
+  /** Resolves with whether the run was cancelled. A worker of version 0.6.0 or earlier enqueues such a run again after pruning. */
+  async #keepCancelled(id: string): Promise<boolean> {
+    const createdAt = await this.#cancelled.find(id);
+    if (createdAt === null) return false;
+    const job = await this.queue.get(id);
+    if (job !== null && job.createdAt !== createdAt && isWaiting(job)) await this.#cancel(id);
+    return true;
+  }
+
+  /** It bypasses `QueueService`, which would record the run as cancelled, or delete an operator's record. */
+  async #withdraw(plan: Plan, id: string, reason = 'the schedule has changed'): Promise<void> {
+    if (await this.#cancel(id)) this.log.warn(`schedule '${plan.name}': withdrew the job ${id}, because ${reason}`);
+    await this.storage.forget(id).catch(ignore('not_finished', 'not_found'));
+  }
+
+  async #cancel(id: string): Promise<boolean> {
+    return (await cancelJob(this.storage, this.events, id).catch(ignore('already_finished', 'not_found'))) !== undefined;
   }
 }
 
@@ -214,6 +287,10 @@ export function declaredSchedules(type: string, { queue, schedules = {} }: Handl
     `${type}:${name}`,
     { ...schedule, ...(schedule.cron && { cron: portableCron(schedule.cron) }), type, queue },
   ]);
+}
+
+function isMisplaced(job: Job, { queue, isRouted }: Plan): boolean {
+  return !isRouted && job.queue !== queue;
 }
 
 /** A due job stays `delayed` until the next claim. */
