@@ -295,6 +295,15 @@ describe('Declared schedules', () => {
     expect(await ids()).toHaveLength(3);
   });
 
+  it.each([true, false])('repeat the replacement only on a storage with shared records: %s', async (records) => {
+    Object.defineProperty(fixture.storage, 'capabilities', { value: { ...fixture.storage.capabilities, records } });
+    await start(another(NIGHTLY, {}, { log: silentLog }));
+    await start(another({ nightly: { cron: '0 4 * * *' } }, {}, { log: silentLog }));
+    await others.pop()!.stop();
+    await minutes(2);
+    expect(await ids()).toEqual(records ? [FIRST] : [FIRST, 'report:nightly:2030-01-01T04:00:00.000Z']);
+  });
+
   it('try again after a second when the storage fails', async () => {
     fixture.handle('report', { schedules: NIGHTLY });
     const enqueue = fixture.storage.enqueue.bind(fixture.storage);
