@@ -101,6 +101,12 @@ export async function migrate(migration: Migration<string | PlaceSettings>): Pro
       throw new OrchdError('storage_locked', `a process has changed ${from}. Stop it, and run the command again`);
     if (report.total < total) warn(`${total - report.total} jobs of ${from} are damaged, and were not moved`, {});
 
+    if (report.taken.length > 0 && (await copy.hasOpenChildren(progress)))
+      warn(
+        "keep the target's workers stopped until all jobs have moved. A child that finishes before its parent arrives loses its result",
+        {},
+      );
+
     await recordMove(target, from, 'finished');
     const until = await timestamp(source);
     await writeProgress(target, marker.begunAt, { until, conflicts: new Set(report.taken) }, progress);

@@ -1,6 +1,7 @@
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { jest } from '@jest/globals';
 import pg from 'pg';
 import type { JobImporter, StorageAdapter } from '../contract/index.js';
 import { migrate, migratePostgres, unmark, type PlaceSettings } from '../migration.js';
@@ -125,7 +126,9 @@ describePlaces('Moving and swapping', (places) => {
         await storage.changeRecord({ kind: 'cancelled-run', name: runs[1]!.id, text: '1', ttlMs: 3_600_000, durable: true });
       });
       await places.use(to, (storage) => storage.enqueue(runs.map((run) => ({ ...run, payload: '"new"' }))));
-      for (let i = 0; i < 2; i++) expect(await migrate({ from, to })).toMatchObject({ imported: 0, present: 2, taken: [] });
+      const warn = jest.fn();
+      for (let i = 0; i < 2; i++) expect(await migrate({ from, to, warn })).toMatchObject({ imported: 0, present: 2, taken: [] });
+      for (const { id } of runs) expect(warn).toHaveBeenCalledWith(expect.stringContaining(`${id} has a different payload`), {});
       expect(await (await siteOf(from)).marker()).toMatchObject({ finishedAt: expect.any(String) });
       const storage = await places.open(to);
       expect(await Promise.all(runs.map(({ id }) => storage.get(id)))).toMatchObject([{ state: 'delayed' }, { state: 'cancelled' }]);
@@ -134,6 +137,17 @@ describePlaces('Moving and swapping', (places) => {
       expect(records).toContainEqual(
         expect.objectContaining({ kind: 'cancelled-run', name: runs[1]!.id, ttlMs: expect.closeTo(3_600_000, -6) }),
       );
+    });
+
+    it('warns against starting workers while a conflict separates a parent from its children', async () => {
+      const [from, to] = [places.empty(kind), target()];
+      for (const place of [from, to]) await places.use(place, (storage) => storage.enqueue([{ ...JOB, id: 'parent' }]));
+      await places.use(from, async (storage) =>
+        storage.enqueue([{ ...JOB, parent: 'parent' }], { lease: (await storage.claim(CLAIM))[0]! }),
+      );
+      const warn = jest.fn();
+      expect(await migrate({ from, to, warn })).toMatchObject({ imported: 1, taken: ['parent'] });
+      expect(warn).toHaveBeenCalledWith(expect.stringContaining("keep the target's workers stopped"), {});
     });
 
     it('imports only the jobs that conflicted when a move is repeated, and each of them once', async () => {

@@ -92,7 +92,7 @@ export class StorageCopy {
       await this.#resumeUnneeded(added, moved);
       imported += moved.length;
       for (const job of step.filter((_, i) => outcomes[i] === 'taken'))
-        if (!(await mergeScheduledRun(this.target, job))) taken.push(job.id);
+        if (!(await mergeScheduledRun(this.target, job, this.warn))) taken.push(job.id);
       onProgress((total += read.length));
     }
     // The epoch floor is moved even if there are no jobs.
