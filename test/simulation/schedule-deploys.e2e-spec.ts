@@ -10,7 +10,8 @@ const STEP_MS = 5000;
 const PERIOD_MS = 240_000;
 const REPLACED_MS = 90_000;
 const START = Date.UTC(2030, 0, 1);
-const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
+const ignore = () => undefined;
+const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 interface Declaration {
   readonly name: string;

@@ -29,8 +29,11 @@ const PAGE = 100;
 export interface ScheduledQueue {
   get(id: string): Promise<Job | null>;
   /** Schedulers skip the schema, so that a payload that is no longer valid becomes a dead job instead of blocking its schedule. */
-  enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<EnqueueOutcome>;
+  enqueue(request: JobRequest, options: { validate: false; sentAs?: JobRequest }): Promise<unknown>;
   list(query: Pick<ListQuery, 'cursor' | 'limit' | 'state' | 'type' | 'order' | 'brief'>): Promise<{ readonly jobs: readonly Job[] }>;
+  /** Runs are withdrawn in the storage, so these two are not called. Programs that pass them to `scheduleInto` must still compile. */
+  cancel?(id: string): Promise<unknown>;
+  forget?(id: string): Promise<unknown>;
 }
 
 interface Plan {
@@ -253,8 +256,8 @@ export class DeclaredScheduler extends PeriodicService {
     if (await this.#keepCancelled(id)) return true;
     try {
       const request = withRunId({ ...plan.recurrence.job, runAt }, id, plan.handler);
-      const { created } = await this.queue.enqueue(request, { validate: false, sentAs });
-      if (created && !plan.isRouted) plan.isRouted = ((await this.queue.get(id))?.queue ?? plan.queue) !== plan.queue;
+      const outcome = (await this.queue.enqueue(request, { validate: false, sentAs })) as EnqueueOutcome | undefined;
+      if (outcome?.created && !plan.isRouted) plan.isRouted = ((await this.queue.get(id))?.queue ?? plan.queue) !== plan.queue;
       return true;
     } catch (error) {
       if (hasCode(error, 'conflict')) return false;
