@@ -12,6 +12,7 @@ import type { PoolSettings } from './worker-pool/pool-options.js';
 import type { PoolCounters } from './worker-pool/supervise/pool-snapshot.js';
 
 const DONE = ['done'] as const;
+const FAILED = { delayed: ['failed', 'retry'], dead: ['failed', 'dead'], ready: ['failed'] } as const;
 
 type Listener = (event: DeliveryEvent) => void;
 
@@ -50,10 +51,14 @@ function logOutput({ log, clock }: PoolSettings): Listener {
     }
     if (event.kind !== 'failed') return;
     const { state, error, thrown } = event;
-    const outcome = state === 'dead' ? 'is dead' : `failed, attempt ${job.attempts + 1} of ${job.maxAttempts}`;
+    const outcome = {
+      dead: 'is dead',
+      ready: 'has failed and will clean up',
+      delayed: `failed, attempt ${job.attempts + 1} of ${job.maxAttempts}`,
+    }[state];
     const message = `${jobLabel(job)} ${outcome}: ${error.code}: ${error.message}`;
     // The first failure is a warning, so that a bug in a new handler is visible long before its job is dead.
-    if (state !== 'dead' && !mayWarn('retry', job)) return jobLog(log, job).debug(message);
+    if (state === 'delayed' && !mayWarn('retry', job)) return jobLog(log, job).debug(message);
     jobLog(log, job).warn([message, ...stackFrames(error.code === 'discarded' ? undefined : thrown)].join('\n    '));
   };
 }
@@ -90,7 +95,7 @@ function jobEvents(storage: StorageAdapter, { events, clock }: PoolSettings, { o
         return events.emit(DONE, afterSettle(job), job, { state: 'done' });
       case 'failed': {
         const change = { state: event.state, attempts: job.attempts + 1, error: { ...event.error, at: clock.wallMs() } };
-        return events.emit(['failed', event.state === 'dead' ? 'dead' : 'retry'], afterSettle(job), job, change, event.thrown);
+        return events.emit(FAILED[event.state], afterSettle(job), job, change, event.thrown);
       }
       case 'stepFailed': {
         const error = { code: 'failed', message: event.text, at: clock.wallMs() } as const;

@@ -26,6 +26,7 @@ import { searchedKey, storedKey } from './job/composition.js';
 import type { JobRequest } from './job/job-request.js';
 import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
+import { withFailure } from './saved/final-failure.js';
 import type { NoRetry } from './saved/no-retry.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
@@ -226,7 +227,8 @@ export class QueueService {
     const type = typeof options === 'number' ? undefined : options?.type;
     if (typeof options === 'object') this.#ignored.check('get', options, ['type']);
     const record = await this.storage.get(id);
-    const job = checkedType(record && toJob<P, R>(record), type);
+    let job = checkedType(record && toJob<P, R>(record), type);
+    if (job?.cleanUp) job = await withFailure(this.storage, job);
     const progress = job?.state === 'active' ? this.pool?.progressOf(job) : undefined;
     return job && progress ? { ...job, progress: { ...progress } } : job;
   }

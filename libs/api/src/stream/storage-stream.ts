@@ -87,7 +87,7 @@ export class StorageStream {
       if (!readsJobs && (name === 'promote' || name === 'updateJob')) return audit.run(name, args, () => this.#changeWait(name, args, run));
       const isWorkerCancel = name === 'cancel' && !caller.scopes.includes('operate');
       if (scopes[0] === 'operate' && !isWorkerCancel) return audit.run(name, args, run);
-      const result = isWorkerCancel ? this.#cancelAsWorker(held, args[0] as string, run) : held.track(connection, name, args, run);
+      const result = isWorkerCancel ? this.#cancelAsWorker(held, args, run) : held.track(connection, name, args, run);
       return mask ? result.then((value) => mask.reply(name, args, value)) : result;
     };
   }
@@ -105,12 +105,20 @@ export class StorageStream {
     await this.storage.pause(queue, { forMs: forMs > MAX_WORKER_PAUSE_MS ? MAX_WORKER_PAUSE_MS : forMs });
   }
 
-  async #cancelAsWorker(held: HeldJobs, id: string, run: () => Promise<unknown>): Promise<unknown> {
-    if (await held.holds(id)) return run();
+  async #cancelAsWorker(held: HeldJobs, [id, options]: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
+    // The option `cancelOnFailure` stops descendants, but it never skips their clean-ups or revives them.
+    if ((await held.holds(id as string)) || (options == null && (await this.#holdsAncestor(held, id as string)))) return run();
     throw new OrchdError(
       'forbidden',
-      "cancel: the scope 'work' can cancel only a job that its token holds. Other jobs need the scope 'operate'",
+      "cancel: the scope 'work' can cancel only a job that its token holds, and its descendants. Other jobs need the scope 'operate'",
     );
+  }
+
+  async #holdsAncestor(held: HeldJobs, id: string, seen = new Set<string>()): Promise<boolean> {
+    const parent = (await this.storage.get(id))?.parent;
+    // Ids can be reused after a deletion, so the parents can form a cycle.
+    if (parent === undefined || seen.has(parent)) return false;
+    return (await held.holds(parent)) || this.#holdsAncestor(held, parent, seen.add(parent));
   }
 
   /** The service cannot tell when a process on another machine has died, so its leases must expire by time. */

@@ -86,7 +86,7 @@ const CALL_SCOPES: Readonly<Record<CallName, Allowed | ((args: readonly unknown[
   // A handler that throws `RateLimited` pauses its queue for a limited time. `StorageStream` checks that it has a job there.
   pause: ([, options]) => ((options as PauseOptions | undefined)?.forMs === undefined ? OPERATE : ['operate', 'work']),
   resume: OPERATE,
-  // A worker cancels a job that has expired. `StorageStream` checks that it holds the job.
+  // A worker cancels a job that has expired or failed. `StorageStream` checks that it holds the job or an ancestor.
   cancel: ['operate', 'work'],
   promote: OPERATE,
   redrive: OPERATE,

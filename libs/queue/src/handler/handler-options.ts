@@ -46,6 +46,7 @@ const HANDLER_OPTIONS: OptionChecks<HandlerOptions> = {
   steps: checkSteps,
   version: is.integer(1),
   onCancel: checkOnCancel,
+  cancelOnFailure: is.boolean,
 };
 
 /** Throws `invalid_argument` for the first option that is invalid or unknown. */

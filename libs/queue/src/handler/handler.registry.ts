@@ -73,6 +73,8 @@ export class HandlerRegistry {
     const { runIn = inModule ? 'thread' : 'inline' } = options;
     if (inModule) checkModule(type, target, { ...options, runIn });
     else checkObject(type, target, runIn);
+    if (!inModule && options.cancelOnFailure && !options.onCancel)
+      throw new InvalidArgumentError('cancelOnFailure', `of '${type}' requires onCancel`);
     const registered = { type, target: inModule ? target : withSchemas(target, options), runIn, options, batchHandler };
     this.#handlers.set(type, registered);
     for (const listener of this.#listeners) listener(registered);

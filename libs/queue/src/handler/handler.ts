@@ -119,6 +119,16 @@ export interface HandlerOptions {
    * module. It cannot be combined with `atMostOnce`, `removeOnDead` or `batch`.
    */
   readonly onCancel?: CancelHandler;
+  /**
+   * Cleans up a job that fails for good as if it had been cancelled. The handler never runs again. The job's open descendants are cancelled, and
+   * when they have finished, `onCancel` runs with the error in `job.failure`. The job emits `failed`, and finishes as `cancelled`.
+   *
+   * The clean-up has `maxAttempts` attempts of its own, and at least 3. A job is dead instead if its clean-up fails for good, if its handler
+   * was never called, if its payload is invalid, or if it loses its process more than `maxRequeues` times.
+   *
+   * It requires `onCancel`, and implies `steps: {}`. Defaults to false.
+   */
+  readonly cancelOnFailure?: boolean;
   /** Passes several jobs at a time to the handler's `handleBatch`. Such a handler can only run `inline`. */
   readonly batch?: BatchOptions;
 }

@@ -8,7 +8,8 @@ import { lastValue } from './observable.js';
 /**
  * - `started`: the handler or its middleware has started.
  * - `done`: the job has succeeded.
- * - `failed`: an attempt has failed, or the job has exceeded `maxRequeues`. `retry` or `dead` follows immediately.
+ * - `failed`: an attempt has failed, or the job has exceeded `maxRequeues`. `retry` or `dead` follows immediately, unless
+ *   `cancelOnFailure` starts the job's clean-up.
  * - `stepFailed`: an attempt of a step with its own attempts has failed. It is emitted just before the failure is saved.
  * - `retry`: the job will be attempted again.
  * - `dead`: the job will not be attempted again. If its process crashed, one process that has workers and a listener emits this.

@@ -1,4 +1,4 @@
-import type { ChildCounts, JobMeta, JobRecord } from '@orchd/storage/core';
+import type { ChildCounts, JobMeta, JobRecord, RecordedError } from '@orchd/storage/core';
 import { parse } from './json-text.js';
 import { AWAITED_ENTRY, awaitedMark } from '../saved/reserved.js';
 
@@ -10,6 +10,11 @@ export interface Job<P = unknown, R = unknown> extends Omit<JobRecord, 'payload'
   readonly result: R | null;
   /** How many of the job's children are open, done, dead and cancelled. It is absent in lists and handlers, and if there are no children. */
   readonly childCounts?: ChildCounts;
+  /**
+   * The error for which `cancelOnFailure` has cancelled the job. It is absent after any other cancellation. `onCancel`, `get`, `waitFor` and
+   * `JobFailedError` provide it, but lists and events do not.
+   */
+  readonly failure?: RecordedError;
 }
 
 /** One page of jobs. */

@@ -1,9 +1,6 @@
 import { hasCode, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
-import { parseStored } from '../job/job.js';
-import { idPrefix } from '../saved/child-ids.js';
+import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { actedOnFacts, actedOnKey, copyKey, readActedOn, readNoRetry, type NoRetry } from '../saved/no-retry.js';
-import { savedValues } from '../saved/saved-values.js';
-import { readStep, type Phased } from '../saved/step-format.js';
 
 /** Looks up the ancestors of a page of jobs, and reads each of them only once. */
 export class Ancestry {
@@ -77,14 +74,4 @@ export class Ancestry {
 function once<T>(cache: Map<string, T>, key: string, read: () => T): T {
   if (!cache.has(key)) cache.set(key, read());
   return cache.get(key)!;
-}
-
-/** Resolves with the prefixes of the ids of the children that the job's `onCancel` has enqueued. */
-export async function cleanUpPrefixes(storage: StorageAdapter, job: JobRecord): Promise<string[]> {
-  const prefixes: string[] = [];
-  for await (const page of savedValues(storage, job.id, { of: 'steps', prefix: 'children' })) {
-    const calls = page.map(({ name, text }) => readStep(name, text ?? ''));
-    for (const { name, json } of calls) if ((parseStored(json) as Phased).inCleanUp) prefixes.push(idPrefix(job, name));
-  }
-  return prefixes;
 }

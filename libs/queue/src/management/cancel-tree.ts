@@ -1,8 +1,8 @@
 import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobEvents } from '../handler/job-events.js';
+import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { savedNames } from '../saved/saved-values.js';
 import type { JobWaits } from '../waiting/job-waits.js';
-import { cleanUpPrefixes } from './ancestry.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
 const STOP_TIMEOUT_MS = 3000;

@@ -91,6 +91,8 @@ export class HandlerExplorer implements OnModuleInit {
       const cleanUp = cleanUps.find((each) => each.type === type) ?? cleanUps.find((each) => each.type === undefined);
       if (cleanUp)
         options.onCancel = async (job, ctx) => (isShared ? instance : await this.#resolve(provider, job))[cleanUp.method]!(job, ctx);
+      // A replacement does not inherit the `@OnJobCancel` of the class that it replaces.
+      if (!isOwn && !options.onCancel) delete options.cancelOnFailure;
       const run = instance?.[method ?? (options.batch ? 'handleBatch' : 'handle')];
       // The enhancers of a controller belong to its routes.
       if (!isController && [run, method === undefined && own].some(hasEnhancers))

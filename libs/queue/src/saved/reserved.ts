@@ -11,6 +11,7 @@ export const RESERVED = {
   refusals: 'orchd:refusals',
   invalid: 'orchd:invalid',
   version: 'orchd:version',
+  failure: 'orchd:failure',
   retried: 'orchd:retried' satisfies typeof RETRIED_VALUE,
   cleanUp: 'orchd:cleanup' satisfies typeof CLEAN_UP_VALUE,
 } as const;

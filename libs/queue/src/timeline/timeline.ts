@@ -3,6 +3,8 @@ import { LIMITS, type JobRecord, type RecordedError, type StorageAdapter, type S
 import { childProgress } from './child-progress.js';
 import { readRunningSteps } from '../fleet/process.js';
 import { isCancellation } from '../handler/last-failure.js';
+import { toBriefJob } from '../job/job.js';
+import { withFailure } from '../saved/final-failure.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
@@ -44,9 +46,11 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     storage.capabilities.signals ? storage.signals(id, { brief: true, limit: LIMITS.signals }) : [],
     readRunningSteps(storage, job),
   ]);
-  const errors = [...(job.earlierErrors ?? []), ...(job.error ? [job.error] : [])].filter((error) => !isCancellation(job, error));
+  const { earlierErrors = [], error: last, failure } = await withFailure(storage, toBriefJob(job));
+  const errors = [...earlierErrors, ...(last ? [last] : [])].filter((error) => !isCancellation(job, error)).sort((a, b) => a.at - b.at);
   const history = { job, claims: claimsOf(job, saved), errors };
-  const attempts = attemptEntries(history);
+  // The storage does not count the attempt for which `cancelOnFailure` has cancelled the job.
+  const attempts = attemptEntries(history, job.attempts + (failure ? 1 : 0));
   const rows = new StepEntries(job, saved, running);
   const steps = [
     ...saved.flatMap((step) => (WAITS.includes(step.kind) ? waitEntry(history, step, children.get(step.name)) : rows.of(step))),
@@ -102,18 +106,18 @@ function isRequeue({ code }: RecordedError): boolean {
 }
 
 /** The errors divide the job's life into attempts. They are numbered backward, because a retry resets the counter and old errors are dropped. */
-function attemptEntries({ job, claims, errors }: History): TimelineEntry[] {
+function attemptEntries({ job, claims, errors }: History, failed: number): TimelineEntry[] {
   const startOf = (attempt: number, from = 0, to = Infinity): number | null =>
     claims.find((claim) => claim.claimedAt >= from && claim.claimedAt <= to && (attempt < 1 || claim.attempt === attempt))?.claimedAt ??
     null;
   const entries = errors.map((error, i): TimelineEntry => {
     const failedSince = errors.slice(i).filter((later) => !isRequeue(later)).length;
-    const attempt = job.attempts - failedSince + 1;
+    const attempt = failed - failedSince + 1;
     const times = { startedAt: startOf(attempt, errors[i - 1]?.at, error.at), finishedAt: error.at };
     return { kind: 'attempt', status: 'failed', ...times, ...(attempt > 0 && { attempt }), error: error.message, place: error.place };
   });
   if (job.starts === 0 || hasJustFailed(job)) return entries;
-  const attempt = job.attempts + 1;
+  const attempt = failed + 1;
   const status = job.state === 'done' || job.state === 'cancelled' ? job.state : 'running';
   return [...entries, { kind: 'attempt', status, startedAt: startOf(attempt, errors.at(-1)?.at), finishedAt: job.finishedAt, attempt }];
 }

@@ -3,6 +3,7 @@ import { setDeadline } from '@orchd/storage/internal';
 import { isTransient } from '../backoff/storage-retry.js';
 import { toJob, type Job } from '../job/job.js';
 import { nextTurn } from '../real-timers.js';
+import { withFailure } from '../saved/final-failure.js';
 import { aligned, keepAlive, MIN_POLL_MS, pollMs, type JobPoller } from './job-poller.js';
 import { markOf } from './marks.js';
 import { KEEP_MS, keptOutcomes, withResult, type Outcome } from './outcomes.js';
@@ -148,6 +149,7 @@ export class JobWait {
     const read = await poller.read(this.plan.id);
     this.#hasMetOutage ||= clock.monoMs() - sentAtMs > ASK.forMs;
     const record = read !== null && this.#isAwaitedJob(read) ? (this.seen = read) : null;
+    if (record?.cleanUp && record.finishedAt !== null) return withFailure(storage, toJob(record));
     if (record !== null && !record.emptied) return record.finishedAt === null ? undefined : toJob(record);
 
     let outcome = await this.#findOutcome();

@@ -7,9 +7,10 @@ import type { WaitEnd } from './job-waits.js';
 
 /** `QueueService.result` rejects with this error if the job is dead or cancelled. Its code is `already_finished`. */
 export class JobFailedError extends OrchdError {
-  /** @param job has the `state`, and the last `error` if an attempt failed */
+  /** @param job has the `state`, and the last `error` if an attempt failed. It has a `failure` if `cancelOnFailure` has cancelled it. */
   constructor(readonly job: Job) {
-    const what = job.state === 'dead' ? `is dead: ${job.error?.message ?? 'no error was recorded'}` : (expiryOf(job) ?? 'was cancelled');
+    const cancelled = job.failure ? `has failed and was cancelled: ${job.failure.message}` : 'was cancelled';
+    const what = job.state === 'dead' ? `is dead: ${job.error?.message ?? 'no error was recorded'}` : (expiryOf(job) ?? cancelled);
     super('already_finished', `job ${job.id} ${what}`);
   }
 }

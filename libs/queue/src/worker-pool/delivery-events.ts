@@ -52,8 +52,8 @@ export type DeliveryEvent = { readonly job: JobRecord; readonly state?: JobState
     | { readonly kind: 'delivered'; readonly report: DeliveryReport; readonly countsAs?: RunOutcome }
     /** The storage has recorded the result. */
     | { readonly kind: 'done'; readonly state: 'done' }
-    /** The storage has recorded a failed or discarded attempt. */
-    | { readonly kind: 'failed'; readonly state: 'delayed' | 'dead'; readonly error: JobError; readonly thrown?: unknown }
+    /** The storage has recorded a failed or discarded attempt. The job is `ready` if `cancelOnFailure` has requested its clean-up. */
+    | { readonly kind: 'failed'; readonly state: 'delayed' | 'dead' | 'ready'; readonly error: JobError; readonly thrown?: unknown }
     /** An attempt of a step with its own attempts has failed. `text` describes the error with its causes. */
     | { readonly kind: 'stepFailed'; readonly step: StepFailure; readonly text: string; readonly thrown: unknown }
     /** The storage has requeued the job of a hung handler. */

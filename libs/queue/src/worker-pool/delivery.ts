@@ -3,6 +3,7 @@ import type { DeliveryEndReason } from '../handler/job-context.js';
 import type { RegisteredHandler } from '../handler/handler.registry.js';
 import type { DeliveryEvents } from './delivery-events.js';
 import { StepTimes } from './durable/step-times.js';
+import type { FinalFailure } from '../saved/final-failure.js';
 import { POLICY } from './policy.js';
 import type { PoolSettings } from './pool-options.js';
 import { DeliverySignals, reportLoss, type ContextCalls, type ContextPort, type DeliverySignal } from './run/context-port.js';
@@ -51,6 +52,8 @@ export class Delivery implements ContextPort {
   onStepFailed: ContextPort['onStepFailed'];
   /** Explains that the handler has thrown after a failure that was only replayed. */
   replayNote: string | undefined;
+  /** Set once the delivery has read that `cancelOnFailure` applies to its job. */
+  failure: FinalFailure | undefined;
   /** Set for a handler in a sandbox. Returns the time since its last heartbeat, or since the job was sent there. */
   silentMs: (() => number) | null = null;
   /** Set for a handler in a sandbox, to forward signals to it. */
@@ -285,10 +288,11 @@ export function timeLimitMs(job: JobRecord, { options }: RegisteredHandler, pool
 
 /** Only the timeout of `steps` is passed on, because a backoff function cannot enter a thread. */
 export function workflowOptions(
-  { options: { steps, version } }: RegisteredHandler,
+  { options: { steps, version, cancelOnFailure } }: RegisteredHandler,
   pool: Pick<PoolSettings, 'steps'>,
 ): ContextPort['workflow'] {
-  return { version, steps: (steps ?? pool.steps) && { timeoutMs: steps?.timeoutMs ?? pool.steps?.timeoutMs } };
+  const declared = cancelOnFailure ? {} : (steps ?? pool.steps);
+  return { version, cancelOnFailure, steps: declared && { timeoutMs: steps?.timeoutMs ?? pool.steps?.timeoutMs } };
 }
 
 /** Describes which limit was exceeded and where it was set, for the log output and the job's error. */

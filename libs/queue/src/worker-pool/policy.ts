@@ -2,6 +2,14 @@ import { availableParallelism } from 'node:os';
 
 /** The fixed tuning of the worker pool. Values that users can change are in `pool-options.ts`. */
 export const POLICY = {
+  /** The clean-up of a job that `cancelOnFailure` has cancelled. */
+  cleanUp: {
+    /** With `maxAttempts: 1`, a single failed read would otherwise leave the work neither done nor undone. */
+    minAttempts: 3,
+    /** The storage wakes a job only for its own children, so deeper descendants are polled. */
+    minPollMs: 250,
+    maxPollMs: 60_000,
+  },
   claim: {
     /** How long one long poll waits for a job. */
     waitMs: 10_000,

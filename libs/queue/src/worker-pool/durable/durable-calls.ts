@@ -19,6 +19,7 @@ import { isLastAttempt, parseStored } from '../../job/job.js';
 import { mergeBackoff } from '../../job/job-request.js';
 import { stringify } from '../../job/json-text.js';
 import { retryLine, stepFailureLine } from '../../handler/last-failure.js';
+import { readFailure, type FinalFailure } from '../../saved/final-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
@@ -30,9 +31,11 @@ import type { ContextCallTable, Delivery, DeliveryHost, Outcome } from '../deliv
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, WaitRequest, WaitState } from '../run/context-port.js';
+import { asCleanUp } from '../settle/cancel-on-failure.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
+import { stopDescendants } from './stop-descendants.js';
 
 const WAIT_KINDS: readonly string[] = ['sleep', 'children', 'signal', 'attempts'];
 
@@ -46,7 +49,8 @@ interface Loop extends Pick<DeliveryHost, 'abandon'> {
 export class DurableCallHandler {
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
-    armCleanUp: (delivery) => this.#armCleanUp(delivery),
+    armCleanUp: (delivery, { cancelOnFailure }) => this.#armCleanUp(delivery, cancelOnFailure),
+    startCleanUp: (delivery) => this.#startCleanUp(delivery),
     startStep: (delivery, { name, timeoutMs, isNested }) => {
       delivery.times.stepStarted(name, isNested ? 0 : timeoutMs || Infinity);
       // A notice of the cancellation can be late, and no step may start once `cancel` has resolved (W5).
@@ -77,7 +81,8 @@ export class DurableCallHandler {
       return this.storage.save(delivery.job, key, text, { transaction, note: delivery.times.note(key, place) });
     },
     failStep: async (delivery, attempt) => this.#failStep(delivery, attempt),
-    isLastAttempt: async ({ job, handler, signals }) => handler.options.atMostOnce === true || (isLastAttempt(job) && !signals.isDraining),
+    isLastAttempt: async ({ job, handler, signals, failure }) =>
+      handler.options.atMostOnce === true || (isLastAttempt(failure ? asCleanUp(job, failure) : job) && !signals.isDraining),
     stop: async (delivery, { message, outcome }) => {
       assertActive(delivery);
       this.loop.suspend(delivery, { kind: 'threw', error: Object.assign(new Error(message), { [HANDLER_OUTCOME]: outcome }) });
@@ -114,15 +119,60 @@ export class DurableCallHandler {
   }
 
   /** The extension reports a cancellation that came before the value, and any later one finds the value (R41). */
-  async #armCleanUp(delivery: Delivery): Promise<void> {
+  async #armCleanUp(delivery: Delivery, cancelOnFailure = false): Promise<void> {
     const { type, options } = delivery.handler;
     requireCapability(this.storage.capabilities, 'cleanUps', 'onCancel');
     // Only its thread or process knows that a module has `onCancel`.
     if (!options.onCancel) checkCleanUp(type, options);
+    if (cancelOnFailure) {
+      delivery.workflow = { ...delivery.workflow, cancelOnFailure };
+      await this.#resumeFailure(delivery);
+    }
     await this.#save(delivery, RESERVED.cleanUp, '');
     await this.#retrying(delivery, () => this.#renewLease(delivery));
     delivery.signals.signal.throwIfAborted();
     delivery.signals.protectSteps();
+  }
+
+  /** Fails the delivery if an earlier one has saved a final failure, and was killed before it could cancel the job. */
+  async #resumeFailure(delivery: Delivery): Promise<void> {
+    if (delivery.job.epoch === 1) return;
+    delivery.failure = await this.#retrying(delivery, () => readFailure(this.storage, delivery.job.id));
+    if (!delivery.failure) return;
+    assertActive(delivery);
+    const error = new Error(delivery.failure.error.message);
+    this.loop.suspend(delivery, { kind: 'threw', error });
+    throw error;
+  }
+
+  /** After a failure, no descendant may still be doing the work that `onCancel` is about to undo. */
+  async #startCleanUp(delivery: Delivery): Promise<DurableCalls['startCleanUp']['result']> {
+    const { job } = delivery;
+    await this.calls.actedOnChildren(delivery, {});
+    const failure = await this.#retrying(delivery, () => readFailure(this.storage, job.id));
+    if (!failure) return { attempt: job.attempts + 1 };
+    delivery.failure = failure;
+    if (!failure.stopped) {
+      if (await this.#waitForDescendants(delivery, failure)) return null;
+      delivery.failure = { ...failure, stopped: true };
+      await this.#save(delivery, RESERVED.failure, stringify(delivery.failure));
+    }
+    return { failure: failure.error, attempt: asCleanUp(job, failure).attempts + 1 };
+  }
+
+  /** Resolves with true if the job is now waiting. It frees its worker, which a descendant may need for its own clean-up. */
+  async #waitForDescendants(delivery: Delivery, failure: FinalFailure): Promise<boolean> {
+    const onPage = (): void => {
+      assertActive(delivery);
+      delivery.heartbeat();
+    };
+    const open = await this.#retrying(delivery, () => stopDescendants(this.storage, this.settings.events, delivery.job, onPage));
+    if (open === null) return false;
+    assertActive(delivery);
+    const { minPollMs, maxPollMs } = POLICY.cleanUp;
+    const inMs = Math.min(Math.max(Math.ceil(delivery.times.now() - failure.error.at), minPollMs), maxPollMs);
+    this.loop.suspend(delivery, { key: RESERVED.failure, text: stringify(failure), release: { inMs, forChildren: open === 'children' } });
+    return true;
   }
 
   #failStep(delivery: Delivery, attempt: FailedAttempt): SavedAttempts {

@@ -1,4 +1,4 @@
-import type { SavedPage, AnyTransaction } from '@orchd/storage/core';
+import type { RecordedError, SavedPage, AnyTransaction } from '@orchd/storage/core';
 import type { StepOptions } from '../../handler/step-options.js';
 import { HANDLER_OUTCOME, type HandlerOutcome } from '../../handler/handler-outcome.js';
 import type { HandlerOptions } from '../../handler/handler.js';
@@ -64,7 +64,7 @@ export interface DeliveryFacts {
 }
 
 /** The options that apply where the handler runs. The pool adds the members of `steps` that are missing here. */
-export type WorkflowOptions = Pick<HandlerOptions, 'steps' | 'version'>;
+export type WorkflowOptions = Pick<HandlerOptions, 'steps' | 'version' | 'cancelOnFailure'>;
 
 /** A failure of a step that has its own attempts, with the options of its call. */
 export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, Pick<StepOptions, 'maxAttempts' | 'backoff'> {
@@ -80,8 +80,10 @@ export interface FailedAttempt extends Pick<SavedAttempts, 'failed' | 'error'>, 
 /** The requests behind the durable methods of `WorkflowContext`. */
 export interface DurableCalls {
   listSteps: { argument: { cursor: string }; result: { page: SavedPage; facts: DeliveryFacts } };
-  /** Makes a later cancellation run `onCancel`. Rejects if the job has already been cancelled. */
-  armCleanUp: { argument: object; result: void };
+  /** Makes a later cancellation run `onCancel`. Rejects if the job has already been cancelled, or has failed for good. */
+  armCleanUp: { argument: { cancelOnFailure?: boolean }; result: void };
+  /** Precedes `onCancel`. The result is null if the job is now waiting for its descendants. */
+  startCleanUp: { argument: object; result: { failure?: RecordedError; attempt: number } | null };
   /** Rejects if another worker may have run the job since this delivery read its steps. */
   startStep: { argument: { name: string; timeoutMs: number; isNested: boolean }; result: void };
   /** Makes a cancellation wait for the next cursor, as it does for a running step. */

@@ -1,5 +1,5 @@
 import type { AnyTransaction } from '@orchd/storage/core';
-import type { CancelContext, WorkflowContext } from '../../handler/durable-context.js';
+import { JobSuspended, type CancelContext, type WorkflowContext } from '../../handler/durable-context.js';
 import type { Handler, HandlerOptions } from '../../handler/handler.js';
 import type { Completion } from '../../handler/job-context.js';
 import { lastValue } from '../../handler/observable.js';
@@ -30,16 +30,27 @@ export class DeliveryContext implements WorkflowContext {
   /** Calls the handler, or its `onCancel` if the job has been cancelled (W5). This is static, so that handlers do not see it. */
   static run(ctx: DeliveryContext, job: Job, handler: Handler, options: HandlerOptions): unknown {
     const { onCancel } = options;
+    if (!onCancel && ctx.#port.workflow.cancelOnFailure)
+      throw new Error("cancelOnFailure requires onCancel in the options of the handler's module");
     if (ctx.#job.cleanUp === undefined)
       return lastValue(onCancel ? ctx.#arm().then(() => handler.handle(job, ctx)) : handler.handle(job, ctx), ctx);
     if (!onCancel) throw new Error(NO_CLEAN_UP);
     const cancelCtx = Object.assign(ctx, { stepValue: ctx.#durable.stepValue as CancelContext['stepValue'] });
     const cleanUp = withSchemas({ handle: (valid) => onCancel(valid, cancelCtx) }, options);
-    return ctx.#port.call('actedOnChildren', {}).then(() => lastValue(cleanUp.handle(job, ctx), ctx));
+    return ctx.#startCleanUp(job).then((cancelled) => lastValue(cleanUp.handle(cancelled, ctx), ctx));
+  }
+
+  /** Resolves with the job as `onCancel` receives it. */
+  async #startCleanUp(job: Job): Promise<Job> {
+    const start = await this.#port.call('startCleanUp', {});
+    if (start === null) throw new JobSuspended('(open descendants)');
+    const { attempt, failure } = start;
+    Object.assign(this, { attempt });
+    return failure ? { ...job, failure, error: failure } : job;
   }
 
   async #arm(): Promise<void> {
-    await this.#port.call('armCleanUp', {});
+    await this.#port.call('armCleanUp', { cancelOnFailure: this.#port.workflow.cancelOnFailure });
     this.#port.signals.protectSteps();
   }
 

@@ -9,6 +9,7 @@ import { errorOf } from '../../handler/job-events.js';
 import { isLastAttempt } from '../../job/job.js';
 import { ResultText, resultText } from '../../job/result-text.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
+import { readFailure } from '../../saved/final-failure.js';
 import type { QueueHolds } from '../claim/queue-holds.js';
 import type { DeliveryEvents, DeliveryOutcome, RunOutcome } from '../delivery-events.js';
 import { explainAbandonment, HandlerCrashed, HandlerUnavailable, type Delivery, type Outcome } from '../delivery.js';
@@ -16,6 +17,7 @@ import { expireJob } from '../expiry.js';
 import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
+import { asCleanUp, cancelFailedJob, saveFailure } from './cancel-on-failure.js';
 import { planInvalidPayload, type InvalidPayloadPlan } from './invalid-payloads.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
 import { Refusals } from './refusals.js';
@@ -38,7 +40,7 @@ interface OutcomeWriter {
 export interface Wait {
   readonly key: string;
   readonly text: string;
-  readonly note: string;
+  readonly note?: string;
   readonly release: ReleaseOptions;
 }
 
@@ -213,7 +215,8 @@ export class Settler {
     jobLog(this.settings.log, job).warn(`${jobLabel(job)} was taken from its worker: ${message}`);
     // After `lease_lost` another process may own the job, so nothing is sent to the storage.
     if (reason === 'timeout') this.#fail(delivery, { code: 'timeout', message });
-    else if (reason === 'hung' && this.#isSpent(delivery)) this.#fail(delivery, { code: 'hung', message });
+    else if (reason === 'hung' && (this.#isSpent(delivery) || (cancelsOnFailure(delivery) && job.requeues >= job.maxRequeues)))
+      this.#fail(delivery, { code: 'hung', message });
     else if (reason === 'hung') this.#requeue(delivery, message);
   }
 
@@ -316,7 +319,10 @@ export class Settler {
       return jobLog(this.settings.log, job).warn(`${jobLabel(job)} ${problem}`);
     }
     // An `atMostOnce` job has only one attempt, even if that failed in its middleware, before it joined a batch.
-    const isFinal = isDiscarded || (delivery.handler.options.atMostOnce === true && (delivery.awaitsBatch || !delivery.isUncalled));
+    const isFinal =
+      isDiscarded ||
+      error.code === 'hung' ||
+      (delivery.handler.options.atMostOnce === true && (delivery.awaitsBatch || !delivery.isUncalled));
     const isLast = isFinal || isLastAttempt(job);
     // An error stores only one location, so the last attempt writes more of its stack to the job's log.
     if (isLast && !isDiscarded) for (const frame of stackFrames(thrown)) delivery.progress.log(frame);
@@ -326,8 +332,43 @@ export class Settler {
     const located = { code: error.code, message: message + note, place: this.#locationOf(thrown) };
     this.#saveProgress(delivery);
     const nack = this.#nack(delivery, located, isFinal ? { dead: true } : { retryInMs }, cancelRequested, thrown);
-    this.#send(this.#withFailedSteps(delivery, error.code, nack));
+    let settle = nack;
+    if (job.cleanUp && !cancelRequested) settle = this.#failCleanUp(delivery, located, thrown, nack);
+    else if ((isLast || delivery.failure) && cancelsOnFailure(delivery, thrown))
+      settle = this.#cancelFailed(delivery, { ...located, message }, thrown, nack);
+    this.#send(this.#withFailedSteps(delivery, error.code, settle));
     this.#delivered(delivery, error.code, thrown);
+  }
+
+  /** Implements `cancelOnFailure`. The nack makes a job dead that has never asked for a clean-up. */
+  #cancelFailed({ job, failure, times }: Delivery, located: JobError, thrown: unknown, nack: Settle): Settle {
+    const error = failure?.error ?? { ...located, at: times.now() };
+    return deferred(job, async () => {
+      const isCancelled = await cancelFailedJob(this.storage, job, error, this.settings.leaseMs);
+      return isCancelled ? this.#releaseFailed(job, 'ready', 0, error, thrown) : nack;
+    });
+  }
+
+  /** A job that has failed may have no attempts left, so its clean-up counts its own. The nack applies after any other cancellation. */
+  #failCleanUp(delivery: Delivery, error: JobError, thrown: unknown, nack: Settle): Settle {
+    return deferred(delivery.job, async () => {
+      const failure = (delivery.failure ??= await readFailure(this.storage, delivery.job.id));
+      if (!failure) return nack;
+      const job = asCleanUp(delivery.job, failure);
+      const isLast = error.code === 'discarded' || isLastAttempt(job);
+      // A retry of the dead job starts with new attempts.
+      await saveFailure(this.storage, job, { ...failure, failed: isLast ? 0 : job.attempts + 1 });
+      if (isLast) return this.#nack(delivery, error, { dead: true }, false, thrown);
+      const log = [`onCancel failed, attempt ${job.attempts + 1} of ${job.maxAttempts}: ${error.message}`];
+      await this.storage.extend([{ lease: job, log }], this.settings.leaseMs);
+      const { retryInMs } = this.#planRetry({ job, handler: delivery.handler }, error.message, thrown);
+      return this.#releaseFailed(job, 'delayed', retryInMs, error, thrown);
+    });
+  }
+
+  #releaseFailed(job: JobRecord, state: 'ready' | 'delayed', inMs: number, error: JobError, thrown: unknown): Settle {
+    const onStored = (): void => this.#events.emit({ kind: 'failed', job, state, error, thrown });
+    return { job, onStored, send: () => this.storage.release(job, { inMs }) };
   }
 
   /** Releases a job whose handler has run. After a shutdown new code may continue it, and `ctx.version` must know how far it got. */
@@ -350,7 +391,7 @@ export class Settler {
   }
 
   /** If the handler's backoff function fails, the job's own backoff applies, and the error message reports both failures. */
-  #planRetry({ job, handler }: Delivery, message: string, thrown: unknown): { retryInMs: number; message: string } {
+  #planRetry({ job, handler }: Required<Delivered>, message: string, thrown: unknown): { retryInMs: number; message: string } {
     const { random } = this.settings;
     try {
       return { message, retryInMs: retryDelayMs(job, handler.options.backoff ?? {}, () => errorOf(thrown, message), random) };
@@ -410,4 +451,17 @@ export class Settler {
     const line = shortLocation(stackFrames(thrown));
     return line === undefined ? this.settings.owner : `${line} on ${this.settings.owner}`;
   }
+}
+
+/** A job with an invalid payload stays dead, because `onCancel` has the same schema. */
+function cancelsOnFailure({ job, workflow, cancelRequested }: Delivery, thrown?: unknown): boolean {
+  if (!workflow.cancelOnFailure || job.cleanUp || cancelRequested) return false;
+  const requested = outcomeOf(thrown);
+  return !(requested?.verb === 'discard' && requested.isInvalidPayload);
+}
+
+/** A settle that depends on other storage calls. They are not repeated once they have succeeded, because the lease may be gone by then. */
+function deferred(job: JobRecord, prepare: () => Promise<Settle>): Settle {
+  let settle: Settle | undefined;
+  return { job, send: async () => (settle ??= await prepare()).send(), onStored: () => settle?.onStored?.() };
 }

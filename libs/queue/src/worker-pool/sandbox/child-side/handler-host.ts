@@ -54,11 +54,12 @@ export class HandlerHost {
     this.#hasSchemas = isSchema(options?.payload) || isSchema(options?.result);
     this.#handler = this.#hasSchemas ? withSchemas(handler, options!) : handler;
     // Unless it comes from `definition.handler`, an export named `options` can have members with other meanings.
-    const { onCancel } = options ?? module.options ?? {};
+    const { onCancel, cancelOnFailure } = options ?? module.options ?? {};
     const isDefined = handler !== module && typeof handler.type === 'string';
     this.#options = {
       ...(isDefined && options),
       payload: this.#hasSchemas ? options!.payload : undefined,
+      cancelOnFailure: cancelOnFailure === true || undefined,
       onCancel: typeof onCancel === 'function' ? onCancel : undefined,
     };
     // The result of `definition.handler` has no `close`, so the module exports it separately.
@@ -83,8 +84,12 @@ export class HandlerHost {
 
   async #run({ job, payload, attempt, workflow }: ToSandbox & { kind: 'run' }): Promise<void> {
     const { limits } = this.settings;
-    const { steps, version = workflow.version } = this.#options;
-    const port = new SandboxPort(this.parent, limits, { version, steps: mergeStepOptions(steps, workflow.steps) });
+    const { steps, version = workflow.version, cancelOnFailure = workflow.cancelOnFailure } = this.#options;
+    const port = new SandboxPort(this.parent, limits, {
+      version,
+      cancelOnFailure,
+      steps: mergeStepOptions(steps, workflow.steps) ?? (cancelOnFailure ? {} : undefined),
+    });
     this.#current = port;
     let reply: HandlerReply;
     try {

@@ -1,0 +1,28 @@
+// The failure for which `cancelOnFailure` has cancelled a job. It is a saved value, because a storage drops the error of a cancelled delivery (R41).
+import type { RecordedError, StorageAdapter } from '@orchd/storage/core';
+import { parseStored, type Job } from '../job/job.js';
+import { RESERVED } from './reserved.js';
+import { firstSaved } from './saved-values.js';
+
+export interface FinalFailure {
+  readonly error: RecordedError;
+  /** Present once the descendants have finished. Any later child belongs to the clean-up. */
+  readonly stopped?: true;
+  /** How many attempts of the clean-up have failed. */
+  readonly failed?: number;
+}
+
+export async function readFailure(storage: StorageAdapter, id: string): Promise<FinalFailure | undefined> {
+  const value = await firstSaved(storage, id, { of: 'steps', prefix: RESERVED.failure });
+  return value?.text ? (parseStored(value.text) as FinalFailure) : undefined;
+}
+
+/** Adds the `failure` of a job that has one, and lists it among the job's errors. Only a job with a clean-up costs a read. */
+export async function withFailure<J extends Job>(storage: StorageAdapter, job: J): Promise<J> {
+  const failure = job.cleanUp && (await readFailure(storage, job.id))?.error;
+  if (!failure) return job;
+  const errors = [...(job.earlierErrors ?? []), ...(job.error ? [job.error] : [])];
+  // A dead job keeps the error of its clean-up, because that is the one to fix.
+  const error = job.state === 'dead' ? errors.splice(-1, 1, failure)[0] : failure;
+  return { ...job, failure, error, ...(errors.length > 0 && { earlierErrors: errors.sort((a, b) => a.at - b.at) }) };
+}
