@@ -89,6 +89,12 @@ describe('a token with only the scope work', () => {
     await expect((await connectAs('enqueue')).signal('a', name, '1')).rejects.toMatchObject(FORBIDDEN);
   });
 
+  it('sends the result of a clean-up, which a producer cannot do', async () => {
+    await storage.enqueue([{ ...JOB, id: 'a' }]);
+    expect(await (await connectAs('work')).signal('a', 'orchd:cleanup-result', '1')).toBe(true);
+    await expect((await connectAs('enqueue')).signal('a', 'orchd:cleanup-result', '1')).rejects.toMatchObject(FORBIDDEN);
+  });
+
   it('pauses for at most an hour, also on a later connection', async () => {
     await storage.enqueue([JOB]);
     await (await connectAs('work')).claim(CLAIM);

@@ -3,7 +3,7 @@ import type { Redaction, ValueKind } from '../access/redaction.js';
 import type { HttpRequest } from '../http/http-message.js';
 
 /** The names of the saved values that contain no user data, apart from error messages. */
-const OWN_VALUE = /^(orchd|sleep|children|failure|attempts|version)[:#]/;
+const OWN_VALUE = /^(?!orchd:cleanup-result:)(orchd|sleep|children|failure|attempts|version)[:#]/;
 /** The notice of a done job can end with its result. */
 const DONE_NOTICE = /^(\S+ \S+ =\S+ )(.*)$/s;
 

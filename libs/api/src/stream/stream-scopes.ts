@@ -42,6 +42,7 @@ const NO_RETRY = 'orchd:no-retry';
 const SIGNAL_SCOPES = new Map<unknown, Allowed>([
   ['orchd:wait', OPERATE],
   [NO_RETRY, ['work', 'operate']],
+  ['orchd:cleanup-result', WORK],
 ]);
 
 /** The arguments have not been validated yet. */

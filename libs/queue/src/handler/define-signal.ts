@@ -2,6 +2,7 @@ import { InvalidArgumentError, SIGNAL_NAME_PATTERN, type AnyTransaction, type Tr
 import { is } from '@orchd/storage/internal';
 import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
+import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 import type { SignalDefinition } from './durable-context.js';
@@ -36,5 +37,5 @@ export function defineSignal<Input = void, Output = Input>(
 
 export function rejectReservedSignal(name: string): void {
   if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
-  if (name === NO_RETRY_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved`);
+  if (name === NO_RETRY_SIGNAL || name === CLEAN_UP_RESULT_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved`);
 }

@@ -77,7 +77,7 @@ export interface CancelContext extends Omit<WorkflowContext, 'complete'> {
   stepValue<T = unknown>(this: void, name: string): Promise<T | undefined>;
 }
 
-/** The option `onCancel` of a handler. */
+/** The option `onCancel` of a handler. The job's parent receives the return value as {@link ChildOutcome.cleanUpResult}. */
 export type CancelHandler<P = unknown> = { onCancel(job: Job<P>, ctx: CancelContext): unknown }['onCancel'];
 
 /** The forms of `ctx.waitForSignal` that take a definition. */
@@ -224,7 +224,15 @@ export interface ChildOutcome<R = unknown> {
   readonly result: R | null;
   /** The error message of a dead child, and null otherwise. */
   readonly error: string | null;
-  /** True if the result is lost, because it exceeded 64 KiB and the child has been deleted. */
+  /**
+   * What the `onCancel` of a cancelled child returned, after a round trip through JSON. It is absent if no clean-up has finished, or if the
+   * value was null, undefined or larger than 64 KiB. Parts that are not JSON-serializable become null, and the worker logs a warning.
+   */
+  readonly cleanUpResult?: unknown;
+  /**
+   * True if the result is lost, because it exceeded 64 KiB and the child has been deleted. For a cancelled child, `cleanUpResult` is unknown:
+   * the parent already had 500 signals and clean-up results, and the child was deleted before the parent read its outcome.
+   */
   readonly omitted?: true;
 }
 

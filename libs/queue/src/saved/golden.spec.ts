@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { DiscardJob, RateLimited } from '../handler/thrown-outcomes.js';
 import { HOUR, Workflow } from '../worker-pool/durable/workflow.fixture.js';
+import { until } from '../worker-pool/pool.fixture.js';
 import { awaitedMark, invalidStreak, refusalStreak, RESERVED, seenChild, wasRetriedSince } from './reserved.js';
 
 const golden = JSON.parse(readFileSync(new URL('golden.json', import.meta.url), 'utf8')) as Record<string, Record<string, string>>;
@@ -36,6 +37,20 @@ it('stores a workflow exactly as golden.json has it', async () => {
   await w.f.close();
   const actual = Object.fromEntries(stored.map(({ name, text }) => [name, text!.replace(/"id":"[^"]+"/, '"id":"random"')]));
   expect(actual).toEqual(golden.workflow);
+});
+
+it('stores the result of a clean-up exactly as golden.json has it', async () => {
+  const w = await Workflow.create();
+  const { queue, storage, registry } = w.f;
+  registry.register('child', (_, ctx) => ctx.waitForSignal('packed'), { onCancel: () => ({ shipped: true }) });
+  await w.start(() => null, {}, { children: [{ type: 'child', id: 'parcel' }] });
+  await until(async () => (await w.f.record('parcel')).waitsFor === 'signal', 'the wait');
+  await queue.cancel('parcel');
+  await until(async () => (await w.f.record(w.id)).state === 'done', 'the parent');
+  const [value] = (await storage.saved('parcel', { of: 'steps', prefix: 'orchd:cleanup-' })).values;
+  const [signal] = await storage.signals(w.id);
+  await w.f.close();
+  expect({ [value!.name]: value!.text, [`${signal!.name} ${signal!.key}`]: signal!.text }).toEqual(golden.cleanUpResult);
 });
 
 it('reads and writes the values of version 0.5.0', () => {

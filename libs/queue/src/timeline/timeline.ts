@@ -5,6 +5,7 @@ import { readRunningSteps } from '../fleet/process.js';
 import { isCancellation } from '../handler/last-failure.js';
 import { toBriefJob } from '../job/job.js';
 import { withFailure } from '../saved/final-failure.js';
+import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
@@ -63,7 +64,9 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...before,
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
-    ...signals.filter(({ name }) => name !== WAIT_CHANGE_SIGNAL && name !== NO_RETRY_SIGNAL).map((signal) => receivedEntry(signal, saved)),
+    ...signals
+      .filter(({ name }) => name !== WAIT_CHANGE_SIGNAL && name !== NO_RETRY_SIGNAL && name !== CLEAN_UP_RESULT_SIGNAL)
+      .map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...gapEntries(history, known),
     ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job, steps)),

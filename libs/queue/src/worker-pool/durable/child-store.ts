@@ -1,6 +1,7 @@
 import { InvalidArgumentError, LIMITS } from '@orchd/storage/core';
 import type { JobMeta, JobRecord, Lease, SavedValue, StorageAdapter } from '@orchd/storage/core';
 import { childId, idPrefix } from '../../saved/child-ids.js';
+import { withCleanUpResults } from '../../saved/clean-up-results.js';
 import type { BatchEntry, JobRequest } from '../../job/job-request.js';
 import { ownMeta, parsePayload } from '../../job/job.js';
 import { firstSaved, savedNames, toSavedEntry, type SavedList } from '../../saved/saved-values.js';
@@ -61,7 +62,8 @@ export class ChildStore {
     const ids = [...byId.keys()].filter(
       (id) => (nextCursor === null || id <= nextCursor) && (name !== null || !id.startsWith(fromHandler)),
     );
-    return { values: ids.sort().map((id) => toSavedEntry(byId.get(id)!)), nextCursor };
+    const children = ids.sort().map((id) => toSavedEntry(byId.get(id)!));
+    return { values: await withCleanUpResults(this.storage, parent, children), nextCursor };
   }
 
   async result(parent: JobRecord, id: string): Promise<string | null> {

@@ -97,6 +97,7 @@ async function outcomeOf(
   { name: id, state, value, error, omitted }: SavedEntry,
 ): Promise<ChildOutcome> {
   const outcome = { id, state: state!, result: value, error };
+  if (state === 'cancelled' && value !== null) return { ...outcome, result: null, cleanUpResult: value };
   if (!omitted) return outcome;
   const { text } = await history.read(() => port.call('readResult', { id }));
   return text === null ? { ...outcome, omitted } : { ...outcome, result: parseStored(text) };

@@ -145,7 +145,11 @@ export class History {
       this.scheduler.noteFailure();
       const wasRetried = log.reserved.has(RESERVED.retried) || current.state === 'done';
       this.#lastReplayed = saved !== undefined && wasRetried ? `earlier outcome of child ${id} (now ${current.state})` : undefined;
-      if (saved !== undefined) return { id, result: null, ...seenChild.read(saved) };
+      if (saved !== undefined) {
+        const seen = seenChild.read(saved);
+        // The result of a clean-up is stored separately, and does not change.
+        return { ...(seen.state === current.state && current), id, result: null, ...seen };
+      }
       const text = seenChild.text(current);
       this.#uncommitted.push(() => log.saveReserved(prefix + id, text));
       return current;

@@ -18,6 +18,7 @@ import { POLICY } from '../policy.js';
 import type { PoolSettings } from '../pool-options.js';
 import type { PoolCounters } from '../supervise/pool-snapshot.js';
 import { asCleanUp, cancelFailedJob, saveFailure } from './cancel-on-failure.js';
+import { cleanUpResultWriter } from './clean-up-result.js';
 import { planInvalidPayload, type InvalidPayloadPlan } from './invalid-payloads.js';
 import type { PendingSettles, Settle } from './pending-settles.js';
 import { Refusals } from './refusals.js';
@@ -71,7 +72,7 @@ export class Settler {
   settle(delivery: Delivery, outcome: Outcome): void {
     switch (outcome.kind) {
       case 'returned':
-        if (delivery.job.cleanUp) return this.#finishCleanUp(delivery);
+        if (delivery.job.cleanUp) return this.#finishCleanUp(delivery, outcome.value);
         if (!delivery.isCompleted) return this.#ack(delivery, outcome.value);
         return this.#confirmCommit(delivery, new Error('the transaction passed to ctx.complete was not committed'));
       case 'threw':
@@ -164,10 +165,12 @@ export class Settler {
   }
 
   /** This ack makes the job cancelled (R41), so it has no result to publish. */
-  #finishCleanUp(delivery: Delivery): void {
+  #finishCleanUp(delivery: Delivery, value: unknown): void {
     const { job } = delivery;
     this.#saveProgress(delivery);
-    this.pending.add({ job, cancelled: true, send: () => this.storage.ack(job, null) });
+    const saveResult = cleanUpResultWriter(this.storage, this.#events, job, value);
+    const ack = (): Promise<void> => this.storage.ack(job, null);
+    this.pending.add({ job, cancelled: true, send: () => saveResult?.().then(ack) ?? ack() });
     this.#delivered(delivery, 'cancelled');
   }
 
