@@ -83,7 +83,12 @@ export class DurableMethods implements Omit<WorkflowContext, keyof JobContext | 
     const { version: declared = Infinity } = this.port.workflow;
     if (version > declared) throw invalidArgument('version', `is ${version}, but the handler's option version is only ${declared}`);
     const pending = this.#scheduler.awaited();
-    if (pending.length > 0) throw invalidArgument('version', `cannot be read while ${listed(pending)} is pending`);
+    if (pending.length > 0) {
+      // A replay is faster than the first run, so the loser of a race may be pending only this time.
+      await this.#log.load();
+      if (this.#log.get('version', String(version)) === undefined)
+        throw invalidArgument('version', `cannot be read while ${listed(pending)} is pending`);
+    }
     const called = new Set(this.#log.called);
     return this.#scheduler.track(() => this.#history.version(version, called));
   };

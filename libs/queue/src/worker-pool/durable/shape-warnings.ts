@@ -9,6 +9,8 @@ export class ShapeWarnings {
   #lastStep: Call | undefined;
   /** Set while the handler reacts to a call that a later step has overtaken. */
   #overtaken: Call | undefined;
+  /** The number of the first call that was made while a step was pending. No race with a step can have started before it. */
+  #firstRival: number | undefined;
 
   constructor(private readonly port: ContextPort) {}
 
@@ -19,12 +21,16 @@ export class ShapeWarnings {
       warnOnce(this.port, 'resumed branch', `${problem}. ${advice}`);
       this.#overtaken = undefined;
     }
+    if (this.#firstRival === undefined && call.depth === 0 && pending().some((other) => other !== call && other.kind === 'step'))
+      this.#firstRival = call.number;
     if (call.kind === 'step') this.#lastStep = call;
     else this.#checkWaits(pending().filter(({ kind }) => kind !== 'step'));
   }
 
   serving({ call, rank }: Pause, all: readonly Pause[]): void {
-    const laterWait = all.find((other) => other.rank === 'wait' && other.call.number > call.number)?.call;
+    // The loser of a race can call its next step after the winner has called the wait.
+    const raceStart = Math.min(call.number, this.#firstRival ?? Infinity);
+    const laterWait = all.find((other) => other.rank === 'wait' && other.call.number >= raceStart)?.call;
     if (rank === 'backoff' && laterWait) {
       const problem = `${listed([laterWait])} starts only after all attempts of ${listed([call])}, even if that step has lost a race`;
       warnOnce(this.port, 'held wait', `${problem}. Give the steps of a race maxAttempts: 1, or race inside one step`);
