@@ -4,6 +4,7 @@ import type { BatchEntry, JobRequest } from '../job/job-request.js';
 import type { EnqueueChain } from '../middleware/chain.js';
 import type { JobWaits } from '../waiting/job-waits.js';
 import { mergeWarning } from '../worker-pool/run/handler-chain.js';
+import { CleanUpMerges } from './clean-up-merges.js';
 import { JobBatch } from './job-batch.js';
 import type { JobFactory } from './job-factory.js';
 
@@ -21,8 +22,11 @@ export interface EnqueuerParts {
 export class Enqueuer {
   /** How many jobs this process has created. */
   submitted = 0;
+  readonly #merges: CleanUpMerges;
 
-  constructor(private readonly parts: EnqueuerParts) {}
+  constructor(private readonly parts: EnqueuerParts) {
+    this.#merges = new CleanUpMerges(parts.storage, parts.ignored);
+  }
 
   async one(request: JobRequest, sentAs: unknown, options: EnqueueOptions, validate = true): Promise<EnqueueOutcome> {
     const { storage, jobs, middleware } = this.parts;
@@ -63,6 +67,7 @@ export class Enqueuer {
     const { jobs, waits, ignored, isRunning } = this.parts;
     outcomes.forEach((outcome, i) => {
       if (outcome.created) this.submitted++;
+      else if (requests[i]!.unique) void this.#merges.check(outcome, sentAtMs);
       jobs.warnIfUngrouped(requests[i]!);
       waits.enqueued(outcome, sentAtMs, transaction !== undefined, requests[i]!.id !== undefined);
       const warning = !outcome.created && mergeWarning(requests[i]!, outcome, isRunning);

@@ -114,6 +114,12 @@ export function findHiddenContent(value: unknown): string | undefined {
   return members.reduce<string | undefined>((found, member) => found ?? findHiddenContent(member), undefined);
 }
 
+/** Whether JSON turns a `Date` in the value into a string. The value must have passed {@link jsonText}. */
+export function containsDate(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return 'toJSON' in value ? isDate(value) : Object.values(value).some(containsDate);
+}
+
 function describe(value: unknown): string {
   return typeof value === 'number' ? String(value) : `a ${typeof value === 'bigint' ? 'BigInt' : typeof value}`;
 }

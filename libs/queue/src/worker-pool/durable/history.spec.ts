@@ -194,7 +194,10 @@ it('warns about a value that loses its content, and not about other instances', 
     Promise.all([ctx.step('ask', () => ({ all: [new Answer()] })), ctx.step('load', () => [new Row(), new Date(), {}])]),
   );
   await w.finish();
-  expect(w.f.warned).toEqual([expect.stringContaining("step 'ask' loses the getter 'text' of Answer")]);
+  expect(w.f.warned).toEqual([
+    expect.stringContaining("step 'ask' loses the getter 'text' of Answer"),
+    expect.stringContaining("step 'load' saves a Date"),
+  ]);
 });
 
 it.each([

@@ -1,7 +1,7 @@
 import type { AnyTransaction } from '@orchd/storage/core';
 import { fatal, invalidArgument, strictJson, waitCall } from '../../handler/context-errors.js';
 import { parseStored } from '../../job/job.js';
-import { findHiddenContent } from '../../job/json-text.js';
+import { containsDate, findHiddenContent } from '../../job/json-text.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import {
   CULPRIT_PREFIX,
@@ -152,6 +152,12 @@ export class StepLog {
       const hidden = findHiddenContent(value);
       if (hidden)
         warnOnce(this.port, `lost ${hidden}`, `${kind} '${name}' loses ${hidden} when it is saved as JSON. Return a plain object`);
+      if ((kind === 'step' || kind === 'cursor') && containsDate(value))
+        warnOnce(
+          this.port,
+          'saved date',
+          `${kind} '${name}' saves a Date, which the handler receives as a string. Use getTime() or toISOString()`,
+        );
       const text = stepText(name, json);
       await this.load();
       const problem = this.#weigh(key, this.facts.hasLargeSaves ? json : text);

@@ -7,12 +7,24 @@ import { withSchemas } from '../../../handler/with-schemas.js';
 import { parsePayload } from '../../../job/job.js';
 import { resultText } from '../../../job/result-text.js';
 import { isSchema } from '../../../job/schema.js';
+import { warnOnce } from '../../run/context-port.js';
 import { DeliveryContext } from '../../run/handler-context.js';
 import { setInterval } from './primordials.js';
 import { serializeThrown, type HandlerReply, type ParentChannel, type SandboxSettings, type ToSandbox } from './protocol.js';
 import { SandboxPort } from './sandbox-port.js';
 
-type HandlerModule = Partial<{ type: unknown; handle: Handler['handle']; close: () => unknown; options: HandlerOptions; default: unknown }>;
+type HandlerModule = Partial<{
+  type: unknown;
+  handle: Handler['handle'];
+  close: () => unknown;
+  options: HandlerOptions;
+  onCancel: unknown;
+  default: unknown;
+}>;
+
+const IGNORED_ON_CANCEL =
+  'its module exports onCancel, which is ignored, so a cancelled job does not clean up. ' +
+  'Use export const options = { onCancel }, or export default job.handler(fn, { onCancel })';
 
 /** Captured before a handler can replace it. */
 const exit = process.exit.bind(process);
@@ -24,6 +36,8 @@ export class HandlerHost {
   #options: HandlerOptions = {};
   #close: () => unknown = () => undefined;
   #hasSchemas = false;
+  /** Set until the first job has reported it. */
+  #hasIgnoredOnCancel = false;
   #current: SandboxPort | null = null;
 
   constructor(
@@ -62,6 +76,10 @@ export class HandlerHost {
       cancelOnFailure: cancelOnFailure === true || undefined,
       onCancel: typeof onCancel === 'function' ? onCancel : undefined,
     };
+    // Calling such an export could run a function that was written for another purpose.
+    this.#hasIgnoredOnCancel =
+      !this.#options.onCancel &&
+      [module, module.default as HandlerModule | undefined, handler].some((holder) => typeof holder?.onCancel === 'function');
     // The result of `definition.handler` has no `close`, so the module exports it separately.
     this.#close = () => (handler.close ? handler.close() : module.close?.());
   }
@@ -91,6 +109,8 @@ export class HandlerHost {
       steps: mergeStepOptions(steps, workflow.steps) ?? (cancelOnFailure ? {} : undefined),
     });
     this.#current = port;
+    if (this.#hasIgnoredOnCancel) warnOnce(port, 'ignored onCancel', IGNORED_ON_CANCEL);
+    this.#hasIgnoredOnCancel = false;
     let reply: HandlerReply;
     try {
       const view = { ...job, payload: parsePayload(payload) };

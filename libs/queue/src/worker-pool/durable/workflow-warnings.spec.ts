@@ -1,0 +1,78 @@
+import { jest } from '@jest/globals';
+import { turns } from '../pool.fixture.js';
+import { SandboxFixture } from '../sandbox/sandbox.fixture.js';
+import { HOUR, Workflow } from './workflow.fixture.js';
+
+let w: Workflow;
+beforeEach(async () => {
+  w = await Workflow.create();
+});
+afterEach(() => w.f.close());
+
+it('warns once about steps that save a Date', async () => {
+  await w.start(async (ctx) => {
+    await ctx.step('text', () => ({ at: new Date(0).toISOString() }));
+    await ctx.step('rows', () => [{ at: new Date(0) }]);
+    await ctx.step('date', () => new Date(0));
+  });
+  await w.finish();
+  expect(w.f.warned).toEqual([expect.stringContaining("step 'rows' saves a Date")]);
+});
+
+it('warns once about requests that join a clean-up, and does not read the holder for each of them', async () => {
+  const request = { type: 'main', unique: { key: 'ada' } };
+  const warn = jest.spyOn(console, 'warn').mockImplementation(() => undefined);
+  await w.start((ctx) => ctx.sleep('month', HOUR), { onCancel: (_, ctx) => ctx.waitForSignal('refunded') }, request);
+  await w.f.queue.enqueue(request);
+  await w.settled();
+  expect(warn).not.toHaveBeenCalled();
+  await w.f.queue.cancel(w.id);
+  await w.settled();
+  const get = jest.spyOn(w.f.storage, 'get');
+  for (let i = 0; i < 30; i++) await w.f.queue.enqueue(request);
+  await turns();
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("'main' job was merged into a cancelled job")]]);
+  warn.mockRestore();
+  expect(get).toHaveBeenCalledTimes(9);
+});
+
+it.each(['export', 'export default'])('warns once about a module with %s { handle, onCancel }', async (form) => {
+  const f = await SandboxFixture.create({}, 'thread');
+  try {
+    f.handler('main', `const handle = () => 1, onCancel = () => 2; ${form} { handle, onCancel };`);
+    for (let i = 0; i < 2; i++) await f.inState(await f.enqueue('main'), 'done');
+    expect(f.logged.filter((line) => line.includes('exports onCancel'))).toHaveLength(1);
+  } finally {
+    await f.close();
+  }
+});
+
+it("warns if the second step of a race's loser holds up a wait", async () => {
+  await w.start(
+    async (ctx) => {
+      const loser = ctx.step('slow', () => turns()).then(() => ctx.step('second', w.work('second', 1)));
+      await Promise.race([loser, ctx.step('fast', w.work('fast'))]);
+      await ctx.sleep('nap', 1);
+    },
+    { steps: {} },
+  );
+  await w.finish();
+  expect(w.warnings(/sleep\('nap'\) starts only after all attempts of ctx.step\('second'\)/)).toHaveLength(1);
+});
+
+it('does not mistake a step next to an earlier wait for the loser of a race', async () => {
+  await w.start((ctx) => Promise.all([ctx.sleep('nap', 1), ctx.step('a', w.work('a', 1))]), { steps: {} });
+  await w.finish();
+  expect(w.warnings(/starts only after/)).toEqual([]);
+});
+
+it('replays a version although the loser of a race is pending this time', async () => {
+  await w.start(async (ctx) => {
+    const branches = ['a', 'b'].map((name) => ctx.step(name, w.work(name)));
+    await (w.ran.length === 0 ? Promise.all(branches) : Promise.race(branches));
+    const version = await ctx.version(2);
+    await ctx.sleep('nap', 1);
+    return version;
+  });
+  expect(await w.finish()).toMatchObject({ result: 2, attempts: 0 });
+});
