@@ -268,3 +268,10 @@ it('pages through generated, scheduled and custom IDs in the order in which the 
 it('gives up sorting by time when there are too many custom IDs', async () => {
   expect(await newestFirst(listById(Array.from({ length: 300 }, (_, i) => `order-${i}`)), 7, undefined)).toBeNull();
 });
+
+it('offers no retries for a failing type whose jobs are cancelled by cancelOnFailure', () => {
+  const failing = [{ queue: 'mail', type: 'order', error: 'no stock', jobs: 0, runs: 5, failed: 5, since: NOW }];
+  const [problem] = findProblems({ ...facts({}), errors: { ...facts({}).errors!, failing } });
+  expect(problem).toMatchObject({ error: 'no stock', isUrgent: true, text: expect.stringContaining('are cleaned up and cancelled') });
+  expect(problem!.retrying).toBeUndefined();
+});

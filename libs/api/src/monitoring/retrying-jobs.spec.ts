@@ -51,3 +51,15 @@ it('reports a single job only while no other job of its type succeeds', async ()
   queue.fleet.figures.ran({ queue: 'default', type: 'order' }, 'done', 1);
   expect(await summary()).toMatchObject({ retrying: [{ jobs: 1 }], failing: [] });
 });
+
+it('reports a type whose jobs are cancelled by cancelOnFailure, although none is retrying or dead', async () => {
+  await add(5);
+  for (const job of await storage.claim({ queue: 'default', limit: 5, owner: 'a', leaseMs: HOUR_MS })) {
+    await storage.save(job, 'orchd:cleanup', '');
+    await storage.save(job, 'orchd:failure', JSON.stringify({ error: { code: 'discarded', message: 'no stock', at: 1 } }));
+    await storage.cancel(job.id);
+    queue.fleet.figures.ran(job, 'discarded', 1);
+  }
+  expect(await summary()).toMatchObject({ failing: [{ type: 'order', error: 'no stock', jobs: 0, failed: 5 }] });
+  expect((await api.call('GET', '/metrics')).text).toMatch(/^orchd_failing_runs_ratio\{.*"order".*\} 1$/m);
+});

@@ -35,9 +35,16 @@ export class RetryingJobs {
   async summary(): Promise<Retries> {
     const runs = (this.#runs = await this.queue.fleet.recentRuns());
     if (performance.now() < this.#quietUntilMs && runs.every(({ failed }) => failed === 0)) return {};
-    const { jobs, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
+    const { jobs, cancelled, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
     this.#quietUntilMs = jobs.length === 0 ? performance.now() + QUIET_MS : -Infinity;
-    this.#latest = { ...summarize(jobs.filter(failureOf), runs, isPartial), crashes: crashesOf(jobs.filter(isCrashing)) };
+    const retries = summarize(jobs.filter(failureOf), runs, isPartial);
+    const { failing = [] } = retries;
+    const undone = undoneTypes(cancelled, runs).filter((kind) => !failing.some((other) => keyOf(other) === keyOf(kind)));
+    this.#latest = {
+      ...retries,
+      ...(undone.length > 0 && { failing: [...failing, ...undone] }),
+      crashes: crashesOf(jobs.filter(isCrashing)),
+    };
     return this.#latest;
   }
 
@@ -46,7 +53,7 @@ export class RetryingJobs {
     return orElse(this.summary(), this.#latest, PROMPT_MS);
   }
 
-  async #readSample(): Promise<{ jobs: Job[]; isPartial: boolean }> {
+  async #readSample(): Promise<{ jobs: Job[]; cancelled: Job[]; isPartial: boolean }> {
     const found = new Map<string, Job>();
     const keep = (job: Job | null): void => {
       if (job?.finishedAt === null && (failureOf(job) || isCrashing(job))) found.set(job.id, job);
@@ -69,10 +76,11 @@ export class RetryingJobs {
         return hasMore;
       }),
     ).then((states) => states.includes(true));
+    const ids = failing.slice(0, SAMPLE.always).flatMap(({ failedJob }) => failedJob ?? []);
+    const examples = await Promise.all(ids.map((id) => this.queue.get(id)));
     // A large backlog can hide every retry from the lists.
-    const examples = isPartial ? failing.slice(0, SAMPLE.always).flatMap(({ failedJob }) => failedJob ?? []) : [];
-    for (const job of await Promise.all(examples.map((id) => this.queue.get(id)))) keep(job);
-    return { jobs: [...found.values()], isPartial };
+    if (isPartial) examples.forEach(keep);
+    return { jobs: [...found.values()], cancelled: examples.filter((job): job is Job => job?.failure !== undefined), isPartial };
   }
 }
 
@@ -93,6 +101,15 @@ function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartia
   const starts = new Map(failing.map((type) => [`${keyOf(type)} ${type.error}`, type.since]));
   const dated = retrying.map((group) => ({ ...group, first_at: starts.get(`${keyOf(group)} ${group.error}`) ?? group.first_at }));
   return { retrying: dated, retrying_partial: isPartial, failing: failing.sort((a, b) => b.jobs - a.jobs) };
+}
+
+/** With `cancelOnFailure`, a failing type may have neither retries nor dead jobs, so its last failed job describes it. */
+function undoneTypes(cancelled: readonly Job[], recent: readonly RecentRuns[]): FailingTypeDto[] {
+  return recent.flatMap(({ queue, type, runs, failed, failingSince: since }) => {
+    const job = cancelled.find((each) => keyOf(each) === keyOf({ queue, type }));
+    if (job === undefined || since === undefined) return [];
+    return [{ queue, type, error: job.failure!.message.split('\n', 1)[0]!.slice(0, MAX_ERROR_LENGTH), jobs: 0, runs, failed, since }];
+  });
 }
 
 function groupRetries(jobs: readonly Job[]): RetryGroupDto[] {

@@ -137,7 +137,7 @@ export interface FailingTypeDto {
   readonly error: string;
   /** The step in which that error occurs. */
   readonly step?: string;
-  /** How many jobs await a retry. */
+  /** How many jobs await a retry. It is 0 if `cancelOnFailure` has cancelled the failed jobs. */
   readonly jobs: number;
   /** The runs of the last five minutes, or of a longer time if there were fewer than 20. It is 0 if none is known from the last hour. */
   readonly runs: number;

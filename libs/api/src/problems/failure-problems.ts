@@ -31,8 +31,21 @@ function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): P
   const title = isPaused
     ? `${queue} is paused after ${type} failed${where}`
     : `${type} has been failing${where} since ${moment(since, now)}${now - since > KNOWN_MS ? ' or earlier' : ''}`;
+  const share = `${failed === runs ? 'All' : count(failed)} of its last ${count(runs)} runs failed.`;
+  if (waiting === 0) {
+    const advice = isPaused ? `Fix the cause, then resume ${queue}.` : 'Pause the queue, then fix the cause.';
+    return {
+      tone: 'dead',
+      title,
+      text: `${share} Its failed jobs are cleaned up and cancelled. ${advice}`,
+      error,
+      queue,
+      isPaused,
+      isUrgent: true,
+    };
+  }
   const sentences = [
-    runs > 0 && `${failed === runs ? 'All' : count(failed)} of its last ${count(runs)} runs failed.`,
+    runs > 0 && share,
     `${errors?.retrying_partial ? 'At least ' : ''}${jobs(waiting)} ${waiting === 1 ? 'awaits' : 'await'} a retry.`,
     isPaused ? `Fix the cause, then resume ${queue}.` : 'Pause the queue to save their attempts, fix the cause, then run them now.',
   ];

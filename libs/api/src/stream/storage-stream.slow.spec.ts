@@ -1,8 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { QueueService } from '@orchd/queue';
+import { createQueue } from '@orchd/queue/standalone';
 import { createStorage, StorageAdapter } from '@orchd/storage';
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
-import { startApi, TOKENS, type TestApi } from '../api.fixture.js';
+import { as, startApi, TOKENS, type TestApi } from '../api.fixture.js';
 import { AuditTrail } from '../access/audit-trail.js';
 import { StorageStream } from './storage-stream.js';
 
@@ -67,6 +69,45 @@ describe('a token with only the scope work', () => {
     for (const id of [foreign!.id, lost!.id, 'missing']) await expect(worker.cancel(id)).rejects.toMatchObject(FORBIDDEN);
     expect(await worker.cancel(held!.id)).toMatchObject({ cancelRequested: true });
     expect(await trail()).toEqual([]);
+  });
+
+  it('cancels the descendants of a job only while it holds that job, and never with force', async () => {
+    const worker = await connectAs('work');
+    const below = (parent: string, id: string) => ({ ...JOB, queue: 'other', id, parent });
+    await storage.enqueue([{ ...JOB, id: 'a' }]);
+    const [job] = await worker.claim(CLAIM);
+    await storage.enqueue([{ ...below('a', 'b'), forChildren: true }, below('b', 'c'), below('a', 'd')], { lease: job! });
+    await expect(worker.cancel('b', { force: true })).rejects.toMatchObject(FORBIDDEN);
+    for (const id of ['b', 'c']) expect(await worker.cancel(id)).toMatchObject({ state: 'cancelled' });
+    await worker.release(job!);
+    await expect(worker.cancel('d')).rejects.toMatchObject(FORBIDDEN);
+  });
+
+  it('runs a handler with cancelOnFailure, whose failure the HTTP API reports', async () => {
+    const worker = await createQueue({
+      storage: 'remote',
+      remoteUrl: api.url,
+      remoteToken: 'the-secret-for-work',
+      log: { debug() {}, warn() {}, error() {} },
+      handlers: {
+        parcel: () => undefined,
+        order: {
+          cancelOnFailure: true,
+          onCancel: () => undefined,
+          async handle(_, ctx) {
+            await ctx.children('ship', [{ type: 'parcel', delayMs: HOUR_MS }], { timeoutMs: 0 });
+            throw new Error('no stock');
+          },
+        },
+      },
+    });
+    await storage.enqueue([{ id: 'a', queue: 'default', type: 'order', payload: '1', maxAttempts: 1 }]);
+    const job = await api.app
+      .get(QueueService)
+      .waitFor('a')
+      .finally(() => worker.close());
+    expect(job).toMatchObject({ state: 'cancelled', childCounts: { cancelled: 1 } });
+    expect((await api.call('GET', '/jobs/a', as('read'))).body).toMatchObject({ clean_up: 'done', error: { message: 'no stock' } });
   });
 
   it('runs the clean-up that a token with only the scope operate has requested, and can skip it', async () => {

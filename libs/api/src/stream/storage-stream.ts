@@ -107,7 +107,8 @@ export class StorageStream {
 
   async #cancelAsWorker(held: HeldJobs, [id, options]: readonly unknown[], run: () => Promise<unknown>): Promise<unknown> {
     // The option `cancelOnFailure` stops descendants, but it never skips their clean-ups or revives them.
-    if ((await held.holds(id as string)) || (options == null && (await this.#holdsAncestor(held, id as string)))) return run();
+    const isPlain = !Object.values(options ?? {}).some(Boolean);
+    if ((await held.holds(id as string)) || (isPlain && (await this.#holdsAncestor(held, id as string)))) return run();
     throw new OrchdError(
       'forbidden',
       "cancel: the scope 'work' can cancel only a job that its token holds, and its descendants. Other jobs need the scope 'operate'",

@@ -126,6 +126,8 @@ export interface HandlerOptions {
    * The clean-up has `maxAttempts` attempts of its own, and at least 3. A job is dead instead if its clean-up fails for good, if its handler
    * was never called, if its payload is invalid, or if it loses its process more than `maxRequeues` times.
    *
+   * Running steps finish first, unless the failure is a timeout or a hang. Those only fire the signal of an inline step.
+   *
    * It requires `onCancel`, and implies `steps: {}`. Defaults to false.
    */
   readonly cancelOnFailure?: boolean;

@@ -128,6 +128,14 @@ it('leaves a job dead that could not ask for a clean-up', async () => {
   expect([(await w.finish()).state, w.ran, save.mock.calls.map(([, name]) => name)]).toEqual(['dead', [], [RESERVED.cleanUp]]);
 });
 
+it('leaves a job dead that cannot be cancelled, and cleans it up after a retry', async () => {
+  jest.spyOn(w.f.storage, 'cancel').mockRejectedValueOnce(new OrchdError('forbidden', 'no scope'));
+  await w.start(w.work('check', 1), options);
+  expect(await w.finish()).toMatchObject({ state: 'dead', error: { message: 'check is down' } });
+  await w.f.queue.retry(w.id);
+  expect([(await w.finish()).state, w.ran]).toEqual(['cancelled', ['check', 'refund failed']]);
+});
+
 it('leaves a job with an invalid payload dead, so that it can be corrected', async () => {
   await w.start(w.work('charge'), { ...options, payload: z.unknown().refine(() => w.id === undefined) });
   const { state, cleanUp } = await w.finish();

@@ -1,6 +1,7 @@
 import { backoffDelayMs, InvalidArgumentError, LIMITS, type AnyTransaction } from '@orchd/storage/core';
 import type { JobError, JobRecord, NackDisposition, ReleaseOptions, StorageAdapter } from '@orchd/storage/core';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
+import { isTransient } from '../../backoff/storage-retry.js';
 import { failureText, shortLocation, stackFrames } from '../../handler/failure-text.js';
 import { outcomeOf, type RateLimitScope } from '../../handler/handler-outcome.js';
 import type { HandlerOptions } from '../../handler/handler.js';
@@ -346,7 +347,7 @@ export class Settler {
   /** Implements `cancelOnFailure`. The nack makes a job dead that has never asked for a clean-up. */
   #cancelFailed({ job, failure, times }: Delivery, located: JobError, thrown: unknown, nack: Settle): Settle {
     const error = failure?.error ?? { ...located, at: times.now() };
-    return deferred(job, async () => {
+    return deferred(nack, async () => {
       const isCancelled = await cancelFailedJob(this.storage, job, error, this.settings.leaseMs);
       return isCancelled ? this.#releaseFailed(job, 'ready', 0, error, thrown) : nack;
     });
@@ -354,7 +355,7 @@ export class Settler {
 
   /** A job that has failed may have no attempts left, so its clean-up counts its own. The nack applies after any other cancellation. */
   #failCleanUp(delivery: Delivery, error: JobError, thrown: unknown, nack: Settle): Settle {
-    return deferred(delivery.job, async () => {
+    return deferred(nack, async () => {
       const failure = (delivery.failure ??= await readFailure(this.storage, delivery.job.id));
       if (!failure) return nack;
       const job = asCleanUp(delivery.job, failure);
@@ -463,8 +464,19 @@ function cancelsOnFailure({ job, workflow, cancelRequested }: Delivery, thrown?:
   return !(requested?.verb === 'discard' && requested.isInvalidPayload);
 }
 
-/** A settle that depends on other storage calls. They are not repeated once they have succeeded, because the lease may be gone by then. */
-function deferred(job: JobRecord, prepare: () => Promise<Settle>): Settle {
+/**
+ * A settle that depends on other storage calls. They are not repeated once they have succeeded, because the lease may be gone by then. If they
+ * cannot succeed, `fallback` keeps the job from staying active.
+ */
+function deferred(fallback: Settle, prepare: () => Promise<Settle>): Settle {
   let settle: Settle | undefined;
-  return { job, send: async () => (settle ??= await prepare()).send(), onStored: () => settle?.onStored?.() };
+  const orFallback = (error: unknown): Settle => {
+    if (isTransient(error)) throw error;
+    return fallback;
+  };
+  return {
+    job: fallback.job,
+    send: async () => (settle ??= await prepare().catch(orFallback)).send(),
+    onStored: () => settle?.onStored?.(),
+  };
 }
