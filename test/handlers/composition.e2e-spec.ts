@@ -159,6 +159,14 @@ function composedJobs(start: (orchd: ServiceFixture, flags: string[]) => Promise
     for (const one of [id, 'middle', 'leaf']) expect(await job(one)).toMatchObject({ state: 'cancelled', starts: 0 });
   });
 
+  it('cancels a dead job in a tree with --dead', async () => {
+    const id = await jobs.accepted({ work_ms: 0, children: [LATER, { id: 'died', work_ms: 60_000, timeout_ms: 1, max_attempts: 1 }] });
+    await jobs.reached('died', 'dead');
+    expect(await cli('jobs', 'cancel', '--all', '--dead')).toMatchObject({ code: 78, stderr: expect.stringContaining('--dead') });
+    expect(await cli('jobs', 'cancel', id, '--children', '--dead')).toMatchObject({ code: 0 });
+    expect(await job('died')).toMatchObject({ state: 'cancelled' });
+  });
+
   it('stops waiting for children after the timeout, or on request', async () => {
     await jobs.reached(await jobs.accepted({ work_ms: 0, children: [LATER], children_timeout_ms: 1 }), 'done');
     const id = await jobs.accepted({ work_ms: 0, children: [LATER] });

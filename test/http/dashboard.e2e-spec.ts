@@ -40,6 +40,18 @@ describeWith([CHROMIUM], 'the dashboard, in a browser', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('cancels a dead job', async () => {
+    const service = await orchd.start();
+    const jobs = new JobClient(service);
+    const id = await jobs.accepted(DYING);
+    await jobs.reached(id, 'dead');
+    const { page } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    await page.click('text=Cancel job…');
+    await page.click('dialog >> text="Cancel job"');
+    await page.locator('text=Cancelled the job').waitFor();
+    await jobs.reached(id, 'cancelled');
+  });
+
   it('resumes and retries in one step, and lists the latest dead job first', async () => {
     const service = await orchd.start();
     const jobs = new JobClient(service);

@@ -19,6 +19,10 @@ async function open(version: keyof typeof factories, settings: StorageSettings):
   return adapter;
 }
 
+async function closeAll(): Promise<void> {
+  for (const adapter of adapters.splice(0).reverse()) await adapter.close();
+}
+
 /** Leaves a ready job that has asked for a clean-up, has a large step and was retried. */
 async function addOrder(current: StorageAdapter): Promise<void> {
   await current.enqueue([{ id: 'a', queue: 'default', type: 'order', payload: '{}' }]);
@@ -30,9 +34,7 @@ async function addOrder(current: StorageAdapter): Promise<void> {
 }
 
 function itKeepsCleanUpsFromTheRelease(newSettings: () => StorageSettings, startError: RegExp): void {
-  afterEach(async () => {
-    for (const adapter of adapters.splice(0).reverse()) await adapter.close();
-  });
+  afterEach(closeAll);
 
   it('reads retry marks, large steps and a job that has only asked for a clean-up', async () => {
     const settings = newSettings();
@@ -89,5 +91,28 @@ describeWith([historyUpTo('0.5.0')], 'version 0.5.0 next to this version', () =>
       () => ({ storage: 'postgres', postgresUrl: server.url(), postgresSchema: `place_${++places}` }),
       /has version 4/,
     );
+  });
+});
+
+describeWith([historyUpTo('0.6.0')], 'version 0.6.0 on a shared directory', () => {
+  const orchd = new ServiceFixture();
+  afterEach(closeAll);
+
+  it('cannot serve the cancellation of a dead job, but reads it from the log', async () => {
+    factories.old = (await importRelease('0.6.0')).createStorage;
+    const settings = { dataDir: orchd.folder(), shareDataDir: true };
+    const [server, client] = [await open('old', settings), await open('new', settings)];
+    await addOrder(server);
+    await server.enqueue([{ id: 'plain', queue: 'default', type: 'order', payload: '{}' }]);
+    for (const job of await server.claim({ ...CLAIM, limit: 2 })) await server.nack(job, { code: 'failed', message: 'no' }, { dead: true });
+    await expect(client.cancel('a', { dead: true })).rejects.toThrow(/^dead: .* older version/);
+    await closeAll();
+
+    const current = await open('new', settings);
+    for (const id of ['a', 'plain']) await current.cancel(id, { dead: true });
+    await closeAll();
+    const old = await open('old', settings);
+    expect(await old.claim(CLAIM)).toMatchObject([{ id: 'a', cleanUp: 'started' }]);
+    expect(await old.get('plain')).toMatchObject({ state: 'cancelled' });
   });
 });

@@ -1,4 +1,4 @@
-import { checkNewJob, JOB_STATES, OrchdError, systemClock } from '@orchd/storage/core';
+import { checkNewJob, JOB_STATES, OrchdError, requireCapability, systemClock } from '@orchd/storage/core';
 import type {
   EnqueueOutcome,
   GroupList,
@@ -362,11 +362,14 @@ export class QueueService {
    * @param options.children also cancels all open descendants, and waits briefly for running jobs to stop. This is not atomic, so repeat the
    * call if it fails. It therefore also accepts a job that has already finished.
    * @param options.force skips the clean-up, even if it has started
+   * @param options.dead also accepts a dead job, and runs its clean-up. It rejects with `conflict` if the job was started over, its parent
+   * has acted on its failure, or its payload was removed. With `children`, such a job is skipped instead.
    */
-  async cancel(id: string, options?: { children?: boolean; force?: boolean }): Promise<Job> {
-    this.#ignored.check('cancel', options, ['children', 'force']);
+  async cancel(id: string, options?: { children?: boolean; force?: boolean; dead?: boolean }): Promise<Job> {
+    this.#ignored.check('cancel', options, ['children', 'force', 'dead']);
     const children = checkFlag('children', options?.children ?? false);
-    const how = { force: options?.force };
+    if (checkFlag('dead', options?.dead)) requireCapability(this.storage.capabilities, 'cancelsDead', 'dead');
+    const how = { force: options?.force, dead: options?.dead };
     const job = await (children
       ? cancelTree(this.storage, this.#waits, this.#events, id, how)
       : cancelJob(this.storage, this.#events, id, how));

@@ -19,6 +19,7 @@ const STILL_WAITING = {
   children: 'waits for its children; pass --stop-waiting to run it without their results',
   signal: 'waits for a signal; send it, or pass --stop-waiting to let the wait time out',
 };
+const STILL_DEAD = 'is still dead; orchd jobs show explains why';
 
 type Selection = JobFilter & Pick<BulkQueryDto, 'state' | 'older_than_ms'>;
 
@@ -46,6 +47,7 @@ export interface ActionFlags {
   readonly children?: true;
   readonly stopWaiting?: true;
   readonly force?: true;
+  readonly dead?: true;
 }
 
 interface Outcome {
@@ -146,7 +148,8 @@ async function applyToEach(
       try {
         const job = await action.apply(context.service, path, context.flags);
         const waitsFor = action.verb === 'Run' ? job.waits_for : undefined;
-        if (waitsFor === undefined) outcome.changed.push(id);
+        if (context.flags.dead && job.state === 'dead') outcome.refused.push({ id, code: 'conflict', message: STILL_DEAD });
+        else if (waitsFor === undefined) outcome.changed.push(id);
         else outcome.refused.push({ id, code: `waits_for_${waitsFor}`, message: STILL_WAITING[waitsFor] });
         if (action.verb === 'Cancel' && isCleaningUp(job)) cleaning++;
         else if (job.state === 'active' && job.cancel_requested) stopping++;

@@ -59,8 +59,10 @@ const CANCEL: JobAction = {
   verb: 'Cancel',
   pastTense: 'Cancelled',
   // An older service would ignore these options on the original route.
-  apply: (service, job, { children, force }) =>
-    (children ?? force) ? service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true' }) : service.delete(job),
+  apply: (service, job, { children, force, dead }) =>
+    (children ?? force ?? dead)
+      ? service.post(`${job}/cancel`, { children: children && 'true', force: force && 'true', dead: dead && 'true' })
+      : service.delete(job),
 };
 
 export function addJobCommands(program: Command): void {
@@ -98,6 +100,7 @@ export function addJobCommands(program: Command): void {
   );
   addAction(jobs, CANCEL, 'cancel waiting jobs, and ask running handlers to stop')
     .option('--children', 'also cancel their open children, at any depth')
+    .addOption(new Option('--dead', 'also cancel dead jobs, and run their clean-up').conflicts('all'))
     .option('--force', 'skip the clean-up of onCancel, even if it has started');
   addAction(jobs, DELETE, 'delete jobs that are not running, with no clean-up; without --state, --all selects only dead jobs');
 }

@@ -1,4 +1,4 @@
-// Repairs that go beyond a plain retry: editing a payload, starting over, and retrying dead parents.
+// Repairs that go beyond a plain retry: editing a payload, starting over, cancelling a dead job, and retrying dead parents.
 import type { AcceptedJobDto, JobDto, SavedPageDto } from '@orchd/api';
 import { maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/safe-text';
 import { askToRetryParents } from '../components/dialog.js';
@@ -48,6 +48,21 @@ export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
 export function askToStartOver({ id, type, timeline }: OpenJob): Promise<void> {
   const text = `This enqueues a fresh copy of the job, and bulk retries then skip this job. ${repeatedStepsText(timeline)}`;
   return openForm({ title: `Start ${type} over`, text, fields: [], submitLabel: 'Start over', submit: () => startOver(id, {}) });
+}
+
+export function askToCancelDead({ id, type, child_counts: counts }: OpenJob): Promise<void> {
+  const cancel = async (children?: 'true') => {
+    const job = await actOn('cancel', id, { dead: 'true', children });
+    toast(noticeText(job) ?? (job.state === 'dead' ? 'The job stays dead' : 'Cancelled the job'));
+  };
+  return openForm({
+    title: `Cancel ${type}`,
+    text: 'If its handler has onCancel, the job cleans up and can no longer be retried.',
+    fields: [],
+    submitLabel: counts ? 'Cancel with open and dead children' : 'Cancel job',
+    submit: () => cancel(counts && 'true'),
+    alternative: counts && { label: 'Cancel only this job', submit: () => cancel() },
+  });
 }
 
 async function startOver(id: string, change: object): Promise<void> {

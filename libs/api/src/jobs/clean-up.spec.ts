@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { QueueService } from '@orchd/queue';
 import { StorageAdapter, type JobRecord } from '@orchd/storage';
 import { CLEAN_UP_VALUE } from '@orchd/storage/internal';
@@ -68,4 +68,55 @@ it('gives an HTTP worker the next job instead of one that is cleaning up', async
   await queue.enqueue({ id: 'next', type: 'order', priority: 0 });
   expect((await api.call('POST', '/work/claim', as('work'), {})).body).toMatchObject({ jobs: [{ id: 'next' }] });
   expect(await queue.get('order')).toMatchObject({ state: 'delayed', cleanUp: 'started', attempts: 0 });
+});
+
+describe('with dead=true', () => {
+  const states = () => Promise.all(['order', 'ship'].map(async (id) => (await queue.get(id))!.state));
+
+  beforeEach(async () => {
+    await queue.runNow('order');
+    await die();
+  });
+
+  it('starts the clean-up of a dead job, and is audited', async () => {
+    expect((await post('/jobs/order/cancel')).status).toBe(409);
+    expect(await post('/jobs/order/cancel?dead=1')).toMatchObject({ status: 400, text: expect.stringContaining('dead') });
+    expect(await post('/jobs/order/cancel?dead=true')).toMatchObject({ status: 202, body: { clean_up: 'started' } });
+    expect(await states()).toEqual(['ready', 'dead']);
+    const { entries } = (await api.call<AuditDto>('GET', '/audit', as('read'))).body;
+    expect(entries.filter(({ input }) => input.dead === 'true')).toHaveLength(1);
+  });
+
+  it('includes a dead child, even if its parent cleans up immediately', async () => {
+    const cancel = storage.cancel.bind(storage);
+    storage.cancel = async (id, options) => {
+      const job = await cancel(id, options);
+      if (job.state === 'ready') await storage.ack(await claim());
+      return job;
+    };
+    await post('/jobs/order/cancel?dead=true&children=true');
+    expect(await states()).toEqual(['cancelled', 'cancelled']);
+  });
+
+  it('leaves a child dead if its parent has acted on its failure', async () => {
+    await queue.cancel('order', { dead: true });
+    await storage.ack(await claim());
+    expect(await post('/jobs/ship/cancel?dead=true')).toMatchObject({ status: 409, text: expect.stringContaining('a parent has acted') });
+    expect((await post('/jobs/order/cancel?dead=true&children=true')).status).toBe(200);
+    expect(await states()).toEqual(['cancelled', 'dead']);
+  });
+
+  it('leaves a job dead if it was started over', async () => {
+    await queue.enqueue({ id: 'first', type: 'order' });
+    await die();
+    const copy = await queue.startOver('first');
+    expect(await post('/jobs/first/cancel?dead=true')).toMatchObject({ status: 409, text: expect.stringContaining(copy.id) });
+    expect((await post('/jobs/first/cancel?dead=true&children=true')).body).toMatchObject({ state: 'dead' });
+  });
+
+  it.each([false, true])('is rejected by a storage without the capability (children: %s)', async (children) => {
+    Object.assign(storage, { capabilities: { ...storage.capabilities, cancelsDead: false } });
+    await expect(queue.cancel('order', { dead: true, children })).rejects.toThrow(/^dead: .* cannot cancel a dead job/);
+    expect(await states()).toEqual(['dead', 'dead']);
+  });
 });

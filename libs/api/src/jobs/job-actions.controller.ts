@@ -34,7 +34,8 @@ const RUN = {
 const CANCEL = {
   200: 'The job was cancelled.',
   202: 'The job is running and was asked to stop, or it has to clean up first.',
-  ...FINISHED,
+  ...NOT_FOUND,
+  409: '`already_finished`: the job has finished. `conflict`: the dead job was started over or emptied, or its parent has acted on its failure.',
 };
 const UPDATE = {
   200: 'The changed job.',
@@ -97,8 +98,8 @@ export class JobActionsController {
   @Post(':id/cancel')
   @Operation({ id: 'requestJobCancellation', scope: 'operate', query: CancelJobQueryDto, responses: CANCEL })
   async cancel(@Req() http: HttpRequest<'id'>, @Res({ passthrough: true }) reply: HttpReply): Promise<JobDto> {
-    const { children, force } = readQuery(CancelJobQueryDto, http);
-    const job = await this.queue.cancel(http.params.id, { children: children === 'true', force: force === 'true' });
+    const { children, force, dead } = readQuery(CancelJobQueryDto, http);
+    const job = await this.queue.cancel(http.params.id, { children: children === 'true', force: force === 'true', dead: dead === 'true' });
     reply.status(job.finishedAt === null ? 202 : 200);
     return toJobDto(job);
   }

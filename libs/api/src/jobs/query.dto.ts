@@ -234,6 +234,10 @@ export class RunJobQueryDto {
 
 /** The query parameters of `POST /jobs/:id/cancel`. */
 export class CancelJobQueryDto {
+  /** Also accepts a dead job, and runs its clean-up. With `children`, this includes dead descendants. */
+  @IsIn(['true', 'false'])
+  readonly dead?: 'true' | 'false';
+
   /** Skips the clean-up of a handler with `onCancel`, even if it has started. */
   @IsIn(['true', 'false'])
   readonly force?: 'true' | 'false';

@@ -67,6 +67,10 @@ describe('a token with only the scope work', () => {
     await expect(worker.cancel(lost!.id)).rejects.toMatchObject(FORBIDDEN);
     await other.claim(CLAIM);
     for (const id of [foreign!.id, lost!.id, 'missing']) await expect(worker.cancel(id)).rejects.toMatchObject(FORBIDDEN);
+    await storage.enqueue([JOB]);
+    const [dead] = await worker.claim(CLAIM);
+    await worker.nack(dead!, { code: 'failed', message: 'no' }, { dead: true });
+    await expect(worker.cancel(dead!.id, { dead: true })).rejects.toMatchObject(FORBIDDEN);
     expect(await worker.cancel(held!.id)).toMatchObject({ cancelRequested: true });
     expect(await trail()).toEqual([]);
   });

@@ -1,17 +1,28 @@
-import { hasCode, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { hasCode, OrchdError, requireCapability, type CancelOptions, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import type { JobEvents } from '../handler/job-events.js';
 import { cleanUpPrefixes } from '../saved/clean-up-children.js';
 import { savedNames } from '../saved/saved-values.js';
 import type { JobWaits } from '../waiting/job-waits.js';
+import { Ancestry } from './ancestry.js';
 
 /** `ctx.children` checks for a cancellation before each batch, so this wait only has to outlast a batch that is already being stored. */
 const STOP_TIMEOUT_MS = 3000;
 
 /** Cancels one job. If the job is running, its worker emits the event once the handler has stopped. */
-export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: { force?: boolean }): Promise<JobRecord> {
+export async function cancelJob(storage: StorageAdapter, events: JobEvents, id: string, options?: CancelOptions): Promise<JobRecord> {
+  if (options?.dead) await assertNotSuperseded(storage, id);
   const job = await storage.cancel(id, options);
   if (job.state === 'cancelled') events.emit(['cancelled'], null, job);
   return job;
+}
+
+/** The clean-up of a dead job must not undo work that its copy or its parent now relies on (rule W4). */
+async function assertNotSuperseded(storage: StorageAdapter, id: string): Promise<void> {
+  const job = await storage.get(id);
+  const fact = job?.state === 'dead' ? await new Ancestry(storage).whyNotRetry(job) : null;
+  if (fact === null) return;
+  const reason = fact.reason === 'started_over' ? `its work was started over in job ${fact.copy}` : 'a parent has acted on its failure';
+  throw new OrchdError('conflict', `job ${id} stays dead, because ${reason}`);
 }
 
 /** Cancels a job and its open descendants. Parents are cancelled first, because cancelling its last child would start a parent. */
@@ -20,17 +31,20 @@ export async function cancelTree(
   waits: JobWaits,
   events: JobEvents,
   id: string,
-  options?: { force?: boolean },
+  options?: CancelOptions,
 ): Promise<JobRecord> {
   requireCapability(storage.capabilities, 'children', 'children');
+  const dead = options?.dead;
+  const stopped = new Set<string>();
 
-  async function stop(jobId: string): Promise<void> {
+  async function stop(jobId: string, isDead?: true): Promise<void> {
     try {
       // A running job may be adding children right now. They can be listed only after it has stopped.
-      const { state, cleanUp } = await cancelJob(storage, events, jobId, options);
+      const { state, cleanUp } = await cancelJob(storage, events, jobId, dead ? { ...options, dead: isDead } : options);
+      if (dead) stopped.add(jobId);
       if (state === 'active' && cleanUp !== 'started') await waits.forJob(jobId, STOP_TIMEOUT_MS);
     } catch (error) {
-      if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found')) throw error;
+      if (!hasCode(error, 'already_finished') && !hasCode(error, 'not_found') && !(isDead && hasCode(error, 'conflict'))) throw error;
     }
   }
 
@@ -43,21 +57,42 @@ export async function cancelTree(
   }
 
   async function cancelChildren(parent: JobRecord): Promise<void> {
-    for await (const ids of childrenOf(parent, 'open')) await Promise.all(ids.map(stop));
-    // Finished children are searched too, because their own children continue without them.
+    for await (const ids of childrenOf(parent, 'open')) await Promise.all(ids.map((childId) => stop(childId)));
+    for await (const children of allChildren(parent)) {
+      for (const child of children) if (child.children) await cancelChildren(child);
+    }
+  }
+
+  /** Finished children are included, because their own children continue without them. */
+  async function* allChildren(parent: JobRecord): AsyncGenerator<JobRecord[]> {
     for (const kind of ['open', 'outcomes'] as const) {
       for await (const ids of childrenOf(parent, kind)) {
-        for (const child of await Promise.all(ids.map((childId) => storage.get(childId)))) {
-          // An unrelated job may have reused the id of a deleted child.
-          if (child?.parent === parent.id && child.children) await cancelChildren(child);
-        }
+        const found = await Promise.all(ids.map((childId) => storage.get(childId)));
+        // An unrelated job may have reused the id of a deleted child.
+        yield found.filter((child): child is JobRecord => child?.parent === parent.id);
       }
     }
   }
 
+  /** Dead jobs are cancelled before their ancestors, whose clean-up counts as acting on their failure. */
+  async function cancelDead(job: JobRecord | null): Promise<void> {
+    if (job?.children) {
+      for await (const children of allChildren(job)) {
+        await Promise.all(children.filter((child) => !child.children).map(cancelDead));
+        for (const child of children) if (child.children) await cancelDead(child);
+      }
+    }
+    if (job?.state !== 'dead' || stopped.has(job.id)) return;
+    if (job.children) await cancelChildren(job);
+    await stop(job.id, true);
+  }
+
+  if (dead) await cancelDead(await storage.get(id));
   await stop(id);
   const job = await storage.get(id);
   if (job === null) throw new OrchdError('not_found', `there is no job ${id}`);
   await cancelChildren(job);
+  // A job may have died after the first search, before its own cancellation.
+  if (dead) await cancelDead(job);
   return (await storage.get(id)) ?? job;
 }

@@ -100,8 +100,8 @@ export class WatchedStorage extends MemoryStorageAdapter {
     return this.#notifyAfter(super.doRequeue(lease, reason, message));
   }
 
-  protected override doCancel(id: string, force?: boolean): Promise<JobRecord> {
-    return this.#notifyAfter(super.doCancel(id, force));
+  protected override doCancel(id: string, force?: boolean, dead?: boolean): Promise<JobRecord> {
+    return this.#notifyAfter(super.doCancel(id, force, dead));
   }
 
   protected override doUpdateJob(id: string, update: JobUpdate): Promise<JobRecord> {

@@ -43,6 +43,7 @@ export class FaultyStorage extends MemoryStorageAdapter {
     timedPauses: true,
     retryMarks: true,
     cleanUps: true,
+    cancelsDead: true,
   };
   readonly calls: Record<Verb, number> = { claim: 0, extend: 0, ack: 0, nack: 0, release: 0, requeue: 0 };
   readonly #faults = new Map<Verb, () => Promise<never>>();

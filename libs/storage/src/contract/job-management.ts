@@ -23,6 +23,8 @@ export interface JobUpdate {
 export interface CancelOptions {
   /** Cancels the job without its clean-up, or stops a clean-up that has started (R41). It has no effect on other jobs. */
   readonly force?: boolean;
+  /** Also accepts a dead job (R42). Requires the `cancelsDead` capability. */
+  readonly dead?: boolean;
 }
 
 export interface DeleteOptions {

@@ -1,12 +1,12 @@
 import { checkList } from './arguments.js';
-import { isListedState } from './job-management.js';
+import { isListedState, type CancelOptions } from './job-management.js';
 import type { StorageCapabilities } from './storage-status.js';
 import type { JobPage, ListQuery, NewJob, PrunePolicy, ReleaseOptions } from './storage-types.js';
 
-/** An option that version 0.3 would silently ignore, and the capability of a storage that knows it. */
+/** An option that an older version would silently ignore, and the capability of a storage that knows it. */
 export interface NewerOption {
   readonly field: string;
-  readonly capability: 'groupHolds' | 'signals' | 'queueRetention';
+  readonly capability: 'groupHolds' | 'signals' | 'queueRetention' | 'cancelsDead';
 }
 
 /** Returns the newer option that a call uses, if any. The arguments have not been validated yet. */
@@ -17,6 +17,7 @@ export function newerOption(method: string, [first, second]: readonly unknown[])
   if (method === 'prune' && Object.keys((first as PrunePolicy | undefined)?.queues ?? {}).length > 0) {
     return { field: 'queues', capability: 'queueRetention' };
   }
+  if (method === 'cancel' && (second as CancelOptions | undefined)?.dead) return { field: 'dead', capability: 'cancelsDead' };
   const options = method === 'release' ? (second as ReleaseOptions | undefined) : undefined;
   if (options?.forSignal !== undefined) return { field: 'forSignal', capability: 'signals' };
   return options?.holdGroup ? { field: 'holdGroup', capability: 'groupHolds' } : undefined;

@@ -201,7 +201,11 @@ export abstract class StorageAdapter extends StorageCoordination {
    * A job that has asked to clean up stays unfinished until it has done so, unless `force` is set (R41).
    */
   cancel(id: string, options?: CancelOptions): Promise<JobRecord> {
-    return this.call(() => this.doCancel(checkId('id', id), checkFlag('force', options?.force)));
+    return this.call(() => {
+      const dead = checkFlag('dead', options?.dead);
+      if (dead) requireCapability(this.capabilities, 'cancelsDead', 'dead');
+      return this.doCancel(checkId('id', id), checkFlag('force', options?.force), dead);
+    });
   }
 
   /**

@@ -103,8 +103,8 @@ export abstract class StorageBackend {
   protected abstract doQueues(): Promise<QueueCounts[]>;
   /** Implements both `pause` and `resume`. */
   protected abstract doPause(queue: string, paused: boolean): Promise<void>;
-  /** An adapter without the `cleanUps` capability can ignore `force`. */
-  protected abstract doCancel(id: string, force?: boolean): Promise<JobRecord>;
+  /** An adapter without the `cleanUps` capability can ignore `force`. `dead` is true only with the `cancelsDead` capability. */
+  protected abstract doCancel(id: string, force?: boolean, dead?: boolean): Promise<JobRecord>;
   protected abstract doRedrive(id: string): Promise<JobRecord>;
   protected abstract doForget(id: string): Promise<JobRecord>;
   protected abstract doPrune(policy: PrunePolicy): Promise<number>;

@@ -62,6 +62,8 @@ export interface StorageCapabilities {
   readonly retryMarks?: boolean;
   /** A job can ask for further deliveries after it is cancelled, in which it cleans up (R41). */
   readonly cleanUps?: boolean;
+  /** `cancel` accepts the option `dead` (R42). */
+  readonly cancelsDead?: boolean;
   /** A group can have a rate, and can be held, paused and listed (R36). */
   readonly groupHolds?: boolean;
   /** A claimed job that will not run can return its start to the rates of its group and its queue (R39). */

@@ -4,7 +4,7 @@ import { KnownOptions, type JobEntry } from './job-entry.js';
 import type { Now, PutEvent, RedriveEvent } from './job-event.js';
 import type { JobStore } from './job-store.js';
 import { needsSlot, type Reconciler } from './reconciler.js';
-import { isFinal } from './transitions.js';
+import { applyCleanUpRequest, isFinal } from './transitions.js';
 
 /** Retries and updates jobs (R28, R29). A change that 0.2.0 has no event for is stored as a copy of the job, which every version reads. */
 export class JobEditor {
@@ -34,6 +34,20 @@ export class JobEditor {
     const stored = state === 'dead' ? this.jobs.decided(entry, event) : this.jobs.rewrite(entry, () => this.jobs.revive(entry, event));
     if (entry.keys?.group !== undefined) this.reconciler.wake(entry, now);
     return stored;
+  }
+
+  /** Starts the clean-up of a dead job, or cancels the job without one (R42). Throws `conflict` if the job was emptied. */
+  cancelDead(entry: JobEntry, cleansUp: boolean, now: Now): PutEvent {
+    const { id, epoch } = entry;
+    if (entry.keys?.emptied) throw jobIsEmptied(id);
+    entry.loadTexts();
+    this.jobs.rewrite(entry, () => {
+      this.jobs.revive(entry, { kind: 'redrive', id, epoch, at: now.wall, turn: this.jobs.states.lastTurn + 1 });
+      if (cleansUp) applyCleanUpRequest(entry);
+    });
+    if (!cleansUp) this.jobs.decided(entry, { kind: 'cancel', id, epoch, at: now.wall, mono: now.mono });
+    else if (entry.keys?.group !== undefined) this.reconciler.wake(entry, now);
+    return { kind: 'put', entry };
   }
 
   /** Throws `not_finished`, `already_finished` or `conflict`. */

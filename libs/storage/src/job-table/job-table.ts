@@ -233,9 +233,14 @@ export class JobTable {
     const entry = this.#existing(id);
     if (isFinal(entry.state)) throw new OrchdError('already_finished', `job ${id} is already ${entry.state}`);
     if (entry.detail?.cancelRequested && !(force && owesCleanUp(entry))) return null;
-    const isArmed = this.jobs.families.find(entry)?.find({ name: CLEAN_UP_VALUE, state: null, text: '' }) !== undefined;
-    if (isArmed && !force) return this.jobs.rewrite(entry, () => applyCleanUpRequest(entry));
+    if (this.#isArmed(entry) && !force) return this.jobs.rewrite(entry, () => applyCleanUpRequest(entry));
     return this.jobs.decided(entry, { kind: 'cancel', id, epoch: entry.epoch, at: now.wall, mono: now.mono });
+  }
+
+  /** Cancels a job that is dead (R42). Throws `conflict` if it was emptied. */
+  cancelDead(id: string, now: Now, force = false): Events.PutEvent {
+    const entry = this.#existing(id);
+    return this.#editor.cancelDead(entry, !force && (owesCleanUp(entry) || this.#isArmed(entry)), now);
   }
 
   /**
@@ -340,6 +345,10 @@ export class JobTable {
   }
 
   // ---------------------------------------------------------------------------------------------------------------------------------
+
+  #isArmed(entry: JobEntry): boolean {
+    return this.jobs.families.find(entry)?.find({ name: CLEAN_UP_VALUE, state: null, text: '' }) !== undefined;
+  }
 
   #existing(id: string): JobEntry {
     const entry = this.jobs.get(id);

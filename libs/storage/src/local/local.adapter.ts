@@ -312,8 +312,8 @@ export class LocalStorageAdapter extends DeprecatedHooks implements JobExporter,
     return this.#table.jobs.states.pending(this.now(), withinMs);
   }
 
-  protected override doCancel(id: string, force?: boolean): Promise<JobRecord> {
-    return this.#operator.cancel(id, force);
+  protected override doCancel(id: string, force?: boolean, dead?: boolean): Promise<JobRecord> {
+    return this.#operator.cancel(id, force, dead);
   }
 
   protected override doPromote(id: string): Promise<JobRecord> {

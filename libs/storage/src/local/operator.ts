@@ -32,9 +32,10 @@ export interface OperatorOptions {
 export class Operator {
   constructor(private readonly options: OperatorOptions) {}
 
-  async cancel(id: string, force?: boolean): Promise<JobRecord> {
+  async cancel(id: string, force?: boolean, dead?: boolean): Promise<JobRecord> {
     const { table, journal, now, whenDurable, emit } = this.options;
     journal.assertAccepts('settle');
+    if (dead && table.jobs.get(id)?.state === 'dead') return this.#cancelDead(id, force);
     const event = table.cancel(id, now(), force);
     const record = table.jobs.get(id)!.toRecord();
     if (event === null) return whenDurable(record);
@@ -163,6 +164,17 @@ export class Operator {
     const event = table.jobs.schedules.change(change);
     if (event !== null) await journal.append(event).durable();
     return event !== null;
+  }
+
+  #cancelDead(id: string, force?: boolean): Promise<JobRecord> {
+    const { table, journal, now } = this.options;
+    const event = table.cancelDead(id, now(), force);
+    const receipt = journal.atomically(() => {
+      const cancelled = this.#append(event);
+      const mark = event.entry.state === 'cancelled' ? null : table.markRetry(id, now());
+      return mark === null ? cancelled : journal.append(mark);
+    });
+    return this.#changed(id, receipt);
   }
 
   /** Returns null if nothing has changed. */

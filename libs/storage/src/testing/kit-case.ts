@@ -21,6 +21,7 @@ export type KitCondition =
   | 'largeSaves'
   | 'retryMarks'
   | 'cleanUps'
+  | 'cancelsDead'
   | 'groups'
   | 'groupHolds'
   | 'refunds'

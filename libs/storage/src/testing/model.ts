@@ -217,6 +217,23 @@ export class Model extends ModelTransitions {
     return DONE;
   }
 
+  /** R42. The job must be dead. */
+  cancelDead(id: string, capabilities: StorageCapabilities, force: boolean): Answer<void> {
+    const job = this.find(id)!;
+    if (job.emptied) return { rejected: 'conflict' };
+    if (job.steps.has(CLEAN_UP_VALUE) && !force) {
+      job.cleanUp = 'started';
+      return this.redrive(id, capabilities);
+    }
+    if (job.cleanUp !== undefined) job.cleanUp = 'skipped';
+    job.starts = job.attempts = job.requeues = job.releases = 0;
+    job.lastSettle = job.runAt = null;
+    job.unique = undefined;
+    this.finish(job, 'cancelled');
+    this.reconcile();
+    return DONE;
+  }
+
   promote(id: string): Answer<void> {
     const job = this.find(id);
     if (job === undefined) return { rejected: 'not_found' };

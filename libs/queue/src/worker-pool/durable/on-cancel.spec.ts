@@ -224,3 +224,12 @@ it.each(['thread', 'process'] as const)("applies the onCancel and the steps of a
     await f.close();
   }
 });
+
+it('cleans up a dead job with its saved steps, and does not run its handler again', async () => {
+  const onCancel = async (job: unknown, ctx: CancelContext) => (await ctx.stepValue('charge')) && refund(job, ctx);
+  await w.start((ctx) => ctx.step('charge', w.work('charge')).then(() => ctx.step('ship', w.work('ship', 1))), { steps, onCancel });
+  expect((await w.finish()).state).toBe('dead');
+  await w.f.queue.cancel(w.id, { dead: true });
+  expect(await w.finish()).toMatchObject({ state: 'cancelled', cleanUp: 'done' });
+  expect(w.ran).toEqual(['charge', 'ship', 'refund']);
+});

@@ -507,8 +507,8 @@ export class PostgresStorageAdapter extends StorageAdapter implements JobImporte
     return this.#outage.inOrder(() => this.#prepareFor(['forMs', 2]).then(() => this.#operator.pause(queue, forMs)));
   }
 
-  protected override async doCancel(id: string, force = false): Promise<JobRecord> {
-    const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force));
+  protected override async doCancel(id: string, force = false, dead = false): Promise<JobRecord> {
+    const job = await this.#outage.inOrder(() => this.#changes.cancel(id, force, dead));
     // This can follow the write, because an older process cannot claim the job.
     if (job.cleanUp !== undefined) await this.#schema.recordUse(CLEAN_UP_VERSION, this.#connections.run);
     this.emit({ type: 'ended', id });

@@ -407,8 +407,8 @@ export class RedisStorageAdapter extends StorageAdapter implements JobImporter {
     return this.#pause(queue, forMs);
   }
 
-  protected override doCancel(id: string, force?: boolean): Promise<JobRecord> {
-    return this.#outage.inOrder(() => this.#actions.change('cancel', id, force ? ['force'] : []));
+  protected override doCancel(id: string, force?: boolean, dead?: boolean): Promise<JobRecord> {
+    return this.#outage.inOrder(() => this.#actions.change('cancel', id, [force ? 'force' : '', dead ? 'dead' : '']));
   }
 
   protected override doPromote(id: string): Promise<JobRecord> {

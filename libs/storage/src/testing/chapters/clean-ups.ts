@@ -233,6 +233,51 @@ export const cleanUps: KitChapter = {
       },
     },
     {
+      title: 'starts or continues for a dead job with the option dead, and has all attempts (R42)',
+      only: ['cancelsDead'],
+      async run(bench) {
+        let job = await armed(bench, { maxAttempts: 1 });
+        for (const _ of ['handler', 'clean-up']) {
+          await bench.adapter.nack(job, FAILURE, { dead: true });
+          await rejects(bench.adapter.cancel(job.id), 'already_finished');
+          for (const _ of ['first', 'repeat']) assert.equal(phase(await bench.adapter.cancel(job.id, { dead: true })), 'ready started');
+          if (bench.capabilities.persistent) await bench.crash();
+          job = await bench.take();
+          assert.deepEqual([phase(job), job.attempts, job.error?.message], ['active started', 0, FAILURE.message]);
+        }
+        await bench.adapter.ack(job);
+        assert.equal(phase(await bench.get(job.id)), 'cancelled done');
+        await rejects(bench.adapter.cancel(job.id, { dead: true }), 'already_finished');
+      },
+    },
+    {
+      title: 'does not run for a dead job that has not asked for one, or with force (R42)',
+      only: ['cancelsDead', 'children', 'groups'],
+      async run(bench) {
+        const parent = await armed(bench);
+        await bench.adapter.enqueue([bench.newJob({ parent: parent.id, group: GROUP })], { lease: parent });
+        const [child, started] = [await bench.take(), await cleaning(bench)];
+        for (const job of [child, parent, started]) {
+          await bench.adapter.nack(job, FAILURE, { dead: true });
+          await bench.adapter.cancel(job.id, { dead: true, force: job !== child });
+        }
+        if (bench.capabilities.persistent) await bench.crash();
+        const jobs = await Promise.all([child, parent, started].map(({ id }) => bench.get(id)));
+        assert.deepEqual(jobs.map(phase), ['cancelled none', 'cancelled none', 'cancelled skipped']);
+        assert.deepEqual(await bench.saved(parent.id, { of: 'outcomes' }), [{ name: child.id, state: 'cancelled', text: null }]);
+      },
+    },
+    {
+      title: 'cannot run for a dead job that was emptied (R42)',
+      only: ['cancelsDead', 'retention'],
+      async run(bench) {
+        const job = await armed(bench, { dedupeKey: 'kept', removeOnDead: true });
+        await bench.adapter.nack(job, FAILURE, { dead: true });
+        await rejects(bench.adapter.cancel(job.id, { dead: true }), 'conflict');
+        await rejectsField(bench.adapter.cancel(job.id, { dead: 'yes' as never }), 'dead');
+      },
+    },
+    {
       title: 'need not be supported for force to be accepted',
       async run(bench) {
         const id = await bench.add();

@@ -15,6 +15,8 @@ const arm: Step = async (walk) => {
 
 const cancel: Step = (walk) => {
   const { random, model } = walk;
+  const dead = walk.bench.capabilities.cancelsDead ? model.jobs.filter(({ state }) => state === 'dead') : [];
+  if (dead.length > 0 && random.chance(0.3)) return cancelJob(walk, random.pick(dead).id, random.chance(0.15), true);
   const armed = model.jobs.filter(({ steps, finished }) => steps.has(CLEAN_UP_VALUE) && finished === null);
   return cancelJob(walk, armed.length > 0 && random.chance(0.8) ? random.pick(armed).id : anyJob(walk), random.chance(0.15));
 };

@@ -55,11 +55,12 @@ const extend: Step = async (walk) => {
 
 const cancel: Step = (walk) => cancelJob(walk, anyJob(walk), false);
 
-export async function cancelJob(walk: Walk, id: string, force: boolean): Promise<string> {
+export async function cancelJob(walk: Walk, id: string, force: boolean, dead = false): Promise<string> {
   const before = walk.model.find(id);
-  const unchanged = before === undefined || before.cancelRequested;
-  const expected = walk.model.cancel(id, force);
-  await walk.same(walk.bench.adapter.cancel(id, { force }).then(seen(walk)), expected);
+  const { capabilities } = walk.bench.adapter;
+  const unchanged = before === undefined || (before.cancelRequested && !dead);
+  const expected = dead ? walk.model.cancelDead(id, capabilities, force) : walk.model.cancel(id, force);
+  await walk.same(walk.bench.adapter.cancel(id, { force, dead }).then(seen(walk)), expected);
   if ('value' in expected && !unchanged) walk.markDurable();
   return `${id}${force ? ' with force' : ''} -> ${'value' in expected ? walk.model.find(id)!.state : expected.rejected}`;
 }

@@ -82,9 +82,9 @@ const WAITS_UNTIL = `CASE WHEN job.started_at IS NULL AND coalesce(job.real_run_
   ) THEN coalesce(job.real_run_at, job.run_at) END`;
 
 /** Records the retry among the steps of the jobs that have any (R40). */
-const MARK_RETRIES = `
+const markRetries = (jobs: string): string => `
 marked AS (
-  INSERT INTO orchd.saved SELECT id, created_at, 'steps', '${RETRIED_VALUE}', NULL, epoch || ' ' || now FROM held
+  INSERT INTO orchd.saved SELECT id, created_at, 'steps', '${RETRIED_VALUE}', NULL, epoch || ' ' || now FROM ${jobs} AS held
   WHERE (SELECT true FROM ${STEPS} LIMIT 1)
   ON CONFLICT ON CONSTRAINT saved_pkey DO UPDATE SET text = excluded.text
 ),`;
@@ -92,7 +92,7 @@ marked AS (
 /** A cancelled job still has the columns of its last wait, and would take its unique key back if it never started. */
 export const REDRIVE = changeJobs('redrive', {
   where: `${IS_NOT_EMPTIED} AND NOT (job.state = 'cancelled' AND ${HAS_CLEAN_UP})`,
-  change: `${sinceVersion2(MARK_RETRIES)}
+  change: `${sinceVersion2(markRetries('held'))}
 plan AS MATERIALIZED (
   SELECT held.id, held.turn, now, ${sinceVersion2(WAITS_UNTIL, 'NULL::bigint')} AS waits_until FROM held JOIN orchd.job ON ${IS_HELD}
 ),
@@ -105,6 +105,26 @@ job AS (
 ),
 ${notifyWaiting('job')}`,
 });
+
+/** Resets dead jobs as a retry does. It starts their clean-up if `cleansUp` holds, and otherwise cancels them (R42). */
+const cancelDeadJobs = (cleansUp: string): ChangeOptions => ({
+  where: IS_NOT_EMPTIED,
+  change: `
+plan AS MATERIALIZED (SELECT *, ${cleansUp} AS cleans_up FROM held),
+job AS (
+  UPDATE orchd.job SET state = CASE WHEN cleans_up THEN 'ready' ELSE 'cancelled' END, run_at = now, turn = plan.turn,
+    finished_at = CASE WHEN cleans_up THEN NULL ELSE now END, finished_since = NULL, settle = NULL,
+    ${sinceVersion2(`waits_for = NULL, real_run_at = NULL, unique_key = NULL,
+    remove_on_dead = CASE WHEN cleans_up AND remove_on_dead THEN false ELSE remove_on_dead END,`)}
+    starts = CASE WHEN cleans_up THEN ${CLEAN_UP_OWED} WHEN ${OWES_CLEAN_UP} THEN ${CLEAN_UP_SKIPPED} ELSE 0 END,
+    cancel_requested = false, attempts = 0, requeues = 0, releases = 0
+  FROM plan WHERE ${matches('job.id', 'plan.id')} AND ${matches('job.xmin', 'version')} RETURNING job.*
+),${sinceVersion2(markRetries(`(SELECT id, created_at, epoch, run_at AS now FROM job WHERE state = 'ready')`))}
+notified AS (SELECT pg_notify('orchd.jobs', 'queue ' || queue) FROM job WHERE state = 'ready')`,
+});
+
+export const CANCEL_DEAD = changeJobs('cancel_dead', cancelDeadJobs(sinceVersion2(`starts = ${CLEAN_UP_OWED} OR ${IS_ARMED}`, 'false')));
+export const FORCE_CANCEL_DEAD = changeJobs('force_cancel_dead', cancelDeadJobs('false'));
 
 /** For an unfinished job, this writes the outcome and the hints that the trigger writes for a cancellation (R28). */
 const AS_CANCELLED = `

@@ -9,7 +9,18 @@ import type { Reconcile } from '../delivery/reconciler.js';
 import type { JobRow } from '../schema/job-fields.js';
 import { decodeJob } from '../schema/row-codec.js';
 import { encodeText } from '../schema/text-codec.js';
-import { CANCEL, DELETE, FORCE_CANCEL, GET_REPLICATED, PROMOTE_EARLY, REDRIVE, UPDATE, type JobChange } from './job-changes.sql.js';
+import {
+  CANCEL,
+  CANCEL_DEAD,
+  DELETE,
+  FORCE_CANCEL,
+  FORCE_CANCEL_DEAD,
+  GET_REPLICATED,
+  PROMOTE_EARLY,
+  REDRIVE,
+  UPDATE,
+  type JobChange,
+} from './job-changes.sql.js';
 
 interface Call {
   readonly id: string;
@@ -36,12 +47,16 @@ export class JobChanges {
     private readonly reconcile: Reconcile,
   ) {}
 
-  async cancel(id: string, force: boolean): Promise<JobRecord> {
+  async cancel(id: string, force: boolean, dead: boolean): Promise<JobRecord> {
     const call: Call = { id, states: ['delayed', 'ready', 'active'], isExempt: ({ cleanUp }) => !force && cleanUp !== undefined };
     const { isChanged, job } = await this.#change(force ? FORCE_CANCEL : CANCEL, call);
     if (isChanged) return job;
     if (job?.finishedAt === null) return job;
-    throw alreadyFinished(existing(id, job));
+    if (!dead || job?.state !== 'dead') throw alreadyFinished(existing(id, job));
+    if (job.emptied) throw jobIsEmptied(id);
+    const outcome = await this.#change(force ? FORCE_CANCEL_DEAD : CANCEL_DEAD, { id, states: ['dead'], isExempt: isEmptied });
+    // Another process may have retried or deleted the job between the two statements.
+    return outcome.isChanged ? outcome.job : this.cancel(id, force, dead);
   }
 
   async promote(id: string): Promise<JobRecord> {

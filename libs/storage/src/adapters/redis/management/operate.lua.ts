@@ -42,6 +42,26 @@ local function run_now(job, fields)
   end
   commit(job, fields)
 end
+
+-- Resets the counters of a finished job and removes its unique key (R24). The caller gives the job its next state.
+local function revive(job, fields)
+  leave_finished(job)
+  redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark', 'cancel')
+  if job.clean then put(fields, 'cancel', '1') end
+  if job.unique_until then
+    deletions().unique_keys().unindex_unique_key(job)
+    clear_text(job, 'unique')
+    redis.call('HDEL', job.key, 'unique_until')
+  end
+  if job.parent_at and children().parent_of(job).exists then children().open_child(job) end
+end
+
+-- Records a retry among the steps of a job that has any (R40).
+local function mark_retry(job)
+  if job.epoch and redis.call('EXISTS', composed_key('steps', owner_of(job))) == 1 then
+    children().save_value('steps', owner_of(job), '${RETRIED_VALUE}', job.epoch .. ' ' .. NOW)
+  end
+end
 ${actions}
 local replies = {}
 for name in next_arg do
@@ -57,7 +77,7 @@ return replies
  * Cancels and deletes jobs. For an active job, `cancel` records the request and notifies all processes, one of which runs the job.
  *
  * - Arguments: for each action, its name, the job id and a list of arguments. Those of `delete` are the states in which it applies.
- *   `cancel` has one if it skips the clean-up.
+ *   Those of `cancel` are `force` and `dead`, each of which is empty if it is not set.
  * - Reads: the jobs.
  * - Writes: the jobs' keys, all indexes, `ctl`, the epoch floor in `fmt`, and the jobs' groups and parents.
  * - Reply: an `ActionReply` for each action. If the jobs are large, only the first actions run, but always at least one.
@@ -87,16 +107,38 @@ local function request_clean_up(job, fields)
   put(fields, 'cancel', '1')
   change_field(job, fields, 'clean', job.is == 'active' and 'requested' or 'started')
   signals().hide_from_older_workers(job, fields)
-  run_now(job, fields)
+end
+
+local function is_armed(job)
+  return job.run and redis.call('HEXISTS', composed_key('steps', owner_of(job)), '${CLEAN_UP_VALUE}') == 1
+end
+
+-- Starts the clean-up of a dead job, or cancels the job without one (R42).
+local function cancel_dead(job, fields, force)
+  if job.emptied then return 'emptied' end
+  revive(job, fields)
+  put(fields, 'due', NOW)
+  if not force and (job.clean or is_armed(job)) then
+    mark_retry(job)
+    request_clean_up(job, fields)
+    make_due(job, fields)
+  else
+    if job.clean then put(fields, 'clean', 'skipped') end
+    finish(job, fields, 'cancelled')
+  end
+  commit(job, fields)
+  return reply_with(job)
 end
 
 function actions.cancel(job, fields, args)
-  local force = args[1]
+  local force = args[1] == 'force'
+  if job.is == 'dead' and args[2] == 'dead' then return cancel_dead(job, fields, force) end
   if is_finished(job.is) then return job.is end
   if job.cancel and not (force and job.clean and job.clean ~= 'skipped') then return reply_with(job) end
   if job.clean then put(fields, 'clean', 'skipped') end
-  if job.run and not force and redis.call('HEXISTS', composed_key('steps', owner_of(job)), '${CLEAN_UP_VALUE}') == 1 then
+  if not force and is_armed(job) then
     request_clean_up(job, fields)
+    run_now(job, fields)
   elseif job.is == 'active' then
     write_job(job.key, { 'cancel', '1', unpack(fields) })
   else
@@ -168,23 +210,12 @@ function actions.promote(job, fields)
   return reply_with(job)
 end
 
--- Resets the job's counters, removes its unique key (R24) and records the retry (R40).
 function actions.redrive(job, fields)
   if job.is ~= 'dead' and job.is ~= 'cancelled' then return job.is end
   if job.emptied then return 'emptied' end
   if job.clean and job.is == 'cancelled' then return 'cleaned_up' end
-  leave_finished(job)
-  redis.call('HDEL', job.key, 'starts', 'tries', 'requeues', 'releases', 'ended', 'mark', 'cancel')
-  if job.clean then put(fields, 'cancel', '1') end
-  if job.epoch and redis.call('EXISTS', composed_key('steps', owner_of(job))) == 1 then
-    children().save_value('steps', owner_of(job), '${RETRIED_VALUE}', job.epoch .. ' ' .. NOW)
-  end
-  if job.unique_until then
-    deletions().unique_keys().unindex_unique_key(job)
-    clear_text(job, 'unique')
-    redis.call('HDEL', job.key, 'unique_until')
-  end
-  if job.parent_at and children().parent_of(job).exists then children().open_child(job) end
+  revive(job, fields)
+  mark_retry(job)
   -- A parent that was cancelled before it started goes back to waiting. The handler of any other job repeats its own wait (R28).
   local rest_ms = tonumber(job.due or now) - now
   if not job.run and rest_ms > 0 and redis.call('EXISTS', composed_key('open', owner_of(job))) == 1 then
