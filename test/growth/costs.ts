@@ -47,6 +47,14 @@ async function enqueueAndWait({ queue }: Site): Promise<void> {
   await expect(queue.enqueueAndWait(JOB, { timeoutMs: 0 })).rejects.toMatchObject({ job: { state: 'ready' } });
 }
 
+async function deadAfterStep(site: Site): Promise<string> {
+  await site.job('ready');
+  const job = (await site.claim())[0]!;
+  await site.storage.save(job, 'step:a', '1', { note: '1 0 1 0 0 0 1 0' });
+  await site.storage.nack(job, { code: 'failed', message: 'no' }, { dead: true });
+  return job.id;
+}
+
 /** The methods that never call the storage, are internal, or only run when a process stops. */
 export const UNMEASURED = ['on', 'setWorkers', 'close', 'onModuleDestroy', 'changeWait', 'expireAfterMsOf', 'fleet.orders', 'fleet.report'];
 
@@ -72,6 +80,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ...(['whyNotRetry', 'retry', 'redrive', 'startOver', 'forget'] as const).map(
     (name) => [name, NOTHING, onJob('dead', (queue, id) => queue[name](id))] as const,
   ),
+  ['previewRetry', NOTHING, async (site) => site.queue.previewRetry(await deadAfterStep(site), { from: 'a' })],
   ...(['runNow', 'promote', 'delete'] as const).map((name) => [name, NOTHING, onJob('delayed', (queue, id) => queue[name](id))] as const),
   ...(['retryMany', 'redriveMany'] as const).map((name) => [name, DEAD_LIST, onJob('dead', (queue) => queue[name]({ limit: 1 }))] as const),
   ['list', NOTHING, ({ queue }) => queue.list({ limit: 5 })],
@@ -134,6 +143,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['GET /jobs/:id', NOTHING, getOfJob('')],
   ['GET /jobs/:id, waiting', NOTHING, async (site) => site.get(`/jobs/${await site.job('ready')}`)],
   ['GET /jobs/:id/result', NOTHING, getOfJob('/result')],
+  ['GET /jobs/:id/retry', NOTHING, async (site) => site.get(`/jobs/${await deadAfterStep(site)}/retry?from=a`)],
   ['GET /jobs/:id/saved', NOTHING, getOfJob('/saved?of=steps')],
   ['GET /jobs/:id/timeline', NOTHING, getOfJob('/timeline')],
   ['GET /jobs/:id/events', NOTHING, getOfJob('/events')],

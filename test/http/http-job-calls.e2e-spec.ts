@@ -287,6 +287,7 @@ describe('the probes and the OpenAPI document', () => {
       'get /jobs/{id}',
       'get /jobs/{id}/events',
       'get /jobs/{id}/result',
+      'get /jobs/{id}/retry',
       'get /jobs/{id}/saved',
       'get /jobs/{id}/timeline',
       'get /metrics',

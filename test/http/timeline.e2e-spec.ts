@@ -124,6 +124,22 @@ describeWith([CHROMIUM], "a job's timeline", () => {
     expect([page.url().includes(id), complaints]).toEqual([false, []]);
   });
 
+  it('retries from a step, after listing the steps that are forgotten', async () => {
+    const id = await jobs.accepted({ type: 'order' });
+    await service.post(`/jobs/${id}/signals/approval`, { ok: true });
+    await waitsIn(id, 'step');
+    await service.post(`/jobs/${id}/run`);
+    const { page, complaints } = await open(`${service.url}/dashboard#/jobs?job=${id}`);
+    const buttons = page.locator('#timeline >> text=Retry from here…');
+    await buttons.first().click();
+    expect(await page.innerText('dialog form')).toContain(': "ship", "refund".');
+    expect(await buttons.count()).toBe(2);
+    await page.click('dialog >> text=Forget and retry');
+    await page.locator('#timeline [aria-current]', { hasText: 'attempt 1 of 2 failed' }).waitFor();
+    expect(await page.innerText('#timeline')).not.toMatch(/refund|orchd:retry/);
+    expect(complaints).toEqual([]);
+  });
+
   it('shows a clean-up in the list and the panel, and offers no retry after force', async () => {
     const id = await jobs.accepted({ type: 'booking' });
     await waitsIn(id, 'signal');

@@ -216,6 +216,12 @@ export function lockedFailureText(job: {
   return `A retry does not run the step "${step.name}" again, because the job has already acted on its failure. ${advice} to repeat all steps.`;
 }
 
+/** Describes a retry from a step. The list is never shortened, because any of the steps could be a refund. */
+export function forgottenStepsText(names: readonly string[]): string {
+  const list = names.map((name) => `"${escapeControls(maskText(name))}"`).join(', ');
+  return `The job forgets these steps, and repeats them if it reaches them: ${list}. Their effects remain, so continue only if none of them has undone an earlier step.`;
+}
+
 function entryName({ kind, status, name, reason, attempt, signal, children, error }: TimelineEntryDto): [title: string, what?: string] {
   switch (kind) {
     case 'enqueued':

@@ -28,6 +28,7 @@ import type { JobRequestOf, ResultOf, TypeOption } from './job/job-types.js';
 import { toBriefJob, toJob, type Job, type JobList } from './job/job.js';
 import { withFailure } from './saved/final-failure.js';
 import type { NoRetry } from './saved/no-retry.js';
+import { prepareRetry, retryFrom } from './management/retry-from.js';
 import { listSaved, type SavedList, type SavedListQuery } from './saved/saved-values.js';
 import type { Timeline } from './timeline/timeline-types.js';
 import { readTimeline } from './timeline/timeline.js';
@@ -386,11 +387,25 @@ export class QueueService {
   /**
    * Makes a dead or cancelled job ready again and resets its attempt counters, even if a bulk retry would skip it. Rejects with `not_found`,
    * `not_dead` or `draining`, and with `conflict` if the job has no payload any more, or is cancelled and has a `cleanUp`.
+   *
+   * @param options.from makes a dead job forget this step and all later ones, so that they can run again. See {@link previewRetry}.
    */
+  retry(id: string, options?: { from?: string }): Promise<Job>;
+  /** Retries the job with all of its saved steps. This form can be passed as a callback, for example to `map`. */
   retry(id: string): Promise<Job>;
-  retry(id: string, extra?: unknown): Promise<Job> {
-    this.#ignored.none('retry', extra);
-    return this.redrive(id);
+  async retry(id: string, options?: { from?: string }): Promise<Job> {
+    if (typeof options !== 'number') this.#ignored.check('retry', options, ['from']);
+    if (options?.from === undefined) return this.redrive(id);
+    this.#assertAccepting();
+    return retryFrom(this.storage, id, options.from, () => this.redrive(id));
+  }
+
+  /**
+   * Lists the steps and sleeps that `retry(id, { from })` would forget. Both reject with `invalid_argument` if the step is unknown, and with
+   * `conflict` if it is nested or precedes a wait for children or a signal, or if the job has a cursor, a `cleanUp` or a copy.
+   */
+  async previewRetry(id: string, options: { from: string }): Promise<{ forgets: readonly string[] }> {
+    return { forgets: (await prepareRetry(this.storage, id, options?.from)).plan.names };
   }
 
   /**

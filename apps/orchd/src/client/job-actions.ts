@@ -9,6 +9,7 @@ import type { ClientContext } from './client-command.js';
 import { FILTER_FLAGS, type JobFilter } from './job-selection.js';
 import { stateName } from './job-text.js';
 import { hintAtDeadParents } from './repair-hints.js';
+import { previewRetry } from './retry-from.js';
 import { pathOf, ServiceRejection, type Query, type ServiceClient } from './service-client.js';
 import { duration, requestFields, word, type RequestFlags } from './values.js';
 
@@ -43,6 +44,7 @@ export interface ActionFlags {
   readonly all?: true;
   readonly yes?: true;
   readonly dryRun?: true;
+  readonly fromStep?: string;
   readonly resume?: true;
   readonly children?: true;
   readonly stopWaiting?: true;
@@ -59,6 +61,10 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
   const { flags } = context;
   const selection = requestFields(SELECTION_FLAGS, flags);
   checkUsage(flags, selection, operands);
+  if (flags.fromStep !== undefined) {
+    await previewRetry(context, operands[0]!);
+    if (flags.dryRun) return;
+  }
   const outcome: Outcome = { changed: [], refused: [] };
   try {
     await (flags.all ? applyToAll(action, context, selection, outcome) : applyToEach(action, context, operands, outcome));
@@ -72,13 +78,14 @@ export async function runJobAction(action: JobAction, context: ClientContext<Act
   if (outcome.refused.length > 0) process.exitCode = EXIT.incomplete;
 }
 
-function checkUsage({ all, yes, dryRun, resume }: ActionFlags, selection: Selection, ids: readonly string[]): void {
+function checkUsage({ all, yes, dryRun, resume, fromStep }: ActionFlags, selection: Selection, ids: readonly string[]): void {
+  if (fromStep !== undefined && (all || ids.length !== 1)) throw new UsageError('--from-step requires exactly one job ID');
   if ((all === true) === ids.length > 0) throw new UsageError('specify either job IDs or --all');
   const [field] = Object.keys(selection) as (keyof Selection)[];
   if (!all && field !== undefined) throw new UsageError(`${SELECTION_FLAGS[field]![0].split(' ')[0]} requires --all`);
-  if (!all && dryRun) throw new UsageError('--dry-run requires --all');
+  if (!all && dryRun && fromStep === undefined) throw new UsageError('--dry-run requires --all');
   if (resume && !selection.queue) throw new UsageError('--resume requires --all and --queue');
-  if (yes && !all) warn('--yes has no effect without --all');
+  if (yes && !all && fromStep === undefined) warn('--yes has no effect without --all');
 }
 
 async function applyToAll(

@@ -38,7 +38,8 @@ const CHANGE_FLAGS: RequestFlags<JobChangeDto> = {
 const RETRY: JobAction = {
   verb: 'Retry',
   pastTense: 'Retried',
-  apply: (service, job) => service.post(`${job}/redrive`),
+  apply: (service, job, { fromStep: from }) =>
+    from === undefined ? service.post(`${job}/redrive`) : service.post(`${job}/retry`, { from }),
 };
 const RUN: JobAction = {
   verb: 'Run',
@@ -92,6 +93,7 @@ export function addJobCommands(program: Command): void {
   clientCommand(signalCommand.option('--key <key>', 'store nothing if the job already has a signal with this name and key'), signal);
 
   addAction(jobs, RETRY, 'run dead or cancelled jobs again, with a fresh set of attempts')
+    .option('--from-step <name>', 'make one dead job forget this step and all later ones; --dry-run only lists them')
     .option('--resume', 'resume the queue of --queue first')
     .option('--force', 'with --all, also retry jobs that were started over, or whose parent has moved on');
   addAction(jobs, RUN, 'run scheduled jobs, and jobs that are waiting for a retry, now').option(

@@ -1,6 +1,6 @@
 // Repairs that go beyond a plain retry: editing a payload, starting over, cancelling a dead job, and retrying dead parents.
-import type { AcceptedJobDto, JobDto, SavedPageDto } from '@orchd/api';
-import { maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/safe-text';
+import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orchd/api';
+import { forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/safe-text';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson } from '../components/form.js';
@@ -41,6 +41,24 @@ export async function editAndRetry({ id, timeline }: OpenJob): Promise<void> {
     },
     alternative:
       hasSavedWork && !job.parent ? { label: 'Start over', submit: ({ payload }) => startOver(id, changeOf(payload) ?? {}) } : undefined,
+  });
+  await offerToRetryParents(retried);
+}
+
+export async function askToRetryFrom(job: OpenJob, from: string): Promise<void> {
+  const path = `${pathOf('jobs', job.id)}/retry`;
+  const { forgets } = await call<RetryPreviewDto>('GET', path, { from });
+  const retried: string[] = [];
+  await openForm({
+    title: `Retry ${job.type} from a step`,
+    text: `${noticeText(job) ?? ''} ${forgottenStepsText(forgets)}`,
+    fields: [],
+    submitLabel: 'Forget and retry',
+    async submit() {
+      await call('POST', path, { from });
+      retried.push(job.id);
+      toast('Retried the job from that step');
+    },
   });
   await offerToRetryParents(retried);
 }

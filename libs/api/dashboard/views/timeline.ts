@@ -9,6 +9,7 @@ import { linkTo, withJob } from '../data/address.js';
 import { call, pathOf } from '../data/api.js';
 import type { OpenJob, PageData } from '../data/page-data.js';
 import { actOnOne } from './job-actions.js';
+import { askToRetryFrom } from './job-repair.js';
 
 const TONES: Readonly<Record<TimelineEntryDto['status'], string>> = {
   running: 'running',
@@ -30,6 +31,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
   const { now } = data;
   const scale = timelineScale(job.timeline, now);
   let attemptUntil = -Infinity;
+  const retryable = retryableSteps(job);
   const rows = job.timeline.map((entry) => {
     const { kind, status, started_at: start, finished_at: end, error, place, until } = entry;
     const isNested = kind !== 'attempt' && (start ?? 0) < attemptUntil;
@@ -53,6 +55,7 @@ export function timelineSection(job: OpenJob, data: PageData, perform: Perform):
         ${error === undefined ? nothing : folded(error, ERROR_LENGTH, errorBox(error, place))}
         ${status === 'failed' && until !== undefined ? html`<p>Next attempt ${fromNow(until, now)}</p>` : nothing}
         ${kind === 'clean_up' && status === 'running' ? html`<p>${actionButton('Force cancel…', () => perform(() => actOnOne('force', job)))}</p>` : nothing}
+        ${retryable.has(entry) ? html`<p>${actionButton('Retry from here…', () => perform(() => askToRetryFrom(job, entry.name!)))}</p>` : nothing}
         ${entry.children ? childList(job, entry, entry.children, data) : nothing}
         ${
           status === 'waiting'
@@ -90,6 +93,15 @@ function toneOf({ kind, status, children, error }: TimelineEntryDto): string {
   if (status !== 'done') return TONES[status];
   if (children?.dead) return 'dead';
   return kind === 'enqueued' || kind === 'delayed' || kind === 'queued' ? 'scheduled' : 'done';
+}
+
+/** The last row of each step, unless the timeline already shows that a retry from that step would be rejected. */
+function retryableSteps({ state, clean_up: cleanUp, no_retry: noRetry, timeline }: OpenJob): Set<TimelineEntryDto> {
+  if (state !== 'dead' || cleanUp || noRetry?.copy || timeline.some(({ kind }) => kind === 'cursor')) return new Set();
+  const steps = timeline
+    .slice(timeline.findLastIndex(({ kind }) => kind === 'children' || kind === 'signal') + 1)
+    .filter(({ kind, name }) => kind === 'step' && !name!.startsWith('ctx.version('));
+  return new Set(new Map(steps.map((step) => [step.name, step])).values());
 }
 
 function deadlineVerb({ kind }: TimelineEntryDto): string {

@@ -1,4 +1,4 @@
-import { Delete, Inject, Patch, Post, Req, Res } from '@nestjs/common';
+import { Delete, Get, Inject, Patch, Post, Req, Res } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
 import { OrchdError } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
@@ -6,7 +6,8 @@ import { toSkippedDtos } from './bulk.controller.js';
 import { API_OPTIONS, type OrchdApiOptions } from '../api-options.js';
 import { JobChangeDto, StartOverDto } from './job-request.dto.js';
 import type { AcceptedJobDto, JobDto, RedrivenDto } from './job.dto.js';
-import { CancelJobQueryDto, RetryJobsQueryDto, RunJobQueryDto } from './query.dto.js';
+import { CancelJobQueryDto, RetryJobQueryDto, RetryJobsQueryDto, RetryPreviewQueryDto, RunJobQueryDto } from './query.dto.js';
+import type { RetryPreviewDto } from './timeline.dto.js';
 import type { HttpReply, HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
 import { readBody, readQuery } from '../validation/dto-check.js';
@@ -18,7 +19,12 @@ const FINISHED = { ...NOT_FOUND, 409: '`already_finished`: the job has finished.
 const RETRY = {
   200: 'The job is ready.',
   ...NOT_FOUND,
-  409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed, or it is cancelled and has a `clean_up`.',
+  409: '`not_dead`: the job is neither dead nor cancelled. `conflict`: its payload was removed, or it is cancelled and has a `clean_up`. With `from`, see `GET /jobs/{id}/retry`.',
+};
+const PREVIEW_RETRY = {
+  200: 'The retry would be accepted.',
+  ...NOT_FOUND,
+  409: '`not_dead`: the job is not dead. `conflict`: the step is nested or precedes a wait for children or a signal, or the job has a cursor, a `clean_up` or a copy.',
 };
 const START_OVER = {
   200: 'The job was started over before. This is that copy.',
@@ -80,9 +86,18 @@ export class JobActionsController {
 
   /** Retry a dead or cancelled job. It becomes ready, and its counters are reset to 0. */
   @Post(':id/retry')
-  @Operation({ id: 'retryJob', scope: 'operate', responses: RETRY })
-  async retry(@Req() { params }: HttpRequest<'id'>): Promise<JobDto> {
-    return toJobDto(await this.queue.retry(params.id));
+  @Operation({ id: 'retryJob', scope: 'operate', query: RetryJobQueryDto, responses: RETRY })
+  async retry(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
+    const { id } = http.params;
+    const { from } = readQuery(RetryJobQueryDto, http);
+    return toJobDto(await (from === undefined ? this.queue.retry(id) : this.queue.retry(id, { from })));
+  }
+
+  /** List the steps that a retry from a step would forget. This changes nothing. */
+  @Get(':id/retry')
+  @Operation({ id: 'previewJobRetry', scope: 'read', query: RetryPreviewQueryDto, responses: PREVIEW_RETRY })
+  previewRetry(@Req() http: HttpRequest<'id'>): Promise<RetryPreviewDto> {
+    return this.queue.previewRetry(http.params.id, readQuery(RetryPreviewQueryDto, http));
   }
 
   /** Run a delayed job now. A job in a group still needs a slot. */
@@ -133,7 +148,7 @@ export class JobActionsController {
    * @deprecated Use `POST /jobs/{id}/retry` instead.
    */
   @Post(':id/redrive')
-  @Operation({ id: 'redriveJob', scope: 'operate', lenient: true, responses: RETRY })
+  @Operation({ id: 'redriveJob', scope: 'operate', query: RetryJobQueryDto, lenient: true, responses: RETRY })
   redrive(@Req() http: HttpRequest<'id'>): Promise<JobDto> {
     return this.retry(http);
   }

@@ -225,6 +225,21 @@ export class SavedQueryDto {
   readonly limit?: number;
 }
 
+/** The query parameters of `POST /jobs/:id/retry`. */
+export class RetryJobQueryDto {
+  /** Makes a dead job forget this step and all later ones, so that they can run again. */
+  @Length(1, LIMITS.key)
+  readonly from?: string;
+}
+
+/** The query parameters of `GET /jobs/:id/retry`. */
+export class RetryPreviewQueryDto {
+  /** The name of the first step to forget. */
+  @IsDefined()
+  @Length(1, LIMITS.key)
+  readonly from!: string;
+}
+
 /** The query parameters of `POST /jobs/:id/run`. */
 export class RunJobQueryDto {
   /** Leaves the job unchanged if it waits for its children or a signal. By default it stops waiting. */

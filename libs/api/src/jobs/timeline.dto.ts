@@ -8,6 +8,12 @@ export interface TimelineDto {
   readonly entries: readonly TimelineEntryDto[];
 }
 
+/** What a retry from a step would do. */
+export interface RetryPreviewDto {
+  /** The names of the steps and sleeps that the job would forget, in the order in which they started. */
+  readonly forgets: readonly string[];
+}
+
 /** One row of a timeline. Timestamps are in epoch ms. */
 export interface TimelineEntryDto {
   /** `signal` is a wait for a signal, and `received` is the arrival of one. `queued` is the time from being due to being claimed. */

@@ -1,6 +1,6 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { QueueService } from '@orchd/queue';
-import { createQueue } from '@orchd/queue/standalone';
+import { createQueue, type WorkflowContext } from '@orchd/queue/standalone';
 import { createStorage, StorageAdapter } from '@orchd/storage';
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
@@ -19,7 +19,8 @@ let clients: StorageAdapter[];
 
 beforeEach(async () => {
   const both = { name: 'both', scopes: ['work', 'operate'], token: 'the-secret-for-both' } as const;
-  api = await startApi({ tokens: [...TOKENS, both] });
+  const admin = { name: 'admin', scopes: ['read', 'operate'], token: 'the-secret-for-admin' } as const;
+  api = await startApi({ tokens: [...TOKENS, both, admin] });
   storage = api.app.get(StorageAdapter);
   clients = [];
   const stream = api.app.get(StorageStream);
@@ -123,6 +124,37 @@ describe('a token with only the scope work', () => {
     await worker.release(job!);
     expect(await worker.claim(CLAIM)).toMatchObject([{ cleanUp: 'started' }]);
     expect(await worker.cancel('a', { force: true })).toMatchObject({ cleanUp: 'skipped' });
+  });
+
+  it('forgets steps for an operator who can also read them', async () => {
+    let runs = 0;
+    const as = (name: string) => ({ storage: 'remote', remoteUrl: api.url, remoteToken: `the-secret-for-${name}` }) as const;
+    async function t(_job: unknown, ctx: WorkflowContext) {
+      if ((await ctx.step('quote', () => ++runs)) === 1) throw new Error('the quote has expired');
+    }
+    const queues = await Promise.all([
+      createQueue(as('operate')),
+      createQueue(as('admin')),
+      createQueue({ ...as('work'), handlers: { t }, log: { debug: jest.fn(), warn: jest.fn(), error: jest.fn() } }),
+    ]);
+    const [operator, admin] = queues;
+    try {
+      await storage.enqueue([{ ...JOB, id: 'a', queue: 'default', maxAttempts: 1 }]);
+      await admin.waitFor('a');
+      await expect(operator.retry('a', { from: 'quote' })).rejects.toMatchObject(FORBIDDEN);
+      await admin.retry('a', { from: 'quote' });
+      expect(await admin.waitFor('a')).toMatchObject({ state: 'done' });
+    } finally {
+      await Promise.all(queues.map((queue) => queue.close()));
+    }
+  });
+
+  it('shares the signal orchd:retry-from with operators, but not with producers', async () => {
+    await storage.enqueue([{ ...JOB, id: 'a' }]);
+    const send = async (scope: string) => (await connectAs(scope)).signal('a', 'orchd:retry-from', '{"epoch":1}');
+    expect([await send('work'), await send('operate')]).toEqual([true, true]);
+    await expect(send('enqueue')).rejects.toMatchObject(FORBIDDEN);
+    expect(await trail()).toContainEqual(expect.objectContaining({ who: 'operate', action: 'signal' }));
   });
 
   it('shares the signal orchd:no-retry with operators, who can read no other signal', async () => {

@@ -41,6 +41,8 @@ const NO_RETRY = 'orchd:no-retry';
 /** The scopes of the reserved signals. `orchd:wait` stops or moves a job's wait. */
 const SIGNAL_SCOPES = new Map<unknown, Allowed>([
   ['orchd:wait', OPERATE],
+  // A worker closes a request that its operator has not completed.
+  ['orchd:retry-from', ['operate', 'work']],
   [NO_RETRY, ['work', 'operate']],
   ['orchd:cleanup-result', WORK],
 ]);

@@ -4,6 +4,7 @@ import type { JsonOf } from '../job/job-types.js';
 import type { Schema } from '../job/schema.js';
 import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
+import { RETRY_FROM_SIGNAL } from '../saved/retry-from.js';
 import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 import type { SignalDefinition } from './durable-context.js';
 import { checkSchema } from './handler-options.js';
@@ -37,5 +38,6 @@ export function defineSignal<Input = void, Output = Input>(
 
 export function rejectReservedSignal(name: string): void {
   if (name === WAIT_CHANGE_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved. To stop a wait, run the job now`);
-  if (name === NO_RETRY_SIGNAL || name === CLEAN_UP_RESULT_SIGNAL) throw new InvalidArgumentError('name', `'${name}' is reserved`);
+  if ([NO_RETRY_SIGNAL, CLEAN_UP_RESULT_SIGNAL, RETRY_FROM_SIGNAL].includes(name))
+    throw new InvalidArgumentError('name', `'${name}' is reserved`);
 }

@@ -53,6 +53,22 @@ it('stores the result of a clean-up exactly as golden.json has it', async () => 
   expect({ [value!.name]: value!.text, [`${signal!.name} ${signal!.key}`]: signal!.text }).toEqual(golden.cleanUpResult);
 });
 
+it('stores a retry from a step exactly as golden.json has it', async () => {
+  const w = await Workflow.create();
+  const { queue, storage } = w.f;
+  await w.start((ctx) => ctx.step('a', w.work('a')).then(() => ctx.step('b', w.work('b', 1))), { steps: { maxAttempts: 1 } });
+  await w.finish();
+  w.handler = (ctx) => ctx.cursor();
+  await queue.retry(w.id, { from: 'a' });
+  await queue.waitFor(w.id);
+  const values = (await storage.saved(w.id, { of: 'steps' })).values.map(({ name, text, note }) =>
+    note ? [name, text, note] : [name, text],
+  );
+  const signals = (await storage.signals(w.id, {})).map(({ name, text }) => [name, text]);
+  await w.f.close();
+  expect([...values, ...signals]).toEqual(golden['retry from a step']);
+});
+
 it('reads and writes the values of version 0.5.0', () => {
   const meta = golden['0.5.0']!;
   expect(meta[RESERVED.remove]).toBe('');

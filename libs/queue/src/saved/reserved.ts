@@ -8,6 +8,7 @@ import { stringify } from '../job/json-text.js';
 export const RESERVED = {
   started: 'orchd:started',
   remove: 'orchd:remove',
+  forgot: 'orchd:forgot',
   refusals: 'orchd:refusals',
   invalid: 'orchd:invalid',
   version: 'orchd:version',

@@ -55,7 +55,7 @@ async function wholeValues(storage: StorageAdapter, id: string, { of, name }: Sa
   if (of !== 'steps' || typeof name !== 'string') throw new InvalidArgumentError('name', 'must be a string, and applies only to steps');
   const keys = [stepKey('cursor', name), stepKey('step', name)];
   const values = await Promise.all(keys.map((prefix) => firstSaved(storage, id, { of, prefix })));
-  return values.flatMap((value) => (value && keys.includes(value.name) ? stepEntries(value) : []));
+  return values.flatMap((value) => (value && keys.includes(value.name) ? withoutReserved([value]).flatMap(stepEntries) : []));
 }
 
 /** A forgotten failure, a step between its attempts and a version have no entry. */

@@ -85,9 +85,17 @@ export interface Step {
 const PLAIN_NAME = /^[ -~]{1,240}$/;
 const KEY = /^(step|sleep|children|signal|cursor|failure|attempts|version)([:#])(.*)$/;
 
-/** Drops the values that orchd saves for its own use. */
-export function withoutReserved<T extends { readonly name: string }>(values: readonly T[]): T[] {
-  return values.filter(({ name }) => !isReserved(name));
+/** The note of a value that a retry from a step has forgotten. A storage can replace a value, but cannot delete it. */
+export const FORGOTTEN = 'forgotten';
+
+/** Workers up to version 0.6.0 ignore the note. The text of a step is not JSON, so their call fails instead of skipping the step. */
+export function forgottenText({ key, kind, name }: Pick<Step, 'kind' | 'name'> & { readonly key: string }): string {
+  return key.startsWith(CULPRIT_PREFIX) ? culpritValue(name).text : stepText(name, kind === 'step' ? FORGOTTEN : '');
+}
+
+/** Drops the values that orchd saves for its own use, including those that replace forgotten ones. */
+export function withoutReserved<T extends { readonly name: string; readonly note?: string }>(values: readonly T[]): T[] {
+  return values.filter(({ name, note }) => !isReserved(name) && note !== FORGOTTEN);
 }
 
 /** The name under which a step is stored: `kind:name`, or `kind#hash` for a name that the storage cannot hold. */

@@ -7,6 +7,7 @@ import { toBriefJob } from '../job/job.js';
 import { withFailure } from '../saved/final-failure.js';
 import { CLEAN_UP_RESULT_SIGNAL } from '../saved/clean-up-results.js';
 import { NO_RETRY_SIGNAL } from '../saved/no-retry.js';
+import { RETRY_FROM_SIGNAL } from '../saved/retry-from.js';
 import type { SignalState } from '../saved/step-format.js';
 import type { StepNote } from '../saved/step-note.js';
 import { readSaved, StepEntries, type Saved } from './step-entries.js';
@@ -17,6 +18,7 @@ import { WAIT_CHANGE_SIGNAL } from '../saved/wait-changes.js';
 const MIN_GAP_MS = 1000;
 /** A wait without a timeout is stored with one of 100 years. */
 const NO_TIMEOUT_MS = LIMITS.durationMs / 2;
+const RESERVED_SIGNALS = [WAIT_CHANGE_SIGNAL, NO_RETRY_SIGNAL, CLEAN_UP_RESULT_SIGNAL, RETRY_FROM_SIGNAL];
 const WAITS: readonly string[] = ['sleep', 'children', 'signal'];
 const CLEAN_UP_STATUS = { requested: 'running', started: 'running', done: 'done', skipped: 'cancelled' } as const;
 
@@ -64,9 +66,7 @@ export async function readTimeline(storage: StorageAdapter, id: string): Promise
     ...before,
     ...attempts,
     ...steps.filter(({ startedAt }) => startedAt === null),
-    ...signals
-      .filter(({ name }) => name !== WAIT_CHANGE_SIGNAL && name !== NO_RETRY_SIGNAL && name !== CLEAN_UP_RESULT_SIGNAL)
-      .map((signal) => receivedEntry(signal, saved)),
+    ...signals.filter(({ name }) => !RESERVED_SIGNALS.includes(name)).map((signal) => receivedEntry(signal, saved)),
     ...steps.filter(({ startedAt }) => startedAt !== null),
     ...gapEntries(history, known),
     ...(known.some(({ status }) => status === 'waiting') ? [] : await currentWait(storage, job, steps)),

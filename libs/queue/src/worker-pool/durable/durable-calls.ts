@@ -7,7 +7,7 @@ import {
   requireCapability,
   SIGNAL_NAME_PATTERN,
 } from '@orchd/storage/core';
-import type { Lease, ReleaseOptions, StorageAdapter, StoredSignal } from '@orchd/storage/core';
+import type { Lease, ReleaseOptions, SavedPage, StorageAdapter, StoredSignal } from '@orchd/storage/core';
 import { is } from '@orchd/storage/internal';
 import { retryDelayMs } from '../../backoff/retry-delay.js';
 import { isTransient, storageRetryMs } from '../../backoff/storage-retry.js';
@@ -23,7 +23,7 @@ import { readFailure, type FinalFailure } from '../../saved/final-failure.js';
 import { markChildrenActedOn } from '../../saved/no-retry.js';
 import { isReserved, RESERVED } from '../../saved/reserved.js';
 import { firstSaved } from '../../saved/saved-values.js';
-import { readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
+import { FORGOTTEN, readStep, stepKey, stepText, type SavedAttempts, type SignalState, type StoredKind } from '../../saved/step-format.js';
 import type { StepPlace } from '../../saved/step-note.js';
 import { changedDeadline, waitId } from '../../saved/wait-changes.js';
 import { inWords, jobLabel, jobLog } from '../../logging/log.js';
@@ -34,6 +34,7 @@ import type { ChildBatch, DurableCalls, FailedAttempt, NoRoom, SignalRequest, Wa
 import { asCleanUp } from '../settle/cancel-on-failure.js';
 import type { Wait } from '../settle/settler.js';
 import type { ChildStore } from './child-store.js';
+import { forgetSteps, retryAdvice } from './forget-steps.js';
 import { MAX_COPIED_SIGNAL } from './signal-waits.js';
 import { stopDescendants } from './stop-descendants.js';
 
@@ -63,12 +64,12 @@ export class DurableCallHandler {
     blameStep: async (delivery, { name }) => {
       delivery.times.culprit = name;
     },
-    noteReplay: async (delivery, { note }) => {
-      delivery.replayNote = note;
+    noteReplay: async (delivery, { note, step }) => {
+      delivery.replayNote = note + (step === undefined ? '' : await retryAdvice(this.storage, delivery.job, step));
     },
     readStep: async (delivery, { key }) => {
       const first = await this.#retrying(delivery, () => firstSaved(this.storage, delivery.job.id, { of: 'steps', prefix: key }));
-      return { text: first?.name === key ? first.text : null };
+      return { text: first?.name === key && first.note !== FORGOTTEN ? first.text : null };
     },
     saveStep: async (delivery, { key, text, transaction, place }) => {
       delivery.times.saved(key);
@@ -110,7 +111,12 @@ export class DurableCallHandler {
     requireCapability(this.storage.capabilities, 'steps', 'step');
     const { times } = delivery;
     // Even a job with one start may have steps, because a retry resets its counters.
-    const page = await this.#retrying(delivery, () => this.storage.saved(delivery.job.id, { of: 'steps', cursor }));
+    const read = (): Promise<SavedPage> => this.storage.saved(delivery.job.id, { of: 'steps', cursor });
+    const { values, nextCursor } = await this.#retrying(delivery, async () => {
+      const stored = await read();
+      return cursor === '' && (await forgetSteps(this.storage, delivery, stored)) ? read() : stored;
+    }).catch((error: unknown) => this.#rethrow(delivery, error));
+    const page = { values: values.filter(({ note }) => note !== FORGOTTEN), nextCursor };
     // The page is empty if another worker has finished and removed the job in the meantime.
     await this.#confirmLease(delivery);
     delivery.earlierWaits += page.values.filter(({ name }) => WAIT_KINDS.includes(readStep(name, '').kind)).length;
@@ -229,12 +235,16 @@ export class DurableCallHandler {
     try {
       await this.#retrying(delivery, () => this.storage.save(delivery.job, key, text, { note }));
     } catch (error) {
-      // This is not the handler's failure. Its signal fires, and nothing more is stored for this delivery.
-      if (hasCode(error, 'lease_lost') && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
-      throw error;
+      this.#rethrow(delivery, error);
     } finally {
       delivery.times.saving--;
     }
+  }
+
+  /** A lost lease is not the handler's failure. Its signal fires, and nothing more is stored for this delivery. */
+  #rethrow(delivery: Delivery, error: unknown): never {
+    if (hasCode(error, 'lease_lost') && !delivery.isCompleted) this.loop.abandon(delivery, 'lease_lost');
+    throw error;
   }
 
   async #addChildren(delivery: Delivery, batch: ChildBatch): Promise<NoRoom | null> {

@@ -1,0 +1,88 @@
+// What a retry from a step forgets, and how its request is stored. FORMAT.md describes the writes.
+import { InvalidArgumentError, LIMITS, OrchdError, requireCapability, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
+import { readFailure } from './final-failure.js';
+import { RESERVED } from './reserved.js';
+import { firstSaved, savedValues } from './saved-values.js';
+import { readStep, withoutReserved, type StoredKind } from './step-format.js';
+import { readNote, type StepNote } from './step-note.js';
+
+export const RETRY_FROM_SIGNAL = 'orchd:retry-from';
+const STEP_KINDS: readonly StoredKind[] = ['step', 'attempts', 'failure'];
+
+export interface RetryPlan {
+  readonly from: string;
+  /** The names of the steps and sleeps to forget, in the order in which they started. */
+  readonly names: readonly string[];
+  /** The highest `order` among the job's values. A higher one shows that the job has continued since. */
+  readonly lastOrder: number;
+}
+
+/** The value of the signal. It is an announcement without `plan`, and a decision with it. A null plan stands for a plain retry. */
+export interface RetryRequest {
+  /** The job's epoch when it died. */
+  readonly epoch: number;
+  readonly plan?: RetryPlan | null;
+}
+
+interface SavedCall {
+  readonly key: string;
+  readonly kind: StoredKind;
+  readonly name: string;
+  /** The name of the call in a plan and in the timeline. */
+  readonly label: string;
+  /** Whether the value only records a failure that no longer counts. */
+  readonly isTrace: boolean;
+  readonly note: StepNote | undefined;
+}
+
+/** Each death has one announcement and one decision. Resolves with false if another process has stored it first. */
+export function sendRetryRequest(storage: StorageAdapter, id: string, request: RetryRequest): Promise<boolean> {
+  const key = `${request.plan === undefined ? 'announced' : 'decided'}:${request.epoch}`;
+  return storage.signal(id, RETRY_FROM_SIGNAL, JSON.stringify(request), { key });
+}
+
+/** Resolves with the job's epoch and the time at its last retry (R40). */
+export async function readLastRetry(storage: StorageAdapter, id: string): Promise<{ epoch: number; at: number } | undefined> {
+  const mark = await firstSaved(storage, id, { of: 'steps', prefix: RESERVED.retried });
+  const [epoch = 0, at = 0] = mark?.text?.split(' ').map(Number) ?? [];
+  return mark && { epoch, at };
+}
+
+/** Resolves with what the handler has saved, without the values, in the order in which the calls started. */
+export async function readCalls(storage: StorageAdapter, id: string): Promise<SavedCall[]> {
+  const calls: SavedCall[] = [];
+  for await (const page of savedValues(storage, id, { of: 'steps', maxBytes: LIMITS.savedBytes })) {
+    for (const { name: key, text, note } of withoutReserved(page)) {
+      const { kind, name, json } = readStep(key, text ?? '');
+      const isTrace = json === '' && (kind === 'failure' || kind === 'attempts');
+      calls.push({ key, kind, name, label: kind === 'version' ? `ctx.version(${name})` : name, isTrace, note: readNote(note) });
+    }
+  }
+  return calls.sort((a, b) => (a.note?.order ?? 0) - (b.note?.order ?? 0));
+}
+
+/** Rejects with the reason if the job's saved values do not allow a retry from this step. */
+export async function planRetry(storage: StorageAdapter, { id, cleanUp }: JobRecord, from: string): Promise<RetryPlan> {
+  requireCapability(storage.capabilities, 'steps', 'from');
+  requireCapability(storage.capabilities, 'signals', 'from');
+  const conflict = (reason: string): Error =>
+    new OrchdError('conflict', `job ${id} cannot be retried from step '${from}', because ${reason}`);
+  if (cleanUp) throw conflict('its clean-up may have undone earlier steps');
+  if (await readFailure(storage, id)) throw conflict('cancelOnFailure has requested its clean-up. A plain retry runs the clean-up');
+  const calls = await readCalls(storage, id);
+  const own = calls.filter(({ kind, name }) => name === from && STEP_KINDS.includes(kind));
+  if (own.length === 0) throw new InvalidArgumentError('from', `job ${id} has no step '${from}'. Its timeline lists the steps`);
+  if (own.some(({ note }) => note?.place?.isNested)) throw conflict('that step ran inside another step. Retry from the outer step');
+  if (calls.some(({ kind }) => kind === 'cursor')) throw conflict('it has saved a cursor, whose earlier values are not kept');
+  // Version 0.4.0, whose steps have no place, started the order again in each delivery.
+  if (calls.some(({ kind, note }) => (kind === 'step' ? note?.place : note) === undefined))
+    throw conflict('the order of its steps was not recorded');
+
+  // A call has the position of its first value that still counts.
+  const counted = new Set(calls.filter(({ isTrace }) => !isTrace).map(({ label }) => label));
+  const all = [...new Set(calls.filter(({ isTrace, label }) => !isTrace || !counted.has(label)).map(({ label }) => label))];
+  const names = all.slice(all.indexOf(from));
+  const wait = calls.find(({ kind, label }) => (kind === 'children' || kind === 'signal') && names.includes(label));
+  if (wait) throw conflict(`the wait '${wait.name}' for ${wait.kind === 'signal' ? 'a signal' : 'children'} cannot be forgotten`);
+  return { from, names, lastOrder: calls.at(-1)!.note!.order };
+}

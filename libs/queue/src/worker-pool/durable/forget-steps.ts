@@ -1,0 +1,96 @@
+// The worker's side of a retry from a step.
+import { hasCode, LIMITS, type JobRecord, type SavedPage, type StorageAdapter } from '@orchd/storage/core';
+import { parseStored } from '../../job/job.js';
+import { stringify } from '../../job/json-text.js';
+import { setTimeout } from '../../real-timers.js';
+import { readNoRetry } from '../../saved/no-retry.js';
+import { RESERVED } from '../../saved/reserved.js';
+import { planRetry, readCalls, readLastRetry, RETRY_FROM_SIGNAL, sendRetryRequest } from '../../saved/retry-from.js';
+import type { RetryPlan, RetryRequest } from '../../saved/retry-from.js';
+import { firstSaved } from '../../saved/saved-values.js';
+import { FORGOTTEN, forgottenText } from '../../saved/step-format.js';
+import type { Delivery } from '../delivery.js';
+
+/** How long after a retry a worker waits for the plan that was announced. */
+const PLAN_TIMEOUT_MS = 5000;
+const POLL_MS = 50;
+const MAX_NAMES_LISTED = 10;
+
+/**
+ * Forgets the steps that the job's last retry has asked for. It can be repeated after an interruption. Resolves with false if the first
+ * page of the job's values is still valid.
+ */
+export async function forgetSteps(storage: StorageAdapter, delivery: Delivery, firstPage: SavedPage): Promise<boolean> {
+  const { job, progress } = delivery;
+  const mayBeRetried = firstPage.nextCursor !== null || firstPage.values.some(({ name }) => name === RESERVED.retried);
+  // A clean-up needs the values of the steps that it undoes.
+  if (!mayBeRetried || job.cleanUp || !storage.capabilities.signals || (await readRequests(storage, job)).length === 0) return false;
+  const retry = await readLastRetry(storage, job.id);
+  const handled = await firstSaved(storage, job.id, { of: 'steps', prefix: RESERVED.forgot });
+  if (retry === undefined || handled?.text === String(retry.epoch)) return false;
+
+  const plan = await awaitPlan(storage, delivery, retry);
+  const calls = plan ? await readCalls(storage, job.id) : [];
+  if (plan && calls.some(({ note }) => note === undefined || note.order > plan.lastOrder)) {
+    progress.log(`the retry from step ${stringify(plan.from)} forgot nothing, because an older worker had already continued the job`);
+  } else if (plan) {
+    // The latest call goes first, so that an interruption leaves no value that depends on a forgotten one.
+    for (const name of plan.names.toReversed()) {
+      for (const call of calls.filter(({ label }) => label === name))
+        await storage.save(job, call.key, forgottenText(call), { note: FORGOTTEN });
+    }
+    progress.log(`the retry from step ${stringify(plan.from)} forgot ${listNames(plan)}`);
+  }
+  await storage.save(job, RESERVED.forgot, String(retry.epoch));
+  return true;
+}
+
+/** Resolves with a further line for the job's error, or with an empty string if a retry from the step would be rejected or is unsafe. */
+export async function retryAdvice(storage: StorageAdapter, job: JobRecord, from: string): Promise<string> {
+  try {
+    const plan = await planRetry(storage, job, from);
+    if ((await readNoRetry(storage, job, null)).length > 0) return '';
+    return (
+      `\nAlternatively, queue.retry(id, { from: ${stringify(from)} }) keeps the earlier steps and forgets ${listNames(plan)}. ` +
+      'Use it only if none of those has undone an earlier step.'
+    );
+  } catch {
+    return '';
+  }
+}
+
+async function awaitPlan(
+  storage: StorageAdapter,
+  delivery: Delivery,
+  { epoch, at }: { epoch: number; at: number },
+): Promise<RetryPlan | null> {
+  const { job, times } = delivery;
+  for (let leftMs = PLAN_TIMEOUT_MS - Math.max(0, times.now() - at); ; leftMs -= POLL_MS) {
+    delivery.signals.forSteps.throwIfAborted();
+    const requests = (await readRequests(storage, job)).filter((request) => request.epoch === epoch);
+    const decision = requests.find(({ plan }) => plan !== undefined);
+    if (decision || requests.length === 0) return decision?.plan ?? null;
+    if (leftMs <= 0 && (await decideOnPlainRetry(storage, job, epoch))) return null;
+    // The operator's call makes progress in real time, even if the pool has a manual clock.
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}
+
+/** Resolves with false if the operator's plan has arrived first. */
+function decideOnPlainRetry(storage: StorageAdapter, { id }: JobRecord, epoch: number): Promise<boolean> {
+  return sendRetryRequest(storage, id, { epoch, plan: null }).catch((error: unknown) => {
+    // The job has too many signals, or a service of version 0.6.0 does not accept this one from a worker.
+    if (hasCode(error, 'conflict') || hasCode(error, 'forbidden')) return true;
+    throw error;
+  });
+}
+
+async function readRequests(storage: StorageAdapter, { id }: JobRecord): Promise<RetryRequest[]> {
+  const signals = await storage.signals(id, { name: RETRY_FROM_SIGNAL, limit: LIMITS.signals });
+  return signals.map(({ text }) => Object(parseStored(text)) as RetryRequest);
+}
+
+function listNames({ names }: RetryPlan): string {
+  const listed = names.slice(0, MAX_NAMES_LISTED).map((name) => stringify(name));
+  return listed.join(', ') + (names.length > listed.length ? ` and ${names.length - listed.length} more` : '');
+}
