@@ -17,7 +17,8 @@ export class ShapeWarnings {
   called(call: Call, pending: () => readonly Call[]): void {
     if (this.#overtaken) {
       const problem = `${listed([call])} follows ${listed([this.#overtaken])}, which was pending while ${listed([this.#lastStep!])} ran`;
-      const advice = 'If that step has undone the work of this branch, both take effect. Run such branches as children';
+      const advice =
+        'If that step has undone the work of this branch, both take effect. Run such branches as children, and undo work in onCancel with cancelOnFailure';
       warnOnce(this.port, 'resumed branch', `${problem}. ${advice}`);
       this.#overtaken = undefined;
     }

@@ -181,6 +181,6 @@ export class Steps {
 function repeatWarning(name: string): string {
   return (
     `step '${name}' runs again, although the handler had moved on after its failure. If a later step has undone its work, both take effect. ` +
-    'Give the step maxAttempts, so that the handler sees only a final failure'
+    'Give the step maxAttempts, so that the handler sees only a final failure, and undo work in onCancel with cancelOnFailure'
   );
 }
