@@ -4,7 +4,7 @@ import { generate, print, smaller, type Program } from './program.js';
 import { violations } from './rules.js';
 import { DISTURBANCES, Run, type Plan, type Site } from './run.js';
 
-export interface Exploration extends Site {
+export interface Exploration extends Site, Pick<Program, 'undo'> {
   readonly programs: number;
   /** How many disturbed runs each program gets, and how many disturbances each of them has. */
   readonly runs: number;
@@ -12,12 +12,12 @@ export interface Exploration extends Site {
 }
 
 /** Resolves with a report for each rule that was broken. The n-th program has the seed of the test run plus n. */
-export async function explore({ programs, runs, disturbances, ...site }: Exploration): Promise<string[]> {
+export async function explore({ programs, runs, disturbances, undo, ...site }: Exploration): Promise<string[]> {
   const reports = new Map<string, string>();
   const count = Number(process.env.ORCHD_WORKFLOW_PROGRAMS ?? programs);
   for (let seed = commitSeed(); seed < commitSeed() + count; seed++) {
     const random = new SeededRandom(seed);
-    const program = generate(random);
+    const program = generate(random, undo);
     const undisturbed = await new Run(program, [], site).play();
     const disturbance = (): Plan[number] => ({ kind: random.pick(DISTURBANCES), point: random.between(1, undisturbed.points) });
     for (let i = 0; i <= runs; i++) {

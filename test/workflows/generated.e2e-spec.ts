@@ -7,6 +7,7 @@ import { explore } from './explore.js';
 
 jest.setTimeout(900_000);
 
+const undo = 'cancelOnFailure';
 const fixture = new ServiceFixture();
 
 function itKeepsTheRules(title: string, settings: () => StorageSettings | Promise<StorageSettings>): void {
@@ -15,6 +16,7 @@ function itKeepsTheRules(title: string, settings: () => StorageSettings | Promis
     await storage.open();
     try {
       expect(await explore({ storage, programs: byTier({ short: 3, full: 8 }), runs: 3, disturbances: 2 })).toEqual([]);
+      expect(await explore({ storage, undo, programs: byTier({ short: 2, full: 6 }), runs: 1, disturbances: 2 })).toEqual([]);
     } finally {
       await storage.close();
     }
@@ -31,6 +33,14 @@ it('keeps the rules of workflows under two disturbances', async () => {
 
 it('keeps the rules of workflows in threads', async () => {
   expect(await explore({ inThread: true, programs: byTier({ short: 2, full: 6 }), runs: 3, disturbances: 1 })).toEqual([]);
+});
+
+it('finishes or undoes every job with cancelOnFailure', async () => {
+  expect(await explore({ undo, programs: byTier({ short: 20, full: 150 }), runs: 3, disturbances: 2 })).toEqual([]);
+});
+
+it('finishes or undoes every job in threads', async () => {
+  expect(await explore({ inThread: true, undo, programs: byTier({ short: 1, full: 6 }), runs: 1, disturbances: 1 })).toEqual([]);
 });
 
 itKeepsTheRules('on the WAL', () => ({ storage: 'wal', dataDir: fixture.folder() }));

@@ -5,7 +5,7 @@ import { describePostgres, PostgresServer } from '../../libs/storage/src/adapter
 import { describeWith, eventually, seeded, ServiceFixture, type SeededRandom } from '../harness/index.js';
 import { REDIS, RedisFixture } from '../harness/redis.js';
 import { LATE_MS, MockProvider, type ProviderCall } from './mock-provider.js';
-import { Shop } from './shop.js';
+import { Shop, type Recipe } from './shop.js';
 
 const ORDERS = Number(process.env.ORCHD_ORDERS ?? 72);
 const ORDERS_PER_DISRUPTION = 18;
@@ -19,6 +19,7 @@ const FATES: { broken?: ProviderCall['name'][]; cancelDuring?: ProviderCall['nam
   { cancelDuring: 'charge' },
   { cancelDuring: 'ship' },
   { cancelsAnyTime: true },
+  { broken: ['read'] },
   { broken: ['ship'] },
   { broken: ['ship', 'refundIfCharged'] },
   { broken: ['ship'], cancelDuring: 'stopShipment' },
@@ -27,7 +28,7 @@ const FATES: { broken?: ProviderCall['name'][]; cancelDuring?: ProviderCall['nam
 ];
 const fateOf = (order: string) => FATES[Number(order) % FATES.length]!;
 
-async function runShop(settings: StorageSettings, random: SeededRandom): Promise<void> {
+async function runShop(recipe: Recipe, settings: StorageSettings, random: SeededRandom): Promise<void> {
   const counts = { disruptions: 0, retries: 0, charged: 0, shipped: 0, refunded: 0, done: 0, dead: 0, cancelled: 0, cleanedUp: 0 };
   let onEffect: ((pid: number) => void) | undefined;
   const provider: MockProvider = new MockProvider(random, {
@@ -37,7 +38,7 @@ async function runShop(settings: StorageSettings, random: SeededRandom): Promise
       if (shop.pids('worker').includes(pid)) onEffect?.(pid);
     },
   });
-  const shop = new Shop({ ...settings, providerUrl: await provider.listen(), workers: 16, leaseMs: 2000, shutdownGraceMs: 100 });
+  const shop = new Shop(recipe, { ...settings, providerUrl: await provider.listen(), workers: 16, leaseMs: 2000, shutdownGraceMs: 100 });
 
   /** Each one starts while the worker with this pid waits for the answer to a call that has taken effect. */
   const disruptions: ((pid: number) => Promise<unknown>)[] = [
@@ -110,17 +111,21 @@ async function runShop(settings: StorageSettings, random: SeededRandom): Promise
     counts.shipped += parcels.size;
     counts.refunded += refunds.size;
   }
-  if (process.env.ORCHD_ORDERS) process.stdout.write(`${orders.length} orders on ${settings.storage}: ${JSON.stringify(counts)}\n`);
-  expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([]);
+  if (process.env.ORCHD_ORDERS)
+    process.stdout.write(`${orders.length} orders with ${recipe} on ${settings.storage}: ${JSON.stringify(counts)}\n`);
+  expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual(recipe === 'catch' ? [] : [['dead', 0]]);
 }
 
-function itBalancesTheBooks(title: string, settings: () => StorageSettings): void {
-  it(`either ships or refunds every charged order of the guide ${title}`, () => seeded((random) => runShop(settings(), random)));
+function itBalancesTheBooks(title: string, settings: () => StorageSettings, recipe: Recipe = 'cancelOnFailure'): void {
+  it(`either ships or refunds every charged order of the guide ${title}`, () => seeded((random) => runShop(recipe, settings(), random)));
 }
 
 const fixture = new ServiceFixture();
 
-itBalancesTheBooks('on a shared directory', () => ({ storage: 'wal', dataDir: fixture.folder(), shareDataDir: true }));
+const sharedDirectory = (): StorageSettings => ({ storage: 'wal', dataDir: fixture.folder(), shareDataDir: true });
+
+itBalancesTheBooks('on a shared directory', sharedDirectory);
+itBalancesTheBooks('of version 0.6.0, which undoes in a catch block', sharedDirectory, 'catch');
 
 describeWith([REDIS], 'Redis', () => {
   const redis = new RedisFixture();

@@ -4,6 +4,8 @@ import { BroadcastChannel } from 'node:worker_threads';
 
 const WAIT_MS = 30;
 const RETURN = Symbol('return');
+/** Marks an error as a `DiscardJob`, so that each thread need not load the whole package. */
+const DISCARD = { [Symbol.for('orchd.verdict')]: { verb: 'discard' } };
 const INTERRUPTIONS = ['JobSuspended', 'DeliveryEnded', 'OrchdError'];
 
 /** `world(event)` records an event, and resolves with the answer of the outside world. */
@@ -25,7 +27,7 @@ function step(ctx, report, id, options) {
   return ctx.step(id, work, options);
 }
 
-async function handle({ payload: { body, hasAttempts }, queue }, ctx, report) {
+async function handle({ payload: { body, hasAttempts, undo }, queue }, ctx, report) {
   const { isOldCode, passed } = await report('entered');
   let isInterrupted = false;
   let hasExited = false;
@@ -37,6 +39,13 @@ async function handle({ payload: { body, hasAttempts }, queue }, ctx, report) {
     sleep: ({ id }) => ctx.sleep(id, WAIT_MS),
     once: ({ id }) => (passed.includes(id) ? undefined : ctx.sleep(id, WAIT_MS)),
     io: ({ id }) => report('io', id),
+    async read({ id, mode }) {
+      if (!(await report('read', id, mode))) throw new Error(`${id} failed`);
+    },
+    check({ id, mode }) {
+      if (mode === 'discard') throw Object.assign(new Error(`${id} failed`), DISCARD);
+      ctx.shutdown?.throwIfAborted();
+    },
     signal: ({ id, mode }) => ctx.waitForSignal(id, mode === 'never' ? { timeoutMs: WAIT_MS } : {}),
     async version({ id, version }) {
       const answer = await ctx.version(version);
@@ -45,7 +54,7 @@ async function handle({ payload: { body, hasAttempts }, queue }, ctx, report) {
     },
     async children({ id, mode, read }) {
       const request = { type: 'child', queue: `${queue}-children`, payload: mode, maxAttempts: 1, delayMs: mode === 'slow' ? 1e9 : 0 };
-      const children = ctx.children(id, [request, request], mode === 'slow' ? { timeoutMs: WAIT_MS } : {});
+      const children = ctx.children(id, [request, request], ['slow', 'busy'].includes(mode) ? { timeoutMs: WAIT_MS } : {});
       if (read === 'results') return children.results();
       const states = [];
       for await (const { state } of await children) states.push(state);
@@ -62,6 +71,10 @@ async function handle({ payload: { body, hasAttempts }, queue }, ctx, report) {
       }
     },
     all: ({ blocks }) => Promise.all(blocks.map(runBlock)),
+    limited({ blocks }) {
+      let last;
+      return Promise.all(blocks.map((block) => (last = Promise.allSettled([last]).then(() => runBlock(block)))));
+    },
     race: ({ blocks }) => Promise.race(blocks.map(runBlock)),
     any: ({ blocks }) => Promise.any(blocks.map(runBlock)),
     allSettled: async ({ blocks }) => (await Promise.allSettled(blocks.map(runBlock))).map(({ value }) => value ?? 'rejected'),
@@ -90,14 +103,18 @@ async function handle({ payload: { body, hasAttempts }, queue }, ctx, report) {
     const result = await runBlock(body).catch((error) => (error === RETURN ? 'returned early' : Promise.reject(error)));
     if (!isInterrupted) void report('returned');
     return result;
+  } catch (error) {
+    if (undo === 'catch') await step(ctx, report, 'undo');
+    throw error;
   } finally {
     hasExited = true;
   }
 }
 
-async function onCancel(_job, ctx, report) {
+async function onCancel({ payload }, ctx, report) {
   const { succeeded } = await report('cleaning');
   for (const id of succeeded) void report('stepValue', id, await ctx.stepValue(id));
+  if (payload.undo && !(await report('read', 'before-undo', 'first'))) throw new Error('the read of the clean-up failed');
   await step(ctx, report, 'undo');
   await ctx.sleep('after-undo', WAIT_MS);
   await report('cleaned');

@@ -8,7 +8,7 @@ import type { SeededRandom } from '../harness/seeded-random.js';
 export const LATE_MS = 500;
 
 export interface ProviderCall {
-  readonly name: 'charge' | 'ship' | 'stopShipment' | 'refundIfCharged' | 'askForReview';
+  readonly name: 'read' | 'charge' | 'ship' | 'stopShipment' | 'refundIfCharged' | 'askForReview';
   readonly order: string;
   readonly key?: string;
   readonly pid: number;

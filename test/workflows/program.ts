@@ -7,9 +7,15 @@ const COMBINATORS = ['all', 'allSettled', 'race', 'any'] as const;
 export type Statement = { readonly id: string } & (
   | { readonly kind: 'step'; readonly mode: 'ok' | 'flaky' | 'broken' | 'deadline' }
   | { readonly kind: 'signal'; readonly mode: 'early' | 'late' | 'never' }
-  | { readonly kind: 'children'; readonly mode: 'ok' | 'broken' | 'slow'; readonly read: 'results' | 'states' }
+  /** The handler stops waiting for `slow` children before they start, and for `busy` children while they run. */
+  | { readonly kind: 'children'; readonly mode: 'ok' | 'broken' | 'slow' | 'busy'; readonly read: 'results' | 'states' }
   /** `io` awaits something outside of a step, and `once` is a sleep that later deliveries skip. */
   | { readonly kind: 'sleep' | 'io' | 'once' }
+  /** A read outside of a step fails the first time, the second time or always. `check` throws without awaiting anything. */
+  | { readonly kind: 'read'; readonly mode: 'first' | 'second' | 'always' }
+  | { readonly kind: 'check'; readonly mode: 'shutdown' | 'discard' }
+  /** This is `Promise.all` behind a concurrency limiter, which starts each block when the previous one has settled. */
+  | { readonly kind: 'limited'; readonly blocks: Block[] }
   | { readonly kind: 'version'; readonly version: number }
   /** The blocks are the `try` block and the `catch` block. */
   | { readonly kind: 'try'; readonly blocks: Block[]; readonly exit: 'continue' | 'return' | 'rethrow' | 'throw' }
@@ -21,21 +27,33 @@ export interface Program {
   readonly body: Block;
   /** Whether the handler has the option `steps`. */
   readonly hasAttempts: boolean;
+  /** How the handler undoes its work after a failure. Such a program also has code that fails or waits outside of steps. */
+  readonly undo?: 'cancelOnFailure' | 'catch';
 }
 
-export function generate(random: SeededRandom): Program {
+export function generate(random: SeededRandom, undo?: Program['undo']): Program {
   let ids = 0;
   const id = (): string => `n${++ids}`;
   const several = <T>(low: number, high: number, make: () => T): T[] => Array.from({ length: random.between(low, high) }, make);
   const step = (): Statement => ({ id: id(), kind: 'step', mode: 'ok' });
 
+  function outsideOfSteps(): Statement {
+    const roll = random.between(0, 7);
+    if (roll < 4) return { id: id(), kind: 'read', mode: random.pick(['first', 'first', 'second', 'always']) };
+    if (roll < 5) return { id: id(), kind: 'check', mode: random.pick(['shutdown', 'discard']) };
+    if (roll < 6) return { id: id(), kind: 'io' };
+    return { id: id(), kind: 'children', mode: random.pick(['slow', 'busy']), read: 'states' };
+  }
+
   function statement(depth: number, isConcurrent: boolean): Statement {
     const block = (concurrent: boolean): Block => several(1, 2, () => statement(depth + 1, concurrent));
+    if (undo && random.next() < 0.35) return outsideOfSteps();
     const roll = random.between(depth < 3 && ids < 12 ? 0 : 7, 19);
     if (roll < 3) {
       const exit = random.pick(['continue', 'continue', 'rethrow', ...(isConcurrent ? [] : (['return', 'throw'] as const))] as const);
       return { id: id(), kind: 'try', exit, blocks: [block(isConcurrent), [step(), ...block(isConcurrent).slice(1)]] };
     }
+    if (undo && roll < 5) return { id: id(), kind: 'limited', blocks: several(2, 3, () => block(true)) };
     if (roll < 7) return { id: id(), kind: random.pick(['all', 'all', ...COMBINATORS]), blocks: several(2, 3, () => block(true)) };
     if (roll < 14) return { id: id(), kind: 'step', mode: random.pick(['ok', 'ok', 'flaky', 'deadline', 'broken', 'broken', 'broken']) };
     if (roll < 16)
@@ -45,6 +63,7 @@ export function generate(random: SeededRandom): Program {
   }
 
   const body = several(1, 3, () => statement(0, false));
+  if (undo) return { body: [step(), ...body, step()], hasAttempts: true, undo };
   // `ctx.version` rejects while a call is pending, which a combinator can leave behind.
   if (!has(body, COMBINATORS)) body.splice(random.between(0, body.length), 0, { id: id(), kind: 'version', version: 2 });
   // A step and a sleep at the end make a later delivery replay everything.

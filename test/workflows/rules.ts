@@ -1,4 +1,4 @@
-// The rules W1 to W5 of docs/reference/semantics.md, as checks of a run's events. Each yields a description of every violation.
+// The rules W1 to W6 of docs/reference/semantics.md, as checks of a run's events. Each yields a description of every violation.
 import { has, statementsOf, type Block, type Statement } from './program.js';
 import { INTERRUPTIONS, STEP_ATTEMPTS, type Run, type RunEvent } from './run.js';
 
@@ -125,8 +125,34 @@ const WITH_ATTEMPTS: Record<string, Rule> = {
   },
 };
 
+const WITH_UNDO: Record<string, Rule> = {
+  *'W6: a job is done or undone, never both'(run) {
+    const { events, job } = run;
+    const undo = events.findIndex(({ kind, id }) => kind === 'started' && id === 'undo');
+    const isUndone = eventsOf(run, 'succeeded').some(({ id }) => id === 'undo');
+    if (job.state !== 'done' && !isUndone && eventsOf(run, 'started').length > 0) yield `it is ${job.state}, and not undone`;
+    if (undo < 0) return;
+    if (job.state === 'done') yield 'it is done and undone';
+    const later = events.slice(undo);
+    for (const { kind, id } of later) if (['started', 'succeeded'].includes(kind) && id !== 'undo') yield `${id} ${kind} after the undo`;
+    // An operator who cancels only the parent lets its children continue.
+    if (eventsOf(run, 'cancelled').length > 0) return;
+    if (later.some(({ kind }) => kind === 'child succeeded')) yield 'a child succeeded after the undo';
+    if (job.childCounts?.open) yield 'a child is still open after the undo';
+  },
+
+  *'W6: a failed job cleans up without an operator, and knows the values of its steps'(run) {
+    if (run.program.undo !== 'cancelOnFailure') return;
+    const { epoch: first = Infinity } = eventsOf(run, 'cleaning')[0] ?? {};
+    for (const { value } of eventsOf(run, 'retried')) yield `it has died: ${String(value)}`;
+    if (eventsOf(run, 'entered').some(({ epoch }) => epoch >= first)) yield 'its handler has run again';
+    if (run.plan.length === 0) for (const { id, value } of eventsOf(run, 'stepValue')) if (value !== id) yield `the value of ${id} is lost`;
+  },
+};
+
 /** Returns the first violation of each rule, by the name of the rule. */
 export function violations(run: Run, undisturbed: Run): Map<string, string> {
-  const rules = Object.entries({ ...FOR_ALL, ...(run.program.hasAttempts && WITH_ATTEMPTS) });
+  // An error outside of a step is not saved, so a program with such errors need not take the same path in every delivery.
+  const rules = Object.entries({ ...FOR_ALL, ...(run.program.undo ? WITH_UNDO : run.program.hasAttempts && WITH_ATTEMPTS) });
   return new Map(rules.flatMap(([name, rule]) => [...rule(run, undisturbed)].slice(0, 1).map((problem) => [name, problem] as const)));
 }

@@ -14,6 +14,7 @@ export const INTERRUPTIONS = ['kill', 'shutdown', 'timeout', 'lostLease', 'outag
 export const DISTURBANCES = [...INTERRUPTIONS, 'deploy', 'children', 'cancel'] as const;
 export const STEP_ATTEMPTS = 2;
 const TIMEOUT_MS = 200_000;
+const BUSY_MS = 400;
 const LEASE_MS = 3_600_000;
 const CALLS = new Set<unknown>('enqueue extend ack nack release requeue save saved signal signals get'.split(' '));
 
@@ -77,9 +78,7 @@ export class Run {
     if (!this.site.storage) await this.#storage.open();
     const channel = this.site.inThread ? this.#serveThreads() : undefined;
     const registry = new HandlerRegistry();
-    registry.register('child', async ({ payload }) =>
-      payload === 'broken' && !this.#areChildrenRepaired ? Promise.reject(new Error('down')) : 1,
-    );
+    registry.register('child', ({ payload }) => this.#runChild(payload));
     const children = new WorkerPool(this.#storage, registry, { queues: { [`${id}-children`]: 4 }, clock: this.#clock, schedules: false });
     try {
       await this.#queue.enqueue({ id, queue: id, type: 'main', payload: this.program, maxAttempts: 4, backoff: { baseMs: 1, capMs: 1 } });
@@ -96,6 +95,13 @@ export class Run {
       if (!this.site.storage) await this.#storage.close();
     }
     return this;
+  }
+
+  async #runChild(mode: unknown): Promise<number> {
+    if (mode === 'broken' && !this.#areChildrenRepaired) throw new Error('down');
+    if (mode === 'busy') await new Promise<void>((resolve) => this.#clock.setTimer(BUSY_MS, resolve));
+    if (this.program.undo) this.events.push({ epoch: 0, kind: 'child succeeded' });
+    return 1;
   }
 
   async #operate(): Promise<void> {
@@ -128,10 +134,11 @@ export class Run {
   #startWorker(isOldCode: boolean): void {
     if (this.#isOver) return;
     const registry = new HandlerRegistry();
-    const cleansUp = this.plan.some(({ kind }) => kind === 'cancel');
+    const cancelOnFailure = this.program.undo === 'cancelOnFailure';
+    const cleansUp = cancelOnFailure || this.plan.some(({ kind }) => kind === 'cancel');
     const { handle, onCancel } = interpreter(() => (event) => this.#answer(event));
     const steps = this.program.hasAttempts ? { maxAttempts: STEP_ATTEMPTS, backoff: { delayMs: 20 } } : undefined;
-    const options = { queue: this.#id, steps, timeoutMs: TIMEOUT_MS, version: isOldCode ? undefined : 2 };
+    const options = { queue: this.#id, steps, cancelOnFailure, timeoutMs: TIMEOUT_MS, version: isOldCode ? undefined : 2 };
     if (this.site.inThread) registry.register('main', new URL(`interpreter.mjs${cleansUp ? '?onCancel' : ''}`, import.meta.url), options);
     else registry.register('main', handle, { ...options, onCancel: cleansUp ? onCancel : undefined });
     const clock = new StallingClock();
@@ -197,6 +204,11 @@ export class Run {
     this.events.push(kind === 'entered' ? { ...event, value: isOldCode ? 'old code' : undefined } : event);
     if (kind === 'entered' || kind === 'cleaning') return { isOldCode, passed: idsOf('received'), succeeded: idsOf('succeeded') };
     if (kind === 'io') return this.#latency(12);
+    if (kind === 'read') {
+      const reads = idsOf('read').filter((each) => each === id).length;
+      await this.#latency(12);
+      return value !== 'always' && reads !== (value === 'first' ? 1 : 2);
+    }
     if (kind !== 'started') return undefined;
     const statement = statementsOf(this.program.body).find((each) => each.id === id);
     const mode = statement?.kind === 'step' ? statement.mode : 'flaky';
@@ -232,6 +244,8 @@ export class Run {
         worker.clock.stall(LEASE_MS);
         return this.#revoke(worker);
       case 'children':
+        // A retry with the filter `parent` is how an operator insists on repeating work that was undone.
+        if (this.program.undo) return this.#queue.bulk('run', { parent: this.#id });
         this.#areChildrenRepaired = true;
         return Promise.all([this.#queue.bulk('retry', { parent: this.#id }), this.#queue.bulk('run', { parent: this.#id })]);
       case 'cancel':

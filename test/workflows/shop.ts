@@ -10,10 +10,29 @@ import { LATE_MS } from './mock-provider.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 
+const CHARGE = "await ctx.step('charge'";
+const SHIP = "await ctx.step('ship'";
+const SLEEP = 'await ctx.sleep(';
+const UNDO = "if (await step('stop-shipment'";
+
+/** The edits of the example for each way to undo. */
+const RECIPES = {
+  cancelOnFailure: Object.fromEntries([SHIP, SLEEP, UNDO].map((text) => [text, `await read(order); ${text}`])),
+  // The guide of version 0.6.0 taught this block. It must keep working as long as nothing fails outside of a step.
+  catch: {
+    [CHARGE]: `try { ${CHARGE}`,
+    [SLEEP]: `} catch (error) { await undo(order, { step: ctx.step, stepValue() {} }); throw error; } ${SLEEP}`,
+    'cancelOnFailure: true,': '',
+  },
+};
+
+export type Recipe = keyof typeof RECIPES;
+
 /** The example gets the test's storage, and a timeout that a late answer exceeds. */
-function guideExample(): string {
+function guideExample(recipe: Recipe): string {
   let code = /^```ts\n(.*?)^```$/ms.exec(readFileSync(join(ROOT, 'docs/guides/steps.md'), 'utf8'))![1]!;
-  for (const [text, replacement] of Object.entries({ 'createQueue({': 'createQueue({ ...options,', '10_000': String(LATE_MS - 100) })) {
+  const edits = { ...RECIPES[recipe], 'createQueue({': 'createQueue({ ...options,', '10_000': String(LATE_MS - 100) };
+  for (const [text, replacement] of Object.entries(edits)) {
     if (!code.includes(text)) throw new Error(`the example of the guide no longer contains ${text}`);
     code = code.replace(text, replacement);
   }
@@ -26,8 +45,8 @@ const COMMON = `
   process.on('SIGTERM', () => queue.close().then(() => process.exit()));`;
 
 const PROGRAMS = {
-  worker: `${COMMON}
-    for (const name of ['charge', 'ship', 'stopShipment', 'refundIfCharged', 'askForReview']) {
+  worker: (recipe: Recipe) => `${COMMON}
+    for (const name of ['read', 'charge', 'ship', 'stopShipment', 'refundIfCharged', 'askForReview']) {
       globalThis[name] = async (order, key, signal) => {
         const call = { name, order, key, pid: process.pid, sentAt: Number(process.hrtime.bigint() / 1000n) };
         const response = await fetch(providerUrl + '/' + encodeURIComponent(JSON.stringify(call)), { method: 'POST', signal });
@@ -35,9 +54,9 @@ const PROGRAMS = {
         return (await response.json()) ?? undefined;
       };
     }
-    ${guideExample()}
+    ${guideExample(recipe)}
     process.send(0);`,
-  web: `${COMMON}
+  web: () => `${COMMON}
     import { createServer } from 'node:http';
     import { json } from 'node:stream/consumers';
     import { createQueue } from 'orchd';
@@ -58,7 +77,10 @@ export class Shop {
   #webPort = 0;
   #crash: Error | undefined;
 
-  constructor(private readonly options: CreateQueueOptions & { providerUrl: string }) {}
+  constructor(
+    private readonly recipe: Recipe,
+    private readonly options: CreateQueueOptions & { providerUrl: string },
+  ) {}
 
   pids(role: Role): number[] {
     return [...this.#processes].flatMap(([pid, each]) => (each.role === role ? pid : []));
@@ -66,7 +88,7 @@ export class Shop {
 
   async start(role: Role): Promise<void> {
     // The package can import itself by name only from inside the workspace.
-    const child = spawn(process.execPath, ['--input-type=module', '--eval', PROGRAMS[role], JSON.stringify(this.options)], {
+    const child = spawn(process.execPath, ['--input-type=module', '--eval', PROGRAMS[role](this.recipe), JSON.stringify(this.options)], {
       cwd: ROOT,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
