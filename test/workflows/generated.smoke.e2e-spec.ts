@@ -16,6 +16,14 @@ const ship: Statement = { id: 'ship', kind: 'step', mode: 'ok' };
 const insure: Statement = { id: 'insure', kind: 'step', mode: 'broken' };
 const read: Statement = { id: 'address', kind: 'read', mode: 'first' };
 
+it('gives the clean-up its own attempts if an operator cancels the job in its last attempt', async () => {
+  const program: Program = { body: [ship, { ...read, mode: 'always' }], hasAttempts: true, undo: 'cancelOnFailure' };
+  const undisturbed = await new Run(program, [], {}).play();
+  for (let point = 1; point < undisturbed.points; point += 4) {
+    expect([...violations(await new Run(program, [{ kind: 'cancel', point }], {}).play(), undisturbed)]).toEqual([]);
+  }
+});
+
 it.each<[string, Block, string]>([
   ['a failing read', [read, ship], 'it is done and undone'],
   ['a limiter', [{ id: 'parcels', kind: 'limited', blocks: [[insure], [ship]] }], 'after the undo'],

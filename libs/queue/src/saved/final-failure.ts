@@ -5,7 +5,8 @@ import { RESERVED } from './reserved.js';
 import { firstSaved } from './saved-values.js';
 
 export interface FinalFailure {
-  readonly error: RecordedError;
+  /** Absent after any other cancellation, when the value only counts the attempts of the clean-up. */
+  readonly error?: RecordedError;
   /** Present once the descendants have finished. Any later child belongs to the clean-up. */
   readonly stopped?: true;
   /** How many attempts of the clean-up have failed. */

@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os';
 
 /** The fixed tuning of the worker pool. Values that users can change are in `pool-options.ts`. */
 export const POLICY = {
-  /** The clean-up of a job that `cancelOnFailure` has cancelled. */
+  /** The clean-up of a job whose handler has `cancelOnFailure`. */
   cleanUp: {
     /** With `maxAttempts: 1`, a single failed read would otherwise leave the work neither done nor undone. */
     minAttempts: 3,

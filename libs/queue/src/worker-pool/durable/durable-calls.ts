@@ -51,7 +51,7 @@ export class DurableCallHandler {
   readonly calls: Pick<ContextCallTable, keyof DurableCalls> = {
     listSteps: (delivery, { cursor }) => this.#listSteps(delivery, cursor),
     armCleanUp: (delivery, { cancelOnFailure }) => this.#armCleanUp(delivery, cancelOnFailure),
-    startCleanUp: (delivery) => this.#startCleanUp(delivery),
+    startCleanUp: (delivery, { cancelOnFailure }) => this.#startCleanUp(delivery, cancelOnFailure),
     startStep: (delivery, { name, timeoutMs, isNested }) => {
       delivery.times.stepStarted(name, isNested ? 0 : timeoutMs || Infinity);
       // A notice of the cancellation can be late, and no step may start once `cancel` has resolved (W5).
@@ -144,7 +144,7 @@ export class DurableCallHandler {
   async #resumeFailure(delivery: Delivery): Promise<void> {
     if (delivery.job.epoch === 1) return;
     delivery.failure = await this.#retrying(delivery, () => readFailure(this.storage, delivery.job.id));
-    if (!delivery.failure) return;
+    if (!delivery.failure?.error) return;
     assertActive(delivery);
     const error = new Error(delivery.failure.error.message);
     this.loop.suspend(delivery, { kind: 'threw', error });
@@ -152,14 +152,14 @@ export class DurableCallHandler {
   }
 
   /** After a failure, no descendant may still be doing the work that `onCancel` is about to undo. */
-  async #startCleanUp(delivery: Delivery): Promise<DurableCalls['startCleanUp']['result']> {
+  async #startCleanUp(delivery: Delivery, cancelOnFailure = false): Promise<DurableCalls['startCleanUp']['result']> {
     const { job } = delivery;
     await this.calls.actedOnChildren(delivery, {});
-    const failure = await this.#retrying(delivery, () => readFailure(this.storage, job.id));
+    const failure = (await this.#retrying(delivery, () => readFailure(this.storage, job.id))) ?? (cancelOnFailure ? {} : undefined);
     if (!failure) return { attempt: job.attempts + 1 };
     delivery.failure = failure;
-    if (!failure.stopped) {
-      if (await this.#waitForDescendants(delivery, failure)) return null;
+    if (failure.error && !failure.stopped) {
+      if (await this.#waitForDescendants(delivery, failure, failure.error.at)) return null;
       delivery.failure = { ...failure, stopped: true };
       await this.#save(delivery, RESERVED.failure, stringify(delivery.failure));
     }
@@ -167,7 +167,7 @@ export class DurableCallHandler {
   }
 
   /** Resolves with true if the job is now waiting. It frees its worker, which a descendant may need for its own clean-up. */
-  async #waitForDescendants(delivery: Delivery, failure: FinalFailure): Promise<boolean> {
+  async #waitForDescendants(delivery: Delivery, failure: FinalFailure, failedAt: number): Promise<boolean> {
     const onPage = (): void => {
       assertActive(delivery);
       delivery.heartbeat();
@@ -176,7 +176,7 @@ export class DurableCallHandler {
     if (open === null) return false;
     assertActive(delivery);
     const { minPollMs, maxPollMs } = POLICY.cleanUp;
-    const inMs = Math.min(Math.max(Math.ceil(delivery.times.now() - failure.error.at), minPollMs), maxPollMs);
+    const inMs = Math.min(Math.max(Math.ceil(delivery.times.now() - failedAt), minPollMs), maxPollMs);
     this.loop.suspend(delivery, { key: RESERVED.failure, text: stringify(failure), release: { inMs, forChildren: open === 'children' } });
     return true;
   }

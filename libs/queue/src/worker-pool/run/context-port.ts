@@ -83,7 +83,7 @@ export interface DurableCalls {
   /** Makes a later cancellation run `onCancel`. Rejects if the job has already been cancelled, or has failed for good. */
   armCleanUp: { argument: { cancelOnFailure?: boolean }; result: void };
   /** Precedes `onCancel`. The result is null if the job is now waiting for its descendants. */
-  startCleanUp: { argument: object; result: { failure?: RecordedError; attempt: number } | null };
+  startCleanUp: { argument: { cancelOnFailure?: boolean }; result: { failure?: RecordedError; attempt: number } | null };
   /** Rejects if another worker may have run the job since this delivery read its steps. */
   startStep: { argument: { name: string; timeoutMs: number; isNested: boolean }; result: void };
   /** Makes a cancellation wait for the next cursor, as it does for a running step. */

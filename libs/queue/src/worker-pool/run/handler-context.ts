@@ -42,7 +42,7 @@ export class DeliveryContext implements WorkflowContext {
 
   /** Resolves with the job as `onCancel` receives it. */
   async #startCleanUp(job: Job): Promise<Job> {
-    const start = await this.#port.call('startCleanUp', {});
+    const start = await this.#port.call('startCleanUp', { cancelOnFailure: this.#port.workflow.cancelOnFailure });
     if (start === null) throw new JobSuspended('(open descendants)');
     const { attempt, failure } = start;
     Object.assign(this, { attempt });

@@ -353,7 +353,7 @@ export class Settler {
     });
   }
 
-  /** A job that has failed may have no attempts left, so its clean-up counts its own. The nack applies after any other cancellation. */
+  /** A job that has failed may have no attempts left, so its clean-up counts its own. The nack applies without `cancelOnFailure`. */
   #failCleanUp(delivery: Delivery, error: JobError, thrown: unknown, nack: Settle): Settle {
     return deferred(nack, async () => {
       const failure = (delivery.failure ??= await readFailure(this.storage, delivery.job.id));
