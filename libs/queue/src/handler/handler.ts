@@ -122,6 +122,7 @@ export interface HandlerOptions {
   /**
    * Cleans up a job that fails for good as if it had been cancelled. The handler never runs again. The job's open descendants are cancelled, and
    * when they have finished, `onCancel` runs with the error in `job.failure`. The job emits `failed`, and finishes as `cancelled`.
+   * Any other cancellation of the job also cancels its open descendants, and waits for them before `onCancel`.
    *
    * The clean-up has `maxAttempts` attempts of its own, and at least 3. A job is dead instead if its clean-up fails for good, if its handler
    * was never called, if its payload is invalid, or if it loses its process more than `maxRequeues` times.

@@ -5,8 +5,10 @@ import { RESERVED } from './reserved.js';
 import { firstSaved } from './saved-values.js';
 
 export interface FinalFailure {
-  /** Absent after any other cancellation, when the value only counts the attempts of the clean-up. */
+  /** Absent after any other cancellation, when the value only records the progress of the clean-up. */
   readonly error?: RecordedError;
+  /** When the job started to wait for its descendants. The interval between its polls grows from then on. */
+  readonly since?: number;
   /** Present once the descendants have finished. Any later child belongs to the clean-up. */
   readonly stopped?: true;
   /** How many attempts of the clean-up have failed. */

@@ -105,6 +105,15 @@ it('waits for the running step of a child', async () => {
   expect(w.ran).toEqual(['ship', 'recall', 'refund failed']);
 });
 
+it('also stops its children before the clean-up of a cancellation', async () => {
+  w.f.registry.register('parcel', (_, ctx) => ctx.sleep('pack', HOUR).then(w.work('ship')), { onCancel: w.work('recall') });
+  await w.start((ctx) => ctx.children('ship', [{ type: 'parcel' }]), options);
+  await until(async () => (await w.f.queue.list({ state: 'delayed' })).jobs.length === 2, 'the tree');
+  await w.f.queue.cancel(w.id);
+  await w.finish();
+  expect(w.ran).toEqual(['recall', 'refund undefined']);
+});
+
 it.each([
   ['saving the failure', 'cancel'],
   ['cancelling the job', 'release'],

@@ -151,15 +151,15 @@ export class DurableCallHandler {
     throw error;
   }
 
-  /** After a failure, no descendant may still be doing the work that `onCancel` is about to undo. */
+  /** With `cancelOnFailure`, no descendant may still be doing the work that `onCancel` is about to undo. */
   async #startCleanUp(delivery: Delivery, cancelOnFailure = false): Promise<DurableCalls['startCleanUp']['result']> {
     const { job } = delivery;
     await this.calls.actedOnChildren(delivery, {});
     const failure = (await this.#retrying(delivery, () => readFailure(this.storage, job.id))) ?? (cancelOnFailure ? {} : undefined);
     if (!failure) return { attempt: job.attempts + 1 };
     delivery.failure = failure;
-    if (failure.error && !failure.stopped) {
-      if (await this.#waitForDescendants(delivery, failure, failure.error.at)) return null;
+    if (!failure.stopped) {
+      if (await this.#waitForDescendants(delivery, { since: delivery.times.now(), ...failure })) return null;
       delivery.failure = { ...failure, stopped: true };
       await this.#save(delivery, RESERVED.failure, stringify(delivery.failure));
     }
@@ -167,7 +167,7 @@ export class DurableCallHandler {
   }
 
   /** Resolves with true if the job is now waiting. It frees its worker, which a descendant may need for its own clean-up. */
-  async #waitForDescendants(delivery: Delivery, failure: FinalFailure, failedAt: number): Promise<boolean> {
+  async #waitForDescendants(delivery: Delivery, failure: FinalFailure & { since: number }): Promise<boolean> {
     const onPage = (): void => {
       assertActive(delivery);
       delivery.heartbeat();
@@ -176,7 +176,7 @@ export class DurableCallHandler {
     if (open === null) return false;
     assertActive(delivery);
     const { minPollMs, maxPollMs } = POLICY.cleanUp;
-    const inMs = Math.min(Math.max(Math.ceil(delivery.times.now() - failedAt), minPollMs), maxPollMs);
+    const inMs = Math.min(Math.max(Math.ceil(delivery.times.now() - failure.since), minPollMs), maxPollMs);
     this.loop.suspend(delivery, { key: RESERVED.failure, text: stringify(failure), release: { inMs, forChildren: open === 'children' } });
     return true;
   }
