@@ -93,7 +93,7 @@ describe('a token with only the scope work', () => {
       storage: 'remote',
       remoteUrl: api.url,
       remoteToken: 'the-secret-for-work',
-      log: { debug() {}, warn() {}, error() {} },
+      log: { debug: () => undefined, warn: () => undefined, error: () => undefined },
       handlers: {
         parcel: () => undefined,
         order: {

@@ -218,7 +218,9 @@ describePlaces('Moving and swapping', (places) => {
       const worker = await places.open(to);
       await heartbeat(worker, 600_000);
       let beat: Promise<unknown> = Promise.resolve();
-      const beating = setInterval(() => void (beat = beat.then(() => heartbeat(worker, 600_000))), 100);
+      const beating = setInterval(() => {
+        beat = beat.then(() => heartbeat(worker, 600_000));
+      }, 100);
       await expect(migrate({ from, to }).finally(() => clearInterval(beating))).rejects.toThrow("Stop the target's workers");
       await beat;
       expect(await (await siteOf(from)).marker()).toBeNull();

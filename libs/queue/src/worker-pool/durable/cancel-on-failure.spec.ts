@@ -156,7 +156,10 @@ it.each([{ onCancel: undefined }, { cancelOnFailure: 'yes' as never }])('rejects
 });
 
 it('works in the test queue', async () => {
-  const queue = await createTestQueue({ log: { debug() {}, warn() {}, error() {} }, handlers: { order: { ...options, handle: fail } } });
+  const queue = await createTestQueue({
+    log: { debug: () => undefined, warn: () => undefined, error: () => undefined },
+    handlers: { order: { ...options, handle: fail } },
+  });
   const { id } = await queue.enqueue({ type: 'order', removeOnDead: true });
   expect(await queue.runToCompletion(id).finally(() => queue.close())).toMatchObject({ state: 'cancelled', failure: noStock });
 });
