@@ -125,9 +125,9 @@ module.exports = {
     ),
     rule(
       'dashboard-knows-shapes',
-      'The dashboard runs in browsers, so it imports only types from the server code, except for safe-text.ts and problems/, which follow the same rule.',
-      { path: `${DASHBOARD}|${API}/problems/` },
-      { path: '^(apps/orchd|libs/[^/]+)/src/', pathNot: `${API}/(safe-text[.]ts$|problems/)`, dependencyTypesNot: ['type-only'] },
+      'The dashboard runs in browsers, so it imports only types from the server code, except for display/ and problems/, which follow the same rule.',
+      { path: `${DASHBOARD}|${API}/(display|problems)/` },
+      { path: '^(apps/orchd|libs/[^/]+)/src/', pathNot: `${API}/(display|problems)/`, dependencyTypesNot: ['type-only'] },
     ),
     rule(
       'through-the-front-door',

@@ -31,7 +31,7 @@ const common = {
     '^orchd/testing$': '<rootDir>/libs/queue/src/testing/standalone.ts',
     '^orchd/otel$': '<rootDir>/libs/queue/src/otel/index.ts',
     '^@orchd/api/problems$': '<rootDir>/libs/api/src/problems/index.ts',
-    '^@orchd/api/safe-text$': '<rootDir>/libs/api/src/safe-text.ts',
+    '^@orchd/api/display$': '<rootDir>/libs/api/src/display/index.ts',
     '^@?orchd/storage/testing$': '<rootDir>/libs/storage/src/testing/index.ts',
     '^@?orchd/storage/(core|internal|settings|wal-tools|migration)$': '<rootDir>/libs/storage/src/$1.ts',
     '^@?orchd/storage/(memory|wal|redis|postgres)$': '<rootDir>/libs/storage/src/adapters/$1/index.ts',

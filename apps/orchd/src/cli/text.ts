@@ -1,4 +1,4 @@
-import { escapeControls, maskText } from '@orchd/api/safe-text';
+import { escapeControls, maskText } from '@orchd/api/display';
 
 /** Escapes untrusted text so that it is safe to print on a terminal. */
 export function plain(text: string): string {

@@ -1,5 +1,5 @@
 import type { AcceptedJobDto, JobDto, JobRequestDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { maskJob } from '@orchd/api/display';
 import type { Command } from 'commander';
 import { UsageError } from '../cli/command-error.js';
 import { report, warn } from '../cli/output.js';

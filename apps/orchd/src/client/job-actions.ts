@@ -1,5 +1,5 @@
 import type { BulkQueryDto, BulkStepDto, JobDto, SkippedJobsDto } from '@orchd/api';
-import { isCleaningUp } from '@orchd/api/safe-text';
+import { isCleaningUp } from '@orchd/api/display';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { ProgressBar, report, warn } from '../cli/output.js';

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { AcceptedJobDto, AcceptedSignalDto, JobChangeDto, JobDto, JobPageDto, JobResultDto, SavedPageDto } from '@orchd/api';
 import type { TimelineDto, TimelineEntryDto } from '@orchd/api';
-import { repeatedStepsText } from '@orchd/api/safe-text';
+import { repeatedStepsText } from '@orchd/api/display';
 import { Option, type Command } from 'commander';
 import { CommandError, UsageError } from '../cli/command-error.js';
 import { report } from '../cli/output.js';

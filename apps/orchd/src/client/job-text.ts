@@ -1,5 +1,5 @@
 import type { ChildCountsDto, JobDto, ListedJobDto, TimelineEntryDto } from '@orchd/api';
-import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/safe-text';
+import { lockedFailureText, maskJob, NO_TIMEOUT_MS, noticeText, waitText } from '@orchd/api/display';
 import { bareText } from '@orchd/storage/settings';
 import { age, count, firstLine, metaPairs, plain, table } from '../cli/text.js';
 import { timelineText } from './timeline-text.js';

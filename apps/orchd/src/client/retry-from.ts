@@ -1,5 +1,5 @@
 import type { JobDto, RetryPreviewDto } from '@orchd/api';
-import { forgottenStepsText, noticeText } from '@orchd/api/safe-text';
+import { forgottenStepsText, noticeText } from '@orchd/api/display';
 import { CommandError } from '../cli/command-error.js';
 import { confirm } from '../cli/input.js';
 import { report } from '../cli/output.js';

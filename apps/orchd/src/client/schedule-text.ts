@@ -1,5 +1,5 @@
 import type { ListedScheduleDto, ScheduleDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { maskJob } from '@orchd/api/display';
 import { age, metaPairs, plain, table } from '../cli/text.js';
 
 export function scheduleTable(schedules: readonly ListedScheduleDto[]): string {

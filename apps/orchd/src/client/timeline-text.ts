@@ -1,5 +1,5 @@
 import type { JobDto, TimelineEntryDto } from '@orchd/api';
-import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/api/safe-text';
+import { childLabel, entryText, timelineScale, type TimelineSpan } from '@orchd/api/display';
 import { age, count, firstLine, plain, table } from '../cli/text.js';
 
 const BAR_WIDTH = 20;

@@ -1,5 +1,5 @@
 import type { ListedJobDto } from '@orchd/api';
-import { escapeControls, isCleaningUp } from '@orchd/api/safe-text';
+import { escapeControls, isCleaningUp } from '@orchd/api/display';
 import { html as litHtml, nothing, render, type TemplateResult } from 'lit-html';
 import { mayOperate } from '../data/api.js';
 import { dateTime, fromNow } from './format.js';

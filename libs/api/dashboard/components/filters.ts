@@ -1,4 +1,4 @@
-import { maskText } from '@orchd/api/safe-text';
+import { maskText } from '@orchd/api/display';
 import { listWith, type Address } from '../data/address.js';
 import { invalidField, openForm } from './form.js';
 import { dateTime } from './format.js';

@@ -1,6 +1,6 @@
 import type { ListedJobDto } from '@orchd/api';
 import { count } from '@orchd/api/problems';
-import { maskText } from '@orchd/api/safe-text';
+import { maskText } from '@orchd/api/display';
 
 export { bytes, clock, clockMinute, count, dateTime, duration, fromNow, jobs, roughly } from '@orchd/api/problems';
 

@@ -1,5 +1,5 @@
 import type { JobDto, ListedJobDto, QueueDto, StatsDto } from '@orchd/api';
-import { isCleaningUp } from '@orchd/api/safe-text';
+import { isCleaningUp } from '@orchd/api/display';
 
 export type State = JobDto['state'];
 

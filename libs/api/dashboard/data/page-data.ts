@@ -19,7 +19,7 @@ import type {
   TimelineDto,
   TimelineEntryDto,
 } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { maskJob } from '@orchd/api/display';
 import { ApiError, call, loadAccess, pathOf, type Query } from './api.js';
 import { isSameList, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';

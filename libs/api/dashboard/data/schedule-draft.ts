@@ -1,5 +1,5 @@
 import type { ScheduleDto, ScheduleRequestDto, ScheduleTimingDto } from '@orchd/api';
-import { escapeControls } from '@orchd/api/safe-text';
+import { escapeControls } from '@orchd/api/display';
 import { ApiError } from './api.js';
 
 /** The values of the schedule form's fields. */

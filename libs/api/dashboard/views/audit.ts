@@ -1,5 +1,5 @@
 import type { AuditEntryDto } from '@orchd/api';
-import { maskText, STEP_FIELDS } from '@orchd/api/safe-text';
+import { maskText, STEP_FIELDS } from '@orchd/api/display';
 import { linkTo } from '../data/address.js';
 import { html, mark, nothing, tableHead, type TemplateResult } from '../components/elements.js';
 import { count, dateTime } from '../components/format.js';

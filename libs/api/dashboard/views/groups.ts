@@ -1,5 +1,5 @@
 import type { GroupListDto, GroupStatusDto } from '@orchd/api';
-import { maskText } from '@orchd/api/safe-text';
+import { maskText } from '@orchd/api/display';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';

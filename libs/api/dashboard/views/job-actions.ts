@@ -1,5 +1,5 @@
 import type { ErrorGroupDto, JobDto } from '@orchd/api';
-import { isCleaningUp, maskText, noticeText } from '@orchd/api/safe-text';
+import { isCleaningUp, maskText, noticeText } from '@orchd/api/display';
 import { filtersOf, type Address } from '../data/address.js';
 import { call, failureText, pathOf, type Query } from '../data/api.js';
 import { actOn, actOnIds, actOnMatches, countMatches, skippedText, type Control, type Limits, type Skipped } from './bulk.js';

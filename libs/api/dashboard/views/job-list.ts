@@ -1,5 +1,5 @@
 import type { JobPageDto, ListedJobDto, StatsDto } from '@orchd/api';
-import { isCleaningUp, maskText, TRACE_ENTRIES, waitText } from '@orchd/api/safe-text';
+import { isCleaningUp, maskText, TRACE_ENTRIES, waitText } from '@orchd/api/display';
 import { repeat } from 'lit-html/directives/repeat.js';
 import {
   button,

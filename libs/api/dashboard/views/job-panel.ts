@@ -1,5 +1,5 @@
 import type { JobDto } from '@orchd/api';
-import { escapeControls, lockedFailureText, noticeText, waitText } from '@orchd/api/safe-text';
+import { escapeControls, lockedFailureText, noticeText, waitText } from '@orchd/api/display';
 import {
   actionButton,
   bar,

@@ -1,6 +1,6 @@
 // Repairs that go beyond a plain retry: editing a payload, starting over, cancelling a dead job, and retrying dead parents.
 import type { AcceptedJobDto, JobDto, RetryPreviewDto, SavedPageDto } from '@orchd/api';
-import { forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/safe-text';
+import { forgottenStepsText, maskJob, noticeText, repeatedStepsText, SKIP_DESCRIPTIONS } from '@orchd/api/display';
 import { askToRetryParents } from '../components/dialog.js';
 import { toast } from '../components/elements.js';
 import { invalidField, openForm, parseJson } from '../components/form.js';

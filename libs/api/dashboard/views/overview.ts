@@ -11,7 +11,7 @@ import {
   type Perform,
   type TemplateResult,
 } from '../components/elements.js';
-import { escapeControls, maskText } from '@orchd/api/safe-text';
+import { escapeControls, maskText } from '@orchd/api/display';
 import { linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { lastHour } from '../components/charts.js';

@@ -1,5 +1,5 @@
 import type { NextRunsDto, ScheduleDto } from '@orchd/api';
-import { maskJob } from '@orchd/api/safe-text';
+import { maskJob } from '@orchd/api/display';
 import { button, html, nothing, render, toast, type Content, type TemplateResult } from '../components/elements.js';
 import { ApiError, call, pathOf } from '../data/api.js';
 import { draftOf, payloadText, problemsOf, requestOf, timingOf, type Draft } from '../data/schedule-draft.js';

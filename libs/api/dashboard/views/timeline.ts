@@ -1,5 +1,5 @@
 import type { JobDto, TimelineChildDto, TimelineChildrenDto, TimelineEntryDto } from '@orchd/api';
-import { childLabel, entryText, timelineScale } from '@orchd/api/safe-text';
+import { childLabel, entryText, timelineScale } from '@orchd/api/display';
 import { actionButton, button, heading, html, icon, nothing, stateMark, toast } from '../components/elements.js';
 import type { Content, Perform, TemplateResult } from '../components/elements.js';
 import { openForm, parseJson } from '../components/form.js';

@@ -2,7 +2,7 @@ import { Injectable, Logger } from '@nestjs/common';
 import { InvalidArgumentError, OrchdError, StorageAdapter, type RecordChange } from '@orchd/storage/core';
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { escapeControls, maskMeta, STEP_FIELDS, TRACE_ENTRIES } from '../safe-text.js';
+import { escapeControls, maskMeta, STEP_FIELDS, TRACE_ENTRIES } from '../display/index.js';
 import { isJsonObject } from '../validation/check.js';
 import { KEPT_ENTRIES, type AuditedJobDto, type AuditEntryDto } from './access.dto.js';
 

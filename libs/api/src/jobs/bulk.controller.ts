@@ -7,7 +7,7 @@ import { BulkQueryDto } from './query.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { toJobFilter } from './job-search.js';
 import { Operation } from '../http/operation.js';
-import { SKIP_DESCRIPTIONS } from '../safe-text.js';
+import { SKIP_DESCRIPTIONS } from '../display/index.js';
 import { readQuery } from '../validation/dto-check.js';
 
 /** A step is short enough for any proxy and for a progress bar. */

@@ -3,7 +3,7 @@ import type { JobState } from '@orchd/storage/core';
 import type { JobPageDto, ListedJobDto } from './job.dto.js';
 import type { JobFilterQueryDto, ListJobsQueryDto } from './query.dto.js';
 import { invalidField } from '../http/http-problem.js';
-import { stepSummary } from '../safe-text.js';
+import { stepSummary } from '../display/index.js';
 import { toListedJobDto } from './job-responses.js';
 import type { WaitReasons } from './wait-reasons.js';
 

@@ -3,7 +3,7 @@ import { awaitsCrashTurn, lastFailure, type FleetProcess, type Job, type QueueOv
 import type { GroupHold } from '@orchd/storage/core';
 import leven from 'leven';
 import type { QueueDto } from '../queues/queue.dto.js';
-import { maskText, NO_TIMEOUT_MS } from '../safe-text.js';
+import { maskText, NO_TIMEOUT_MS } from '../display/index.js';
 import type { JobWaitDto, WaitCauseDto } from './job.dto.js';
 
 const MAX_TYPOS = 2;

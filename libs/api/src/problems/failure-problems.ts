@@ -1,5 +1,5 @@
 import type { ErrorGroupDto, FailingTypeDto } from '../monitoring/stats.dto.js';
-import { maskText } from '../safe-text.js';
+import { maskText } from '../display/index.js';
 import { clockMinute, count, duration, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 

@@ -1,7 +1,7 @@
 import type { QueueSettingsDto } from '../fleet/fleet.dto.js';
 import type { UnservedJobsDto } from '../monitoring/stats.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
-import { maskText } from '../safe-text.js';
+import { maskText } from '../display/index.js';
 import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';

@@ -1,4 +1,4 @@
-import { maskerFor } from '@orchd/api/safe-text';
+import { maskerFor } from '@orchd/api/display';
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { HttpHost } from '../../config/settings.js';

@@ -1,4 +1,4 @@
-import { escapeControls, maskJob, maskText } from './safe-text.js';
+import { escapeControls, maskJob, maskText } from './masking.js';
 
 describe('escapeControls', () => {
   it('escapes bidi controls and other invisible characters', () => {

@@ -1,0 +1,15 @@
+// Prepares jobs for display. The dashboard and the CLI both use this directory, so it imports only types from the rest of the server.
+export { STEP_FIELDS, TRACE_ENTRIES } from './hidden-fields.js';
+export {
+  forgottenStepsText,
+  isCleaningUp,
+  lockedFailureText,
+  NO_TIMEOUT_MS,
+  noticeText,
+  repeatedStepsText,
+  SKIP_DESCRIPTIONS,
+  waitText,
+} from './job-wording.js';
+export { escapeControls, maskerFor, maskJob, maskMeta, maskText } from './masking.js';
+export { timelineScale, type TimelineSpan } from './timeline-scale.js';
+export { childLabel, entryText, stepSummary } from './timeline-wording.js';

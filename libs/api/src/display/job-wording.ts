@@ -1,0 +1,93 @@
+import type { JobDto, JobWaitDto, ListedJobDto, SkippedJobsDto, WaitCauseDto } from '../jobs/job.dto.js';
+import type { TimelineEntryDto } from '../jobs/timeline.dto.js';
+import { escapeControls, maskText } from './masking.js';
+
+/** A parent without a timeout is stored with one of 100 years. */
+export const NO_TIMEOUT_MS = 50 * 365 * 86_400_000;
+const MAX_WAIT_LENGTH = 160;
+
+/** Shows why a job is not running, with credentials masked. With `fromNow`, it also shows when each wait finishes. */
+export function waitText(wait: JobWaitDto, fromNow?: (at: number) => string): string {
+  const sentence = ({ reason, message, until }: WaitCauseDto): string => {
+    const masked = maskText(message).replace(/\.$/, '');
+    const text = masked.length > MAX_WAIT_LENGTH ? `${masked.slice(0, MAX_WAIT_LENGTH).toWellFormed()}…` : masked;
+    const verb = reason === 'signal' || reason === 'children' ? 'times out' : 'continues';
+    return fromNow && until !== undefined ? `${text} (${reason === 'scheduled' ? 'due' : verb} ${fromNow(until)}).` : `${text}.`;
+  };
+  return wait.blocked_by ? `${sentence(wait)} ${sentence(wait.blocked_by)}` : sentence(wait);
+}
+
+export const SKIP_DESCRIPTIONS: Readonly<Record<SkippedJobsDto['reason'], string>> = {
+  payload_removed: 'whose payload was removed',
+  started_over: 'already started over',
+  parent_acted: 'whose parent has moved on',
+  cleaned_up: 'whose cancellation is final',
+  cleaning_up: 'already cleaning up',
+  waits_for_group: 'waiting for a slot in a group',
+  waits_for_children: 'waiting for children',
+  waits_for_signal: 'waiting for a signal',
+  sleeping: 'sleeping in a handler',
+  already_stopping: 'already asked to stop',
+  not_due: 'not due yet',
+  parent_remains: 'whose parent remains',
+  changed: 'that changed in the meantime',
+};
+
+export function isCleaningUp({ clean_up: cleanUp, state }: Pick<ListedJobDto, 'clean_up' | 'state'>): boolean {
+  return state !== 'dead' && (cleanUp === 'requested' || cleanUp === 'started');
+}
+
+const NOTICES = {
+  requested: 'The job was cancelled. It cleans up when its running steps have finished.',
+  started: 'The job was cancelled, and is cleaning up.',
+  done: 'The job has cleaned up, so it cannot be retried.',
+  skipped: 'The clean-up of the job was skipped. The job cannot be retried.',
+  started_over: 'This work was started over in a copy, so a retry could do it twice. Bulk retries skip this job.',
+  parent_acted: 'A parent has moved on without this job, so a retry could do work that was undone. Bulk retries skip this job.',
+  cleaned_up: undefined,
+};
+
+/** Explains a job's clean-up, or why it should not be retried. */
+export function noticeText({
+  state,
+  clean_up: cleanUp,
+  no_retry: noRetry,
+}: Pick<JobDto, 'state' | 'clean_up' | 'no_retry'>): string | undefined {
+  if (cleanUp)
+    return state === 'dead' ? 'The job was cancelled, and its clean-up has failed. A retry continues the clean-up.' : NOTICES[cleanUp];
+  return noRetry && NOTICES[noRetry.reason];
+}
+
+const MAX_STEPS_NAMED = 10;
+
+/** Lists the finished work that a copy of the job does not inherit. It is empty if there is none. */
+export function repeatedStepsText(timeline: readonly TimelineEntryDto[]): string {
+  const names = timeline
+    .filter(({ kind, status, name, children }) =>
+      kind === 'step' ? status === 'done' && !name!.startsWith('ctx.version(') : name && children?.done,
+    )
+    .map(({ name }) => `"${maskText(name!)}"`);
+  const more = names.length > MAX_STEPS_NAMED ? ` and ${names.length - MAX_STEPS_NAMED} more` : '';
+  return names.length === 0
+    ? ''
+    : `The copy repeats these finished steps if it reaches them: ${names.slice(0, MAX_STEPS_NAMED).join(', ')}${more}.`;
+}
+
+/** Explains why a retry cannot repair a dead job. Returns undefined unless the job has a locked failure. */
+export function lockedFailureText(job: {
+  state: string;
+  parent?: string | null;
+  clean_up?: string;
+  timeline: readonly TimelineEntryDto[];
+}): string | undefined {
+  const step = job.timeline.find(({ locked }) => locked);
+  if (job.state !== 'dead' || job.clean_up || step === undefined) return undefined;
+  const advice = job.parent ? 'Start its parent over' : 'Start the job over';
+  return `A retry does not run the step "${step.name}" again, because the job has already acted on its failure. ${advice} to repeat all steps.`;
+}
+
+/** Describes a retry from a step. The list is never shortened, because any of the steps could be a refund. */
+export function forgottenStepsText(names: readonly string[]): string {
+  const list = names.map((name) => `"${escapeControls(maskText(name))}"`).join(', ');
+  return `The job forgets these steps, and repeats them if it reaches them: ${list}. Their effects remain, so continue only if none of them has undone an earlier step.`;
+}

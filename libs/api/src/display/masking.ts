@@ -1,0 +1,133 @@
+import type { TimelineEntryDto } from '../jobs/timeline.dto.js';
+
+const MASK = '[secret]';
+
+/** Control, formatting and other invisible characters. Joiners and variation selectors are kept, because letters and emoji need them. */
+const INVISIBLE = /(?!\u200c|\u200d|\p{VS})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}]/gu;
+
+/** Replaces characters that are invisible, reorder text or control a terminal with an escape such as `\u{202e}`. */
+export function escapeControls(text: string, escape = (character: string) => `\\u{${character.codePointAt(0)!.toString(16)}}`): string {
+  return text.replace(INVISIBLE, escape);
+}
+
+/** Names of headers, query parameters and fields that hold credentials. It is tested against the name in snake case. */
+const SECRET_NAME =
+  /(^|_)(o?auth(orization|entication)?|pass|pwd|sig|jwt|session(id)?)(_|$)|cookie|secret|passw|credential|signature|(key|token)(_|$)/;
+/** Shorter values would also match ordinary words of a message. */
+const MIN_SECRET_LENGTH = 4;
+/** Bounds the work for a payload that has thousands of fields with secret names. */
+const MAX_SECRETS = 200;
+
+const URL_USER = /(:\/\/)([^\s/?#:]*)(?::([^\s/?#]*))?@/g;
+const PARAMETER = /(^|[?&#])([\w.%[\]-]{1,64})=([^\s&#"']+)/g;
+const HEADER = /\b((?:authorization|cookie|api[_-]?key|(?:auth|access)[_-]token)\\?["']?: ?\\?["']?)[^\r\n"'\\]+/gi;
+const AUTH_SCHEME = /\b(Bearer|Basic) (?![a-z]+(?![\w.~+/=-]))[\w.~+/=-]{6,}/g;
+
+function isSecretName(name: string): boolean {
+  const snakeCase = name.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/%5[BD]|[^a-z\d]/gi, '_');
+  return SECRET_NAME.test(snakeCase.toLowerCase()) && !/idempotency/i.test(name);
+}
+
+/** Masks what looks like a credential in any text: the password or an API key in a URL, or a header that an error message quotes. */
+export function maskText(text: string, mask = MASK): string {
+  return text
+    .replace(URL_USER, (_, scheme: string, user: string, password?: string) => `${scheme}${password ? `${user}:` : ''}${mask}@`)
+    .replace(PARAMETER, (all, before: string, name: string) => (before && isSecretName(name) ? `${before}${name}=${mask}` : all))
+    .replace(HEADER, `$1${mask}`)
+    .replace(AUTH_SCHEME, `$1 ${mask}`);
+}
+
+/** Masks the parts of a JSON value that have a secret name or look like a credential. */
+export function maskValue(value: unknown): unknown {
+  return mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskText(text)));
+}
+
+export function maskMeta(meta: Readonly<Record<string, string>>): Record<string, string> {
+  return maskValue(meta) as Record<string, string>;
+}
+
+/** Returns a function that masks the credentials of an HTTP request in any string that repeats them, as servers do in error responses. */
+export function maskerFor(request: unknown): (text: string) => string {
+  const secrets = [...new Set(findSecrets(request).flatMap((secret) => [secret, decoded(secret)]))]
+    .filter((secret) => secret.length >= MIN_SECRET_LENGTH && !/^(bearer|basic|token)$/i.test(secret))
+    .sort((a, b) => b.length - a.length)
+    .slice(0, MAX_SECRETS);
+  return (text) => maskText(secrets.reduce(maskSecret, text));
+}
+
+/** Leaves earlier masks intact, even if the secret is a part of the mask itself. */
+function maskSecret(text: string, secret: string): string {
+  const parts = text.split(MASK);
+  return parts.map((part) => part.replaceAll(secret, MASK)).join(MASK);
+}
+
+/** The fields of a job that can quote its request. */
+const QUOTING_FIELDS = ['error', 'earlier_errors', 'log', 'progress', 'result', 'group', 'unique', 'waiting', 'retrying'];
+
+/**
+ * Returns a copy of a job or a schedule, as the HTTP API returns it, with its credentials masked. Only the payload and result of the
+ * `http` type are masked, because orchd does not know what other payloads mean.
+ */
+export function maskJob<T extends { readonly type: string; readonly payload?: unknown }>(job: T): T {
+  const isHttp = job.type === 'http';
+  const mask = isHttp ? maskerFor(job.payload) : maskText;
+  const fields = Object.entries(job).map(([field, value]: [string, unknown]) => {
+    if (field === 'payload' && isHttp)
+      return [field, mapLeaves(value, (text, isSecret) => (isSecret ? MASK : maskPayloadText(text, mask)))];
+    if (field === 'timeline') return [field, (value as TimelineEntryDto[]).map((entry) => maskEntry(entry, mask))];
+    return [field, QUOTING_FIELDS.includes(field) && (isHttp || field !== 'result') ? mapLeaves(value, (text) => mask(text)) : value];
+  });
+  return Object.fromEntries(fields) as T;
+}
+
+function maskEntry(entry: TimelineEntryDto, mask: (text: string) => string): TimelineEntryDto {
+  const { name, error, value } = entry;
+  return { ...entry, name: name && mask(name), error: error && mask(error), value: mapLeaves(value, (text) => mask(text)) };
+}
+
+/** A form body starts with a parameter, which `maskText` does not expect. */
+function maskPayloadText(text: string, mask: (text: string) => string): string {
+  return mask(`?${text}`).slice(1);
+}
+
+function findSecrets(request: unknown): string[] {
+  const secrets: string[][] = [];
+  mapLeaves(request, (text, isSecret) => {
+    // A server may repeat only a part, such as the token after `Bearer` or one cookie.
+    if (isSecret) secrets.push([text, ...text.split(/[\s;,=:]+/)]);
+    for (const [, , user = '', password = ''] of text.matchAll(URL_USER)) secrets.push([password || user, basicAuth(user, password)]);
+    for (const [, , name = '', value = ''] of text.matchAll(PARAMETER)) if (isSecretName(name)) secrets.push([value]);
+    // A body may be JSON that is already serialized.
+    for (const [, name = '', value = ''] of text.matchAll(/"([\w-]{1,64})": ?"([^"]+)"/g)) if (isSecretName(name)) secrets.push([value]);
+    return text;
+  });
+  return secrets.flat();
+}
+
+/** Deeper values are replaced as a whole, so that a deeply nested payload cannot overflow the stack. */
+const MAX_DEPTH = 100;
+
+/** Copies a JSON value and maps its strings. `isSecret` is true below a secret name, where numbers are mapped too. */
+function mapLeaves(value: unknown, map: (text: string, isSecret: boolean) => string, isSecret = false, depth = 0): unknown {
+  if (typeof value === 'string' || (typeof value === 'number' && isSecret)) return map(String(value), isSecret);
+  if (typeof value !== 'object' || value === null) return value;
+  if (depth > MAX_DEPTH) return '…';
+  if (Array.isArray(value)) return value.map((item) => mapLeaves(item, map, isSecret, depth + 1));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, inner]) => [name, mapLeaves(inner, map, isSecret || isSecretName(name), depth + 1)]),
+  );
+}
+
+/** Returns the credentials of a URL as they appear in `Authorization: Basic`. */
+function basicAuth(user: string, password: string): string {
+  const bytes = new TextEncoder().encode(`${decoded(user)}:${decoded(password)}`);
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

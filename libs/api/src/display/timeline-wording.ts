@@ -1,0 +1,81 @@
+import type { JobWaitDto } from '../jobs/job.dto.js';
+import type { TimelineChildDto, TimelineEntryDto } from '../jobs/timeline.dto.js';
+import { maskText, maskValue } from './masking.js';
+
+/** Describes a value that a handler saved, in one line and with its credentials masked. */
+export function stepSummary(
+  step: { readonly kind: string; readonly value: unknown; readonly error?: string | null },
+  maxLength: number,
+): string {
+  const { kind, value, error } = step;
+  const { until, count = 0 } = Object(value) as { until?: number; count?: number };
+  // The `until` of children is left out, because it is 100 years ahead if they have no timeout.
+  if (kind === 'children') return `added ${count} ${count === 1 ? 'child' : 'children'}`;
+  if (kind === 'sleep') return `sleep until ${new Date(until ?? 0).toJSON()}`;
+  const masked = error == null ? maskValue(value) : maskText(error);
+  const summary = `${error == null ? '' : 'failed: '}${JSON.stringify(masked)}`;
+  return summary.length > maxLength ? `${summary.slice(0, maxLength - 1).toWellFormed()}…` : summary;
+}
+
+const REASONS = {
+  scheduled: 'Scheduled',
+  retry: 'Waiting to retry',
+  released: 'Rate limited or snoozed',
+  worker: 'Waiting for a worker',
+  group: 'Waiting for its group',
+  rate: "Waiting for its group's rate",
+  rate_limited: 'Its group is rate limited',
+  paused: 'Its group is paused',
+};
+const OUTCOMES: Partial<Record<TimelineEntryDto['status'], string>> = {
+  running: 'in progress',
+  failed: 'failed',
+  cancelled: 'cancelled',
+  timed_out: 'timed out',
+};
+
+/** Describes an entry of a timeline: its name, what it is and how it went, and its value with the credentials masked. */
+export function entryText(entry: TimelineEntryDto, waiting?: JobWaitDto): { title: string; what: string; detail: string } {
+  // The timeline only knows that the job is due, and not what holds it now.
+  const isHeld = waiting && entry.kind === 'queued' && entry.status === 'waiting';
+  const [title, what] = isHeld ? [maskText(waiting.message)] : entryName(entry);
+  const { value, omitted, status, attempt, max_attempts: maxAttempts } = entry;
+  const detail = omitted ? '(a large value)' : value == null ? '' : stepSummary({ kind: 'step', value }, Infinity);
+  const outcome = maxAttempts
+    ? `attempt ${attempt} of ${Math.max(attempt!, maxAttempts)} ${OUTCOMES[status] ?? (status === 'done' ? 'succeeded' : 'failed')}`
+    : OUTCOMES[status];
+  return { title, what: [what, entry.interrupted ? 'interrupted by a shutdown' : outcome].filter(Boolean).join(', '), detail };
+}
+
+function entryName({ kind, status, name, reason, attempt, signal, children, error }: TimelineEntryDto): [title: string, what?: string] {
+  switch (kind) {
+    case 'enqueued':
+      return ['Enqueued'];
+    case 'clean_up':
+      return [status === 'running' ? 'Cleaning up' : 'Clean-up', name];
+    case 'delayed':
+    case 'queued':
+      return [REASONS[reason!]];
+    case 'attempt':
+      if (error?.startsWith('expired: ')) return ['Expired'];
+      return [attempt === undefined ? 'An earlier attempt' : `Attempt ${attempt}`];
+    case 'received':
+      if (error !== undefined) return [`Signal ${signal}`, `received, skipped as invalid by ${name}`];
+      return [`Signal ${signal}`, status === 'not_taken' ? 'received, not taken' : `received, taken by ${name}`];
+    case 'signal':
+      return [name ?? signal!, name === signal ? 'wait for signal' : `wait for signal ${signal}`];
+    case 'children': {
+      const { open = 0, done = 0, dead = 0, cancelled = 0, partial } = children ?? {};
+      const [finished, total] = [done + dead + cancelled, done + dead + cancelled + open];
+      const progress = `${partial ? 'about ' : ''}${finished.toLocaleString('en-US')} of ${total.toLocaleString('en-US')}`;
+      return [name ?? 'Children', total === 0 ? 'no children' : `${progress} ${total === 1 ? 'child' : 'children'} finished`];
+    }
+    default:
+      return [name!, kind === 'cursor' ? 'ctx.save' : kind];
+  }
+}
+
+/** Names a child by its call, index and type, such as `pages[3] extract`. */
+export function childLabel({ name }: TimelineEntryDto, { id, index, type }: TimelineChildDto, shorten: (id: string) => string): string {
+  return `${index === null ? shorten(id) : `${name}[${index}]`} ${type ?? '(deleted)'}`;
+}
