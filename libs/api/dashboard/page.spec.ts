@@ -69,6 +69,8 @@ const facts = (change: {
   return {
     now: NOW,
     overdue: [],
+    activity: null,
+    groups: new Map(),
     processes: null,
     settings: null,
     active: [],

@@ -1,6 +1,6 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
-import type { QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
-import { allClear, crashes, findProblems, type Facts, type Problem } from '@orchd/api/problems';
+import type { GroupListDto, QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
+import { allClear, crashes, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -81,13 +81,11 @@ async function top({ service, answer, isJson }: ClientContext): Promise<void> {
         service.get<SchedulesDto>('/schedules', { overdue: 'true' }).catch(() => null),
         service.get<JobPageDto>('/jobs', { state: 'active', limit: '1000' }).catch(() => null),
       ]);
-      const lists = {
-        queues: all.queues,
-        settings: settings?.queues ?? null,
-        overdue: overdue?.schedules ?? [],
-        active: active?.jobs ?? [],
-      };
-      const facts: Facts = { now: Date.now(), stats, errors, processes, ...lists };
+      const groups = new Map<string, GroupListDto | string>();
+      for (const { queue } of mostParked(all.queues))
+        groups.set(queue, await service.get<GroupListDto>(`/queues/${encodeURIComponent(queue)}/groups`).catch(String));
+      const lists = { settings: settings?.queues ?? null, overdue: overdue?.schedules ?? [], active: active?.jobs ?? [] };
+      const facts: Facts = { now: Date.now(), stats, queues: all.queues, errors, processes, activity, groups, ...lists };
       const problems = findProblems(facts).map(({ title, error, text }) => ({ title, error, text }));
       const headlines = (problems.length > 0 ? problems : [allClear(facts)]).map(headline).join('');
       answer(

@@ -9,10 +9,8 @@ import type {
   JobPageDto,
   ListedJobDto,
   ListedScheduleDto,
-  ProcessDto,
   ProcessListDto,
   QueueListDto,
-  QueueSettingsDto,
   QueueSettingsListDto,
   SchedulesDto,
   StatsDto,
@@ -20,6 +18,7 @@ import type {
   TimelineEntryDto,
 } from '@orchd/api';
 import { maskJob } from '@orchd/api/display';
+import { mostParked, type Facts } from '@orchd/api/problems';
 import { ApiError, call, loadAccess, pathOf, type Query } from './api.js';
 import { isSameList, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';
@@ -27,23 +26,15 @@ import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 /** This is the largest page that the API returns. The Jobs view shows the rest. */
 const MAX_ACTIVE = 1000;
 const MAX_ERRORS = 20;
-const GROUPS = { listed: 100, onOverview: 5, overviewQueues: 3 };
+const GROUPS = { listed: 100, onOverview: 5 };
 const AUDIT_ENTRIES = { listed: 200, searched: 1000 };
 
 /** Everything that a view shows. A part that is null is unknown, because it is still loading or could not be loaded. */
-export interface PageData extends QueueListDto {
+export interface PageData extends Facts, Omit<QueueListDto, 'queues'> {
   /** The address that this data was loaded for. It keeps the page consistent while the next one loads. */
   readonly address: Address;
-  /** When the data arrived. */
-  readonly now: number;
   readonly access: AccessDto;
   readonly stats: StatsDto | null;
-  readonly processes: readonly ProcessDto[] | null;
-  readonly settings: readonly QueueSettingsDto[] | null;
-  readonly errors: ErrorsDto | null;
-  readonly activity: ActivityDto | null;
-  /** The largest groups of some queues, or the reason why they could not be loaded. */
-  readonly groups: ReadonlyMap<string, GroupListDto | string>;
   /** Running jobs, longest-running first. */
   readonly active: readonly ListedJobDto[];
   readonly found: Found;
@@ -118,25 +109,23 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
   await Promise.all([
     view === 'jobs' && findJobs(address, found, (step) => update(step ? { found: step } : {})),
     counted(getCached<QueueListDto>('queues', { states: 'all' })).then(async (list) => {
-      if (list && update(list) && view === 'overview') update({ groups: await loadGroups(mostParked(list), { limit: GROUPS.onOverview }) });
+      if (list && update(list) && view === 'overview')
+        update({ groups: await loadGroups(mostParked(list.queues), { limit: GROUPS.onOverview }) });
     }),
     view === 'groups' &&
-      loadGroups([address.queue ?? 'default'], { limit: GROUPS.listed, key: address.group }).then((groups) => update({ groups })),
+      loadGroups([{ queue: address.queue ?? 'default' }], { limit: GROUPS.listed, key: address.group }).then((groups) =>
+        update({ groups }),
+      ),
     optional(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS })).then(updateErrors),
     (view === 'overview' || view === 'queues' || view === 'groups') &&
       optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
   ]);
 }
 
-function mostParked({ queues }: QueueListDto): string[] {
-  const parked = queues.filter((queue) => queue.waiting_for_slot).sort((a, b) => b.waiting_for_slot! - a.waiting_for_slot!);
-  return parked.slice(0, GROUPS.overviewQueues).map(({ queue }) => queue);
-}
-
-async function loadGroups(queues: readonly string[], query: Query): Promise<PageData['groups']> {
+async function loadGroups(queues: readonly { queue: string }[], query: Query): Promise<PageData['groups']> {
   const reasonOf = (error: unknown) => (error instanceof ApiError ? error.message : 'orchd is not responding');
   const load = (queue: string) => call<GroupListDto>('GET', `${pathOf('queues', queue)}/groups`, query).catch(reasonOf);
-  return new Map(await Promise.all(queues.map(async (queue) => [queue, await load(queue)] as const)));
+  return new Map(await Promise.all(queues.map(async ({ queue }) => [queue, await load(queue)] as const)));
 }
 
 function chartedQueue({ view, queue }: Address): string | undefined {

@@ -6,11 +6,11 @@ import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
+import { Snapshot } from '../monitoring/snapshot.js';
 import { maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
 import { ActivityQueryDto, ListErrorsQueryDto, type ActivityDto, type ErrorsDto } from '../monitoring/stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
-import { listQueues } from '../queues/queue-list.js';
 import { SlotWaits } from '../queues/slot-waits.js';
 import { readQuery } from '../validation/dto-check.js';
 
@@ -49,7 +49,8 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   @NoStore()
   async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
-    const [dead, retries] = await Promise.all([this.dead.errors(maxStaleMs(http)), this.retrying.summary()]);
+    await this.queue.backlogRefresh.run();
+    const [dead, retries] = await Promise.all([this.dead.errors(new Snapshot(this.storage, maxStaleMs(http))), this.retrying.summary()]);
     return { ...dead, ...retries, errors: dead.errors.slice(0, limit), retrying: retries.retrying?.slice(0, limit) };
   }
 
@@ -82,8 +83,8 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   /** Workers report a wait only when they start a job, so jobs that are still waiting must be sampled. */
   async #sampleQueues(): Promise<void> {
     try {
-      const recent = await this.storage.recentCounts();
-      const queues = await this.slotWaits.addTo(await listQueues(this.storage, recent));
+      const snapshot = new Snapshot(this.storage);
+      const [recent, queues] = await Promise.all([snapshot.cached, this.slotWaits.queues(snapshot)]);
       if (recent?.counts !== null) this.#trend.add(queues, recent?.ageMs);
       for (const { queue, paused, oldest_at: readyAt, oldest_slot_wait_at: parkedAt } of queues) {
         const at = Math.min(readyAt ?? Infinity, parkedAt ?? Infinity);

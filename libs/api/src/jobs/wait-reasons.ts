@@ -2,8 +2,8 @@ import { Injectable } from '@nestjs/common';
 import { HandlerRegistry, QueueService, type Job, type UnservedJobs } from '@orchd/queue';
 import { LIMITS, StorageAdapter, type GroupHold } from '@orchd/storage/core';
 import { orElse } from '../http/or-else.js';
+import { Snapshot } from '../monitoring/snapshot.js';
 import { listQueues, withRateLimits } from '../queues/queue-list.js';
-import { withReadyTimes } from '../queues/ready-since.js';
 import type { JobWaitDto } from './job.dto.js';
 import { missingWorker, whyWaiting } from './why-waiting.js';
 
@@ -20,14 +20,8 @@ const UNSERVED_MS = 10_000;
 @Injectable()
 export class WaitReasons {
   readonly #fleet = this.#reused(() => Promise.all([this.queue.fleet.processes(), this.queue.fleet.orders()]));
-  readonly #queues = this.#reused(async () =>
-    withRateLimits(await listQueues(this.storage, await this.storage.recentCounts()), this.queue.fleet, this.storage),
-  );
-  readonly #backlog = this.#reused(
-    async () =>
-      withReadyTimes(this.storage, (await this.storage.recentCounts())?.backlog ?? (await this.storage.backlog({ sample: true }))),
-    UNSERVED_MS / 2,
-  );
+  readonly #queues = this.#reused(async () => withRateLimits(await listQueues(new Snapshot(this.storage)), this.queue.fleet, this.storage));
+  readonly #backlog = this.#reused(() => new Snapshot(this.storage).backlog(), UNSERVED_MS / 2);
 
   constructor(
     private readonly queue: QueueService,

@@ -1,10 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { QueueService } from '@orchd/queue';
-import { StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, type Cause } from './error-causes.js';
 import { RecentDeaths, type Death } from './recent-deaths.js';
-import { cachedCounts } from './stale-counts.js';
+import type { Snapshot } from './snapshot.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
 
 const HOUR_MS = 3_600_000;
@@ -13,32 +12,23 @@ const DAY_MS = 24 * HOUR_MS;
 /** Summarizes the errors of the jobs that died most recently. */
 @Injectable()
 export class DeadJobs {
-  readonly #errors = new CostlyAnswer(() => this.#scan());
+  readonly #errors = new CostlyAnswer(this.#scan.bind(this));
   readonly #deaths: RecentDeaths;
-  #count: number | undefined;
-  #isCountCached = false;
   #scannedCount: number | undefined;
 
-  constructor(
-    private readonly queue: QueueService,
-    private readonly storage: StorageAdapter,
-  ) {
+  constructor(queue: QueueService) {
     this.#deaths = new RecentDeaths(queue);
   }
 
-  /** @param maxAgeMs how old the count may be that reveals new dead jobs */
-  async errors(maxAgeMs: number): Promise<ErrorsDto> {
-    const recent = await cachedCounts(this.storage, maxAgeMs);
-    const dead = (recent ?? (await this.queue.stats())).counts?.dead;
-    this.#isCountCached = recent !== null && recent.ageMs > 0;
-    this.#count = dead;
-    return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead);
+  async errors(snapshot: Snapshot): Promise<ErrorsDto> {
+    const [dead, isCached] = [(await snapshot.counts())?.dead, Boolean((await snapshot.cached)?.ageMs)];
+    return dead === 0 ? { errors: [], last_hour: 0, looked_at: 0, has_more: false } : this.#errors.get(dead, dead, isCached);
   }
 
-  async #scan(): Promise<ErrorsDto> {
+  async #scan(counted: number | undefined, isCached: boolean): Promise<ErrorsDto> {
     // A cached count does not include the latest deaths, so it is compared with the list only once.
-    const count = this.#isCountCached && this.#count === this.#scannedCount ? undefined : this.#count;
-    this.#scannedCount = this.#count;
+    const count = isCached && counted === this.#scannedCount ? undefined : counted;
+    this.#scannedCount = counted;
     await this.#deaths.refresh(count);
     const { jobs: dead, hasMore } = this.#deaths;
     const errors = groupDeadJobs(dead, Date.now());

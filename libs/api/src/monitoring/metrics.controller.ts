@@ -6,10 +6,10 @@ import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
 import { RetryingJobs } from './retrying-jobs.js';
+import { Snapshot } from './snapshot.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
 import { WaitReasons } from '../jobs/wait-reasons.js';
-import { listQueues } from '../queues/queue-list.js';
 import { SlotWaits } from '../queues/slot-waits.js';
 
 const MS_PER_S = 1000;
@@ -120,20 +120,15 @@ export class MetricsController {
   @Header('content-type', Registry.PROMETHEUS_CONTENT_TYPE)
   async get(): Promise<string> {
     await this.queue.backlogRefresh.run();
-    const reading = this.storage.recentCounts();
+    const snapshot = new Snapshot(this.storage);
+    // Lower bounds would look like a backlog that has shrunk.
+    const listing = snapshot.cached.then((recent) => (recent?.counts === null ? [] : this.slotWaits.queues(snapshot)));
     const [cached, counts, queues, unserved, dead, retries, overdue, processes] = await Promise.all([
-      this.#read(reading, null),
-      this.#read(
-        reading.then((recent) => (recent ? recent.counts : this.storage.counts())),
-        null,
-      ),
-      this.#read(
-        // Lower bounds would look like a backlog that has shrunk.
-        reading.then(async (recent) => (recent?.counts === null ? [] : this.slotWaits.addTo(await listQueues(this.storage, recent)))),
-        [],
-      ),
+      this.#read(snapshot.cached, null),
+      this.#read(snapshot.counts(), null),
+      this.#read(listing, []),
       this.#read(this.waits.unserved({ sample: true }), []),
-      this.#read(this.dead.errors(Infinity), null),
+      this.#read(this.dead.errors(snapshot), null),
       this.retrying.promptSummary(),
       this.#read(this.queue.schedules.overdue(), []),
       this.#read(this.queue.fleet.processes(), null),

@@ -22,10 +22,9 @@ type Retries = Pick<ErrorsDto, 'retrying' | 'retrying_partial' | 'failing' | 'cr
 /** Finds the jobs that await a retry, and decides which types are failing. The dashboard, the CLI and the alerts all show this verdict. */
 @Injectable()
 export class RetryingJobs {
-  readonly #sample = new CostlyAnswer(() => this.#readSample());
+  readonly #sample = new CostlyAnswer(this.#readSample.bind(this));
   #quietUntilMs = -Infinity;
   #latest: Retries = {};
-  #runs: readonly RecentRuns[] = [];
 
   constructor(
     private readonly queue: QueueService,
@@ -33,9 +32,9 @@ export class RetryingJobs {
   ) {}
 
   async summary(): Promise<Retries> {
-    const runs = (this.#runs = await this.queue.fleet.recentRuns());
+    const runs = await this.queue.fleet.recentRuns();
     if (performance.now() < this.#quietUntilMs && runs.every(({ failed }) => failed === 0)) return {};
-    const { jobs, cancelled, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join());
+    const { jobs, cancelled, isPartial } = await this.#sample.get(runs.filter(isFailing).map(keyOf).sort().join(), runs);
     this.#quietUntilMs = jobs.length === 0 ? performance.now() + QUIET_MS : -Infinity;
     const retries = summarize(jobs.filter(failureOf), runs, isPartial);
     const { failing = [] } = retries;
@@ -53,7 +52,7 @@ export class RetryingJobs {
     return orElse(this.summary(), this.#latest, PROMPT_MS);
   }
 
-  async #readSample(): Promise<{ jobs: Job[]; cancelled: Job[]; isPartial: boolean }> {
+  async #readSample(runs: readonly RecentRuns[]): Promise<{ jobs: Job[]; cancelled: Job[]; isPartial: boolean }> {
     const found = new Map<string, Job>();
     const keep = (job: Job | null): void => {
       if (job?.finishedAt === null && (failureOf(job) || isCrashing(job))) found.set(job.id, job);
@@ -66,11 +65,11 @@ export class RetryingJobs {
       page.jobs.forEach(keep);
       return page.nextCursor !== null;
     };
-    const failing = this.#runs.filter(isFailing);
+    const failing = runs.filter(isFailing);
     const isPartial = await Promise.all(
       (['delayed', 'ready', 'active'] as const).map(async (state) => {
         if (!(await read(state, SAMPLE.always))) return false;
-        const kinds = groupsOf<Kind>([...failing, ...found.values(), ...this.#runs.filter(({ failed }) => failed > 0)], keyOf);
+        const kinds = groupsOf<Kind>([...failing, ...found.values(), ...runs.filter(({ failed }) => failed > 0)], keyOf);
         let hasMore = kinds.length > SAMPLE.types;
         for (const [kind] of kinds.slice(0, SAMPLE.types)) hasMore = (await read(state, SAMPLE.ofType, kind)) || hasMore;
         return hasMore;

@@ -1,5 +1,4 @@
 import { Header } from '@nestjs/common';
-import type { RecentCounts, StorageAdapter } from '@orchd/storage/core';
 import type { HttpRequest } from '../http/http-message.js';
 
 const MAX_STALE = /(?:^|,)\s*max-stale(?:="?(\d+)"?)?\s*(?:,|$)/i;
@@ -11,10 +10,4 @@ export const NoStore = (): MethodDecorator => Header('cache-control', 'no-store'
 export function maxStaleMs({ headers }: HttpRequest): number {
   const match = MAX_STALE.exec(headers['cache-control'] ?? '');
   return match ? 1000 * Number(match[1] ?? Infinity) : 0;
-}
-
-/** Resolves with the storage's cached counts, or with null if the caller has to count. */
-export async function cachedCounts(storage: StorageAdapter, maxAgeMs: number): Promise<RecentCounts | null> {
-  const recent = maxAgeMs > 0 ? await storage.recentCounts() : null;
-  return recent && recent.ageMs <= maxAgeMs ? recent : null;
 }

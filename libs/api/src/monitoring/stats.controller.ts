@@ -1,8 +1,9 @@
 import { Get, Req } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type UnservedJobs } from '@orchd/queue';
-import { StorageAdapter, type RecentCounts } from '@orchd/storage/core';
+import { StorageAdapter } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
-import { cachedCounts, maxStaleMs, NoStore } from './stale-counts.js';
+import { Snapshot } from './snapshot.js';
+import { maxStaleMs, NoStore } from './stale-counts.js';
 import type { StatsDto, UnservedJobsDto } from './stats.dto.js';
 import type { HttpRequest } from '../http/http-message.js';
 import { Operation } from '../http/operation.js';
@@ -29,14 +30,15 @@ export class StatsController {
   async get(@Req() http: HttpRequest): Promise<StatsDto> {
     await this.queue.backlogRefresh.run();
     const maxAgeMs = maxStaleMs(http);
-    const recent = await cachedCounts(this.storage, maxAgeMs);
+    const recent = await new Snapshot(this.storage, maxAgeMs).cached;
     const [stats, unserved] = await Promise.all([
       recent?.counts ? { ...this.queue.processStats(), counts: recent.counts } : this.queue.stats(),
       this.waits.unserved({ sample: maxAgeMs > 0 }),
     ]);
     const { counts, workers, submitted, retried, requeued, staleRejected } = this.remote.addTo(stats);
     const { ready, delayed, active, done, dead, cancelled } = counts;
-    const parked = delayed === 0 ? 0 : await this.#waitingForSlot(recent);
+    const queues = delayed === 0 || !this.storage.capabilities.groups ? [] : recent?.counts ? recent.queues : await this.queue.queues();
+    const parked = queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
     const { configured, healthy, busy, replaced, zombies, longestRunMs } = workers;
     const { kind, durability } = this.storage.capabilities;
     const { writable, figures } = this.storage.health();
@@ -71,12 +73,6 @@ export class StatsController {
       },
       uptime_s: Math.round(process.uptime() * MS_PER_S) / MS_PER_S,
     };
-  }
-
-  async #waitingForSlot(recent: RecentCounts | null): Promise<number> {
-    if (!this.storage.capabilities.groups) return 0;
-    const queues = recent?.counts ? recent.queues : await this.queue.queues();
-    return queues.reduce((sum, { waitingForSlot = 0 }) => sum + waitingForSlot, 0);
   }
 }
 

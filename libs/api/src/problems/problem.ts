@@ -1,6 +1,6 @@
 import type { ProcessDto, QueueSettingsDto } from '../fleet/fleet.dto.js';
 import type { ListedJobDto } from '../jobs/job.dto.js';
-import type { ErrorGroupDto, ErrorsDto, FailingTypeDto, StatsDto } from '../monitoring/stats.dto.js';
+import type { ActivityDto, ErrorGroupDto, ErrorsDto, FailingTypeDto, StatsDto } from '../monitoring/stats.dto.js';
 import type { GroupListDto } from '../queues/group.dto.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import type { ListedScheduleDto } from '../schedules/schedule.dto.js';
@@ -35,6 +35,9 @@ export interface Facts {
   readonly processes: readonly ProcessDto[] | null;
   readonly settings: readonly QueueSettingsDto[] | null;
   readonly active: readonly ListedJobDto[];
-  readonly groups?: ReadonlyMap<string, GroupListDto | string>;
+  /** The last hour of all queues. */
+  readonly activity: ActivityDto | null;
+  /** The largest groups of some queues, or the reason why they could not be loaded. */
+  readonly groups: ReadonlyMap<string, GroupListDto | string>;
   readonly overdue: readonly Pick<ListedScheduleDto, 'name' | 'type' | 'next_at'>[];
 }

@@ -92,6 +92,12 @@ export function waitingSince({ oldest_at: ready, oldest_slot_wait_at: parked }: 
   return parked === undefined ? ready : Math.min(parked, ready ?? parked);
 }
 
+/** Returns the queues in which the most jobs wait for a slot. By default, they are those whose groups the diagnosis needs. */
+export function mostParked(queues: readonly QueueDto[], max = 3): QueueDto[] {
+  const parked = queues.filter((queue) => queue.waiting_for_slot);
+  return parked.sort((a, b) => b.waiting_for_slot! - a.waiting_for_slot!).slice(0, max);
+}
+
 function areWaiting(waiting: number): string {
   return `${jobs(waiting)} ${waiting === 1 ? 'is' : 'are'} waiting`;
 }
@@ -133,7 +139,7 @@ const HOLD_ADVICE = {
 function heldByGroups(counts: QueueDto, { now, groups }: Facts): Problem | null {
   const { queue, active, waiting_for_slot: parked, oldest_slot_wait_at: oldest } = counts;
   if (!parked || oldest === undefined || now - oldest <= LATE_MS) return null;
-  const list = groups?.get(queue);
+  const list = groups.get(queue);
   const largest = typeof list === 'object' ? list.groups[0] : undefined;
   const waiting = `${areWaiting(parked)} for a slot, the oldest for ${duration(now - oldest)}.`;
   const problem = { tone: 'waiting', title: `Groups in ${queue} are falling behind`, queue, shows: 'slots' } as const;

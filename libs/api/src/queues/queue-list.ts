@@ -1,18 +1,16 @@
 import type { Fleet } from '@orchd/queue';
-import { noJobs, type JobCounts, type QueueStates, type RecentCounts, type StorageAdapter } from '@orchd/storage/core';
+import { noJobs, type JobCounts, type QueueStates, type StorageAdapter } from '@orchd/storage/core';
+import type { Snapshot } from '../monitoring/snapshot.js';
 import type { AllQueuesDto, QueueDto } from './queue.dto.js';
-import { withReadyTimes } from './ready-since.js';
 
 /** A pause and the heartbeat that reports it are separate writes, so their times differ slightly. */
 const SAME_PAUSE_MS = 2000;
 
 /** Lists the queues that are paused or have jobs that are ready, active or waiting for a slot, sorted by name. */
-export async function listQueues(storage: StorageAdapter, recent: RecentCounts | null): Promise<QueueDto[]> {
-  const [queues, backlogs] = recent
-    ? [recent.queues, recent.backlog]
-    : await Promise.all([storage.queues(), storage.backlog({ sample: true })]);
+export async function listQueues(snapshot: Snapshot): Promise<QueueDto[]> {
+  const [queues, backlogs] = await Promise.all([snapshot.queues(), snapshot.backlog()]);
   const oldest = new Map<string, number>();
-  for (const { queue, oldestAt } of withReadyTimes(storage, backlogs)) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Infinity));
+  for (const { queue, oldestAt } of backlogs) oldest.set(queue, Math.min(oldestAt, oldest.get(queue) ?? Infinity));
   return queues.map(({ queue, paused, pausedUntil, ready, active, waitingForSlot }) => ({
     queue,
     paused,

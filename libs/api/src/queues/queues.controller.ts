@@ -1,10 +1,11 @@
 import { Get, Inject, Logger, Optional, Post, Req } from '@nestjs/common';
 import { HandlerRegistry, QueueService, WorkerPool } from '@orchd/queue';
-import { StorageAdapter, type JobState, type RecentCounts } from '@orchd/storage/core';
+import { StorageAdapter, type JobState } from '@orchd/storage/core';
 import { ApiController } from '../http/api-controller.js';
 import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
-import { cachedCounts, maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
+import { Snapshot } from '../monitoring/snapshot.js';
+import { maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
 import type { QueueCountsDto } from '../jobs/job.dto.js';
 import {
   CountsQueryDto,
@@ -44,12 +45,14 @@ export class QueuesController {
   @NoStore()
   async list(@Req() http: HttpRequest): Promise<QueueListDto> {
     await this.queue.backlogRefresh.run();
-    if (readQuery(ListQueuesQueryDto, http).states === undefined) return { queues: await this.#busyQueues(null) };
-    const recent = await cachedCounts(this.storage, maxStaleMs(http));
+    const withLimits = (queues: QueueDto[]) => withRateLimits(queues, this.queue.fleet, this.storage);
+    const hasStates = readQuery(ListQueuesQueryDto, http).states !== undefined;
+    const snapshot = new Snapshot(this.storage, hasStates ? maxStaleMs(http) : 0);
+    if (!hasStates) return { queues: await listQueues(snapshot).then(withLimits) };
+    const recent = await snapshot.cached;
     // The dead count is the cache key, because it must not lag during an incident.
     const allStates = recent?.states ?? this.storage.counts().then(({ dead }) => this.#states.get(dead));
-    const busy = this.#busyQueues(recent).then((queues) => this.slotWaits.addTo(queues));
-    const all = withAllStates(...(await Promise.all([busy, allStates])));
+    const all = withAllStates(...(await Promise.all([this.slotWaits.queues(snapshot).then(withLimits), allStates])));
     return recent ? { ...all, partial: recent.states.partial, counts_age_ms: recent.ageMs || undefined } : all;
   }
 
@@ -78,8 +81,7 @@ export class QueuesController {
       `the queue '${queue}' is paused${forMs === undefined ? '' : ` for ${forMs} ms`}${known ? '' : ', but it has no jobs, workers or schedule'}`,
     );
     // An earlier pause may last longer than this one.
-    const read = async () => (await this.storage.recentCounts())?.queues ?? this.queue.queues();
-    const queues = forMs === undefined ? [] : await orElse(read(), [], LOOKUP_MS);
+    const queues = forMs === undefined ? [] : await orElse(new Snapshot(this.storage).queues(), [], LOOKUP_MS);
     return { queue, paused: true, known, paused_until: queues.find((counts) => counts.queue === queue)?.pausedUntil };
   }
 
@@ -90,10 +92,6 @@ export class QueuesController {
     await this.queue.resume(queue);
     this.#log.log(`the queue '${queue}' is resumed`);
     return { queue, paused: false };
-  }
-
-  async #busyQueues(recent: RecentCounts | null): Promise<QueueDto[]> {
-    return withRateLimits(await listQueues(this.storage, recent), this.queue.fleet, this.storage);
   }
 
   /** Checks whether anything other than the pause uses this name, which may be a typo. */

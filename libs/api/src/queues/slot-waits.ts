@@ -1,6 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { LIMITS, StorageAdapter } from '@orchd/storage/core';
 import { CostlyAnswer } from '../monitoring/costly-answer.js';
+import type { Snapshot } from '../monitoring/snapshot.js';
+import { mostParked } from '../problems/index.js';
+import { listQueues } from './queue-list.js';
 import type { QueueDto } from './queue.dto.js';
 
 const MAX_QUEUES = 20;
@@ -16,30 +19,26 @@ const PATIENCE_MS = 100;
  */
 @Injectable()
 export class SlotWaits {
-  readonly #oldest = new CostlyAnswer(() => this.#sample());
+  readonly #oldest = new CostlyAnswer(this.#sample.bind(this));
 
   constructor(private readonly storage: StorageAdapter) {}
 
-  async addTo(queues: readonly QueueDto[]): Promise<readonly QueueDto[]> {
+  async queues(snapshot: Snapshot): Promise<QueueDto[]> {
+    const queues = await listQueues(snapshot);
     if (!queues.some((queue) => queue.waiting_for_slot)) return queues;
-    const oldest = await this.#oldest.get();
+    const oldest = await this.#oldest.get(undefined, queues);
     return queues.map((queue) => {
       const at = queue.waiting_for_slot ? oldest.get(queue.queue) : undefined;
       return at === undefined ? queue : { ...queue, oldest_slot_wait_at: at };
     });
   }
 
-  async #sample(): Promise<ReadonlyMap<string, number | undefined>> {
-    const longest = ((await this.storage.recentCounts())?.queues ?? (await this.storage.queues()))
-      .filter(({ waitingForSlot }) => waitingForSlot)
-      .sort((a, b) => b.waitingForSlot! - a.waitingForSlot!)
-      .slice(0, MAX_QUEUES);
-    return new Map(
-      await Promise.all(longest.map(async ({ queue, waitingForSlot }) => [queue, await this.#oldestIn(queue, waitingForSlot!)] as const)),
-    );
+  async #sample(queues: readonly QueueDto[]): Promise<ReadonlyMap<string, number | undefined>> {
+    const longest = mostParked(queues, MAX_QUEUES);
+    return new Map(await Promise.all(longest.map(async (counts) => [counts.queue, await this.#oldestIn(counts)] as const)));
   }
 
-  async #oldestIn(queue: string, jobs: number): Promise<number | undefined> {
+  async #oldestIn({ queue, waiting_for_slot: jobs = 0 }: QueueDto): Promise<number | undefined> {
     if (jobs <= FEW_JOBS && this.storage.capabilities.groupHolds) {
       const { groups } = await this.storage.groups(queue, { limit: LIMITS.groups });
       return earliest(groups.flatMap(({ oldestAt }) => oldestAt ?? []));
