@@ -136,6 +136,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['fleet.resetQueue', NOTHING, ({ queue }) => queue.fleet.resetQueue('own')],
   ['fleet.recentRuns', NOTHING, ({ queue }) => queue.fleet.recentRuns()],
   ['fleet.activity', NOTHING, ({ queue }) => queue.fleet.activity()],
+  ['fleet.activity, a week', NOTHING, ({ queue }) => queue.fleet.activity(undefined, { range: 'week' })],
 
   ['GET /jobs', NOTHING, get('/jobs?limit=5')],
   ['GET /jobs?state=active', NOTHING, get('/jobs?state=active&limit=1000')],
@@ -157,6 +158,8 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['GET /stats, cached', MONITORING, get('/stats', CACHED)],
   ['GET /metrics', QUEUES, get('/metrics')],
   ['GET /activity', QUEUES, get('/activity')],
+  ['GET /activity?range=day', QUEUES, get('/activity?range=day')],
+  ['GET /activity?range=week', QUEUES, get('/activity?range=week')],
   // This and /metrics also sample the waiting jobs, within a time limit. Without failures, they do so every 15 seconds.
   ['GET /errors', { ...TOTALS, ...EXACT }, get('/errors')],
   ['GET /errors, cached', MONITORING, get('/errors', CACHED)],

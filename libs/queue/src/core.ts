@@ -19,7 +19,7 @@ export type { GroupHold, GroupHoldReason, GroupList, GroupQuery, GroupRate, Grou
 export type { UniqueKey, UniqueRequest, UniqueUntil } from '@orchd/storage/core';
 export { retryAfterMs, type ResponseWithHeaders } from './backoff/retry-after.js';
 export type { BackoffFunction, BackoffOptions } from './backoff/retry-delay.js';
-export type { FleetActivity, TypeFigures } from './fleet/activity.js';
+export type { ActivityOptions, FleetActivity, TypeFigures } from './fleet/activity.js';
 export type { Fleet, OwnSettings, QueueSettings } from './fleet/fleet.js';
 export type { FleetProcess, ProcessState, ProcessStatus, RunningJob } from './fleet/process.js';
 export type { RecentRuns } from './fleet/recent-runs.js';

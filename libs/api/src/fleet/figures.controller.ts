@@ -54,19 +54,25 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     return { ...dead, ...retries, errors: dead.errors.slice(0, limit), retrying: retries.retrying?.slice(0, limit) };
   }
 
-  /** Get the activity of all processes in the last hour. The figures are at most 10 seconds old. */
+  /** Get the activity of all processes in the last hour, day or week. The figures are at most 10 seconds old. */
   @Get('activity')
-  @Operation({ id: 'getActivity', scope: 'read', query: ActivityQueryDto, responses: { 200: 'The activity in each minute.' } })
+  @Operation({ id: 'getActivity', scope: 'read', query: ActivityQueryDto, responses: { 200: 'The activity in each period.' } })
   async activity(@Req() http: HttpRequest): Promise<ActivityDto> {
-    const { queue } = readQuery(ActivityQueryDto, http);
+    const { queue, ...options } = readQuery(ActivityQueryDto, http);
     await this.#sampleQueues();
-    const { from, done, died, longestWaitMs, known, types, finishedPerMinute, rateLimitedMs } = await this.queue.fleet.activity(queue);
+    const activity = await this.queue.fleet.activity(queue, options);
+    const { from, done, died, longestWaitMs, known, types, finishedPerMinute, rateLimitedMs } = activity;
     return {
       process: this.storage.capabilities.records ? 'fleet' : this.#process,
       from,
+      period_ms: activity.periodMs,
       done,
+      failed: activity.failed,
       died,
       longest_wait_ms: longestWaitMs,
+      p50_ms: activity.p50Ms,
+      p95_ms: activity.p95Ms,
+      starts: activity.starts,
       known,
       queues: this.#trend.rates(finishedPerMinute).filter((rates) => rates.queue === (queue ?? rates.queue)),
       rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,

@@ -1,7 +1,7 @@
 /* eslint-disable @typescript-eslint/consistent-type-definitions -- Unlike an interface, an alias is assignable to Record<string, unknown>. */
 import type { UnservedJobs } from '@orchd/queue';
 import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
-import { IsString } from 'class-validator';
+import { IsIn, IsString } from 'class-validator';
 import type { Float } from '../http/operation.js';
 import { IsInteger } from '../validation/dto-check.js';
 
@@ -194,14 +194,14 @@ export interface QueueRatesDto {
   readonly empty_in_ms: number | null;
 }
 
-/** How long rate limits of other services made a queue's jobs wait in the last hour. */
+/** How long rate limits of other services made a queue's jobs wait in the range. */
 export interface RateLimitedTimeDto {
   readonly queue: string;
   /** The sum of the waits that handlers requested. Waits that overlap are all counted. */
   readonly total_ms: number;
 }
 
-/** The runs of one job type in the last hour, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
+/** The runs of one job type in the range, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
 export interface TypeFiguresDto {
   readonly type: string;
   readonly runs: number;
@@ -213,19 +213,29 @@ export interface TypeFiguresDto {
   readonly p95_ms: number;
 }
 
-/** What the workers of all processes did in the last hour. Each series has 60 entries, and the last entry is the current minute. */
+/** What the workers of all processes did in a range of time. Each series has one entry for each period, and the last is the current period. */
 export interface ActivityDto {
   /** It is `fleet`, unless the storage cannot share figures. It then identifies the process that responded, whose figures these are. */
   readonly process: string;
-  /** The start of the first minute, in epoch ms. */
+  /** The start of the first period, in epoch ms. */
   readonly from: number;
-  /** How many jobs succeeded in each minute. */
+  /** The length of a period. An hour has 60 periods of a minute, a day has 96 of 15 minutes, and a week has 168 of an hour. */
+  readonly period_ms?: number;
+  /** How many jobs succeeded in each period. */
   readonly done: number[];
-  /** How many jobs died in each minute. */
+  /** How many runs failed, hung or timed out in each period. */
+  readonly failed?: number[];
+  /** How many jobs died in each period. */
   readonly died: number[];
-  /** The longest time that a ready job had waited in each minute. */
+  /** The longest time that a ready job had waited in each period. */
   readonly longest_wait_ms: number[];
-  /** Whether a process with workers reported on each minute. If not, the minute's counts are unknown rather than zero. */
+  /** The median run time in each period, rounded up to 1, 2 or 5 times a power of ten. It is null for a period without runs. */
+  readonly p50_ms?: (number | null)[];
+  /** The 95th percentile of the run time in each period, in the same form. */
+  readonly p95_ms?: (number | null)[];
+  /** How many processes started their workers in each period. `queue` and `type` do not affect it. */
+  readonly starts?: number[];
+  /** Whether a process with workers reported on each period. If not, the period's counts are unknown rather than zero. */
   readonly known?: boolean[];
   /** The queues that have waiting, running or recently finished jobs, sorted by name. */
   readonly queues?: readonly QueueRatesDto[];
@@ -247,4 +257,12 @@ export class ActivityQueryDto {
   /** The queue to report on. Default: all queues combined. */
   @IsString()
   readonly queue?: string;
+
+  /** The job type to report on. It does not affect `queues`. Default: all types combined. */
+  @IsString()
+  readonly type?: string;
+
+  /** How far back the figures go. Default: `hour`. */
+  @IsIn(['hour', 'day', 'week'])
+  readonly range?: 'hour' | 'day' | 'week';
 }

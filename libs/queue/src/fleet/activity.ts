@@ -1,9 +1,27 @@
-import type { Clock, StorageAdapter } from '@orchd/storage/core';
-import { MINUTE_MS, MINUTES, namePrefix, percentileMs, type FigurePart, type FigureRecorder, type FigureRow } from './figure-recorder.js';
+import { InvalidArgumentError, type Clock, type StorageAdapter } from '@orchd/storage/core';
+import {
+  emptyRow,
+  MINUTE_MS,
+  MINUTES,
+  namePrefix,
+  percentileMs,
+  type FigurePart,
+  type FigureRecorder,
+  type FigureRow,
+} from './figure-recorder.js';
+import { addRow, countRuns, isPart, periodStart, RANGES, readCopies, readPeriods, type LongRange, type Period } from './history-records.js';
 import { recentRuns, type RecentRuns } from './recent-runs.js';
 import { KINDS, readRecords } from './records.js';
 
-/** The runs of one job type in the last hour, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
+/** Selects the figures that `fleet.activity` reports. */
+export interface ActivityOptions {
+  /** An `hour` has 60 periods of a minute, a `day` has 96 of 15 minutes, and a `week` has 168 of an hour. Defaults to `hour`. */
+  readonly range?: 'hour' | 'day' | 'week';
+  /** The job type to report on. Defaults to all types combined. */
+  readonly type?: string;
+}
+
+/** The runs of one job type in the range, including those that stopped at a wait. Snoozed and cancelled runs are not counted. */
 export interface TypeFigures {
   readonly type: string;
   readonly runs: number;
@@ -15,16 +33,26 @@ export interface TypeFigures {
   readonly p95Ms: number;
 }
 
-/** What all processes did in the last hour. Each array has 60 entries, and the last entry is the current minute. */
+/** What all processes did in a range of time. Each series has one entry for each period, and the last entry is the current period. */
 export interface FleetActivity {
-  /** The start of the first minute, in epoch milliseconds. */
+  /** The start of the first period, in epoch milliseconds. */
   readonly from: number;
-  /** Whether any process with workers reported on the minute. If not, its counts are unknown rather than zero. */
+  /** The length of a period. */
+  readonly periodMs?: number;
+  /** Whether any process with workers reported on the period. If not, its counts are unknown rather than zero. */
   readonly known: boolean[];
   readonly done: number[];
   readonly died: number[];
   /** The longest time that a ready job had waited. */
   readonly longestWaitMs: number[];
+  /** How many runs failed, hung or timed out. */
+  readonly failed?: number[];
+  /** The median run time, rounded up to 1, 2 or 5 times a power of ten. It is null for a period without runs. */
+  readonly p50Ms?: (number | null)[];
+  /** The 95th percentile of the run time, in the same form. */
+  readonly p95Ms?: (number | null)[];
+  /** How many processes started their workers, whichever queues and types they serve. */
+  readonly starts?: number[];
   /** Sorted by their number of runs, highest first. */
   readonly types: TypeFigures[];
   /** How many jobs of each queue were done or died per minute, since the start of the previous minute. It is null if that is unknown. */
@@ -39,8 +67,15 @@ const FRESH_MS = 1000;
 const FULL_READ_MS = 5 * MINUTE_MS;
 const RECENT_MINUTES = 2;
 
+interface History {
+  readonly readMs: number;
+  readonly copies: ReadonlyMap<string, FigurePart>;
+  readonly sums: readonly Period[];
+}
+
 /** Adds up the figures that all processes have stored. */
 export class ActivityReader {
+  readonly #histories = new Map<LongRange, History>();
   #parts = new Map<string, FigurePart>();
   #reading: Promise<void> | null = null;
   #readMs = -Infinity;
@@ -53,12 +88,36 @@ export class ActivityReader {
     private readonly own: FigureRecorder,
   ) {}
 
-  async read(onlyQueue?: string): Promise<FleetActivity> {
-    return summarize(await this.#current(), this.clock.wallMs(), onlyQueue);
+  async read(queue?: string, { range = 'hour', type }: ActivityOptions = {}): Promise<FleetActivity> {
+    if (!Object.hasOwn(RANGES, range)) throw new InvalidArgumentError('range', 'must be hour, day or week');
+    if (type !== undefined && typeof type !== 'string') throw new InvalidArgumentError('type', 'must be a string');
+    const recent = await this.#current();
+    const parts = range === 'hour' ? recent : await this.#withHistory(range);
+    const now = this.clock.wallMs();
+    const isOfQueue = (row: FigureRow): boolean => queue === undefined || row.queue === queue;
+    return {
+      ...summarize(parts, now, range, (row) => isOfQueue(row) && (type === undefined || row.type === type)),
+      finishedPerMinute: finishedPerMinute(recent, now, isOfQueue),
+    };
   }
 
   async recentRuns(): Promise<RecentRuns[]> {
     return recentRuns(await this.#current(), this.clock.wallMs());
+  }
+
+  /** Returns the stored sums, and the figures that they do not include. Those figures also make up for the age of the cached sums. */
+  async #withHistory(range: LongRange): Promise<FigurePart[]> {
+    const readMs = this.clock.monoMs();
+    let history = this.#histories.get(range);
+    if (history === undefined || readMs - history.readMs >= MINUTE_MS) {
+      // A copy is deleted after it was added to the sums, so this order cannot miss it.
+      const copies = await readCopies(this.storage);
+      const sums = Array.from((await readPeriods(this.storage, range)).values(), ({ value }) => value);
+      this.#histories.set(range, (history = { readMs, copies, sums }));
+    }
+    const through = new Map(history.sums.map((sum) => [sum.minute, sum.through]));
+    const figures = [...new Map([...history.copies, ...this.#parts]).values()];
+    return [...history.sums, ...figures.filter(({ minute }) => minute > (through.get(periodStart(range, minute)) ?? -1))];
   }
 
   async #current(): Promise<FigurePart[]> {
@@ -74,50 +133,65 @@ export class ActivityReader {
     const after = namePrefix(isFull ? minute - MINUTES : this.#readMinute - RECENT_MINUTES);
     const records = await readRecords<FigurePart>(this.storage, KINDS.figures, after);
     if (isFull) [this.#parts, this.#fullReadMs] = [new Map<string, FigurePart>(), nowMs];
-    for (const { name, value } of records) if (Array.isArray(value.rows)) this.#parts.set(name, value);
+    for (const { name, value } of records) if (isPart(value)) this.#parts.set(name, value);
     [this.#readMs, this.#readMinute] = [nowMs, minute];
   }
 }
 
-function summarize(parts: readonly FigurePart[], now: number, onlyQueue: string | undefined): FleetActivity {
-  const first = Math.floor(now / MINUTE_MS) - (MINUTES - 1);
-  const series = <T>(value: T): T[] => new Array<T>(MINUTES).fill(value);
-  const [known, done, died, longestWaitMs] = [series(false), series(0), series(0), series(0)];
-  const byType = new Map<string, FigureRow[]>();
-  const finished = new Map<string, number>();
+type RowFilter = (row: FigureRow) => boolean;
+
+function summarize(
+  parts: readonly FigurePart[],
+  now: number,
+  range: keyof typeof RANGES,
+  isWanted: RowFilter,
+): Omit<FleetActivity, 'finishedPerMinute'> {
+  const { periods: length, minutes } = RANGES[range];
+  const current = Math.floor(now / MINUTE_MS);
+  const first = periodStart(range, current) - (length - 1) * minutes;
+  const periods = Array.from({ length }, () => ({ known: false, starts: 0, sum: emptyRow('', '') }));
+  const byType = new Map<string, FigureRow>();
   const rateLimitedMs = new Map<string, number>();
-  for (const { minute, hasWorkers, rows } of parts) {
+  for (const { minute, hasWorkers, starts = 0, rows } of parts) {
     // The clock of another host can be slightly ahead.
-    const i = minute - first === MINUTES ? MINUTES - 1 : minute - first;
-    if (!(i >= 0 && i < MINUTES)) continue;
-    known[i] ||= hasWorkers;
-    for (const row of rows) {
-      if (onlyQueue !== undefined && row.queue !== onlyQueue) continue;
-      done[i]! += row.done;
-      died[i]! += row.died;
-      longestWaitMs[i] = Math.max(longestWaitMs[i]!, row.longestWaitMs);
-      if (i >= MINUTES - 2) finished.set(row.queue, (finished.get(row.queue) ?? 0) + row.done + row.died);
+    const period = periods[Math.floor(((minute === current + 1 ? current : minute) - first) / minutes)];
+    if (period === undefined) continue;
+    period.known ||= hasWorkers;
+    period.starts += starts;
+    for (const row of rows.filter(isWanted)) {
+      addRow(period.sum, row);
+      if (row.type === '') continue;
       if (row.rateLimitedMs) rateLimitedMs.set(row.queue, (rateLimitedMs.get(row.queue) ?? 0) + row.rateLimitedMs);
-      if (Object.keys(row.runs).length > 0)
-        byType
-          .set(row.type, byType.get(row.type) ?? [])
-          .get(row.type)!
-          .push(row);
+      if (countRuns(row) > 0) byType.set(row.type, addRow(byType.get(row.type) ?? emptyRow('', row.type), row));
     }
   }
-  const types = Array.from(byType, ([type, rows]) => typeFigures(type, rows)).sort((a, b) => b.runs - a.runs);
-  const minutes = 1 + (now % MINUTE_MS) / MINUTE_MS;
-  const finishedPerMinute = known[MINUTES - 2] ? new Map(Array.from(finished, ([queue, jobs]) => [queue, jobs / minutes])) : null;
-  return { from: first * MINUTE_MS, known, done, died, longestWaitMs, types, finishedPerMinute, rateLimitedMs };
+  return {
+    from: first * MINUTE_MS,
+    periodMs: minutes * MINUTE_MS,
+    known: periods.map(({ known }) => known),
+    starts: periods.map(({ starts }) => starts),
+    done: periods.map(({ sum }) => sum.done),
+    failed: periods.map(({ sum }) => sum.failed),
+    died: periods.map(({ sum }) => sum.died),
+    longestWaitMs: periods.map(({ sum }) => sum.longestWaitMs),
+    p50Ms: periods.map(({ sum }) => percentileMs(sum.runs, 50)),
+    p95Ms: periods.map(({ sum }) => percentileMs(sum.runs, 95)),
+    types: Array.from(byType.values(), typeFigures).sort((a, b) => b.runs - a.runs),
+    rateLimitedMs,
+  };
 }
 
-function typeFigures(type: string, rows: readonly FigureRow[]): TypeFigures {
-  const buckets: Record<number, number> = {};
-  let failed = 0;
-  for (const row of rows) {
-    failed += row.failed;
-    for (const [bucket, count] of Object.entries(row.runs)) buckets[Number(bucket)] = (buckets[Number(bucket)] ?? 0) + count;
-  }
-  const runs = Object.values(buckets).reduce((sum, count) => sum + count, 0);
-  return { type, runs, failed, p50Ms: percentileMs(buckets, 50) ?? 0, p95Ms: percentileMs(buckets, 95) ?? 0 };
+function finishedPerMinute(parts: readonly FigurePart[], now: number, isWanted: RowFilter): Map<string, number> | null {
+  const current = Math.floor(now / MINUTE_MS);
+  if (!parts.some(({ minute, hasWorkers }) => minute === current - 1 && hasWorkers)) return null;
+  const rows = parts.filter(({ minute }) => Math.abs(minute - current) <= 1).flatMap((part) => part.rows.filter(isWanted));
+  const finished = new Map<string, number>();
+  for (const { queue, done, died } of rows) finished.set(queue, (finished.get(queue) ?? 0) + done + died);
+  const minutes = 1 + (now % MINUTE_MS) / MINUTE_MS;
+  return new Map(Array.from(finished, ([queue, jobs]) => [queue, jobs / minutes]));
+}
+
+function typeFigures(sum: FigureRow): TypeFigures {
+  const { type, failed, runs } = sum;
+  return { type, runs: countRuns(sum), failed, p50Ms: percentileMs(runs, 50) ?? 0, p95Ms: percentileMs(runs, 95) ?? 0 };
 }

@@ -35,6 +35,8 @@ export interface FigurePart {
   readonly minute: number;
   /** True if the process had workers, which means that its zeros are known. */
   readonly hasWorkers: boolean;
+  /** How many processes started their workers. Versions up to 0.6.0 do not write it. */
+  readonly starts?: number;
   readonly rows: readonly FigureRow[];
 }
 
@@ -42,6 +44,7 @@ interface Minute {
   readonly minute: number;
   readonly rows: Map<string, Map<string, FigureRow>>;
   hasWorkers: boolean;
+  starts?: number;
   isChanged: boolean;
 }
 
@@ -101,6 +104,18 @@ export class FigureRecorder {
     this.#markChanged(current);
   }
 
+  /** Records that this process has started its workers. */
+  markStarted(): void {
+    const current = this.#current();
+    current.starts = 1;
+    this.#markChanged(current);
+  }
+
+  /** Whether the record with this name holds figures of this process. */
+  wrote(name: string): boolean {
+    return name.includes(this.#writer);
+  }
+
   /** Returns the figures that may be newer than their stored copies, by the names of their records. */
   latest(): Map<string, FigurePart> {
     return new Map(Array.from(this.#minutes.values(), (minute) => this.#partsOf(minute)).flat());
@@ -119,7 +134,7 @@ export class FigureRecorder {
     let ofQueue = current.rows.get(queue);
     if (ofQueue === undefined) current.rows.set(queue, (ofQueue = new Map<string, FigureRow>()));
     let row = ofQueue.get(type);
-    if (row === undefined) ofQueue.set(type, (row = { queue, type, done: 0, failed: 0, died: 0, longestWaitMs: 0, runs: {} }));
+    if (row === undefined) ofQueue.set(type, (row = emptyRow(queue, type)));
     return row;
   }
 
@@ -162,13 +177,17 @@ export class FigureRecorder {
     await Promise.all(Array.from(this.#minutes.values(), storeMinute));
   }
 
-  #partsOf({ minute, rows, hasWorkers }: Minute): [name: string, part: FigurePart][] {
+  #partsOf({ minute, rows, hasWorkers, starts }: Minute): [name: string, part: FigurePart][] {
     const all = Array.from(rows.values(), (ofQueue) => [...ofQueue.values()]).flat();
     return Array.from({ length: Math.max(1, Math.ceil(all.length / ROWS_PER_RECORD)) }, (_, i) => [
       `${namePrefix(minute)}.${this.#writer}.${i}`,
-      { minute, hasWorkers, rows: all.slice(i * ROWS_PER_RECORD, (i + 1) * ROWS_PER_RECORD) },
+      { minute, hasWorkers, starts: i === 0 ? starts : undefined, rows: all.slice(i * ROWS_PER_RECORD, (i + 1) * ROWS_PER_RECORD) },
     ]);
   }
+}
+
+export function emptyRow(queue: string, type: string): FigureRow {
+  return { queue, type, done: 0, failed: 0, died: 0, longestWaitMs: 0, runs: {} };
 }
 
 /** Names start with their minute, so that a reader can skip the records that it already has. */
@@ -183,9 +202,13 @@ function bucketOf(ms: number): number {
   return bucket;
 }
 
+export function bucketCounts(runs: Readonly<Record<number, number>>): number[] {
+  return BOUNDS_MS.map((_, bucket) => runs[bucket] ?? 0);
+}
+
 /** Returns the upper bound of the bucket that contains the percentile, or null if there are no runs. */
 export function percentileMs(runs: Readonly<Record<number, number>>, percent: number): number | null {
-  const counts = BOUNDS_MS.map((_, bucket) => runs[bucket] ?? 0);
+  const counts = bucketCounts(runs);
   const rank = Math.max(1, Math.ceil((counts.reduce((sum, count) => sum + count, 0) * percent) / 100));
   let seen = 0;
   return BOUNDS_MS.find((_, bucket) => (seen += counts[bucket]!) >= rank) ?? null;

@@ -6,6 +6,7 @@ import { VERSION } from '../version.js';
 import type { Delivery } from '../worker-pool/delivery.js';
 import type { PoolSettings } from '../worker-pool/pool-options.js';
 import { FigureRecorder } from './figure-recorder.js';
+import { HistoryWriter } from './history-writer.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
@@ -25,6 +26,7 @@ export interface MemberPool extends HeartbeatSource {
 export class FleetMember {
   readonly figures: FigureRecorder;
   readonly #heartbeat: Heartbeat;
+  readonly #history: HistoryWriter;
   readonly #watch: OrderWatch;
   #onOrders: (() => void) | null = null;
 
@@ -36,6 +38,7 @@ export class FleetMember {
   ) {
     this.figures = new FigureRecorder(storage, settings.clock);
     this.#heartbeat = new Heartbeat(settings, storage, this.figures, pool);
+    this.#history = new HistoryWriter(settings, storage, this.figures);
     this.#watch = new OrderWatch(settings, storage, (orders) => this.#follow(orders));
   }
 
@@ -46,7 +49,9 @@ export class FleetMember {
 
   /** @param onOrders is called when {@link awaitsOrders} becomes false */
   join(onOrders: () => void): void {
+    this.figures.markStarted();
     this.#heartbeat.start();
+    this.#history.start();
     void this.publisher.start();
     if (!this.storage.capabilities.records) return;
     this.#onOrders = onOrders;
@@ -60,7 +65,7 @@ export class FleetMember {
 
   /** Never rejects. */
   async leave(): Promise<void> {
-    await Promise.all([this.#watch.stop(), this.#heartbeat.leave(), this.figures.close(), this.publisher.stop()]);
+    await Promise.all([this.#watch.stop(), this.#heartbeat.leave(), this.#history.close(), this.figures.close(), this.publisher.stop()]);
   }
 
   #follow(orders: Orders | null): void {

@@ -1,7 +1,7 @@
 import { OrchdError, requireCapability, type Clock, type StorageAdapter } from '@orchd/storage/core';
 import { rejectTransactions } from '../ignored-options.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
-import { ActivityReader, type FleetActivity } from './activity.js';
+import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
 import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
@@ -76,9 +76,9 @@ export class Fleet {
     return this.#storeOverride(queue, null);
   }
 
-  /** Resolves with the figures of the last hour for one queue, or for all queues combined. They are at most 10 seconds old. */
-  activity(queue?: string): Promise<FleetActivity> {
-    return this.#activity.read(queue);
+  /** Resolves with the figures of the last hour, day or week for one queue, or for all queues combined. They are at most 10 seconds old. */
+  activity(queue?: string, options?: ActivityOptions): Promise<FleetActivity> {
+    return this.#activity.read(queue, options ?? {});
   }
 
   /** @internal For the API, which reports the types that are failing. */

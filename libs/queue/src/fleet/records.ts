@@ -2,13 +2,20 @@ import { LIMITS, type StorageAdapter } from '@orchd/storage/core';
 import { PROCESS_RECORDS } from '../saved/reserved.js';
 
 /** The kinds of shared records that describe and direct the processes of a storage. They hold JSON, whose fields are only ever added. */
-export const KINDS = { process: PROCESS_RECORDS, orders: 'process-orders', settings: 'queue-settings', figures: 'figures' } as const;
+export const KINDS = {
+  process: PROCESS_RECORDS,
+  orders: 'process-orders',
+  settings: 'queue-settings',
+  figures: 'figures',
+  history: 'history',
+} as const;
 
 /** A message on this channel makes the processes read their orders again. */
 export const ORDERS_CHANNEL = 'fleet';
 
 export interface ParsedRecord<T> {
   readonly name: string;
+  readonly text: string;
   readonly value: T;
   readonly ageMs: number;
 }
@@ -26,7 +33,7 @@ export async function readRecords<T>(
     const page = await storage.listRecords(kind, { after: cursor, prefix });
     for (const { name, text, ageMs } of page) {
       const value = parseObject(text);
-      if (value !== null) records.push({ name, value: value as T, ageMs });
+      if (value !== null) records.push({ name, text, value: value as T, ageMs });
       else onInvalid?.(name);
     }
     if (page.length < LIMITS.list) return records;

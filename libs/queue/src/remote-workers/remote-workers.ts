@@ -3,6 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidArgumentError, leasesExpire, OrchdError, RepeatableClaims, type JobRecord, type StorageAdapter } from '@orchd/storage/core';
 import { addDeliveryListeners } from '../delivery-listeners.js';
+import { HistoryWriter } from '../fleet/history-writer.js';
 import { OrderWatch, type Orders } from '../fleet/orders.js';
 import type { HandlerRegistry } from '../handler/handler.registry.js';
 import { toJob, type Job } from '../job/job.js';
@@ -66,6 +67,7 @@ export class RemoteWorkers {
   /** Resolves after the first attempt to read the orders. A claim before that could exceed an operator's limit. */
   #firstOrders: Promise<void> | null = null;
   #skipOrders: (() => void) | null = null;
+  #history: HistoryWriter | null = null;
   #maintenance: Maintenance | null = null;
   #isMaintaining = false;
   #isStopped = false;
@@ -108,7 +110,7 @@ export class RemoteWorkers {
     this.#isStopped = true;
     this.#skipOrders?.();
     for (const claim of this.#openClaims) claim.abort(INTERRUPTED);
-    await Promise.all([this.#watch?.stop(), this.#roster.close(), this.#maintenance?.stop()]);
+    await Promise.all([this.#watch?.stop(), this.#roster.close(), this.#maintenance?.stop(), this.#history?.close()]);
   }
 
   /** Adds a listener that is called after every delivery whose outcome this process records. */
@@ -267,6 +269,8 @@ export class RemoteWorkers {
       schedules: defersToPools ? null : { queue: () => this.queue, canRun: ({ type }) => !shared || remoteTypes.has(type) },
     });
     this.#maintenance.start();
+    this.#history = new HistoryWriter(this.#settings, this.storage, this.queue.fleet.figures);
+    this.#history.start();
   }
 }
 

@@ -1,0 +1,127 @@
+import type { RecordChange, StorageAdapter } from '@orchd/storage/core';
+import { PeriodicService, type PeriodicSettings } from '../time/periodic-service.js';
+import { MINUTE_MS, MINUTES, namePrefix, type FigurePart, type FigureRecorder } from './figure-recorder.js';
+import { COPY_PREFIX, encodePeriod, isPart, periodName, periodStart, RANGES, readCopies, readPeriods } from './history-records.js';
+import type { LongRange } from './history-records.js';
+import { KINDS, readRecords } from './records.js';
+
+/** The figures of a minute are final this many minutes after its start, which allows for late writes and for clocks that differ. */
+const FINAL_AFTER_MINUTES = 3;
+/** In a large fleet, a stopping process does not copy the figures of all the others. */
+const MAX_FOREIGN_COPIES = 50;
+/** A storage that is down must not delay a shutdown for longer. */
+const CLOSE_MS = 1000;
+
+/** Adds the final figures of all processes to the durable sums for the day and the week. Any number of writers can run at once (ADR 0071). */
+export class HistoryWriter extends PeriodicService {
+  protected readonly name = 'history';
+  /** The sums are known to include this minute and all earlier ones. */
+  #through = -1;
+  #isStarted = false;
+
+  constructor(
+    settings: PeriodicSettings,
+    private readonly storage: StorageAdapter,
+    private readonly own: FigureRecorder,
+  ) {
+    super(settings);
+  }
+
+  override start(): void {
+    // The service behind a `remote` storage writes the history for its clients.
+    if (this.storage.capabilities.maintained) return;
+    this.#isStarted = true;
+    super.start();
+  }
+
+  /** Stops, and also saves the figures that are not final yet. It never rejects. */
+  async close(): Promise<void> {
+    if (!this.#isStarted) return;
+    this.#isStarted = false;
+    await new Promise<void>((resolve) => {
+      const cancelTimer = this.clock.setTimer(CLOSE_MS, resolve);
+      void Promise.allSettled([this.stop(), this.#copyRecent(), this.tick()]).then(() => {
+        cancelTimer();
+        resolve();
+      });
+    });
+  }
+
+  protected intervalMs(): number {
+    return MINUTE_MS;
+  }
+
+  protected async tick(): Promise<void> {
+    // If the clock has jumped, the recorder is about to drop these figures as expired.
+    const unstored = this.own.latest();
+    // The week is written last, so it shows how far any writer has come.
+    const recent = await readPeriods(this.storage, 'week', Math.max(this.#through, this.#now() - MINUTES));
+    const final = this.#now() - FINAL_AFTER_MINUTES;
+    const marks = [this.#through, ...Array.from(recent.values(), ({ value }) => value.through)];
+    const through = Math.max(-1, ...marks.filter((minute) => minute <= final));
+    if (through === final) return;
+
+    const [copies, figures] = await Promise.all([readCopies(this.storage), this.#figuresAfter(through)]);
+    const parts = [...new Map([...copies, ...unstored, ...figures]).values()].filter(({ minute }) => minute <= final);
+    if (parts.length > 0 && !((await this.#add('day', parts, final)) && (await this.#add('week', parts, final)))) return;
+    const added = [...copies].filter(([, { minute }]) => minute <= final);
+    await Promise.all(added.map(([name]) => this.#write({ name: COPY_PREFIX + name, text: null })));
+    this.#through = final;
+  }
+
+  /** Adds the parts that the sums do not include yet. Resolves with false if another writer has changed a sum in the meantime. */
+  async #add(range: LongRange, parts: readonly FigurePart[], final: number): Promise<boolean> {
+    const starts = [...new Set(parts.map(({ minute }) => periodStart(range, minute)))].sort((a, b) => a - b);
+    const stored = await readPeriods(this.storage, range, starts[0]);
+    for (const start of starts) {
+      const { value: sum, text: expected = null } = stored.get(start) ?? {};
+      const through = Math.min(final, start + RANGES[range].minutes - 1);
+      const added = parts.filter(({ minute }) => minute > (sum?.through ?? start - 1) && minute <= through);
+      const ttlMs = this.#ttlMs(range, start);
+      if (ttlMs <= 0 || !added.some((part) => hasCounts(part) || (part.hasWorkers && !sum?.hasWorkers))) continue;
+      const text = encodePeriod(start, through, sum ? [sum, ...added] : added);
+      if (!(await this.#write({ name: periodName(range, start), text, expected, ttlMs }))) return false;
+    }
+    return true;
+  }
+
+  /** The originals may be lost in a restart of the storage, or expire before the next writer starts. */
+  async #copyRecent(): Promise<void> {
+    const now = this.#now();
+    const [copies, figures] = await Promise.all([readCopies(this.storage), this.#figuresAfter(now - FINAL_AFTER_MINUTES)]);
+    let foreignCopies = 0;
+    const copy = async ([name, part]: [string, FigurePart]): Promise<void> => {
+      const text = JSON.stringify(part);
+      const stored = copies.has(name) ? JSON.stringify(copies.get(name)) : null;
+      if (!hasCounts(part) || text === stored) return;
+      const isOwn = this.own.wrote(name);
+      if (!isOwn && this.storage.capabilities.shared && ++foreignCopies > MAX_FOREIGN_COPIES) return;
+      // Only the process that counted the figures is sure to have their latest version.
+      await this.#write({ name: COPY_PREFIX + name, text, expected: isOwn ? undefined : stored, ttlMs: this.#ttlMs('week', now) });
+    };
+    await Promise.all(Array.from(figures, copy));
+  }
+
+  async #figuresAfter(minute: number): Promise<Map<string, FigurePart>> {
+    const own = this.own.latest();
+    const records = await readRecords<FigurePart>(this.storage, KINDS.figures, namePrefix(minute + 1));
+    return new Map([...records.filter(({ value }) => isPart(value)).map(({ name, value }) => [name, value] as const), ...own]);
+  }
+
+  #write(change: Omit<RecordChange, 'kind'>): Promise<boolean> {
+    return this.storage.changeRecord({ ...change, kind: KINDS.history, durable: true });
+  }
+
+  #ttlMs(range: LongRange, minute: number): number {
+    const { periods, minutes } = RANGES[range];
+    return (minute + (periods + 1) * minutes - this.#now()) * MINUTE_MS;
+  }
+
+  #now(): number {
+    return Math.floor(this.clock.wallMs() / MINUTE_MS);
+  }
+}
+
+function hasCounts({ rows, starts = 0 }: FigurePart): boolean {
+  return rows.length > 0 || starts > 0;
+}

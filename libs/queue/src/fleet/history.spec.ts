@@ -1,0 +1,139 @@
+import { jest } from '@jest/globals';
+import { OrchdError } from '@orchd/storage/core';
+import { MemoryStorageAdapter } from '@orchd/storage/memory';
+import { ManualClock } from '@orchd/storage/testing';
+import type { Log } from '../logging/log.js';
+import { FigureRecorder, MINUTE_MS } from './figure-recorder.js';
+import { Fleet } from './fleet.js';
+import { HistoryWriter } from './history-writer.js';
+
+const MAIL = { queue: 'default', type: 'mail' };
+const log = { warn: () => undefined } as unknown as Log;
+const sum = (values: readonly number[] = []): number => values.reduce((a, b) => a + b, 0);
+
+let clock: ManualClock;
+let storage: MemoryStorageAdapter;
+
+beforeEach(async () => {
+  clock = new ManualClock(Date.UTC(2026, 0, 1));
+  storage = new MemoryStorageAdapter({ clock });
+  await storage.open();
+});
+
+afterEach(() => storage.close());
+
+function start(): { figures: FigureRecorder; stop: () => Promise<unknown> } {
+  const figures = new FigureRecorder(storage, clock);
+  const writer = new HistoryWriter({ clock, log, random: () => 0 }, storage, figures);
+  figures.markStarted();
+  writer.start();
+  return { figures, stop: () => Promise.all([writer.close(), figures.close()]) };
+}
+
+async function pass(minutes: number): Promise<void> {
+  clock.advance(minutes * MINUTE_MS);
+  await new Promise(setImmediate);
+}
+
+const reader = (): Fleet => new Fleet(storage, clock, new FigureRecorder(storage, clock));
+
+async function expectDone(jobs: number): Promise<void> {
+  for (const range of ['day', 'week'] as const) expect(sum((await reader().activity(undefined, { range })).done)).toBe(jobs);
+}
+
+/** Does what a restart of the WAL or a move does. */
+async function loseFigures(): Promise<void> {
+  for (const { name } of await storage.listRecords('figures')) await storage.changeRecord({ kind: 'figures', name, text: null });
+}
+
+it('counts each run once with several writers whose writes have unknown outcomes', async () => {
+  const change = storage.changeRecord.bind(storage);
+  let writes = 0;
+  jest.spyOn(storage, 'changeRecord').mockImplementation(async (record) => {
+    if (record.kind !== 'history' || ++writes % 5 > 1) return change(record);
+    if (writes % 5 === 0) await change(record);
+    throw new OrchdError('outcome_unknown', 'the connection was lost');
+  });
+  const processes = [start(), start(), start()];
+  for (let minute = 1; minute <= 130; minute++) {
+    for (const { figures } of processes) figures.ran(MAIL, 'done', 1);
+    await pass(1);
+    await expectDone(3 * minute);
+  }
+});
+
+it('keeps the last minutes across a restart, also for a worker that outlives it', async () => {
+  const [service, worker] = [start(), new FigureRecorder(storage, clock)];
+  worker.ran(MAIL, 'done', 1);
+  await pass(0.1);
+  service.figures.ran(MAIL, 'done', 1);
+  await service.stop();
+  await loseFigures();
+  await expectDone(2);
+  start();
+  worker.ran(MAIL, 'done', 1);
+  await pass(0.1);
+  await expectDone(3);
+  await pass(4);
+  await loseFigures();
+  await expectDone(3);
+  expect(await storage.listRecords('history', { prefix: 'copy.' })).toEqual([]);
+});
+
+it.each(['hour', 'day', 'week'] as const)('narrows the %s to a queue and a type', async (range) => {
+  const { figures } = start();
+  figures.ran(MAIL, 'done', 10, 7);
+  figures.ran(MAIL, 'failed', 400);
+  figures.died(MAIL);
+  figures.ran({ ...MAIL, queue: 'bulk' }, 'done', 9000);
+  figures.ran({ ...MAIL, type: 'report' }, 'done', 9000);
+  await pass(range === 'hour' ? 5 : 120);
+  const activity = await reader().activity('default', { range, type: 'mail' });
+  const i = (Date.UTC(2026, 0, 1) - activity.from) / activity.periodMs!;
+  const { done, failed, died, longestWaitMs, p50Ms, p95Ms, starts, known } = activity;
+  expect([done, failed, died, longestWaitMs, p50Ms, p95Ms, starts, known].map((series) => series![i])).toEqual([
+    1,
+    1,
+    1,
+    7,
+    10,
+    500,
+    1,
+    true,
+  ]);
+  expect([p50Ms![i - 1], known[i - 1]]).toEqual([null, false]);
+});
+
+it('rejects an unknown range', async () => {
+  await expect(reader().activity(undefined, { range: 'year' as 'day' })).rejects.toMatchObject({ field: 'range' });
+});
+
+it('writes each period once while it is idle', async () => {
+  const { figures } = start();
+  const writes = jest.spyOn(storage, 'changeRecord');
+  for (let minute = 0; minute < 60; minute++) {
+    figures.markPresent();
+    await pass(1);
+  }
+  expect(writes.mock.calls.filter(([{ kind }]) => kind === 'history')).toHaveLength(4 + 1);
+});
+
+it('keeps the totals of more types than fit in a record, and skips malformed figures', async () => {
+  const { figures } = start();
+  await storage.changeRecord({ kind: 'figures', name: 'bad', text: JSON.stringify({ minute: clock.wallMs() / MINUTE_MS, rows: [null] }) });
+  for (let i = 0; i < 1000; i++) figures.ran({ ...MAIL, type: String(i).padEnd(100, 'x') }, 'done', 1);
+  await pass(5);
+  await loseFigures();
+  await expectDone(1000);
+});
+
+it('keeps a week of 20 types in under 1 MB while processes come and go', async () => {
+  for (let quarter = 0; quarter < 8 * 96; quarter += quarter < 7 * 96 ? 4 : 1) {
+    const { figures, stop } = start();
+    for (let i = 0; i < 20; i++) figures.ran({ ...MAIL, type: `send-order-confirmation-${i}` }, 'done', 1e8, 1e6);
+    await stop();
+    await pass(quarter < 7 * 96 ? 60 : 15);
+  }
+  expect(sum((await storage.listRecords('history')).map(({ text }) => text.length))).toBeLessThan(1_000_000);
+  expect(sum((await reader().activity(undefined, { range: 'week' })).starts)).toBe(143 + 96);
+}, 60_000);
