@@ -60,8 +60,8 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the runs of {{ $labels.type }} are failing'
           description: >
-            Run `orchd errors` to see why. `orchd pause {{ $labels.queue }}` saves the remaining attempts. After the fix, run
-            `orchd resume {{ $labels.queue }}` and `orchd jobs run --all --retrying --type {{ $labels.type }}`.
+            Run `orchd top` to see why, and whether only some groups are failing. Pausing those groups, or otherwise the queue, saves the
+            remaining attempts. After the fix, resume them and run `orchd jobs run --all --retrying --type {{ $labels.type }}`.
 
       - alert: OrchdJobsCrash
         expr: max(max_over_time(orchd_crash_suspects[5m])) > 0
@@ -73,22 +73,27 @@ groups:
       # Both metrics are needed, because the gauge is capped at 10,000 and the counter misses jobs that die with their process.
       - alert: OrchdJobsDie
         expr: >
-          max by (queue, type) (orchd_dead_jobs)
+          (max by (queue, type) (orchd_dead_jobs)
           > (max by (queue, type) (orchd_dead_jobs offset 15m) or max by (queue, type) (orchd_dead_jobs) * 0)
           or sum by (queue, type) (increase(orchd_jobs_died_total[15m])) > 0
-          or sum by (queue, type) (orchd_jobs_died_total unless orchd_jobs_died_total offset 15m)
+          or sum by (queue, type) (orchd_jobs_died_total unless orchd_jobs_died_total offset 15m))
+          unless on (queue, type) orchd_expected_deaths
         labels: { severity: warning }
         annotations:
           summary: 'Jobs of type {{ $labels.type }} died in the last 15 minutes'
           description: 'Run `orchd errors` to see why. Fix the cause, then run `orchd jobs retry --all --type {{ $labels.type }}`.'
 
+      # A backlog that waits only for the queue's rate limit is no incident, unless it grows.
       - alert: OrchdJobsWait
-        expr: max by (queue) (orchd_queue_oldest_ready_seconds) > 300 unless on (queue) max by (queue) (orchd_queue_paused) == 1
+        expr: >
+          max by (queue) (orchd_queue_oldest_ready_seconds) > 300
+          unless on (queue) max by (queue) (orchd_queue_paused) == 1
+          unless on (queue) (orchd_queue_at_rate_limit and on (queue) delta(orchd_queue_jobs{state="ready"}[5m]) <= 0)
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'A job in {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}'
-          description: There are too few workers or none, or the handlers are slow. `orchd top` shows which.
+          description: There are too few workers or none, the handlers are slow, or the rate limit is too low. `orchd top` shows which.
 
       # The age is missing if orchd could not find a waiting job quickly, and the alert then fires on the count alone.
       - alert: OrchdGroupsWait

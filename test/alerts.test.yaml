@@ -71,6 +71,23 @@ tests:
       - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 100m, exp_samples: [] }
       - { expr: 'count(ALERTS{alertname="OrchdJobsDie"})', eval_time: 125m, exp_samples: [{ labels: '{}', value: 1 }] }
 
+  - name: a rate limit and discarded jobs are only excused while they are harmless
+    interval: 1m
+    input_series:
+      - { series: 'orchd_jobs{state="dead"}', values: '0+1x60' }
+      - { series: 'orchd_queue_oldest_ready_seconds{queue="mail"}', values: '0+60x60' }
+      - { series: 'orchd_queue_at_rate_limit{queue="mail"}', values: '1x60' }
+      - { series: 'orchd_queue_jobs{queue="mail",state="ready"}', values: '9000-60x30 7200+60x30' }
+      - { series: 'orchd_dead_jobs{queue="mail",type="mail"}', values: '0+1x60' }
+      - { series: 'orchd_expected_deaths{queue="mail",type="mail"}', values: '0+1x30 stale' }
+    promql_expr_test:
+      - { expr: 'ALERTS', eval_time: 30m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{alertname="OrchdJobsDie"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsWait"}', value: 1 }
+
   - name: jobs wait for a slot in their group
     interval: 1m
     input_series:

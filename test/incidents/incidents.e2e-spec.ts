@@ -103,6 +103,40 @@ const INCIDENTS: readonly Incident[] = [
   providerIsDown('a provider is down for a step', 'order', ' at the step ship'),
   providerIsDown('a provider is down for a job', 'label', ''),
   {
+    name: 'one tenant fails',
+    async cause(shop) {
+      await shop.openWithWorker();
+      await shop.add(30, { type: 'label', group: { key: 'globex', limit: 2 } });
+      await shop.add(10, { type: 'label', group: { key: 'acme', limit: 2 }, payload: shop.outage });
+      await shop.done(30);
+    },
+    headline: /^label has been failing in the group acme since .* 10 jobs await a retry. Pause only acme/,
+    alerts: ['OrchdRunsFail'],
+    async followUp(shop, page) {
+      expect(await page.locator('.first').innerText()).not.toContain('Pause default');
+      await page.click('.first button >> text=Pause acme');
+      await page.getByText('The group acme is paused after label failed').waitFor();
+      await shop.add(1, { type: 'label', group: { key: 'globex', limit: 2 } });
+      await shop.done(31);
+      await page.click('.first button >> text=Resume acme');
+      await page.locator('.first button >> text=Pause acme').waitFor();
+    },
+  },
+  {
+    name: 'a newsletter with a few bounces waits for its rate limit',
+    async cause(shop) {
+      await shop.open();
+      await shop.add(6, { type: 'mail', payload: { bounces: true } });
+      await shop.add(494, { type: 'mail' });
+      shop.startWorker({ queues: { default: { workers: 8, rate: { jobs: 400, perMs: 3_600_000 } } } });
+      await shop.done(394);
+    },
+    headline: /^All queues are keeping up In the last 24 hours, 6 jobs died.* 100 jobs are waiting for the rate limit of default/,
+    alerts: [],
+    why: /rate limited to 400/,
+    followUp: async (shop) => expect(await shop.get('/metrics')).toMatch(/^orchd_expected_deaths\{.*\} 6$/m),
+  },
+  {
     name: 'jobs become due without workers',
     cause: (shop) => shop.open().then(() => shop.add(20, { type: 'order', delay_ms: 100 })),
     headline: /^20 jobs are waiting, and no listed process is claiming jobs/,

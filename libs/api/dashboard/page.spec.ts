@@ -117,6 +117,25 @@ it.each([
   expect(problems).toMatchObject([{ title, text: expect.stringContaining(`${cause}, so more workers will not help`) as unknown }]);
 });
 
+it.each([
+  ['drains', 0, 0, []],
+  ['grows', 0, 90, [expect.stringContaining('faster than its rate limit')]],
+  ['has no free worker', 4, 0, [expect.not.stringContaining('rate')]],
+])('judges a queue with a rate limit that %s', (_, active, arrivals, texts) => {
+  const processes = [{ state: 'alive', queues: [{ queue: 'mail', workers: 4, rate: { jobs: 1, per_ms: 1000 } }], running: [] }];
+  const activity = { died: [], queues: [{ queue: 'mail', arrivals_per_min: arrivals, completions_per_min: 60 }] };
+  const late = facts({ queues: [queue({ ready: 500, active, oldest_at: NOW - 9 * MIN })] });
+  expect(findProblems({ ...late, processes, activity } as unknown as Facts).map(({ text }) => text)).toEqual(texts);
+});
+
+it('advises no pause for rare deaths, and only that of the group in which jobs die', () => {
+  const errors = [group({ verdict: 'rare' }), group({ groups: [{ key: 'acme', paused: false }] }), group({ verdict: 'expected' })];
+  expect(findProblems(facts({ errors }))).toMatchObject([
+    { text: expect.stringContaining('Pause only acme') as unknown },
+    { title: '50 jobs of type mail.send died in the last hour' },
+  ]);
+});
+
 it('lists the worst problem first', () => {
   const queues = [
     queue({ queue: 'images', ready: 3, active: 1, oldest_at: NOW - 5 * MIN }),

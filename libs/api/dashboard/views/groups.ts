@@ -1,4 +1,4 @@
-import type { GroupListDto, GroupStatusDto } from '@orchd/api';
+import type { FailingGroupDto, GroupListDto, GroupStatusDto } from '@orchd/api';
 import { maskText } from '@orchd/api/display';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { actionButton, heading, html, mark, nothing, screenReaderText, tableHead, toast } from '../components/elements.js';
@@ -98,6 +98,13 @@ function reason({ hold, waiting, slots }: GroupStatusDto, now: number): Content 
   const leftMs = hold.until - now;
   if (hold.reason === 'rate') return html`${label} <small>next job in ${duration(leftMs)}</small>`;
   return html`${label} <small>until ${leftMs < SAME_DAY_MS ? clock(hold.until) : dateTime(hold.until)}, ${duration(leftMs)} left</small>`;
+}
+
+/** A button that pauses or resumes a failing group. There is none if the group's state is unknown. */
+export function groupButton(queue: string, { key, paused }: FailingGroupDto, isMain: boolean, perform: Perform): Content {
+  if (paused === undefined) return nothing;
+  const label = `${paused ? 'Resume' : 'Pause'} ${maskText(key)}`;
+  return actionButton(label, () => setPaused(queue, key, !paused, perform), isMain && !paused ? 'main' : '');
 }
 
 function setPaused(queue: string, key: string, paused: boolean, perform: Perform): void {

@@ -15,7 +15,7 @@ import { escapeControls, maskText } from '@orchd/api/display';
 import { linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
 import { lastHour } from '../components/charts.js';
-import { largestGroups } from './groups.js';
+import { groupButton, largestGroups } from './groups.js';
 import { allClear, findProblems, LATE_MS, moment, processCount, strandedNote, waitingSince, type Problem } from '@orchd/api/problems';
 import { queuePicker, queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
@@ -117,7 +117,8 @@ function problemRow(problem: Problem, isFirst: boolean, actions: OverviewActions
       }
     </div>
     <div class="row">
-      ${queue === undefined || shows ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
+      ${problem.culprits?.map((culprit) => groupButton(queue!, culprit, isFirst && isUrgent, actions.perform))}
+      ${queue === undefined || shows || problem.culprits ? nothing : pauseOrResume(queue, isPaused ?? false, isFirst && isUrgent, actions)}
       ${group === undefined ? nothing : actionButton('Retry…', () => actions.retry(group))}
       ${group === undefined ? nothing : html`<a class="b" href=${linkToGroup(group)}>Show jobs</a>`}
       ${retries === undefined ? nothing : actionButton('Run now…', () => actions.runNow(retries))}

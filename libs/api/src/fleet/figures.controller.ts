@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { ApiController } from '../http/api-controller.js';
 import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
+import { withPauses } from '../monitoring/failing-groups.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
 import { Snapshot } from '../monitoring/snapshot.js';
 import { maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
@@ -51,7 +52,13 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
     await this.queue.backlogRefresh.run();
     const [dead, retries] = await Promise.all([this.dead.errors(new Snapshot(this.storage, maxStaleMs(http))), this.retrying.summary()]);
-    return { ...dead, ...retries, errors: dead.errors.slice(0, limit), retrying: retries.retrying?.slice(0, limit) };
+    return {
+      ...dead,
+      ...retries,
+      errors: await withPauses(dead.errors.slice(0, limit), this.storage),
+      failing: retries.failing && (await withPauses(retries.failing, this.storage)),
+      retrying: retries.retrying?.slice(0, limit),
+    };
   }
 
   /** Get the activity of all processes in the last hour, day or week. The figures are at most 10 seconds old. */

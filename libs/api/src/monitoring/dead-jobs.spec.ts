@@ -77,3 +77,23 @@ it('handles jobs that have no error and no finish time', () => {
     { error: '', jobs: 1, last_hour: 0, last_at: 0 },
   ]);
 });
+
+it.each([
+  ['expected', true, { doneInHour: 200 }],
+  ['rare', false, { doneInHour: 200 }],
+  [undefined, true, { doneInHour: 10 }],
+  [undefined, true, { doneInHour: 200, failingSince: NOW }],
+])('has the verdict %s if isDiscarded is %s and the runs are %j', (verdict, isDiscarded, runs) => {
+  const job = { ...dead('550'), finishedAt: NOW, isDiscarded };
+  expect(groupDeadJobs([job], NOW, [{ queue: job.queue, type: job.type, runs: 20, failed: 1, ...runs }])[0]!.verdict).toBe(verdict);
+});
+
+it.each([
+  ['aaaaaaaaab', ['a']],
+  ['aaabbbb', ['b', 'a']],
+  ['aaabbbcccddd', undefined],
+  ['ab', undefined],
+])('attributes deaths in the groups %s to %j', (keys, expected) => {
+  const jobs = [...keys].map((key) => ({ ...dead('500'), finishedAt: NOW, group: { key, limit: 1 } }));
+  expect(groupDeadJobs(jobs, NOW)[0]!.groups?.map(({ key }) => key)).toEqual(expected);
+});

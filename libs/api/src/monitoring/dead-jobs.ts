@@ -1,13 +1,18 @@
 import { Injectable } from '@nestjs/common';
-import { QueueService } from '@orchd/queue';
+import { QueueService, type RecentRuns } from '@orchd/queue';
 import { CostlyAnswer } from './costly-answer.js';
-import { groupByCause, type Cause } from './error-causes.js';
+import { groupByCause, groupsOf, type Cause } from './error-causes.js';
+import { failingGroups } from './failing-groups.js';
 import { RecentDeaths, type Death } from './recent-deaths.js';
 import type { Snapshot } from './snapshot.js';
 import type { ErrorGroupDto, ErrorsDto } from './stats.dto.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+/** Up to this share of a type's jobs can die without suggesting an outage. */
+const RARE_SHARE = 0.02;
+
+type DeadGroup = ErrorGroupDto & { readonly last_day: number };
 
 /** Summarizes the errors of the jobs that died most recently. */
 @Injectable()
@@ -16,7 +21,7 @@ export class DeadJobs {
   readonly #deaths: RecentDeaths;
   #scannedCount: number | undefined;
 
-  constructor(queue: QueueService) {
+  constructor(private readonly queue: QueueService) {
     this.#deaths = new RecentDeaths(queue);
   }
 
@@ -31,7 +36,7 @@ export class DeadJobs {
     this.#scannedCount = counted;
     await this.#deaths.refresh(count);
     const { jobs: dead, hasMore } = this.#deaths;
-    const errors = groupDeadJobs(dead, Date.now());
+    const errors = groupDeadJobs(dead, Date.now(), await this.queue.fleet.recentRuns().catch(() => []));
     return {
       errors,
       last_hour: errors.reduce((sum, group) => sum + group.last_hour, 0),
@@ -43,16 +48,32 @@ export class DeadJobs {
 }
 
 /** Groups are sorted by their size in the last hour, then in the last day, and then in total. */
-export function groupDeadJobs(jobs: readonly Death[], now: number): Required<ErrorGroupDto>[] {
-  const groups = groupByCause(jobs).map((cause) => group(cause, now));
+export function groupDeadJobs(jobs: readonly Death[], now: number, recent: readonly RecentRuns[] = []): DeadGroup[] {
+  const groups = groupsOf(jobs, ({ queue, type }) => `${queue} ${type}`).flatMap((ofType) => {
+    const runs = recent.find(({ queue, type }) => queue === ofType[0]!.queue && type === ofType[0]!.type);
+    const verdict = judge(inLastHour(ofType, now), runs);
+    return groupByCause(ofType).map((cause) => ({ ...group(cause, now), verdict }));
+  });
   return groups.sort((a, b) => b.last_hour - a.last_hour || b.last_day - a.last_day || b.jobs - a.jobs);
 }
 
-function group({ error, jobs }: Cause<Death>, now: number): Required<ErrorGroupDto> {
+function inLastHour(jobs: readonly Death[], now: number): Death[] {
+  return jobs.filter(({ finishedAt }) => (finishedAt ?? 0) > now - HOUR_MS);
+}
+
+function judge(died: readonly Death[], runs: RecentRuns | undefined): ErrorGroupDto['verdict'] {
+  if (died.length === 0 || !runs || runs.failingSince !== undefined) return undefined;
+  if (died.length > (died.length + runs.doneInHour) * RARE_SHARE) return undefined;
+  // A small share of all jobs can be every job of one tenant.
+  return died.every(({ isDiscarded }) => isDiscarded) && !failingGroups(died) ? 'expected' : 'rare';
+}
+
+function group({ error, jobs }: Cause<Death>, now: number): DeadGroup {
   const { queue, type } = jobs[0]!;
   const times = jobs.map(({ finishedAt }) => finishedAt ?? 0).sort((a, b) => a - b);
   const within = (ms: number): number[] => times.filter((at) => at > now - ms);
   const [lastHour, last] = [within(HOUR_MS), times.at(-1)!];
   const counts = { jobs: jobs.length, last_hour: lastHour.length, last_day: within(DAY_MS).length };
-  return { error, queue, type, ...counts, earliest_at: times[0]!, first_at: lastHour[0] ?? last, last_at: last };
+  const groups = failingGroups(inLastHour(jobs, now));
+  return { error, queue, type, groups, ...counts, earliest_at: times[0]!, first_at: lastHour[0] ?? last, last_at: last };
 }

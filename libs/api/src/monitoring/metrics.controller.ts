@@ -2,6 +2,7 @@ import { Get, Header } from '@nestjs/common';
 import { QueueService, RemoteWorkers, type ProcessStats } from '@orchd/queue';
 import { StorageAdapter, type JobCounts, type StorageHealth } from '@orchd/storage/core';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
+import { toProcessDto, toQueueSettingsDto } from '../fleet/fleet.dto.js';
 import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
@@ -10,6 +11,7 @@ import { Snapshot } from './snapshot.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
 import { WaitReasons } from '../jobs/wait-reasons.js';
+import { limitingRate } from '../problems/rate-limit.js';
 import { SlotWaits } from '../queues/slot-waits.js';
 
 const MS_PER_S = 1000;
@@ -63,6 +65,8 @@ const LABELLED = {
   countsAge: ['orchd_counts_age_seconds', 'How long ago the jobs were counted on PostgreSQL.', []],
   queueJobs: ['orchd_queue_jobs', 'Jobs that are ready, active or waiting_for_slot, by queue.', ['queue', 'state']],
   queuePaused: ['orchd_queue_paused', '1 while a queue is paused.', ['queue']],
+  atRate: ['orchd_queue_at_rate_limit', '1 while the ready jobs of a queue wait only for its rate limit.', ['queue']],
+  expected: ['orchd_expected_deaths', 'Deaths in the last hour, if they are rare and the handler discarded them all.', ['queue', 'type']],
   oldestReady: ['orchd_queue_oldest_ready_seconds', 'How long the oldest ready job of a queue has waited.', ['queue']],
   oldestSlotWait: ['orchd_queue_oldest_slot_wait_seconds', 'Estimate of the longest wait for a slot in a group.', ['queue']],
   dead: ['orchd_dead_jobs', 'Dead jobs, by queue and type. Only the 10,000 most recent are counted.', ['queue', 'type']],
@@ -123,7 +127,7 @@ export class MetricsController {
     const snapshot = new Snapshot(this.storage);
     // Lower bounds would look like a backlog that has shrunk.
     const listing = snapshot.cached.then((recent) => (recent?.counts === null ? [] : this.slotWaits.queues(snapshot)));
-    const [cached, counts, queues, unserved, dead, retries, overdue, processes] = await Promise.all([
+    const [cached, counts, queues, unserved, dead, retries, overdue, processes, settings] = await Promise.all([
       this.#read(snapshot.cached, null),
       this.#read(snapshot.counts(), null),
       this.#read(listing, []),
@@ -132,13 +136,20 @@ export class MetricsController {
       this.retrying.promptSummary(),
       this.#read(this.queue.schedules.overdue(), []),
       this.#read(this.queue.fleet.processes(), null),
+      this.#read(this.queue.fleet.queueSettings(), []),
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
     if (cached?.counts) gauges.countsAge.set(cached.ageMs / MS_PER_S);
     else gauges.countsAge.remove();
     for (const [state, count] of Object.entries(counts ? byState(counts, queues) : {})) gauges.jobs.set({ state }, count);
-    for (const queue of mostRelevant(queues)) this.#setQueue(queue);
+    const fleet = { processes: processes?.map(toProcessDto) ?? null, settings: settings.map(toQueueSettingsDto) };
+    for (const queue of mostRelevant(queues)) {
+      this.#setQueue(queue);
+      if (limitingRate(queue, fleet)) gauges.atRate.set({ queue: queue.queue }, 1);
+    }
+    const expected = dead?.errors.filter(({ verdict }) => verdict === 'expected');
+    addByType(gauges.expected, expected, (group) => group.last_hour);
     addByType(gauges.dead, dead?.errors, ({ jobs }) => jobs);
     addByType(gauges.retrying, retries.retrying, ({ jobs }) => jobs);
     addByType(gauges.failing, retries.failing, ({ runs, failed }) => (runs === 0 ? 1 : failed / runs));

@@ -2,7 +2,7 @@ import type { Job, QueueService } from '@orchd/queue';
 import { LIMITS } from '@orchd/storage/core';
 import { MAX_ERROR_LENGTH, type Failed } from './error-causes.js';
 
-export type Death = Pick<Job, 'id' | 'epoch' | 'finishedAt'> & Failed;
+export type Death = Pick<Job, 'id' | 'epoch' | 'finishedAt' | 'group'> & Failed & { readonly isDiscarded?: boolean };
 
 const MAX_JOBS = 10_000;
 /** Each further page is ten times as large. */
@@ -64,6 +64,7 @@ export class RecentDeaths {
   }
 }
 
-function toDeath({ id, epoch, queue, type, finishedAt, error }: Job): Death {
-  return { id, epoch, queue, type, finishedAt, error: error && { message: error.message.slice(0, MAX_ERROR_LENGTH) } };
+function toDeath({ id, epoch, queue, type, group, finishedAt, error }: Job): Death {
+  const isDiscarded = error?.code === 'discarded';
+  return { id, epoch, queue, type, group, finishedAt, isDiscarded, error: error && { message: error.message.slice(0, MAX_ERROR_LENGTH) } };
 }

@@ -4,6 +4,7 @@ import { StorageAdapter } from '@orchd/storage/core';
 import { orElse } from '../http/or-else.js';
 import { CostlyAnswer } from './costly-answer.js';
 import { groupByCause, groupsOf, MAX_ERROR_LENGTH } from './error-causes.js';
+import { failingGroups } from './failing-groups.js';
 import type { CrashesDto, ErrorsDto, FailingTypeDto, RetryGroupDto } from './stats.dto.js';
 
 /** Storages have no index of retrying jobs. A few jobs of each state are always read, and more only for the types that have failures. */
@@ -87,6 +88,7 @@ function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartia
   if (jobs.length === 0) return {};
   const runsOf = new Map(recent.map((runs) => [keyOf(runs), runs]));
   const retrying = groupRetries(jobs);
+  const culprits = new Map(groupsOf(jobs, keyOf).map((same) => [keyOf(same[0]!), failingGroups(same)]));
   const failing = groupsOf(retrying, keyOf).flatMap((groups): FailingTypeDto[] => {
     const { queue, type, step, error, first_at: firstAt } = groups[0]!;
     const jobs = groups.reduce((sum, group) => sum + group.jobs, 0);
@@ -94,7 +96,21 @@ function summarize(jobs: readonly Job[], recent: readonly RecentRuns[], isPartia
     if (runs === 0 ? jobs < MANY_JOBS : failingSince === undefined) return [];
     // The repeated attempts of one or two bad jobs can outnumber the successes of a quiet type.
     if (jobs <= 2 && failed < runs && !isPartial) return [];
-    return [{ queue, type, step, error, jobs, runs, failed, since: Math.min(failingSince ?? firstAt, firstAt) }];
+    const since = Math.min(failingSince ?? firstAt, firstAt);
+    // In a total outage, a sample may happen to contain only one group.
+    return [
+      {
+        queue,
+        type,
+        step,
+        error,
+        jobs,
+        runs,
+        failed,
+        since,
+        groups: isPartial && failed === runs ? undefined : culprits.get(keyOf({ queue, type })),
+      },
+    ];
   });
   // A job keeps only its last few errors, so the recorded runs show when the main error of a failing type started.
   const starts = new Map(failing.map((type) => [`${keyOf(type)} ${type.error}`, type.since]));

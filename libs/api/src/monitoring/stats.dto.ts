@@ -93,6 +93,13 @@ export type UnservedJobsDto = {
   message?: string;
 };
 
+/** One of at most three groups that together have at least 90% of the failed jobs. */
+export interface FailingGroupDto {
+  readonly key: string;
+  /** Whether an operator has paused the group. It is absent if that is unknown, or if the storage cannot pause groups. */
+  readonly paused?: boolean;
+}
+
 /** Dead jobs with the same queue, type and error. */
 export interface ErrorGroupDto {
   /** The first line of the last error, with `…` for the parts that vary between jobs. It can be used as `text` in `GET /jobs`. */
@@ -111,6 +118,13 @@ export interface ErrorGroupDto {
   readonly first_at: number;
   /** When the last job died, in epoch ms. */
   readonly last_at: number;
+  /** The groups to which the deaths of the last hour are confined, if any. */
+  readonly groups?: readonly FailingGroupDto[];
+  /**
+   * It is `rare` if at most 2% of the type's jobs died in the last hour and the type is not failing. It is `expected` if, in addition, the
+   * handler discarded all of them and they are not confined to a few groups. Otherwise it is absent.
+   */
+  readonly verdict?: 'rare' | 'expected';
 }
 
 /** Jobs with the same queue, type and error that await a retry, either of the whole job or of a step. */
@@ -141,7 +155,9 @@ export interface FailingTypeDto {
   readonly jobs: number;
   /** The runs of the last five minutes, or of a longer time if there were fewer than 20. It is 0 if none is known from the last hour. */
   readonly runs: number;
-  /** How many of those runs failed. */
+  /** The groups to which the retries are confined, if any. */
+  readonly groups?: readonly FailingGroupDto[];
+  /** How many of `runs` failed. */
   readonly failed: number;
   /** When the failures started, in epoch ms. They may have started earlier if that is about an hour ago. */
   readonly since: number;

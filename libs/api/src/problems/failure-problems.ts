@@ -26,11 +26,11 @@ export function failingTypes(facts: Facts, max: number): Problem[] {
 
 function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): Problem {
   const { queue, type, step, error, jobs: waiting, runs, failed, since } = failing;
-  const isPaused = isHeld(queue, queues);
+  const { isPaused, culprits, target, paused, forGroups, pause } = scopeOf(failing, queues);
   const where = step === undefined ? '' : ` at the step ${maskText(step)}`;
   const title = isPaused
-    ? `${queue} is paused after ${type} failed${where}`
-    : `${type} has been failing${where} since ${moment(since, now)}${now - since > KNOWN_MS ? ' or earlier' : ''}`;
+    ? `${paused} after ${type} failed${where}`
+    : `${type} has been failing${forGroups}${where} since ${moment(since, now)}${now - since > KNOWN_MS ? ' or earlier' : ''}`;
   const share = `${failed === runs ? 'All' : count(failed)} of its last ${count(runs)} runs failed.`;
   if (waiting === 0) {
     const advice = isPaused ? `Fix the cause, then resume ${queue}.` : 'Pause the queue, then fix the cause.';
@@ -47,9 +47,19 @@ function failingRuns(failing: FailingTypeDto, { now, queues, errors }: Facts): P
   const sentences = [
     runs > 0 && share,
     `${errors?.retrying_partial ? 'At least ' : ''}${jobs(waiting)} ${waiting === 1 ? 'awaits' : 'await'} a retry.`,
-    isPaused ? `Fix the cause, then resume ${queue}.` : 'Pause the queue to save their attempts, fix the cause, then run them now.',
+    isPaused ? `Fix the cause, then resume ${target}.` : `${pause} to save their attempts, fix the cause, then run them now.`,
   ];
-  return { tone: 'dead', title, text: sentences.filter(Boolean).join(' '), error, queue, isPaused, isUrgent: true, retrying: failing };
+  return {
+    tone: 'dead',
+    title,
+    text: sentences.filter(Boolean).join(' '),
+    error,
+    queue,
+    culprits,
+    isPaused,
+    isUrgent: true,
+    retrying: failing,
+  };
 }
 
 export function crashes({ now, errors }: Pick<Facts, 'now' | 'errors'>): Problem | null {
@@ -65,24 +75,47 @@ export function crashes({ now, errors }: Pick<Facts, 'now' | 'errors'>): Problem
 export function fewDeaths(group: ErrorGroupDto, now: number): Problem {
   const { type, last_hour: died, last_at: last, error } = group;
   const text = `${died === 1 ? 'It' : 'The last one'} died ${duration(now - last)} ago.`;
-  return { tone: 'dead', title: `${jobs(died)} of type ${type} died in the last hour`, text, error, group };
+  return { tone: 'dead', title: `${jobs(died)} of type ${type} died in the last hour${scopeOf(group, []).forGroups}`, text, error, group };
 }
 
 export function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number): Problem {
   const { type, queue, last_hour: died, first_at: first, last_at: last, error } = group;
-  const isPaused = isHeld(queue, queues);
+  const { isPaused, culprits, target, paused, forGroups, pause } = scopeOf(group, queues);
   const isOngoing = now - last < 60_000;
   const took = last - first;
   const inTime = isOngoing && took > 1000 ? `in ${duration(took)}` : `at ${clockMinute(last)}`;
   const title = isPaused
-    ? `${queue} is paused after ${jobs(died)} of type ${type} died`
-    : `${type} is failing: ${jobs(died)} died ${inTime}`;
+    ? `${paused} after ${jobs(died)} of type ${type} died`
+    : `${type} is failing${forGroups}: ${jobs(died)} died ${inTime}`;
   const text = isPaused
-    ? `No more jobs will die while ${queue} is paused. Fix the cause, resume ${queue}, then retry 10 as a test.`
+    ? `${culprits ? '' : `No more jobs will die while ${paused}. `}Fix the cause, resume ${target}, then retry 10 as a test.`
     : isOngoing
-      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}Pause the queue, fix the cause, then retry.`
+      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}${pause}, fix the cause, then retry.`
       : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
-  return { tone: 'dead', title, text, error, queue, isPaused, isUrgent: isOngoing, group };
+  return { tone: 'dead', title, text, error, queue, culprits, isPaused, isUrgent: isOngoing, group };
+}
+
+interface Scope extends Pick<Problem, 'isPaused' | 'culprits'> {
+  readonly target: string;
+  readonly paused: string;
+  readonly forGroups: string;
+  readonly pause: string;
+}
+
+/** Returns the phrases for what should be paused. If only a few groups fail, pausing the queue would also stop the healthy ones. */
+function scopeOf({ queue, groups }: Pick<ErrorGroupDto, 'queue' | 'groups'>, queues: Facts['queues']): Scope {
+  const isPaused = isHeld(queue, queues);
+  if (isPaused || !groups) return { isPaused, target: queue, paused: `${queue} is paused`, forGroups: '', pause: 'Pause the queue' };
+  const target = groups.map(({ key }) => maskText(key)).join(' and ');
+  const [noun, verb] = groups.length === 1 ? ['group', 'is'] : ['groups', 'are'];
+  return {
+    isPaused: groups.every(({ paused }) => paused),
+    culprits: groups,
+    target,
+    paused: `The ${noun} ${target} ${verb} paused`,
+    forGroups: ` in the ${noun} ${target}`,
+    pause: `Pause only ${target}`,
+  };
 }
 
 /** A pause that expires by itself, such as a rate limit, is not a response to the failures and does not stop them for long. */

@@ -12,6 +12,8 @@ export interface Problem {
   readonly error?: string;
   /** The queue that the user is offered to pause or resume. */
   readonly queue?: string;
+  /** The groups of `queue` that the user is offered to pause or resume instead of the whole queue. */
+  readonly culprits?: FailingTypeDto['groups'];
   readonly type?: string;
   readonly isPaused?: boolean;
   /** Whether jobs are still failing, so that pausing the queue is the main action. */

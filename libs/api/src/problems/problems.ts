@@ -6,11 +6,14 @@ import { crashes, dying, failingTypes, fewDeaths } from './failure-problems.js';
 import { count, duration, fromNow, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
+import { limitingRate } from './rate-limit.js';
 
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
 /** Counts are only older than this if counting fails. */
 const OLD_COUNTS_MS = 30_000;
+/** For a few minutes, a single large batch looks like a growing backlog. The alert OrchdJobsWait has the same threshold. */
+const BURST_MS = 300_000;
 const MAX_ERRORS = 3;
 /** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
 const INCIDENT_DEATHS = 5;
@@ -36,10 +39,12 @@ export function findProblems(facts: Facts): Problem[] {
   const failing = failingTypes(facts, MAX_ERRORS);
   // Causes come before their effects. For example, crashes leave processes missing and jobs unclaimed.
   found.push(...[crashes(facts), unclaimed, ...failing, missingProcesses(facts), slowStorage(facts)].filter((problem) => problem !== null));
-  const fresh = (errors?.errors ?? []).filter(({ last_hour }) => last_hour > 0).toSorted((a, b) => b.last_hour - a.last_hour);
+  const fresh = (errors?.errors ?? [])
+    .filter(({ last_hour, verdict }) => last_hour > 0 && verdict !== 'expected')
+    .toSorted((a, b) => b.last_hour - a.last_hour);
   // The remaining errors appear under "Why jobs died".
   const worst = fresh.slice(0, MAX_ERRORS);
-  const incidents = worst.filter(({ last_hour }) => last_hour >= INCIDENT_DEATHS);
+  const incidents = worst.filter(({ last_hour, verdict }) => last_hour >= INCIDENT_DEATHS && verdict !== 'rare');
   found.push(...incidents.map((group) => dying(group, queues, now)));
   const silent = workers.configured - workers.healthy;
   if (silent > 0) {
@@ -59,27 +64,29 @@ export function findProblems(facts: Facts): Problem[] {
     let problem: Problem | null = null;
     if (queue.paused) problem = pausedQueue(queue, now);
     else if (hasNoWorkers) problem = withoutWorkers(queue);
-    else if (!isExplained) problem = fallingBehind(queue, now) ?? heldByGroups(queue, facts);
+    else if (!isExplained) problem = fallingBehind(queue, facts) ?? heldByGroups(queue, facts);
     if (problem) found.push(problem);
   }
   found.push(...(settings ?? []).flatMap((one) => disagreement(one) ?? []));
-  found.push(...worst.slice(incidents.length).map((group) => fewDeaths(group, now)));
+  found.push(...worst.filter((group) => !incidents.includes(group)).map((group) => fewDeaths(group, now)));
   return found;
 }
 
 /** Returns the headline for when there is no problem. It mentions the deaths of the last day, which may have happened overnight. */
-export function allClear({ now, queues, stats, errors }: Facts): Pick<Problem, 'title' | 'text'> {
+export function allClear({ processes, settings, now, queues, stats, errors }: Facts): Pick<Problem, 'title' | 'text'> {
   if (errors === null) return { title: 'Checking for failures…', text: 'It is not known yet whether jobs are failing or have died.' };
   const oldest = queues.reduce((at, queue) => Math.min(at, waitingSince(queue) ?? now), now);
   const { last_day: died = 0, errors: groups, retrying = [] } = errors;
   const atLeast = errors.has_more && died === errors.looked_at ? 'at least ' : '';
   const lastAt = Math.max(...groups.map((group) => group.last_at));
   const retries = retrying.reduce((sum, group) => sum + group.jobs, 0);
+  const paced = queues.filter((queue) => limitingRate(queue, { processes, settings }));
   const sentences = [
     died === 0
       ? 'No jobs died in the last 24 hours.'
       : `In the last 24 hours, ${atLeast}${jobs(died)} died, most recently at ${moment(lastAt, now)}.`,
     retries > 0 && `${jobs(retries)} ${retries === 1 ? 'awaits' : 'await'} a retry.`,
+    ...paced.slice(0, MAX_ERRORS).map(({ queue, ready }) => `${areWaiting(ready)} for the rate limit of ${queue}.`),
     oldest < now
       ? `The oldest waiting job is ${duration(now - oldest)} old.`
       : !stats?.waiting_for_slot && !retries && 'No jobs are waiting.',
@@ -120,12 +127,20 @@ function withoutWorkers({ queue, ready }: QueueDto): Problem | null {
   return { tone: 'paused', title: `${queue} has no workers`, text, shows: 'queues' };
 }
 
-function fallingBehind({ queue, ready, active, oldest_at: oldest, waiting_for_slot: parked }: QueueDto, now: number): Problem | null {
+function fallingBehind(counts: QueueDto, facts: Facts): Problem | null {
+  const { queue, ready, active, oldest_at: oldest, waiting_for_slot: parked } = counts;
+  const { now, activity } = facts;
   if (oldest === null || now - oldest <= LATE_MS) return null;
+  const rate = limitingRate(counts, facts);
+  const trend = activity?.queues?.find((one) => one.queue === queue);
+  const isGrowing = now - oldest > BURST_MS && (trend?.arrivals_per_min ?? 0) > (trend?.completions_per_min ?? 0);
+  if (rate && !isGrowing) return null;
   const sentences = [
     `${areWaiting(ready)}, the oldest for ${duration(now - oldest)}.`,
     parked && `Another ${areWaiting(parked)} for a slot in a group.`,
-    active === 0 && 'None is running. Check that a process has their handler and workers for this queue.',
+    rate
+      ? `Jobs arrive faster than its rate limit of ${count(rate.jobs)} per ${duration(rate.per_ms)} allows.`
+      : active === 0 && 'None is running.',
   ];
   return { tone: 'waiting', title: `${queue} is falling behind`, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
 }
@@ -137,7 +152,7 @@ const HOLD_ADVICE = {
 } as const;
 
 function heldByGroups(counts: QueueDto, { now, groups }: Facts): Problem | null {
-  const { queue, active, waiting_for_slot: parked, oldest_slot_wait_at: oldest } = counts;
+  const { queue, waiting_for_slot: parked, oldest_slot_wait_at: oldest } = counts;
   if (!parked || oldest === undefined || now - oldest <= LATE_MS) return null;
   const list = groups.get(queue);
   const largest = typeof list === 'object' ? list.groups[0] : undefined;
@@ -148,11 +163,7 @@ function heldByGroups(counts: QueueDto, { now, groups }: Facts): Problem | null 
     const text = `${waiting} The largest group, ${maskText(key)}, ${HOLD_ADVICE[hold.reason]}, so more workers will not help it.`;
     return hold.reason === 'paused' ? { ...problem, tone: 'paused', title: `A group in ${queue} is paused`, text } : { ...problem, text };
   }
-  let advice = 'Their groups are at their limits, rate limited or paused, so more workers will not help.';
-  if (largest?.slots === 0) advice = 'The largest group has a free slot. Check that a process has workers for this queue.';
-  else if (largest && active === 0)
-    advice = 'No job is running. A job that waits for a retry blocks a group with a limit of 1, so run it now or cancel it.';
-  return { ...problem, text: `${waiting} ${advice}` };
+  return { ...problem, text: largest ? `${waiting} The largest group is ${maskText(largest.key)}.` : waiting };
 }
 
 const REASONS: Readonly<Record<UnservedJobsDto['reason'], string>> = {

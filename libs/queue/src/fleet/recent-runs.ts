@@ -13,6 +13,8 @@ export interface RecentRuns {
   readonly type: string;
   readonly runs: number;
   readonly failed: number;
+  /** How many jobs succeeded in the whole last hour. */
+  readonly doneInHour: number;
   /** The start of the minute since which too many runs have failed, in epoch milliseconds. It is absent if the type is not failing. */
   readonly failingSince?: number;
   /** A job that has failed in the latest minute with failures. */
@@ -53,7 +55,8 @@ function judge(minutes: ReadonlyMap<number, Minute>, now: number): Omit<RecentRu
     if (!isBad(counts)) hasFoundStart = since !== undefined;
     else if (!hasFoundStart) since = minute * MINUTE_MS;
   }
-  return { ...recent, failingSince: recent.failed >= FAILING.runs && isBad(recent) ? since : undefined };
+  const doneInHour = [...minutes.values()].reduce((sum, { done }) => sum + done, 0);
+  return { ...recent, doneInHour, failingSince: recent.failed >= FAILING.runs && isBad(recent) ? since : undefined };
 }
 
 function add(newer: Minute | undefined, older: Minute): Minute {
