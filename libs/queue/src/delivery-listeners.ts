@@ -56,7 +56,8 @@ function logOutput({ log, clock }: PoolSettings): Listener {
       ready: 'has failed and will clean up',
       delayed: `failed, attempt ${job.attempts + 1} of ${job.maxAttempts}`,
     }[state];
-    const message = `${jobLabel(job)} ${outcome}: ${error.code}: ${error.message}`;
+    const code = error.code === 'failed' && state !== 'dead' ? '' : `${error.code}: `;
+    const message = `${jobLabel(job)} ${outcome}: ${code}${error.message}`;
     // The first failure is a warning, so that a bug in a new handler is visible long before its job is dead.
     if (state === 'delayed' && !mayWarn('retry', job)) return jobLog(log, job).debug(message);
     jobLog(log, job).warn([message, ...stackFrames(error.code === 'discarded' ? undefined : thrown)].join('\n    '));

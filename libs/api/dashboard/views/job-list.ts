@@ -181,7 +181,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
   };
   const row = (job: ListedJobDto) => {
     // The list of all states shows when each job was added.
-    const at = state === undefined ? job.created_at : stateTimestamp(job, now);
+    const at = state === undefined && !address.retrying ? job.created_at : stateTimestamp(job, now);
     const name = `${job.type} ${shortId(job.id)}`;
     return html`<tr class="${job.id === address.job ? 'open' : ''} ${gone.has(job.id) ? 'gone' : ''}">
       ${mayOperate() ? html`<td class="pick">${checkbox(`Select ${name}`, [job.id], isAll || ids.has(job.id))}</td>` : nothing}
@@ -193,7 +193,7 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
       <td class="text">${gone.has(job.id) ? 'Has left this list' : [cleanUpNote(job), summary(job, data)]}${whatItIs(job)}</td>
       <td class="n x">${job.attempts > 0 ? `${job.attempts} of ${job.max_attempts}` : html`<small>–</small>`}</td>
       <td class="n when">
-        ${(state === 'delayed' ? RUNS_AFTER[job.waits_for ?? 'time'] : null) ?? html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
+        ${(state === 'delayed' || address.retrying ? RUNS_AFTER[job.waits_for ?? 'time'] : null) ?? html`${relativeTime(at, now)} <small class="x">${clock(at)}</small>`}
       </td>
     </tr>`;
   };
@@ -213,7 +213,9 @@ function table(data: PageData, { jobs: shown, gone }: Rows, { ids, isAll }: Sele
         <th class="x">Queue</th>
         <th class="text">${state === 'dead' ? 'Last error' : 'Details'}</th>
         <th class="n x">Failed</th>
-        <th class="n when">${state === 'delayed' ? STATES[address.waits === 'group' ? 'ready' : 'delayed'].since : orderLink}</th>
+        <th class="n when">
+          ${address.retrying ? 'Next attempt' : state === 'delayed' ? STATES[address.waits === 'group' ? 'ready' : 'delayed'].since : orderLink}
+        </th>
       </tr>
     </thead>
     <tbody>
@@ -303,7 +305,11 @@ function summary(job: ListedJobDto, { processes }: PageData): Content {
     case 'active':
       return job.owner === undefined && job.progress === null ? 'Running' : whereItRuns(job, processes);
     case 'done':
-      return job.started_at === null || job.finished_at === null ? 'Done' : `Done in ${duration(job.finished_at - job.started_at)}`;
+      if (job.started_at === null || job.finished_at === null) return 'Done';
+      // `started_at` belongs to the last run, which is only a part of a job that has waited or was retried.
+      return job.starts > 1
+        ? `Done ${duration(job.finished_at - job.created_at)} after it was added`
+        : `Done in ${duration(job.finished_at - job.started_at)}`;
     case 'cancelled':
       return hasExpired(job) ? 'Expired before it started' : 'Cancelled';
   }

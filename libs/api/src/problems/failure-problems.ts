@@ -90,7 +90,7 @@ export function dying(group: ErrorGroupDto, queues: Facts['queues'], now: number
   const text = isPaused
     ? `${culprits ? '' : `No more jobs will die while ${paused}. `}Fix the cause, resume ${target}, then retry 10 as a test.`
     : isOngoing
-      ? `${died > 1 && took > 60_000 ? `About ${count(Math.ceil((died * 60_000) / took))} are dying per minute. ` : ''}${pause}, fix the cause, then retry.`
+      ? `${took > 60_000 && died * 60_000 >= 2 * took ? `About ${count(Math.round((died * 60_000) / took))} are dying per minute. ` : ''}${pause}, fix the cause, then retry.`
       : `The last one died ${duration(now - last)} ago. Fix the cause, then retry.`;
   return { tone: 'dead', title, text, error, queue, culprits, isPaused, isUrgent: isOngoing, group };
 }

@@ -80,7 +80,7 @@ describe('The outcome of a handler', () => {
     expect(job.log[0]).toMatch(/^at .*deep .*outcomes[.]spec/);
     const [first, last] = fixture.logged.slice(-2);
     expect(first!.split('\n')).toEqual([
-      `job ${job.id} (deep) failed, attempt 1 of 2: failed: TypeError: no customer`,
+      `job ${job.id} (deep) failed, attempt 1 of 2: TypeError: no customer`,
       expect.stringMatching(/^ +at .*deep .*outcomes[.]spec/),
       ...job.log.slice(1).map((place) => `    ${place}`),
     ]);
