@@ -1,11 +1,8 @@
 // Retakes docs/dashboard.png. A shop runs for an hour on a manual clock, and its carrier is down for the last nine minutes.
-import { once } from 'node:events';
-import { createServer } from 'node:http';
 import { join } from 'node:path';
-import { createHandler } from 'orchd/http';
 import { createTestQueue } from 'orchd/testing';
-import { chromium } from 'playwright-core';
 import { root } from './run.mjs';
+import { withDashboard } from './with-dashboard.mjs';
 
 const MINUTE_MS = 60_000;
 let minute = 0;
@@ -30,19 +27,8 @@ for (; minute < 60; minute++) {
 }
 // Short steps let the process send its heartbeats.
 for (let second = 0; second < 6; second++) await queue.advance(1000);
-const api = await createHandler(queue, { identify: () => ({ name: 'anonymous', scopes: ['read', 'operate'] }) });
-const server = createServer(api.node).listen(0, '127.0.0.1');
-await once(server, 'listening');
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', chromiumSandbox: false });
-try {
-  const page = await browser.newPage({ viewport: { width: 1440, height: 820 } });
-  await page.goto(`http://127.0.0.1:${server.address().port}/dashboard`);
+await withDashboard(queue, '', async (page) => {
   await Promise.all(['Why jobs are retrying', 'Job types in the last hour'].map((text) => page.getByText(text).waitFor()));
   await page.getByText('Arriving unknown').first().waitFor({ state: 'detached' });
   await page.screenshot({ path: join(root, 'docs/dashboard.png') });
-} finally {
-  await browser.close();
-  server.close();
-  await api.close();
-  await queue.close();
-}
+});

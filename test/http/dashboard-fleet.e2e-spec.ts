@@ -111,7 +111,7 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     expect(await page.locator('.flow .dead a').innerText()).toMatch(/25\s+checking…/);
     release();
     await page.locator('tr', { hasText: /simulated\s*25\s*100%/ }).waitFor();
-    await page.focus('.hour');
+    await page.focus('.charts');
     for (let i = 0; i < 10; i++) await page.keyboard.press('ArrowLeft');
     await page.locator('.chart.dead b', { hasText: 'unknown' }).waitFor();
     await page.click('.first >> text=Retry…');
@@ -119,6 +119,24 @@ describeWith([CHROMIUM], 'operating from the dashboard', () => {
     await page.locator('text=Retried 25 jobs').waitFor();
     const { entries } = await get<AuditDto>(service, '/audit');
     expect(entries).toMatchObject([{ count: 25, last_at: expect.any(Number) }]);
+  });
+
+  it('keeps the range and the filters of the charts in the URL', async () => {
+    const service = await orchd.start({ flags: ['--queues', 'default:2,mail:2'] });
+    await service.post('/jobs/batch', { jobs: [DYING, DYING, { ...DYING, queue: 'mail' }] });
+    const { page, complaints } = await open(`${service.url}/dashboard#/overview?range=year&type=simulated`);
+    await page.getByRole('heading', { name: 'Last hour', exact: true }).waitFor();
+    await page.getByRole('link', { name: 'Week' }).click();
+    await page.getByRole('region', { name: 'Job types in the last week' }).getByRole('row', { name: 'simulated 3 100%' }).waitFor();
+    await page.getByLabel('Queue shown in the charts').selectOption('mail');
+    await page.waitForURL(/range=week&type=simulated&queue=mail$/);
+    await page.reload();
+    await page.getByRole('img', { name: /^Failed runs: peak 1, first reached at \w+ \d+,/ }).waitFor();
+    expect(await page.locator('.over .start').count()).toBe(1);
+    expect(await page.getByLabel('Type shown in the charts').inputValue()).toBe('simulated');
+    await page.goto(page.url().replace('simulated', 'other'));
+    await page.getByRole('img', { name: 'Failed runs: none recorded' }).waitFor();
+    expect(complaints).toEqual([]);
   });
 
   it('edits and retries a cancelled job without saving a masked value', async () => {

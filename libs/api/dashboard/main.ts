@@ -30,7 +30,8 @@ let rows: Rows | null = null;
 let selection = NONE;
 /** Whether the search field gets the focus as soon as it is on the page. */
 let focusesSearch = false;
-let minute: number | null = null;
+/** The period that is selected in the charts. */
+let period: number | null = null;
 let refreshError: string | null = null;
 /** The API's reason for rejecting the viewer. */
 let denial: ApiError | null = null;
@@ -75,6 +76,7 @@ function accept(data: PageData): void {
   const isSame = shown !== null && !isListOutdated && isSameList(shown.address, address);
   const opensJob = address.job !== undefined && address.job !== shown?.address.job;
   if (!isSame) selection = NONE;
+  if (address.range !== shown?.address.range) period = null;
   // A search only appends rows, so they can be shown as they are found.
   rows = keepRows(isSame && !shown?.found.isSearching ? rows : null, found);
   shown = data;
@@ -124,7 +126,7 @@ function searchField(): HTMLInputElement | null {
 
 const OVERVIEW_ACTIONS: OverviewActions = {
   perform,
-  readMinute,
+  selectPeriod,
   runNow: (list) => performOnMany(list.queue, (paused) => actOnMatching('run', listedJobs('run', list), paused)),
   retry: (group) => performOnMany(group.queue, (paused) => actOnMatching('retry', groupJobs(group, shown?.errors?.errors ?? []), paused)),
 };
@@ -207,7 +209,7 @@ function view(data: PageData): TemplateResult {
   const { address, job } = data;
   switch (address.view) {
     case 'overview':
-      return overview(data, minute, OVERVIEW_ACTIONS);
+      return overview(data, period, OVERVIEW_ACTIONS);
     case 'queues':
       return queueSettings(data, perform);
     case 'groups':
@@ -228,9 +230,9 @@ function view(data: PageData): TemplateResult {
   }
 }
 
-function readMinute(at: number | null): void {
-  if (at === minute) return;
-  minute = at;
+function selectPeriod(at: number | null): void {
+  if (at === period) return;
+  period = at;
   draw();
 }
 

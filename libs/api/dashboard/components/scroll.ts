@@ -23,7 +23,7 @@ function savePosition(): void {
   sessionStorage.setItem(key, String(target ?? scrollY));
 }
 
-/** Opening a job next to its list, or choosing the queue of the charts, changes only a part of the page. */
+/** Opening a job next to its list, or filtering the charts, changes only a part of the page. */
 function isSamePage(from: Address, to: Address): boolean {
   return isSameList(from, to) || (from.view === 'overview' && to.view === 'overview');
 }

@@ -20,6 +20,8 @@ export interface Address {
   readonly retrying?: string;
   /** Lists only the delayed jobs that wait for their `time`, `children` or a `signal`. Those that wait for their `group` are listed only on request. */
   readonly waits?: string;
+  /** How far back the charts go. */
+  readonly range?: string;
   readonly order?: string;
   readonly cursor?: string;
   /** The job that is open next to the list. */
@@ -30,6 +32,12 @@ export const VIEWS = ['overview', 'jobs', 'queues', 'workers', 'schedules', 'aud
 /** The groups of a queue are reached from that queue, so the navigation does not list them. */
 const ALL_VIEWS = [...VIEWS, 'groups'] as const;
 export type View = (typeof ALL_VIEWS)[number];
+
+export const RANGES = ['hour', 'day', 'week'] as const;
+
+export function rangeOf({ range }: Address): (typeof RANGES)[number] {
+  return RANGES.find((known) => known === range) ?? 'hour';
+}
 
 const SCANNED = ['text', 'meta', 'group', 'unique_key', 'dedupe_key', 'parent', 'retrying', 'created_from', 'created_before'] as const;
 

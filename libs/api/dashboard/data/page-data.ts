@@ -20,7 +20,7 @@ import type {
 import { maskJob } from '@orchd/api/display';
 import { mostParked, type Facts } from '@orchd/api/problems';
 import { ApiError, call, loadAccess, pathOf, type Query } from './api.js';
-import { isSameList, type Address } from './address.js';
+import { isSameList, rangeOf, type Address } from './address.js';
 import { findJobs, NOTHING_YET, type Found } from './job-search.js';
 
 /** This is the largest page that the API returns. The Jobs view shows the rest. */
@@ -37,6 +37,8 @@ export interface PageData extends Facts, Omit<QueueListDto, 'queues'> {
   readonly stats: StatsDto | null;
   /** Running jobs, longest-running first. */
   readonly active: readonly ListedJobDto[];
+  /** The activity of the range, queue and type that the address selects. `activity` is always the whole last hour. */
+  readonly charted: ActivityDto | null;
   readonly found: Found;
   readonly schedules: SchedulesDto | null;
   readonly overdue: readonly ListedScheduleDto[];
@@ -85,7 +87,8 @@ export async function loadFastParts(address: Address, earlier: PageData | null, 
     settings: settings?.queues ?? null,
     overdue: overdue?.schedules ?? [],
     errors: knownErrors,
-    activity: earlier && chartedQueue(earlier.address) === chartedQueue(address) ? earlier.activity : null,
+    activity: earlier?.activity ?? null,
+    charted: earlier && isSameList(earlier.address, address) ? earlier.charted : null,
     groups: earlier && isSameList(earlier.address, address) ? earlier.groups : new Map(),
     found: earlier && keepsList ? earlier.found : NOTHING_YET,
     active: active ?? (showsActive ? (earlier?.active ?? []) : needsOwners ? await loadActive() : []),
@@ -117,8 +120,7 @@ export async function loadSlowParts({ address, stats, found }: PageData, update:
         update({ groups }),
       ),
     optional(getCached<ErrorsDto>('errors', { limit: MAX_ERRORS })).then(updateErrors),
-    (view === 'overview' || view === 'queues' || view === 'groups') &&
-      optional(call<ActivityDto>('GET', 'activity', { queue: chartedQueue(address) })).then((activity) => update({ activity })),
+    (view === 'overview' || view === 'queues' || view === 'groups') && loadActivity(address, update),
   ]);
 }
 
@@ -128,8 +130,13 @@ async function loadGroups(queues: readonly { queue: string }[], query: Query): P
   return new Map(await Promise.all(queues.map(async ({ queue }) => [queue, await load(queue)] as const)));
 }
 
-function chartedQueue({ view, queue }: Address): string | undefined {
-  return view === 'overview' ? queue : undefined;
+async function loadActivity(address: Address, update: (part: Partial<PageData>) => boolean): Promise<void> {
+  const load = (query?: Query) => optional(call<ActivityDto>('GET', 'activity', query));
+  const { view, queue, type } = address;
+  const range = rangeOf(address);
+  const lastHour = load();
+  const selected = view === 'overview' && (queue || type || range !== 'hour') ? load({ queue, type, range }) : lastHour;
+  await Promise.all([lastHour.then((activity) => update({ activity })), selected.then((charted) => update({ charted }))]);
 }
 
 /** Accepts cached counts, so that an open page does not make the storage count its jobs for every refresh. */

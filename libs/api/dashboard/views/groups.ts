@@ -7,7 +7,7 @@ import { clock, count, dateTime, duration } from '../components/format.js';
 import { linkTo } from '../data/address.js';
 import { call, pathOf } from '../data/api.js';
 import type { PageData } from '../data/page-data.js';
-import { pauseMark, rateLimitedTime } from './queues.js';
+import { pauseMark, rateLimitNote } from './queues.js';
 
 const HOLDS = { rate: 'At its rate', rate_limited: 'Rate limited (429)', paused: 'Paused' } as const;
 /** A time of day is ambiguous for a hold that lasts longer than this. */
@@ -21,7 +21,7 @@ export function groups(data: PageData, perform: Perform): TemplateResult {
   return html`<div class="page list slim">
     <div>
       <h1>Groups in ${queue}</h1>
-      <p>The groups with the most waiting jobs come first. ${rateLimitedTime(queue, data)} ${pauseMark(counts, now)}</p>
+      <p>The groups with the most waiting jobs come first. ${rateLimitNote(queue, data)} ${pauseMark(counts, now)}</p>
     </div>
     <input
       class="key"

@@ -1,4 +1,4 @@
-import type { ActivityDto, ErrorGroupDto, ListedJobDto, RetryGroupDto } from '@orchd/api';
+import type { ErrorGroupDto, ListedJobDto, RetryGroupDto } from '@orchd/api';
 import {
   actionButton,
   heading,
@@ -6,7 +6,6 @@ import {
   icon,
   nothing,
   stateMark,
-  tableHead,
   type Content,
   type Perform,
   type TemplateResult,
@@ -14,25 +13,23 @@ import {
 import { escapeControls, maskText } from '@orchd/api/display';
 import { linkTo, type Address } from '../data/address.js';
 import type { PageData } from '../data/page-data.js';
-import { lastHour } from '../components/charts.js';
 import { groupButton, largestGroups } from './groups.js';
+import { activityCharts, typeTable } from './activity.js';
 import { allClear, findProblems, LATE_MS, moment, processCount, strandedNote, waitingSince, type Problem } from '@orchd/api/problems';
-import { queuePicker, queueTable, setPaused } from './queues.js';
+import { queueTable, setPaused } from './queues.js';
 import { whereItRuns } from './workers.js';
 import { shownCount, STATE_NAMES, STATES, type State } from '../components/states.js';
 import { count, errorSummary, firstLine, duration } from '../components/format.js';
-
-const MAX_TYPES = 12;
 
 export interface OverviewActions {
   readonly perform: Perform;
   readonly retry: (group: ErrorGroupDto) => void;
   readonly runNow: (list: Address) => void;
-  readonly readMinute: (minute: number | null) => void;
+  readonly selectPeriod: (period: number | null) => void;
 }
 
-export function overview(data: PageData, minute: number | null, actions: OverviewActions): TemplateResult {
-  const { active, activity, errors, stats } = data;
+export function overview(data: PageData, period: number | null, actions: OverviewActions): TemplateResult {
+  const { active, errors, stats } = data;
   const problems = findProblems(data);
   return html`<div class="now">
       ${problems.length > 0 ? problems.map((one, index) => problemRow(one, index === 0, actions)) : calm(data)}
@@ -40,7 +37,7 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
     <div class="page">
       ${flow(data)} ${largestGroups(data, actions.perform)}
       <div class="two">
-        ${lastHour(activity, minute, actions.readMinute, queuePicker(data))} ${queueTable(data, actions.perform)}
+        ${activityCharts(data, { index: period, moveTo: actions.selectPeriod })} ${queueTable(data, actions.perform)}
         ${
           errors?.retrying &&
           html`<section>
@@ -64,7 +61,7 @@ export function overview(data: PageData, minute: number | null, actions: Overvie
                 </table>`
           }
         </section>
-        ${typeTable(activity)}
+        ${typeTable(data)}
       </div>
     </div>`;
 }
@@ -181,31 +178,6 @@ function running(job: ListedJobDto, { now, processes }: PageData): TemplateResul
     <td class="text far">${whereItRuns(job, processes)}</td>
     <td class="n">${duration(now - (started ?? now))}</td>
   </tr>`;
-}
-
-function typeTable(activity: ActivityDto | null): Content {
-  const types = activity?.types ?? [];
-  if (types.length === 0) return nothing;
-  // A rare failure must not be rounded to 0%.
-  const percent = (share: number) => (share > 0 && share < 0.001 ? '<0.1%' : `${count(Math.round(share * 1000) / 10)}%`);
-  return html`<section aria-labelledby="h-types">
-    ${heading('Job types in the last hour', types.length > MAX_TYPES ? html`<small>The ${MAX_TYPES} busiest of ${count(types.length)}</small>` : nothing, 'h-types')}
-    <table aria-labelledby="h-types">
-      ${tableHead({ Type: '', Runs: 'n', Failed: 'n', p50: 'n', p95: 'n' })}
-      <tbody>
-        ${types.slice(0, MAX_TYPES).map(
-          ({ type, runs, failure_rate: failed, p50_ms: median, p95_ms: slow }) =>
-            html`<tr>
-              <th scope="row" class="wrap"><a href=${linkTo({ view: 'jobs', type })}>${type}</a></th>
-              <td class="n">${count(runs)}</td>
-              <td class="n">${failed > 0 ? html`<span class="st dead">${percent(failed)}</span>` : percent(failed)}</td>
-              <td class="n">≤ ${duration(median)}</td>
-              <td class="n">≤ ${duration(slow)}</td>
-            </tr>`,
-        )}
-      </tbody>
-    </table>
-  </section>`;
 }
 
 export function errorList(groups: readonly (ErrorGroupDto | RetryGroupDto)[], now: number): TemplateResult {

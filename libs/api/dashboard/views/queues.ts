@@ -50,20 +50,10 @@ export function queueRates(queue: string, { activity, queues, processes }: PageD
   return `Arriving ${rate(rates.arrivals_per_min)}, finishing ${rate(rates.completions_per_min)}${emptyIn}`;
 }
 
-/** Describes how long `RateLimited` made a queue's jobs wait. It is empty if no handler has thrown it. */
-export function rateLimitedTime(queue: string, { activity }: PageData): string {
-  const totalMs = activity?.rate_limited?.find((one) => one.queue === queue)?.total_ms;
-  return totalMs === undefined ? '' : `Jobs were rate limited (429) for a total of ${duration(totalMs)} in the last hour.`;
-}
-
-export function queuePicker({ queues, address }: PageData): Content {
-  if (queues.length < 2 && !address.queue) return nothing;
-  const names = new Set([...queues.map(({ queue }) => queue), ...(address.queue ? [address.queue] : [])]);
-  const pick = (event: Event) => (location.hash = linkTo({ view: 'overview', queue: (event.target as HTMLSelectElement).value }));
-  return html`<select aria-label="Queue shown in the charts" @change=${pick}>
-    <option value="">All queues</option>
-    ${[...names].map((name) => html`<option .selected=${name === address.queue}>${name}</option>`)}
-  </select>`;
+/** Reports that `RateLimited` has made a queue's jobs wait. It is empty if no handler has thrown it. */
+export function rateLimitNote(queue: string, { activity }: PageData): string {
+  // `total_ms` adds up waits that overlap, so it does not show how long the queue was limited.
+  return activity?.rate_limited?.some((one) => one.queue === queue) ? 'Jobs were rate limited (429) in the last hour.' : '';
 }
 
 export function queueTable(data: PageData, perform: Perform): TemplateResult {
@@ -100,7 +90,7 @@ function rows(counts: QueueDto, data: PageData, perform: Perform): TemplateResul
     processes,
   );
   const rates = queueRates(queue, data);
-  const limited = rateLimitedTime(queue, data);
+  const limited = rateLimitNote(queue, data);
   return html`<tbody>
     <tr>
       <th scope="row" class="wrap">

@@ -83,12 +83,13 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
       known,
       queues: this.#trend.rates(finishedPerMinute).filter((rates) => rates.queue === (queue ?? rates.queue)),
       rate_limited: rateLimitedMs?.size ? Array.from(rateLimitedMs, ([name, ms]) => ({ queue: name, total_ms: ms })) : undefined,
-      types: types.map(({ type, runs, failed, p50Ms, p95Ms }) => ({
+      types: types.map(({ type, runs, failed, p50Ms, p95Ms, p50MsByPeriod }) => ({
         type,
         runs,
         failure_rate: failed / runs,
         p50_ms: p50Ms,
         p95_ms: p95Ms,
+        p50_ms_by_period: p50MsByPeriod,
       })),
     };
   }

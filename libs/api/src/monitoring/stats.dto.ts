@@ -227,6 +227,8 @@ export interface TypeFiguresDto {
   readonly p50_ms: number;
   /** The 95th percentile of the run time, rounded up in the same way. */
   readonly p95_ms: number;
+  /** The median in each period of a day or a week. It is null for a period without runs. */
+  readonly p50_ms_by_period?: (number | null)[];
 }
 
 /** What the workers of all processes did in a range of time. Each series has one entry for each period, and the last is the current period. */

@@ -31,6 +31,8 @@ export interface TypeFigures {
   readonly p50Ms: number;
   /** 95% of the runs took at most this long. It is rounded up in the same way. */
   readonly p95Ms: number;
+  /** The median in each period of a day or a week. It is null for a period without runs. */
+  readonly p50MsByPeriod?: (number | null)[];
 }
 
 /** What all processes did in a range of time. Each series has one entry for each period, and the last entry is the current period. */
@@ -149,7 +151,7 @@ function summarize(
   const { periods: length, minutes } = RANGES[range];
   const current = Math.floor(now / MINUTE_MS);
   const first = periodStart(range, current) - (length - 1) * minutes;
-  const periods = Array.from({ length }, () => ({ known: false, starts: 0, sum: emptyRow('', '') }));
+  const periods = Array.from({ length }, () => ({ known: false, starts: 0, sum: emptyRow('', ''), byType: new Map<string, FigureRow>() }));
   const byType = new Map<string, FigureRow>();
   const rateLimitedMs = new Map<string, number>();
   for (const { minute, hasWorkers, starts = 0, rows } of parts) {
@@ -162,9 +164,14 @@ function summarize(
       addRow(period.sum, row);
       if (row.type === '') continue;
       if (row.rateLimitedMs) rateLimitedMs.set(row.queue, (rateLimitedMs.get(row.queue) ?? 0) + row.rateLimitedMs);
-      if (countRuns(row) > 0) byType.set(row.type, addRow(byType.get(row.type) ?? emptyRow('', row.type), row));
+      if (countRuns(row) === 0) continue;
+      for (const sums of [byType, period.byType]) sums.set(row.type, addRow(sums.get(row.type) ?? emptyRow('', row.type), row));
     }
   }
+  const types = Array.from(byType, ([type, sum]) => ({
+    ...typeFigures(sum),
+    ...(range !== 'hour' && { p50MsByPeriod: periods.map((period) => percentileMs(period.byType.get(type)?.runs ?? {}, 50)) }),
+  }));
   return {
     from: first * MINUTE_MS,
     periodMs: minutes * MINUTE_MS,
@@ -176,7 +183,7 @@ function summarize(
     longestWaitMs: periods.map(({ sum }) => sum.longestWaitMs),
     p50Ms: periods.map(({ sum }) => percentileMs(sum.runs, 50)),
     p95Ms: periods.map(({ sum }) => percentileMs(sum.runs, 95)),
-    types: Array.from(byType.values(), typeFigures).sort((a, b) => b.runs - a.runs),
+    types: types.sort((a, b) => b.runs - a.runs),
     rateLimitedMs,
   };
 }

@@ -137,3 +137,15 @@ it('keeps a week of 20 types in under 1 MB while processes come and go', async (
   expect(sum((await storage.listRecords('history')).map(({ text }) => text.length))).toBeLessThan(1_000_000);
   expect(sum((await reader().activity(undefined, { range: 'week' })).starts)).toBe(143 + 96);
 }, 60_000);
+
+it('reports the median of each type in each period, which shows that a rare type has become slower', async () => {
+  const { figures } = start();
+  for (const ms of [500, 5000]) {
+    for (let i = 0; i < 30; i++) figures.ran(MAIL, 'done', 10);
+    figures.ran({ ...MAIL, type: 'invoice' }, 'done', ms);
+    await pass(15);
+  }
+  const { p95Ms, types } = await reader().activity(undefined, { range: 'day' });
+  expect(p95Ms!.slice(-3)).toEqual([10, 10, null]);
+  expect(types[1]!.p50MsByPeriod!.slice(-3)).toEqual([500, 5000, null]);
+});
