@@ -63,6 +63,22 @@ groups:
             Run `orchd top` to see why, and whether only some groups are failing. Pausing those groups, or otherwise the queue, saves the
             remaining attempts. After the fix, resume them and run `orchd jobs run --all --retrying --type {{ $labels.type }}`.
 
+      - alert: OrchdRunsOverdue
+        expr: max by (queue, type) (orchd_overdue_runs) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} runs of {{ $labels.type }} are taking far longer than usual, and report no progress'
+          description: '`orchd top` shows the job, and the schedule that it blocks, if any. A timeoutMs stops runs that hang.'
+
+      # The series exists only while the dashboard reports the loss.
+      - alert: OrchdJobsDropped
+        expr: max by (queue, type, reason) (orchd_dropped_jobs) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} jobs of type {{ $labels.type }} were dropped in the last hour: {{ $labels.reason }}'
+          description: Expired jobs waited longer than expireAfterMs. Removed jobs died with removeOnDead, and the workers logged their errors.
+
       - alert: OrchdJobsCrash
         expr: max(max_over_time(orchd_crash_suspects[5m])) > 0
         labels: { severity: warning }

@@ -118,6 +118,20 @@ tests:
         eval_time: 34m
         exp_samples: [{ labels: '{type="order"}', value: 1 }]
 
+  - name: one run is briefly overdue, and later many hang while jobs expire
+    interval: 1m
+    input_series:
+      - { series: 'orchd_overdue_runs{queue="default",type="sync",instance="a"}', values: '_x10 1 1 stale _x17 14x20' }
+      - { series: 'orchd_overdue_runs{queue="default",type="sync",instance="b"}', values: '_x30 14x20' }
+      - { series: 'orchd_dropped_jobs{queue="default",type="code",reason="expired"}', values: '_x35 60x15' }
+    promql_expr_test:
+      - { expr: 'max_over_time(ALERTS{type!="",alertstate="firing"}[30m])', eval_time: 30m, exp_samples: [] }
+      - expr: count by (alertname, type) (ALERTS{type!="",alertstate="firing"})
+        eval_time: 36m
+        exp_samples:
+          - { labels: '{alertname="OrchdRunsOverdue",type="sync"}', value: 1 }
+          - { labels: '{alertname="OrchdJobsDropped",type="code"}', value: 1 }
+
   - name: no orchd at all
     interval: 1m
     input_series: [{ series: 'up{job="orchd"}', values: '0x20' }]

@@ -135,6 +135,7 @@ export const COSTS: readonly (readonly [name: string, mayGrowWith: Growth, call:
   ['fleet.overrideQueue', NOTHING, ({ queue }) => queue.fleet.overrideQueue('own', { workers: 1 })],
   ['fleet.resetQueue', NOTHING, ({ queue }) => queue.fleet.resetQueue('own')],
   ['fleet.recentRuns', NOTHING, ({ queue }) => queue.fleet.recentRuns()],
+  ['fleet.droppedJobs', NOTHING, ({ queue }) => queue.fleet.droppedJobs()],
   ['fleet.activity', NOTHING, ({ queue }) => queue.fleet.activity()],
   ['fleet.activity, a week', NOTHING, ({ queue }) => queue.fleet.activity(undefined, { range: 'week' })],
 

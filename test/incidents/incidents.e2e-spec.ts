@@ -175,6 +175,33 @@ const INCIDENTS: readonly Incident[] = [
     followUp: async (shop) => expect(await shop.cli('errors')).toMatch(/^A job of type upload/),
   },
   {
+    name: 'a hung run blocks its schedule',
+    async cause(shop) {
+      shop.startWorker({ withSchedule: true });
+      await shop.open();
+    },
+    headline:
+      /^A run of sync is overdue, and the schedule sync:often is blocked The job sync:often:\S+ has reported no progress for 1\d min/,
+    alerts: ['OrchdRunsOverdue'],
+  },
+  {
+    name: 'jobs of a remote worker expire, or die and are removed',
+    async cause(shop) {
+      shop.api = await orchd
+        .launchBare({ flags: ['--port', '0', '--role', 'api', '--storage', 'wal', '--data-dir', orchd.folder()] })
+        .ready();
+      await shop.add(60, { type: 'reset', payload: shop.outage, max_attempts: 1 });
+      await shop.add(20, { type: 'code' });
+      shop.startWorker({ storage: 'remote', remoteUrl: shop.api.url, redisUrl: undefined, redisPrefix: undefined });
+    },
+    headline: /^60 jobs of type reset died in the last hour .* deleted by removeOnDead/,
+    alerts: ['OrchdJobsDropped'],
+    async followUp(shop, page) {
+      await page.getByText('20 jobs of type code expired in the last hour').waitFor();
+      expect(await shop.cli('errors')).toContain('20 jobs of type code expired');
+    },
+  },
+  {
     name: 'the disk is slow',
     async cause(shop) {
       const [disk, dataDir] = [new DiskShim(shop.directory), orchd.folder()];

@@ -25,7 +25,7 @@ export function addDeliveryListeners(
 ): void {
   const { deliveryEvents, onDelivered } = settings;
   deliveryEvents.subscribe(logOutput(settings));
-  deliveryEvents.subscribe(counts(counters, figures));
+  deliveryEvents.subscribe(counts(counters, figures, publisher));
   deliveryEvents.subscribe(jobEvents(storage, settings, publisher));
   deliveryEvents.subscribe(liveEvents(publisher));
   if (onDelivered) deliveryEvents.onDelivered(onDelivered);
@@ -64,7 +64,7 @@ function logOutput({ log, clock }: PoolSettings): Listener {
   };
 }
 
-function counts(counters: PoolCounters, figures: FigureRecorder): Listener {
+function counts(counters: PoolCounters, figures: FigureRecorder, { outcomes }: LivePublisher): Listener {
   return (event) => {
     if (event.kind === 'delivered')
       figures.ran(event.job, event.countsAs ?? event.report.outcome, event.report.ranMs, event.report.waitedMs);
@@ -72,7 +72,11 @@ function counts(counters: PoolCounters, figures: FigureRecorder): Listener {
     else if (event.kind === 'rateLimited') figures.rateLimited(event.job, event.forMs);
     else if (event.kind === 'hung') counters.requeued++;
     else if (event.kind === 'failed' && event.state === 'delayed') counters.retried++;
-    if (event.state === 'dead') figures.died(event.job);
+    if (event.kind === 'expired') figures.dropped(event.job, 'expired');
+    if (event.state !== 'dead') return;
+    figures.died(event.job);
+    // The job lacks the option if only its handler has it.
+    if (event.job.removeOnDead || outcomes.removed.jobOf(event.job)) figures.dropped(event.job, 'removed');
   };
 }
 

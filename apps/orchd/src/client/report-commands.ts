@@ -1,6 +1,6 @@
 import type { ActivityDto, AllQueuesDto, AuditDto, ErrorsDto, JobPageDto, ProcessDto, ProcessListDto } from '@orchd/api';
 import type { GroupListDto, QueueSettingsListDto, SchedulesDto, StatsDto } from '@orchd/api';
-import { allClear, crashes, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
+import { allClear, crashes, silentProblems, findProblems, mostParked, type Facts, type Problem } from '@orchd/api/problems';
 import type { Command } from 'commander';
 import { setTimeout } from 'node:timers/promises';
 import { CommandError } from '../cli/command-error.js';
@@ -24,11 +24,12 @@ export function addReportCommands(program: Command): void {
 
 async function showErrors({ service, answer, isJson }: ClientContext): Promise<void> {
   const summary = await service.get<ErrorsDto>('/errors');
-  const crash = crashes({ now: Date.now(), errors: summary });
+  const facts = { now: Date.now(), errors: summary };
+  const problems = [crashes(facts) ?? [], silentProblems(facts)].flat();
   answer(
     summary,
     () =>
-      (crash ? `${headline(crash)}\n` : '') +
+      (problems.length > 0 ? `${problems.map(headline).join('')}\n` : '') +
       retryTable(summary) +
       (summary.errors.length === 0 ? 'There are no dead jobs.\n' : errorTable(summary)),
   );

@@ -149,6 +149,7 @@ function flow({ now, queues, stats, errors, active, processes }: PageData): Cont
   const alive = processes?.filter(({ state }) => state === 'alive').length;
   const [died, period] = errors?.last_hour ? [errors.last_hour, 'hour'] : [errors?.last_day ?? 0, '24 hours'];
   const more = errors?.has_more && died === errors.looked_at ? '+' : '';
+  const gone = errors?.recorded_deaths ? `${count(errors.recorded_deaths)} deleted or retried in 24 hours` : 'none in the last 24 hours';
   const notes: Partial<Record<State, TemplateResult>> = {
     ready: html`<small class=${oldest > LATE_MS ? 'late' : ''}
       >${[waiting.length > 0 && `oldest ${duration(oldest)}`, parked > 0 && `${count(parked)}\u00a0for\u00a0a\u00a0slot`].filter(Boolean).join(', ') || 'none overdue'}</small
@@ -156,7 +157,7 @@ function flow({ now, queues, stats, errors, active, processes }: PageData): Cont
     active: html`<small class=${stranded ? 'late dead' : ''}>${stranded ?? (alive ? `${processCount(alive)} alive` : nothing)}</small>`,
     done: html`<small>recently finished</small>`,
     dead: html`<small class=${died > 0 ? 'late' : ''}
-      >${died > 0 ? `${count(died)}${more} in the last ${period}` : errors === null ? 'checking…' : 'none in the last 24 hours'}</small
+      >${died > 0 ? `${count(died)}${more} in the last ${period}` : errors === null ? 'checking…' : gone}</small
     >`,
     delayed: html`<small>for a time, retry, children or signal</small>`,
   };

@@ -7,6 +7,7 @@ import { BacklogTrend } from '../monitoring/backlog-trend.js';
 import { DeadJobs } from '../monitoring/dead-jobs.js';
 import { withPauses } from '../monitoring/failing-groups.js';
 import { RetryingJobs } from '../monitoring/retrying-jobs.js';
+import { silentFailures } from '../monitoring/silent-failures.js';
 import { Snapshot } from '../monitoring/snapshot.js';
 import { maxStaleMs, NoStore } from '../monitoring/stale-counts.js';
 import { ActivityQueryDto, ListErrorsQueryDto, type ActivityDto, type ErrorsDto } from '../monitoring/stats.dto.js';
@@ -51,10 +52,16 @@ export class FiguresController implements OnModuleInit, OnModuleDestroy {
   async errors(@Req() http: HttpRequest): Promise<ErrorsDto> {
     const { limit = LIMITS.list } = readQuery(ListErrorsQueryDto, http);
     await this.queue.backlogRefresh.run();
-    const [dead, retries] = await Promise.all([this.dead.errors(new Snapshot(this.storage, maxStaleMs(http))), this.retrying.summary()]);
+    const [dead, retries, { recorded_deaths: deaths = 0, ...silent }] = await Promise.all([
+      this.dead.errors(new Snapshot(this.storage, maxStaleMs(http))),
+      this.retrying.summary(),
+      silentFailures(this.queue),
+    ]);
     return {
       ...dead,
       ...retries,
+      ...silent,
+      ...(deaths > (dead.last_day ?? 0) && { recorded_deaths: deaths }),
       errors: await withPauses(dead.errors.slice(0, limit), this.storage),
       failing: retries.failing && (await withPauses(retries.failing, this.storage)),
       retrying: retries.retrying?.slice(0, limit),

@@ -6,12 +6,14 @@ import { toProcessDto, toQueueSettingsDto } from '../fleet/fleet.dto.js';
 import { ApiController } from '../http/api-controller.js';
 import { DeadJobs } from './dead-jobs.js';
 import { DeliveryMetrics } from './delivery-metrics.js';
+import { overdueRuns } from './overdue-runs.js';
 import { RetryingJobs } from './retrying-jobs.js';
 import { Snapshot } from './snapshot.js';
 import type { QueueDto } from '../queues/queue.dto.js';
 import { Operation } from '../http/operation.js';
 import { WaitReasons } from '../jobs/wait-reasons.js';
 import { limitingRate } from '../problems/rate-limit.js';
+import { isDropping } from '../problems/silent-problems.js';
 import { SlotWaits } from '../queues/slot-waits.js';
 
 const MS_PER_S = 1000;
@@ -82,6 +84,16 @@ const LABELLED = {
     'Share of the recent runs in all processes that failed. It is absent unless the type is failing.',
     ['queue', 'type'],
   ],
+  overdueRuns: [
+    'orchd_overdue_runs',
+    'Runs in all processes that have been silent for far longer than their type takes.',
+    ['queue', 'type'],
+  ],
+  dropped: [
+    'orchd_dropped_jobs',
+    'Jobs that expired, or died and were removed, in the last hour. It is absent if they are few.',
+    ['queue', 'type', 'reason'],
+  ],
   suspects: ['orchd_crash_suspects', 'Unfinished jobs that were running during repeated crashes of their processes.', []],
   latency: ['orchd_storage_latency_seconds', 'How long a write takes at least, for the process with workers that waits longest.', []],
   processes: ['orchd_processes', 'Processes with workers, by state: alive, draining or missing.', ['state']],
@@ -127,7 +139,8 @@ export class MetricsController {
     const snapshot = new Snapshot(this.storage);
     // Lower bounds would look like a backlog that has shrunk.
     const listing = snapshot.cached.then((recent) => (recent?.counts === null ? [] : this.slotWaits.queues(snapshot)));
-    const [cached, counts, queues, unserved, dead, retries, overdue, processes, settings] = await Promise.all([
+    const heartbeats = this.queue.fleet.processes();
+    const [cached, counts, queues, unserved, dead, retries, overdue, settings, processes, lateRuns, dropped] = await Promise.all([
       this.#read(snapshot.cached, null),
       this.#read(snapshot.counts(), null),
       this.#read(listing, []),
@@ -135,8 +148,13 @@ export class MetricsController {
       this.#read(this.dead.errors(snapshot), null),
       this.retrying.promptSummary(),
       this.#read(this.queue.schedules.overdue(), []),
-      this.#read(this.queue.fleet.processes(), null),
       this.#read(this.queue.fleet.queueSettings(), []),
+      this.#read(heartbeats, null),
+      this.#read(
+        heartbeats.then((all) => overdueRuns(this.queue, all)),
+        [],
+      ),
+      this.#read(this.queue.fleet.droppedJobs(), []),
     ]);
     const gauges = this.#gauges;
     for (const gauge of Object.values(gauges)) gauge.reset();
@@ -153,6 +171,9 @@ export class MetricsController {
     addByType(gauges.dead, dead?.errors, ({ jobs }) => jobs);
     addByType(gauges.retrying, retries.retrying, ({ jobs }) => jobs);
     addByType(gauges.failing, retries.failing, ({ runs, failed }) => (runs === 0 ? 1 : failed / runs));
+    addByType(gauges.overdueRuns, lateRuns, ({ runs }) => runs);
+    for (const { queue, type, reason, jobs } of dropped.filter(isDropping).slice(0, MAX_QUEUES))
+      gauges.dropped.set({ queue, type, reason }, jobs);
     gauges.suspects.set(retries.crashes?.suspects ?? 0);
     const latenciesMs = processes?.flatMap(({ state, storageLatencyMs: ms }) => (state === 'missing' ? [] : (ms ?? []))) ?? [];
     if (latenciesMs.length > 0) gauges.latency.set(Math.max(...latenciesMs) / MS_PER_S);

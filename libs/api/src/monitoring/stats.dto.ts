@@ -177,6 +177,35 @@ export interface CrashesDto {
   readonly last_at: number;
 }
 
+/** The runs of one queue and type that have reported no progress for far longer than the type usually takes. */
+export interface OverdueRunsDto {
+  readonly queue: string;
+  readonly type: string;
+  /** Each process reports up to 100 runs. */
+  readonly runs: number;
+  /** The job that blocks a schedule, or else the one that has been silent longest. */
+  readonly id: string;
+  /** How long that job has been silent. */
+  readonly quiet_ms: number;
+  /** The 95th percentile of the type's run times in the last week. It is absent if there were fewer than three runs. */
+  readonly usual_ms?: number;
+  /** The schedule that skips its runs until that job has finished. */
+  readonly schedule?: string;
+}
+
+/** The jobs of one queue and type that were given up in the last hour without leaving a dead job. */
+export interface DroppedJobsDto {
+  readonly queue: string;
+  readonly type: string;
+  /** The jobs died and were `removed` by `removeOnDead`, or they `expired` before they started. */
+  readonly reason: 'removed' | 'expired';
+  readonly jobs: number;
+  /** How many jobs were done from the minute of the first loss to that of the last. */
+  readonly done: number;
+  /** The start of the minute of the last loss, in epoch ms. */
+  readonly last_at: number;
+}
+
 /** The errors of the jobs that died most recently, and of those that await a retry. */
 export interface ErrorsDto {
   /** The groups of dead jobs, sorted by their size in the last hour, then in the last day, and then in total. */
@@ -197,6 +226,12 @@ export interface ErrorsDto {
   readonly failing?: readonly FailingTypeDto[];
   /** It is absent unless unfinished jobs have repeatedly lost their process, most recently within the last hour. */
   readonly crashes?: CrashesDto;
+  /** The types with overdue runs, longest silence first. It is absent if there are none. */
+  readonly overdue_runs?: readonly OverdueRunsDto[];
+  /** The jobs that expired, or died and were removed, largest group first. It is absent if there are none. */
+  readonly dropped?: readonly DroppedJobsDto[];
+  /** How many deaths the workers recorded in the last 24 hours, including jobs that were deleted or retried. It is absent unless it exceeds `last_day`. */
+  readonly recorded_deaths?: number;
 }
 
 /** How fast a queue's jobs arrive and finish. Each figure is an estimate over the last one or two minutes, and null if it is unknown. */

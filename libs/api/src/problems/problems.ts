@@ -7,6 +7,7 @@ import { count, duration, fromNow, jobs, moment } from './format.js';
 import type { Facts, Problem } from './problem.js';
 import { missingProcesses, noProcessClaims, slowStorage } from './process-problems.js';
 import { limitingRate } from './rate-limit.js';
+import { expiryNote, silentProblems } from './silent-problems.js';
 
 /** A queue is falling behind when a job has waited longer than this. */
 export const LATE_MS = 60_000;
@@ -46,6 +47,7 @@ export function findProblems(facts: Facts): Problem[] {
   const worst = fresh.slice(0, MAX_ERRORS);
   const incidents = worst.filter(({ last_hour, verdict }) => last_hour >= INCIDENT_DEATHS && verdict !== 'rare');
   found.push(...incidents.map((group) => dying(group, queues, now)));
+  found.push(...silentProblems(facts, MAX_ERRORS));
   const silent = workers.configured - workers.healthy;
   if (silent > 0) {
     const title = `${silent} of ${workers.configured} workers ${silent === 1 ? 'is' : 'are'} not responding`;
@@ -82,9 +84,12 @@ export function allClear({ processes, settings, now, queues, stats, errors }: Fa
   const retries = retrying.reduce((sum, group) => sum + group.jobs, 0);
   const paced = queues.filter((queue) => limitingRate(queue, { processes, settings }));
   const sentences = [
-    died === 0
-      ? 'No jobs died in the last 24 hours.'
-      : `In the last 24 hours, ${atLeast}${jobs(died)} died, most recently at ${moment(lastAt, now)}.`,
+    errors.recorded_deaths
+      ? `In the last 24 hours, ${jobs(errors.recorded_deaths)} died, counting deleted and retried jobs.`
+      : died === 0
+        ? 'No jobs died in the last 24 hours.'
+        : `In the last 24 hours, ${atLeast}${jobs(died)} died, most recently at ${moment(lastAt, now)}.`,
+    expiryNote(errors.dropped),
     retries > 0 && `${jobs(retries)} ${retries === 1 ? 'awaits' : 'await'} a retry.`,
     ...paced.slice(0, MAX_ERRORS).map(({ queue, ready }) => `${areWaiting(ready)} for the rate limit of ${queue}.`),
     oldest < now

@@ -11,6 +11,7 @@ import {
 } from './figure-recorder.js';
 import { addRow, countRuns, isPart, periodStart, RANGES, readCopies, readPeriods, type LongRange, type Period } from './history-records.js';
 import { recentRuns, type RecentRuns } from './recent-runs.js';
+import { droppedJobs, type DroppedJobs } from './dropped-jobs.js';
 import { KINDS, readRecords } from './records.js';
 
 /** Selects the figures that `fleet.activity` reports. */
@@ -101,6 +102,10 @@ export class ActivityReader {
       ...summarize(parts, now, range, (row) => isOfQueue(row) && (type === undefined || row.type === type)),
       finishedPerMinute: finishedPerMinute(recent, now, isOfQueue),
     };
+  }
+
+  async droppedJobs(): Promise<DroppedJobs[]> {
+    return droppedJobs(await this.#current(), this.clock.wallMs());
   }
 
   async recentRuns(): Promise<RecentRuns[]> {

@@ -7,8 +7,8 @@ export const MINUTE_MS = 60_000;
 export const MINUTES = 60;
 /** Figures are stored this long after they change, so a busy process makes one write per interval and an idle one makes none. */
 const STORE_AFTER_MS = 5000;
-/** A row has at most 800 bytes, so this many fit in a shared record. */
-const ROWS_PER_RECORD = 80;
+/** A row has at most 850 bytes, so this many fit in a shared record. */
+const ROWS_PER_RECORD = 75;
 /** The upper bounds of the buckets of run times, from 1 ms to 14 hours. They are fixed, so that the counts of different processes can be added. */
 const BOUNDS_MS = Array.from({ length: 24 }, (_, i) => [1, 2, 5][i % 3]! * 10 ** Math.floor(i / 3));
 
@@ -23,6 +23,9 @@ export interface FigureRow {
   /** The id of the job that failed last. Version 0.5.0 does not write it. */
   failedJob?: string;
   died: number;
+  /** How many of those jobs `removeOnDead` has deleted. This and `expired` are absent if they are 0, and up to version 0.6.0. */
+  removed?: number;
+  expired?: number;
   longestWaitMs: number;
   /** The sum of the waits that handlers requested with `RateLimited`. It is absent if there were none. */
   rateLimitedMs?: number;
@@ -83,6 +86,12 @@ export class FigureRecorder {
 
   died(job: Kind): void {
     this.#rowOf(job).died++;
+  }
+
+  /** Records a job that was given up without leaving a dead job. */
+  dropped(job: Kind, reason: 'removed' | 'expired'): void {
+    const row = this.#rowOf(job);
+    row[reason] = (row[reason] ?? 0) + 1;
   }
 
   rateLimited(job: Kind, forMs: number): void {

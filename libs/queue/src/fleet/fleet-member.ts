@@ -10,6 +10,7 @@ import { HistoryWriter } from './history-writer.js';
 import { OrderWatch, type Orders } from './orders.js';
 import { deleteHeartbeat, REPORTED, writeHeartbeat } from './process.js';
 import type { DeclaredSchedule, HeartbeatTerms, ProcessStatus, ReportedStep } from './process.js';
+import { quietRuns } from './quiet-runs.js';
 import { StorageLatency } from '../worker-pool/supervise/storage-latency.js';
 
 const HEARTBEAT_MS = 5000;
@@ -167,6 +168,7 @@ class Heartbeat extends PeriodicService {
       types: this.source.types(),
       busy: running.length,
       running: running.sort((a, b) => b.ranMs - a.ranMs).slice(0, REPORTED.jobs),
+      quietRuns: quietRuns(this.source.active(), this.settings),
       storageLatencyMs: Math.round(Math.min(...this.#latenciesMs)),
       memoryBytes: process.memoryUsage.rss(),
       ...(rateLimits.length > 0 && { rateLimits: Object.fromEntries(rateLimits) }),

@@ -3,6 +3,7 @@ import { rejectTransactions } from '../ignored-options.js';
 import { checkQueueName, type QueueOverride, type QueueWorkers } from '../worker-pool/claim/served-queues.js';
 import { ActivityReader, type ActivityOptions, type FleetActivity } from './activity.js';
 import type { FigureRecorder } from './figure-recorder.js';
+import type { DroppedJobs } from './dropped-jobs.js';
 import { checkOverride, readOrders, readOverrides, type Orders, type ProcessOrder } from './orders.js';
 import { deleteHeartbeat, readProcesses, writeHeartbeat, type FleetProcess, type HeartbeatTerms, type ProcessStatus } from './process.js';
 import type { RecentRuns } from './recent-runs.js';
@@ -84,6 +85,11 @@ export class Fleet {
   /** @internal For the API, which reports the types that are failing. */
   recentRuns(): Promise<RecentRuns[]> {
     return this.#activity.recentRuns();
+  }
+
+  /** @internal For the API, which reports the jobs that expired or were removed. */
+  droppedJobs(): Promise<DroppedJobs[]> {
+    return this.#activity.droppedJobs();
   }
 
   /** @internal For workers outside a pool, which must follow the same orders. */

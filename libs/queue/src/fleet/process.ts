@@ -19,6 +19,11 @@ export interface RunningJob {
   readonly ranMs: number;
 }
 
+/** @internal A run whose handler had reported nothing for `quietMs` at the last heartbeat of its process. */
+export interface QuietRun extends Omit<RunningJob, 'ranMs'> {
+  readonly quietMs: number;
+}
+
 /** What a process reports about itself in a heartbeat. A worker that uses the HTTP protocol cannot report the fields that can be null. */
 export interface ProcessStatus {
   /** The `owner` of the process's claims. */
@@ -40,6 +45,8 @@ export interface ProcessStatus {
   readonly busy: number;
   /** The 20 jobs that have been running longest. */
   readonly running: readonly RunningJob[];
+  /** @internal It is absent if there are none, for HTTP workers, and up to version 0.6.0. */
+  readonly quietRuns?: readonly QuietRun[];
   /** The resident set size. */
   readonly memoryBytes: number | null;
   /** How long a write to the storage has taken at least, in the last 10 seconds. Version 0.5.0 does not report it. */
@@ -64,7 +71,7 @@ export interface HeartbeatTerms {
 }
 
 /** These limits keep a heartbeat within the size of a shared record. */
-export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20 } as const;
+export const REPORTED = { queues: 250, jobs: 20, rateLimits: 20, quietRuns: 100 } as const;
 
 /** A step that was running at a heartbeat. It is a tuple, so that more of them fit. */
 export type ReportedStep = readonly [jobId: string, epoch: number, name: string, startedAt: number];
@@ -72,16 +79,16 @@ export type ReportedStep = readonly [jobId: string, epoch: number, name: string,
 /** A schedule that a handler declares, under its name `type:name`. */
 export type DeclaredSchedule = readonly [name: string, request: ScheduleRequest];
 
-/** The schedules, the steps (oldest first) and then the types take the room that the status leaves in the record. */
+/** The schedules, the steps (oldest first), the types and then the quiet runs take the room that the status leaves in the record. */
 export async function writeHeartbeat(
   storage: StorageAdapter,
-  { types, ...status }: ProcessStatus,
+  { types, quietRuns = [], ...status }: ProcessStatus,
   { missingAfterMs, ttlMs }: HeartbeatTerms,
   running: readonly ReportedStep[] = [],
   declared: readonly DeclaredSchedule[] = [],
 ): Promise<void> {
   const bytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
-  let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, steps: [], schedules: [] });
+  let room = LIMITS.recordBytes - bytesOf({ status, missingAfterMs, quietRuns: [], steps: [], schedules: [] });
   const fits = (entry: unknown): boolean => {
     const bytes = bytesOf(entry) + 1;
     if (bytes > room) return false;
@@ -90,8 +97,10 @@ export async function writeHeartbeat(
   };
   const schedules = declared.filter(fits);
   const steps = running.toSorted((a, b) => a[3] - b[3]).filter(fits);
+  const hasTypes = fits({ types });
+  const quiet = quietRuns.filter(fits);
   const text = JSON.stringify({
-    status: fits({ types }) ? { ...status, types } : status,
+    status: { ...status, ...(hasTypes && { types }), ...(quiet.length > 0 && { quietRuns: quiet }) },
     missingAfterMs,
     ...(steps.length > 0 && { steps }),
     ...(schedules.length > 0 && { schedules }),

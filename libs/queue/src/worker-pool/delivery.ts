@@ -192,6 +192,11 @@ export class Delivery implements ContextPort {
     return this.silentMs === null ? this.#heartbeatAtMs : this.clock.monoMs() - this.silentMs();
   }
 
+  /** When the handler last reported progress, logged a line or made a call. The heartbeats of a sandbox do not count. */
+  get reportedAtMs(): number {
+    return this.#heartbeatAtMs;
+  }
+
   isSilent(nowMs: number): boolean {
     return nowMs - Math.max(this.heartbeatAtMs, this.graceFromMs) > this.limits.silenceMs;
   }

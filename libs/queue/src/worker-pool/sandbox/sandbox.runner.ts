@@ -119,7 +119,13 @@ export class SandboxRunner {
     const context = new AsyncResource('orchd.sandbox');
     const ending = sandbox.run(
       { kind: 'run', job, payload, attempt: job.attempts + 1, workflow: delivery.workflow },
-      { progress: (update) => delivery.progress.add(update), call: (request) => context.runInAsyncScope(() => answer(delivery, request)) },
+      {
+        progress: (update) => {
+          delivery.heartbeat();
+          delivery.progress.add(update);
+        },
+        call: (request) => context.runInAsyncScope(() => answer(delivery, request)),
+      },
     );
     delivery.silentMs = () => sandbox.silentMs();
     if (delivery.signals.isDraining) sandbox.signal('draining');

@@ -83,14 +83,15 @@ export class SandboxPort implements ContextPort {
   }
 
   #scheduleFlush(): void {
-    if (this.#isFinished || this.#timer) return;
+    if (this.#isFinished) return;
     const atMs = nowMs();
     if (atMs >= this.#windowEndMs) {
       this.#windowEndMs = atMs + WINDOW_MS;
       this.#sentInWindow = 0;
     }
     if (this.#sentInWindow++ < REPORTS_PER_WINDOW) return this.#flush();
-    this.#timer = setTimeout(() => {
+    // A loop that never awaits keeps this timer from firing, so the next window must not depend on it.
+    this.#timer ??= setTimeout(() => {
       this.#timer = null;
       this.#flush();
     }, this.#windowEndMs - atMs);

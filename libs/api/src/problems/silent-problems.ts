@@ -1,0 +1,45 @@
+// These problems leave neither a dead job nor a retrying one behind.
+import type { DroppedJobsDto, OverdueRunsDto } from '../monitoring/stats.dto.js';
+import { count, duration, jobs, moment } from './format.js';
+import type { Facts, Problem } from './problem.js';
+
+/** An application that lets jobs expire or removes them expects a few losses, so an incident needs this many and more than this share. */
+const DROPPING = { jobs: 5, share: 0.02 } as const;
+
+export function isDropping({ jobs: lost, done }: Pick<DroppedJobsDto, 'jobs' | 'done'>): boolean {
+  return lost >= DROPPING.jobs && lost > (lost + done) * DROPPING.share;
+}
+
+/** Describes up to `max` types with overdue runs, and as many that lose jobs. */
+export function silentProblems({ now, errors }: Pick<Facts, 'now' | 'errors'>, max = Infinity): Problem[] {
+  const { overdue_runs: overdue = [], dropped = [] } = errors ?? {};
+  const losses = dropped.filter(isDropping).slice(0, max);
+  return [...overdue.slice(0, max).map(overdueRuns), ...losses.map((loss) => droppedJobs(loss, now))];
+}
+
+/** Mentions the expiries that are too few to be a problem. */
+export function expiryNote(dropped: readonly DroppedJobsDto[] = []): string | null {
+  const expired = dropped.reduce((sum, loss) => sum + (loss.reason === 'expired' ? loss.jobs : 0), 0);
+  return expired === 0 ? null : `${jobs(expired)} expired in the last hour.`;
+}
+
+function overdueRuns({ type, runs, id, quiet_ms: quietMs, usual_ms: usualMs, schedule }: OverdueRunsDto): Problem {
+  const subject = runs === 1 ? `A run of ${type} is overdue` : `${count(runs)} runs of ${type} are overdue`;
+  const sentences = [
+    `The job ${id} has reported no progress for ${duration(quietMs)}.`,
+    usualMs !== undefined && `95% of this type's runs finish within ${duration(usualMs)}.`,
+    schedule !== undefined && 'The schedule skips every run until this job finishes or is cancelled.',
+  ];
+  const title = schedule === undefined ? subject : `${subject}, and the schedule ${schedule} is blocked`;
+  return { tone: 'waiting', title, text: sentences.filter(Boolean).join(' '), job: id };
+}
+
+function droppedJobs({ queue, type, reason, jobs: lost, last_at: lastAt }: DroppedJobsDto, now: number): Problem {
+  const verb = reason === 'expired' ? 'expired' : 'died';
+  const cause =
+    reason === 'expired'
+      ? `They waited in ${queue} for longer than expireAfterMs, and never ran.`
+      : "They were deleted by removeOnDead, so they cannot be retried. Their errors are in the workers' log output.";
+  const text = `The last one ${verb} at ${moment(lastAt, now)}. ${cause}`;
+  return { tone: 'dead', title: `${jobs(lost)} of type ${type} ${verb} in the last hour`, text };
+}

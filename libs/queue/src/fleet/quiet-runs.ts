@@ -1,0 +1,19 @@
+import type { Delivery } from '../worker-pool/delivery.js';
+import type { PoolSettings } from '../worker-pool/pool-options.js';
+import { REPORTED, type QuietRun } from './process.js';
+
+/** A shorter silence is never an incident, however fast the type usually is. */
+const QUIET_MS = 60_000;
+
+/** Lists the runs whose handlers have not reported anything for a while. The longest silence comes first. */
+export function quietRuns(deliveries: readonly Delivery[], { clock, heartbeatTimeoutMs }: PoolSettings): QuietRun[] {
+  const nowMs = clock.monoMs();
+  const runs = deliveries.flatMap((delivery): QuietRun[] => {
+    // Without a heartbeat timeout, the event loop of a sandbox sends heartbeats even while its handler hangs.
+    const sendsOwnHeartbeats = (delivery.handler.options.heartbeatTimeoutMs ?? heartbeatTimeoutMs) !== null;
+    const quietMs = Math.round(nowMs - (sendsOwnHeartbeats ? delivery.heartbeatAtMs : delivery.reportedAtMs));
+    const { id, queue, type } = delivery.job;
+    return delivery.isUncalled || quietMs < QUIET_MS ? [] : [{ id, queue, type, quietMs }];
+  });
+  return runs.sort((a, b) => b.quietMs - a.quietMs).slice(0, REPORTED.quietRuns);
+}
