@@ -7,7 +7,7 @@ import { periodLabel, timeTicks } from './time-axis.js';
 const MINUTE_MS = 60_000;
 const PERIOD_NAMES: Readonly<Record<number, string>> = { [MINUTE_MS]: 'minute', [60 * MINUTE_MS]: 'hour' };
 const HEIGHT = 72;
-/** A label that starts further along the axis would overflow a phone's screen. */
+/** A label that starts further along the axis would be cut off. */
 const LAST_LABEL = 0.91;
 
 /** The period that the user has selected. If it is null, the charts report the current period. */
@@ -60,7 +60,7 @@ export function charts(activity: ActivityDto, types: readonly TypeFiguresDto[], 
   const draw = (chart: Chart) => drawChart(chart, known, shown, labelOf);
   const ticks = timeTicks(from, length * periodMs);
   const axis = html`<div class="axis" aria-hidden="true">
-    ${ticks.map(({ position, label }) => html`<small class=${position > LAST_LABEL ? 'x2' : ''} .style=${leftAt(position)}>${label}</small>`)}
+    ${ticks.map(({ position, label }) => (position > LAST_LABEL ? nothing : html`<small .style=${leftAt(position)}>${label}</small>`))}
   </div>`;
   const combined = totals(activity);
   const byType = types.flatMap(({ type, p50_ms_by_period: values }) => (values ? runTime(type, values) : []));
