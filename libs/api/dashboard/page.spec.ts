@@ -128,6 +128,18 @@ it.each([
   expect(findProblems({ ...late, processes, activity } as unknown as Facts).map(({ text }) => text)).toEqual(texts);
 });
 
+it.each([
+  ['drain', MIN, 'rate', 0],
+  ['are not known to drain', null, 'rate', 1],
+  ['drain while another is paused', MIN, 'paused', 1],
+])('judges groups with a rate that %s', (_, emptyInMs, other, problems) => {
+  const held = ['rate', other].map((reason, index) => ({ key: `g${index}`, waiting: 20, oldest_at: NOW - 9 * MIN, hold: { reason } }));
+  const groups = new Map([['mail', { groups: held, partial: false }]]);
+  const activity = { died: [], queues: [{ queue: 'mail', empty_in_ms: emptyInMs }] };
+  const late = facts({ queues: [queue({ waiting_for_slot: 40, oldest_slot_wait_at: NOW - 9 * MIN })] });
+  expect(findProblems({ ...late, groups, activity } as unknown as Facts)).toHaveLength(problems);
+});
+
 it('advises no pause for rare deaths, and only that of the group in which jobs die', () => {
   const errors = [group({ verdict: 'rare' }), group({ groups: [{ key: 'acme', paused: false }] }), group({ verdict: 'expected' })];
   expect(findProblems(facts({ errors }))).toMatchObject([

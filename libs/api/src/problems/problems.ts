@@ -16,6 +16,8 @@ const OLD_COUNTS_MS = 30_000;
 /** For a few minutes, a single large batch looks like a growing backlog. The alert OrchdJobsWait has the same threshold. */
 const BURST_MS = 300_000;
 const MAX_ERRORS = 3;
+/** A longer list of groups may have been truncated, which could hide a group that is blocked. */
+const MAX_PACED_GROUPS = 4;
 /** Fewer deaths with one error in an hour suggest bad jobs rather than an outage, so pausing the queue would not help. */
 const INCIDENT_DEATHS = 5;
 
@@ -134,12 +136,10 @@ function withoutWorkers({ queue, ready }: QueueDto): Problem | null {
 
 function fallingBehind(counts: QueueDto, facts: Facts): Problem | null {
   const { queue, ready, active, oldest_at: oldest, waiting_for_slot: parked } = counts;
-  const { now, activity } = facts;
+  const { now } = facts;
   if (oldest === null || now - oldest <= LATE_MS) return null;
   const rate = limitingRate(counts, facts);
-  const trend = activity?.queues?.find((one) => one.queue === queue);
-  const isGrowing = now - oldest > BURST_MS && (trend?.arrivals_per_min ?? 0) > (trend?.completions_per_min ?? 0);
-  if (rate && !isGrowing) return null;
+  if (rate && !isGrowing(queue, oldest, facts)) return null;
   const sentences = [
     `${areWaiting(ready)}, the oldest for ${duration(now - oldest)}.`,
     parked && `Another ${areWaiting(parked)} for a slot in a group.`,
@@ -150,15 +150,32 @@ function fallingBehind(counts: QueueDto, facts: Facts): Problem | null {
   return { tone: 'waiting', title: `${queue} is falling behind`, text: sentences.filter(Boolean).join(' '), queue, shows: 'waiting' };
 }
 
+function isGrowing(queue: string, oldest: number, { now, activity }: Facts): boolean {
+  const trend = activity?.queues?.find((one) => one.queue === queue);
+  return now - oldest > BURST_MS && (trend?.arrivals_per_min ?? 0) > (trend?.completions_per_min ?? 0);
+}
+
+/** Returns whether the backlog is shrinking, and every group with late jobs waits only for its own rate. */
+function groupsArePaced(queue: string, { now, groups, activity }: Facts): boolean {
+  const list = groups.get(queue);
+  if (typeof list !== 'object' || list.partial || list.groups.length > MAX_PACED_GROUPS) return false;
+  const emptyInMs = activity?.queues?.find((one) => one.queue === queue)?.empty_in_ms ?? null;
+  return (
+    emptyInMs !== null && list.groups.every(({ hold, oldest_at: oldest }) => hold?.reason === 'rate' || now - (oldest ?? now) <= LATE_MS)
+  );
+}
+
 const HOLD_ADVICE = {
   rate: 'receives jobs faster than its rate allows',
   rate_limited: 'has been rate limited by another service',
   paused: 'is paused',
 } as const;
 
-function heldByGroups(counts: QueueDto, { now, groups }: Facts): Problem | null {
+function heldByGroups(counts: QueueDto, facts: Facts): Problem | null {
+  const { now, groups } = facts;
   const { queue, waiting_for_slot: parked, oldest_slot_wait_at: oldest } = counts;
   if (!parked || oldest === undefined || now - oldest <= LATE_MS) return null;
+  if (groupsArePaced(queue, facts)) return null;
   const list = groups.get(queue);
   const largest = typeof list === 'object' ? list.groups[0] : undefined;
   const waiting = `${areWaiting(parked)} for a slot, the oldest for ${duration(now - oldest)}.`;
