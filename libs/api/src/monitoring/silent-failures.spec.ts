@@ -37,7 +37,7 @@ async function pass(minutes: number, meanwhile?: () => void): Promise<void> {
   for (let ms = 0; ms < minutes * MINUTE_MS; ms += 5000) {
     await setImmediate();
     meanwhile?.();
-    await clock.advance(5000);
+    clock.advance(5000);
   }
 }
 
