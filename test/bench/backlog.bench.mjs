@@ -1,5 +1,5 @@
 // npm run bench -- backlog [--quick] [--only rivals,dashboard] [--storage wal,redis,postgres]: measures queues that have a large backlog.
-// docs/bench/backlog.md has the figures.
+// docs/bench/backlog.md has the figures of the part `rivals`.
 import { dashboard } from './backlog/dashboard.mjs';
 import { rivals } from './backlog/rivals.mjs';
 import { workFolder } from './lib/folders.mjs';

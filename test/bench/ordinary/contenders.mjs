@@ -24,8 +24,8 @@ export const STORAGES = {
     server: 'postgres',
     rivals: [
       rival('BullMQ', 'postgres', [...SMALL, 'heavy']),
-      rival('graphile-worker', 'postgres', ['enqueue', 'one-worker', 'four-workers', 'heavy']),
-      rival('graphile-worker, batched', 'postgres', ['heavy', 'transactions']),
+      rival('graphile-worker', 'postgres', ['enqueue', 'one-worker', 'four-workers', 'prefetch', 'heavy']),
+      rival('graphile-worker, batched', 'postgres', ['prefetch', 'heavy', 'transactions']),
       rival('DBOS', 'postgres', ['steps']),
     ],
   },
@@ -41,6 +41,7 @@ export function contendersOf(storage, load) {
     orchd('orchd'),
     ...(LOADS[load].isSmall ? [orchd('mixed', { isMixed: true })] : []),
     ...(load === 'count' ? [{ ...orchd('uncounted'), ownLoad: 'enqueue' }] : []),
+    ...(load === 'prefetch' ? [orchd('prefetching', { pool: { prefetch: 128 } })] : []),
     ...(BASELINE ? [orchd('baseline', { checkout: BASELINE })] : []),
     ...others,
   ];

@@ -13,7 +13,7 @@ const MIXED = Array.from({ length: 15 }, (_, i) => ({
 }));
 
 export const LIBRARIES = {
-  async orchd(settings, { checkout, isMixed } = {}) {
+  async orchd(settings, { checkout, isMixed, pool } = {}) {
     const { createQueue } = await loadPackage('orchd', checkout);
     const requests = isMixed ? MIXED : PLAIN;
     let sent = 0;
@@ -24,7 +24,7 @@ export const LIBRARIES = {
       queue = await createQueue(options);
     };
     const work = async (workers, handler) => {
-      const options = { ...settings, workers, handlers: Object.fromEntries(requests.map(({ type }) => [type, handler])) };
+      const options = { ...settings, ...pool, workers, handlers: Object.fromEntries(requests.map(({ type }) => [type, handler])) };
       if (settings.storage === 'wal') {
         // Only one queue can open a directory, so that queue has both the callers and the workers.
         await reopen(options);

@@ -24,6 +24,12 @@ export const LOADS = {
   count: { ...SMALL, title: 'enqueue and count', start: enqueueAndCount, warmUpCalls: 200 },
   'one-worker': { ...SMALL, title: 'one job at a time', start: (queue, settings) => runBacklog(queue, settings, 1) },
   'four-workers': { ...SMALL, title: 'four jobs at a time', start: (queue, settings) => runBacklog(queue, settings, 4) },
+  // A buffer refills between two slices, which would inflate the rate of a short slice.
+  prefetch: {
+    ...LARGE,
+    title: 'one job at a time, in longer turns',
+    start: (queue, settings) => runBacklog(queue, settings, 1, BACKLOG.refill),
+  },
   heavy: { ...LARGE, title: `${CALLERS} callers and ${WORKERS} workers`, start: (queue) => enqueueAndRun(queue, () => queue.enqueue()) },
   transactions: { ...LARGE, title: 'enqueue in transactions', start: enqueueInTransactions },
   steps: { ...LARGE, title: 'five durable steps', start: runWorkflows, warmUpCalls: 500 },
@@ -95,7 +101,7 @@ async function analyze(connectionString) {
 }
 
 /** Between two slices, the workers are held in the handler. */
-async function runBacklog(queue, { postgresUrl }, workers) {
+async function runBacklog(queue, { postgresUrl }, workers, low = BACKLOG.low) {
   let gate;
   let openGate;
   const closeGate = () => (gate = new Promise((resolve) => (openGate = () => resolve((gate = undefined)))));
@@ -107,7 +113,7 @@ async function runBacklog(queue, { postgresUrl }, workers) {
   });
   return {
     async slice(ms) {
-      if (waiting < BACKLOG.low) {
+      if (waiting < low) {
         await fill(queue, BACKLOG.refill);
         waiting += BACKLOG.refill;
         if (postgresUrl) await analyze(postgresUrl);

@@ -46,7 +46,14 @@ export function summaryOf(result) {
 
 /** Each result is `{ storage, load, rates }`, where `rates` lists the turns of each contender. */
 export function sectionsOf(all, turns) {
-  const results = all.filter(({ load }) => load !== 'count');
+  const results = all.filter(({ load }) => load !== 'count' && load !== 'prefetch');
+  const prefetchRows = all
+    .filter(({ load }) => load === 'prefetch')
+    .flatMap(({ storage, rates }) =>
+      Object.entries({ 'default settings': rates.orchd, '`prefetch: 128`': rates.prefetching }).flatMap(([label, orchd]) =>
+        rivalsIn({ storage, rates: { ...rates, orchd } }).map((rival) => [label, rival.name, ...cellsOf(rival)]),
+      ),
+    );
   const countRows = all
     .filter(({ load }) => load === 'count')
     .map(({ storage, rates }) => [
@@ -73,6 +80,12 @@ export function sectionsOf(all, turns) {
       about: 'These libraries took part in the same turns.',
       columns: columns('library', 'orchd', 'rival'),
       rows: rivalRows((rivals) => rivals.slice(1)),
+    },
+    {
+      title: 'Prefetching',
+      about: `One worker runs a backlog on PostgreSQL, in ${turns} turns of ${LOADS.prefetch.sliceMs} ms. The turns are longer because a library that claims ahead can start one with up to 128 jobs in its buffer. orchd keeps its finished jobs, whereas graphile-worker deletes them.`,
+      columns: columns('library', 'orchd', 'rival'),
+      rows: prefetchRows,
     },
     {
       title: 'Counting',

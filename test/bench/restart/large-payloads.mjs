@@ -5,7 +5,6 @@ import { fileURLToPath } from 'node:url';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { figure } from '../lib/report.mjs';
 import { median } from '../lib/statistics.mjs';
 import { loadPackage, loadStorage, timed, versionOf } from './measure.mjs';
 
@@ -82,10 +81,6 @@ export async function largePayloads({ work, quick, child, progress }) {
       shown(1000 * medianOf(side, 'search'), 0),
       shown(1000 * medianOf(side, 'list'), 1),
     ]),
-    figures: [
-      figure(`start with ${title}`, medianOf('orchd', 'start'), { unit: 's', digits: 2 }),
-      figure(`RSS with ${title}`, medianOf('orchd', 'rssMb'), { unit: 'MB', digits: 0 }),
-    ],
     runs,
   };
 }

@@ -6,7 +6,6 @@ import { pathToFileURL } from 'node:url';
 import { freshFolder } from '../lib/folders.mjs';
 import { shown } from '../lib/format.mjs';
 import { inTurn } from '../lib/in-turn.mjs';
-import { figure } from '../lib/report.mjs';
 import { median } from '../lib/statistics.mjs';
 
 /** The finished jobs are the default retention. More jobs than that have run, so the log also holds pruned jobs and copies. */
@@ -124,7 +123,6 @@ export const versionOf = (checkout) => JSON.parse(readFileSync(join(checkout, 'p
 export async function restart({ work, quick, child, progress }) {
   const checkout = process.env.BENCH_BASELINE;
   const rows = [];
-  const figures = [];
   const results = {};
   for (const [name, sizes] of Object.entries(LOGS)) {
     const log = quick ? { jobs: sizes.jobs / 10, runs: sizes.runs / 10, rounds: 1 } : sizes;
@@ -149,7 +147,6 @@ export async function restart({ work, quick, child, progress }) {
       const ratio = medianOf(side, 'seconds') / medianOf('JSON.parse of the records', 'seconds');
       rows.push([title, side, shown(medianOf(side, 'seconds'), 2), shown(medianOf(side, 'cpuSeconds'), 2), shown(ratio, 1)]);
     }
-    figures.push(figure(`start with ${title}`, medianOf('orchd', 'seconds'), { unit: 's', digits: 2 }));
   }
   return {
     title: 'The time to open a log',
@@ -159,7 +156,6 @@ export async function restart({ work, quick, child, progress }) {
       (checkout ? ' `BENCH_BASELINE` pointed to a built checkout of the other version of orchd.' : ''),
     columns: ['log', '', 'seconds', 'CPU seconds', 'times JSON.parse'],
     rows,
-    figures,
     runs: results,
   };
 }

@@ -63,7 +63,7 @@ export async function retention({ work, quick, child, progress }) {
   return {
     title: 'A log that retention has been pruning',
     about:
-      `Each version ran ${shown(log.runs, 0)} jobs and kept the last ${shown(log.jobs, 0)}. The figures are medians for a new process that ` +
+      `A process ran ${shown(log.runs, 0)} jobs and kept the last ${shown(log.jobs, 0)}. The figures are medians for a new process that ` +
       'opens that log. RSS is sampled directly after the start. Memory is `heapUsed + external` after a full garbage collection.',
     columns: ['payload', '', 'start, s', 'CPU seconds', 'RSS, MB', 'log, bytes per job', 'memory, bytes per job'],
     rows,
