@@ -29,7 +29,7 @@ interface StepCall extends Call {
 /** The JSON of a step's value, or the pause that the step needs next. A pause cannot start while its step counts as running. */
 type Progress = string | (() => Promise<Progress>);
 
-/** Runs the steps of one delivery (ADR 0063). A step with its own attempts shows the handler only a final failure. */
+/** Runs the steps of one delivery (ADR 0026). A step with its own attempts shows the handler only a final failure. */
 export class Steps {
   /** For each error, the name of the innermost step that has thrown it. */
   readonly #throwers = new Map<unknown, string>();

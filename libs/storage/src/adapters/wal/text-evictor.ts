@@ -15,7 +15,7 @@ export function keepsResultInMemory({ keys }: JobEntry): boolean {
 }
 
 /**
- * Replaces the payloads and results of finished jobs in memory with their locations in the log (ADR 0062).
+ * Replaces the payloads and results of finished jobs in memory with their locations in the log (ADR 0009).
  *
  * A location is never in a deleted segment, for these reasons:
  * 1. It is in the segment of the job's latest full record, or in a later one, and segments are deleted oldest first.
