@@ -1,6 +1,7 @@
 export { isOrchdRoute } from './http/api-controller.js';
 export type { CallerOptions, OrchdApiAsyncOptions, OrchdApiFactoryOptions, OrchdApiOptions } from './api-options.js';
 export { OrchdApiModule } from './api.module.js';
+export { OrchdExceptionFilter } from './http/orchd-exception.filter.js';
 export type { ApiToken, Caller, NamedToken, Scope } from './access/caller.js';
 export type { HttpErrorCode } from './http/http-problem.js';
 export type { PayloadRules } from './jobs/job-request.js';

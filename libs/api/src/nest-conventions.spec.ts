@@ -1,11 +1,13 @@
 // test/install also runs this file on every supported version of Nest, so it imports only public entry points.
 import { Controller, Get, HttpException, Module, type DynamicModule, type INestApplication, type Type } from '@nestjs/common';
+import type { MiddlewareConsumer } from '@nestjs/common';
+import { APP_FILTER } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
-import { QueueModule, QueueService, WorkerPool, WorkerPoolModule } from '@orchd/queue';
-import { StorageModule } from '@orchd/storage';
-import { OrchdApiModule } from './index.js';
+import { JobFailedError, QueueModule, QueueService, ResultTimeoutError, WorkerPool, WorkerPoolModule, type Job } from '@orchd/queue';
+import { InvalidArgumentError, OrchdError, StorageModule } from '@orchd/storage';
+import { OrchdApiModule, OrchdExceptionFilter } from './index.js';
 
 const TOKEN = 'a-token-from-the-settings';
 
@@ -17,10 +19,12 @@ function builder(api: DynamicModule, controllers: Type[] = []) {
   return Test.createTestingModule({ imports, controllers });
 }
 
-describe.each([
+const PLATFORMS: [string, () => ExpressAdapter | FastifyAdapter][] = [
   ['Express', () => new ExpressAdapter()],
   ['Fastify', () => new FastifyAdapter()],
-])('OrchdApiModule on %s', (_name, adapter) => {
+];
+
+describe.each(PLATFORMS)('OrchdApiModule on %s', (_name, adapter) => {
   let app: INestApplication;
   afterEach(() => app.close());
 
@@ -84,4 +88,69 @@ it.each([
   ['guards', { token: TOKEN, guards: [] }],
 ])('OrchdApiModule.forRootAsync rejects the %s of %j', async (field, options) => {
   await expect(builder(OrchdApiModule.forRootAsync({ useFactory: () => options })).compile()).rejects.toMatchObject({ field });
+});
+
+describe.each(PLATFORMS)('OrchdExceptionFilter on %s', (_name, adapter) => {
+  const ADDRESS = 'db.internal:5432';
+  let app: INestApplication;
+  let thrown: Error;
+  let logged: string[];
+
+  @Controller()
+  class Orders {
+    @Get(['route', 'middleware']) order() {
+      throw thrown;
+    }
+  }
+
+  @Module({ controllers: [Orders], providers: [{ provide: APP_FILTER, useClass: OrchdExceptionFilter }] })
+  class Shop {
+    configure(consumer: MiddlewareConsumer) {
+      consumer.apply(() => Promise.reject(thrown)).forRoutes('middleware');
+    }
+  }
+
+  beforeAll(async () => {
+    app = (await Test.createTestingModule({ imports: [Shop] }).compile()).createNestApplication(adapter());
+    app.useLogger({ log: () => undefined, warn: () => undefined, error: (line: unknown) => logged.push(String(line)) });
+    await app.listen(0, '127.0.0.1');
+  });
+  afterAll(() => app.close());
+
+  async function respondTo(error: Error, path = 'route') {
+    thrown = error;
+    logged = [];
+    const response = await fetch(`${await app.getUrl()}/${path}`);
+    return { status: response.status, retryAfter: response.headers.get('retry-after'), body: await response.json() };
+  }
+
+  it.each(['route', 'middleware'])('responds to an invalid payload in a %s with 400 and the field', async (path) => {
+    const fields = { 'payload.userId': 'is required' };
+    const body = { statusCode: 400, code: 'invalid_argument', message: 'payload.userId: is required', fields };
+    expect(await respondTo(new InvalidArgumentError('payload.userId', 'is required'), path)).toEqual({
+      status: 400,
+      retryAfter: null,
+      body,
+    });
+    expect(logged).toEqual([]);
+  });
+
+  it.each<[number, string, Error]>([
+    [403, 'forbidden', new OrchdError('forbidden', ADDRESS)],
+    [409, 'already_finished', new JobFailedError({ id: '1', state: 'dead', error: { message: ADDRESS } } as Job)],
+    [409, 'not_finished', new ResultTimeoutError({ id: '1', state: 'active' } as Job, new OrchdError('storage_unavailable', ADDRESS))],
+    [500, 'internal', new OrchdError('of_a_later_version' as never, ADDRESS)],
+    [503, 'storage_unavailable', new OrchdError('storage_unavailable', ADDRESS)],
+    [503, 'outcome_unknown', new OrchdError('outcome_unknown', ADDRESS)],
+  ])('responds with %i %s, and only logs the details', async (status, code, error) => {
+    const response = await respondTo(error);
+    expect(response).toMatchObject({ status, retryAfter: status === 503 ? '1' : null, body: { code } });
+    expect(JSON.stringify(response)).not.toContain(ADDRESS);
+    expect(logged).toEqual([expect.stringContaining(ADDRESS)]);
+  });
+
+  it('leaves other errors and other transports to Nest', async () => {
+    expect((await respondTo(new HttpException('Ask Ada', 402))).body).toEqual({ statusCode: 402, message: 'Ask Ada' });
+    expect(() => new OrchdExceptionFilter().catch(new OrchdError('conflict', 'taken'), { getType: () => 'rpc' } as never)).not.toThrow();
+  });
 });

@@ -89,7 +89,12 @@ export function errorAnswer(error: unknown): ErrorAnswer {
   return { body: { statusCode: error.getStatus(), code: 'rejected', message: 'the application rejected the request' }, headers: {} };
 }
 
-function answer(code: HttpErrorCode, message: string, fields?: ErrorDto['fields'], headers: ErrorAnswer['headers'] = {}): ErrorAnswer {
+export function answer(
+  code: HttpErrorCode,
+  message: string,
+  fields?: ErrorDto['fields'],
+  headers: ErrorAnswer['headers'] = {},
+): ErrorAnswer {
   const statusCode = ERROR_STATUS[code];
   return {
     body: { statusCode, code, message, ...(fields && { fields }) },

@@ -28,7 +28,7 @@ export function nodeRequest(request: HttpRequest): IncomingMessage {
   return request.raw ?? (request as unknown as IncomingMessage);
 }
 
-function nodeResponse(reply: HttpReply): ServerResponse {
+export function nodeResponse(reply: HttpReply): ServerResponse {
   return reply.raw ?? (reply as unknown as ServerResponse);
 }
 
