@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { Module, type DynamicModule } from '@nestjs/common';
+import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { MemoryStorageAdapter } from './adapters/memory/index.js';
 import { OrchdError, StorageAdapter } from './contract/index.js';
@@ -47,6 +47,25 @@ describe('StorageModule', () => {
     });
     expect(opened.map((storage) => storage.health().state)).toEqual(['closed']);
   });
+
+  it('logs which storage it has opened', () =>
+    withFolder(async (dataDir) => {
+      const log = jest.spyOn(Logger.prototype, 'log');
+      try {
+        for (const options of [
+          { storage: 'wal', dataDir },
+          { adapter: new MemoryStorageAdapter() },
+          { storage: 'memory', autoOpen: false },
+        ] as const)
+          await withApplication(StorageModule.forRoot(options), () => Promise.resolve());
+        expect(log.mock.calls.map(([line]) => String(line)).filter((line) => line.startsWith('Opened'))).toEqual([
+          `Opened the wal storage at ${dataDir}, durability: fsync`,
+          'Opened the memory storage, durability: memory',
+        ]);
+      } finally {
+        log.mockRestore();
+      }
+    }));
 
   it('lets the application open the storage if it is configured to', () =>
     withApplication(StorageModule.forRoot({ storage: 'memory', autoOpen: false }), async (app) => {

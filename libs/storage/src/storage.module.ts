@@ -5,6 +5,7 @@ import { hasCode, OrchdError, StorageAdapter } from './contract/index.js';
 import { realClock, sleep } from './contract/real-time.js';
 import { createStorage } from './storage.factory.js';
 import { resolveLockWait, resolveSetting, type StorageSettings } from './settings/storage.settings.js';
+import { storageLocation } from './settings/storage-location.js';
 import { unusedSettingWarnings } from './settings/unused-settings.js';
 
 export interface StorageModuleOptions extends StorageSettings {
@@ -22,6 +23,8 @@ const OWN_LOCK_WAIT_MS = 10_000;
 
 /** The storages of this process's applications that are not shutting down, by data directory. */
 const running = new Map<string, StorageAdapter>();
+/** The location of each storage that this module has created. A mock that replaces the provider has no entry. */
+const locations = new WeakMap<StorageAdapter, string | null>();
 
 /** A handler's thread or process must not wait forever, because the application that has started it keeps its lock. */
 function lockWaitOf({ lockWaitMs }: StorageSettings): number {
@@ -47,7 +50,15 @@ async function createModuleStorage({ autoOpen, warnUnused = true, ...settings }:
   const { warn = logWarning } = settings;
   const storage = await createStorage({ ...settings, warn, lockWaitMs: lockWaitOf(settings) });
   if (warnUnused) for (const message of unusedSettingWarnings(settings)) warn(message, {});
+  locations.set(storage, storageLocation(settings));
   return storage;
+}
+
+function logOpened(storage: StorageAdapter): void {
+  const location = locations.get(storage);
+  if (location === undefined) return;
+  const { kind, durability } = storage.capabilities;
+  new Logger(StorageModule.name).log(`Opened the ${kind} storage${location === null ? '' : ` at ${location}`}, durability: ${durability}`);
 }
 
 /**
@@ -108,6 +119,7 @@ export class StorageModule extends ConfigurableModuleClass implements OnModuleIn
       // A signal interrupted the wait. Nest terminates the process with that signal, so there is no error to report.
       await new Promise<never>(() => undefined);
     }
+    logOpened(this.storage);
   }
 
   async #openOrExplain(): Promise<void> {
