@@ -19,8 +19,9 @@ export function needsStorage(kind: StorageKind): Caveat {
     storage === kind ? null : `has no effect, because the storage is ${storage}; it applies to --storage ${kind} (ORCHD_STORAGE=${kind})`;
 }
 
-/** The container image sets the absolute path of the default directory for every storage, which deserves no warning. */
-export const needsDataDir: Caveat = (settings, text) => (text === resolve('data') ? null : needsStorage('wal')(settings, text));
+/** The container image sets `/data` for every storage. Neither that nor the absolute path of the default deserves a warning. */
+export const needsDataDir: Caveat = (settings, text) =>
+  ['/data', resolve('data')].includes(text) ? null : needsStorage('wal')(settings, text);
 
 export const needsServer = ignoredIf(
   ({ storage, shareDataDir }) => storage === 'memory' || (storage === 'wal' && !shareDataDir),

@@ -14,6 +14,7 @@ describe('a setting that has no effect', () => {
     ['', { ORCHD_POSTGRES_URL: 'postgres://me:hunter2@h/db' }, /^ORCHD_POSTGRES_URL .*storage is wal.*--storage postgres/],
     ['--storage postgres --redis-prefix p', {}, /^--redis-prefix .*--storage redis/],
     ['--storage memory --fsync never', {}, /^--fsync .*--storage wal/],
+    ['--storage redis', { ORCHD_DATA_DIR: '/jobs' }, /^ORCHD_DATA_DIR .*--storage wal/],
     ['--role api --queues mail', {}, /^--queues .*role api/],
     ['--role api', { ORCHD_KEEP_DEAD_MS: '1d' }, /^ORCHD_KEEP_DEAD_MS .*role api/],
     ['--role worker --max-attempts 3', {}, /^--max-attempts .*other processes enqueue/],
@@ -40,6 +41,7 @@ describe('a setting that has no effect', () => {
     ['--storage redis --redis-prefix p --role api --max-attempts 3', {}],
     ['--queues a:1@10/1000,b --workers 8 --threads 9 --lock-wait 0', {}],
     ['--workers 2 --workers 2', { ORCHD_WORKERS: '2' }],
+    ['--storage redis', { ORCHD_DATA_DIR: '/data' }],
     ['--port 1', { ORCHD_PORT: 'tcp://10.0.0.1:80' }],
   ])('is not reported for: %s %j', (line, environment) => {
     expect(warnings(line, environment)).toEqual([]);
