@@ -100,3 +100,26 @@ it('reports each mistake in one short type error, and accepts definitions next t
   expect(errors.map(([, line]) => line)).toEqual(mistakes);
   expect(errors.filter(([message]) => message!.length > 750)).toEqual([]);
 });
+
+it('reports a wrong option of @JobHandler by its name, and still checks the handler', () => {
+  const errors = typeErrors(`
+    import { defineJob, JobHandler } from 'orchd/queue';
+    declare module 'orchd/queue' { interface JobTypes { sms: { payload: string; result: number } } }
+    const mail = defineJob<{ to: string }, number>('mail');
+    JobHandler(mail, { attempts: 3 });
+    JobHandler(mail, { batch: { size: 2, linger: 1 } });
+    JobHandler(mail, { maxAttempts: '3' });
+    JobHandler('sms', { attempts: 3 });
+    @JobHandler(mail, { maxAttempts: 3 }) class Mail { handle() { return 'sent'; } }
+    @JobHandler('sms') class Sms { handle() { return 'sent'; } }`);
+
+  const expected = [
+    "'attempts' does not exist",
+    "'linger' does not exist",
+    "'string' is not assignable to type 'number",
+    "'attempts' does not exist",
+    'class Mail',
+    'class Sms',
+  ];
+  expect(errors).toEqual(expected.map((text) => expect.stringContaining(text)));
+});

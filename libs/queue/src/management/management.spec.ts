@@ -271,6 +271,7 @@ it('counts one queue exactly, also if the storage has only lower bounds', async 
   await add(1500, (i) => ({ queue: i < 1200 ? 'mail' : 'other', delayMs: 1 }));
   jest.spyOn(storage, 'queueStates').mockResolvedValue({ queues: [], partial: ['delayed'] });
   expect(await queue.counts('mail', ['delayed', 'dead'])).toEqual({ delayed: 1200, dead: 0 });
+  await expect(queue.counts(undefined as never)).rejects.toThrow("must be the name of a queue, as in counts('default')");
   await expect(queue.counts(undefined as never)).rejects.toMatchObject({ field: 'queue' });
 });
 

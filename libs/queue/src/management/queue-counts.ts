@@ -7,8 +7,12 @@ export async function countQueue<S extends JobState>(
   queue: string,
   states: readonly S[],
 ): Promise<Record<S, number>> {
-  if (typeof queue !== 'string' || !QUEUE_PATTERN.test(queue))
-    throw new InvalidArgumentError('queue', `must match ${QUEUE_PATTERN.source}`);
+  if (typeof queue !== 'string')
+    throw new InvalidArgumentError(
+      'queue',
+      "must be the name of a queue, as in counts('default'). For the totals of all queues, call stats()",
+    );
+  if (!QUEUE_PATTERN.test(queue)) throw new InvalidArgumentError('queue', `must match ${QUEUE_PATTERN.source}`);
   checkChoices('states', states, JOB_STATES);
   const counts = {} as Record<S, number>;
   if (states.every((state) => state === 'ready' || state === 'active')) {

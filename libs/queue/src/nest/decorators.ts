@@ -46,7 +46,11 @@ export function JobHandler<Input, Returned, Payload, Result>(
   definition: JobDefinition<Input, Returned, Payload, Result>,
   options?: JobHandlerOptions,
 ): CheckedDecorator<'handle', (job: Job<Payload>, ctx: DefinedWorkflowContext) => Eventual<Returned>>;
-export function JobHandler<const T extends string>(type: T, options?: JobHandlerOptions): HandlerDecorator<T>;
+// TypeScript reports only the last overload's error. That overload also accepts a definition, so that the error is about the wrong option.
+export function JobHandler<const T extends string>(
+  type: T | Pick<JobDefinition, 'type' | 'options'>,
+  options?: JobHandlerOptions,
+): HandlerDecorator<T>;
 export function JobHandler(subject: string | Pick<JobDefinition, 'type' | 'options'>, options: JobHandlerOptions = {}): unknown {
   // A circular import leaves a definition undefined.
   if (typeof subject !== 'string' && typeof subject?.type !== 'string')

@@ -69,6 +69,16 @@ it.each([
   expect([rows.length, error]).toEqual([good, expect.stringContaining(message)]);
 });
 
+it.each([
+  ['[\n  {"a":1}\n]', /^line 1: starts a JSON array that is not closed.*jq -c '\.\[\]'$/],
+  ['[1]\n[{"a":"\\"]"},\n{"a":2}]', /^line 2: starts a JSON array that is not closed/],
+  ['{\n  "a": 1\n}', /^line 1: starts a JSON object that is not closed.*jq -c \.$/],
+  ['["[",]', /^line 1: (?!starts)/],
+  ['{"a":"b}', /^line 1: (?!starts)/],
+])('reports whether the invalid line of %j may continue on the next one', async (input, message) => {
+  expect((await read(input, { file: 'rows.jsonl' })).error).toMatch(message);
+});
+
 type Options = Partial<RowOptions>;
 const valuesOf = async (input: string, options: Options): Promise<unknown> => {
   const { rows, error } = await read(input, { file: 'rows.csv', ...options }, 7);

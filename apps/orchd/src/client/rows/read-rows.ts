@@ -23,8 +23,26 @@ export async function* readRows(chunks: AsyncIterable<Buffer>, options: RowOptio
   let line = 0;
   for await (const text of lines) {
     line++;
-    if (text.trim() !== '') yield { line, value: await parsePayload(text, `line ${line}`, '') };
+    if (text.trim() !== '') yield { line, value: await parseLine(text, line) };
   }
+}
+
+async function parseLine(text: string, line: number): Promise<unknown> {
+  try {
+    return await parsePayload(text, `line ${line}`, '');
+  } catch (error) {
+    if (!isLeftOpen(text)) throw error;
+    const [kind, filter] = text.trimStart().startsWith('[') ? ['array', "'.[]'"] : ['object', '.'];
+    const advice = `JSON Lines needs one payload per line. If the ${kind} spans several lines, convert the file with jq -c ${filter}`;
+    throw new LineError(line, `starts a JSON ${kind} that is not closed on the same line. ${advice}`);
+  }
+}
+
+/** Returns true if the line starts an array or an object, and opens more brackets than it closes. */
+function isLeftOpen(text: string): boolean {
+  const syntax = text.replace(/\\./g, '').replace(/"[^"]*"/g, '');
+  // A remaining quote means that a string is broken, which the parser's own message explains.
+  return /^\s*[[{]/.test(text) && !syntax.includes('"') && syntax.split(/[[{]/).length > syntax.split(/[\]}]/).length;
 }
 
 function formatOf(start: readonly string[], { file, headerLine }: RowOptions): string {
